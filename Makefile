@@ -1,6 +1,6 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
@@ -55,8 +55,8 @@ PKG ?= $(ALL)
 LINTS := lint-code lint-modules lint-tools lint-console
 
 # Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
-test race unmarked $(LINTS) saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
-test race unmarked $(LINTS) saga-gate tools release-test: export GOGC ?= 400
+test race unmarked $(LINTS) sim sim-gate saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
+test race unmarked $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
 # Tests often wait for servers, so four of a package run at once. Lint has vetted them. Their binaries have no symbols, which
 # saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
@@ -75,7 +75,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -o .cache/race/ -p 2 -race -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/above/lab/drill ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/above/lab/drill ./internal/above/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup ## all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
@@ -93,6 +93,14 @@ soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m
 
 soak-tests: setup ## the tests that take long
 	$(WORKSPACE) $(WORKSPACE_TEST) -tags soak -run Soak -timeout 30m -count 1 -v $(ALL)
+
+SIM := scripts/scratch.sh go -C internal/above/lab/sim test -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
+
+sim: postgres ## random histories on fake time: make sim DURATION=10m WITH=flows,kills; one history with its logs: HISTORY=file
+	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run 'TestKnown|TestSearch' -known -duration $(DURATION) -with '$(WITH)') $(FLAGS)
+
+sim-gate: postgres ## puts old faults back, one at a time, and searches for each: make sim-gate DURATION=3m
+	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)
 
 saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/above/lab/sagagate

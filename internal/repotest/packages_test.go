@@ -5,6 +5,7 @@ package repotest
 var packages = []string{
 	// Basics
 	"internal/clip",
+	"internal/slowlock",
 	"internal/retry",
 	"internal/input",
 	"internal/consoleurl",
@@ -179,8 +180,10 @@ var packages = []string{
 	"internal/above/lab/drill/worker",
 	"internal/above/lab/drill",
 	"internal/above/lab/drill/cmd",
+	"internal/above/lab/overlay",
 	"internal/above/lab/sagagate",
 	"internal/above/recalltest",
+	"internal/above/lab/sim",
 	"internal/above/lab/topicmodel",
 	"internal/above/lab/flowmodel",
 	"internal/repotest",

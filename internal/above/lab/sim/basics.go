@@ -1,0 +1,85 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+)
+
+// basics is in every history: an outbox, and two owners. The handler of orders has its effects once, and that of mail at
+// least once.
+var basics = feature{
+	name: "basics",
+	settings: map[string]string{
+		"handlers": "1 1 2 3", "relays": "1 1 2", "admins": "1 1 1 2", "driver": "pgx sql", "pool": "8 8 4",
+		"poll": "5s 1s 20s", "read": "1000 2", "lag": "100000 100000 2", "claim": "30s 5s", "ack-wait": "30s 5s", "dedupe": "2m 2m 10s",
+	},
+	words: map[string]string{
+		"moment": "10ms 300ms 1s 2s 6s", "consumer": "orders orders mail", "subscription": "orders mail", "outbox": "_",
+		"process": "handler1 handler1 handler2 relay-alpha1 relay-alpha1 admin-alpha1", "script": "_ _",
+	},
+	ops: []op{
+		{"write {new} to={orders|orders|mail} " + eventArguments, 8, func(w *world, l line) bool { return w.write(l, cmp.Or(l.arg("to"), "orders")) }},
+		{"wait {3s|11s|16s|31s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
+	},
+	start: func(w *world) {
+		w.addOutbox("alpha")
+		for n := range number(w.settings["handlers"]) {
+			w.addProcess(fmt.Sprint("handler", n+1), runService)
+		}
+		w.addReader(&reader{name: "orders", once: true, owes: w.ownerOf("orders")})
+		w.addReader(&reader{name: "mail", owes: w.ownerOf("mail")})
+	},
+	subscriptions: func(_ *world, i *instance) []mesh.Subscription {
+		subs := i.handlers("mail", "mail", false)
+		if i.settings["owner"] == "absent" {
+			return subs
+		}
+		for _, s := range i.handlers("orders", "orders", true) {
+			s.Name = i.settings["owner"]
+			subs = append(subs, s)
+		}
+		return subs
+	},
+	heal: func(w *world) {
+		for _, name := range slices.Sorted(maps.Keys(*stateOf[openTxs](w))) {
+			w.endTx(name, true)
+		}
+	},
+	repair: replayAll,
+	safety: func(w *world, f *facts) {
+		checkEffects(w, f)
+		checkAttempts(w, f)
+	},
+	atRest: func(w *world, f *facts) {
+		checkProgress(w, f)
+		checkRows(w, f)
+	},
+	finish: checkTraces,
+}
+
+// replayAll replays the dead letters of all outboxes. It skips those that no replay can help.
+func replayAll(w *world) {
+	f := w.gather()
+	hopeless := func(mark string) bool { e := w.event(mark); return e != nil && e.Script == "bad" }
+	for db, rows := range f.rows {
+		for _, row := range filter(rows, exhausted) {
+			if hopeless(row.TraceId) {
+				w.skip(db, row)
+			} else {
+				w.replay(db, row, true)
+			}
+		}
+	}
+	for _, letter := range f.letters {
+		if r := w.reader(letter.Subscription); r != nil && r.owner != nil {
+			for _, db := range w.databases {
+				w.decideLetter(w.admin(db), letter, hopeless(letter.TraceId))
+			}
+		}
+	}
+}

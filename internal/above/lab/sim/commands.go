@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+// commands enqueues compensation commands in writers' transactions. Their executor follows scripts too.
+var commands = feature{
+	name: "commands",
+	ops: []op{
+		{"command {new} in={outbox} script={script} tx={tx}", 5, enqueue},
+		{"skip-command {mark}", 1, onCommand(func(api *client.Client, c *commandRecord) error {
+			_, err := api.SkipCommand(call(), c.id, client.Action{Reason: "the history says so"})
+			c.skipped = c.skipped || !refused(err)
+			return err
+		})},
+		{"replay-command {mark}", 1, onCommand(replayCommand)},
+	},
+	workers: func(_ *world, i *instance, m *mesh.Mesh) []func(context.Context) error {
+		m.Handle(command.Bridge(command.Commands{Mesh: m}))
+		x := command.NewExecutor(m, command.ExecutorConfig{Timeout: handlerTimeout, ClaimTimeout: 30 * time.Second, DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: 4 * time.Second}})
+		x.Handle(command.On("refunds", "refund", func(ctx context.Context, d command.Delivery[payload]) error {
+			return i.perform(ctx, "executor", mesh.Delivery[payload]{Event: mesh.Event{ID: d.ID}, Data: d.Data}, nil)
+		}))
+		return []func(context.Context) error{x.Run, command.Sweeper{Mesh: m, Logger: i.log}.Run}
+	},
+	repair: func(w *world) {
+		for _, c := range *stateOf[commandRecords](w) {
+			if shown, err := w.admin(w.databases[0]).GetCommand(call(), c.id); err == nil && shown.Status == client.CommandStatusFailed && shown.NextRetryAt.IsZero() {
+				_ = replayCommand(w.admin(w.databases[0]), c) // the next round tries again
+			}
+		}
+	},
+	safety: func(w *world, f *facts) {
+		for _, c := range *stateOf[commandRecords](w) {
+			if !c.committed && len(f.runsOf("executor", c.mark)) > 0 {
+				w.fail("unwanted", "executor", "it got %s, whose transaction has not committed", c.mark)
+			}
+		}
+	},
+	atRest: checkCommands,
+}
+
+type commandRecord struct {
+	mark, id           string
+	committed, skipped bool
+}
+
+type commandRecords []*commandRecord
+
+func enqueue(w *world, l line) bool {
+	c, list := &commandRecord{mark: l.target()}, stateOf[commandRecords](w)
+	*list = append(*list, c)
+	p := newPayload(c.mark, "command", l.arg("script"))
+	if p.Script == "bad" {
+		p.Script = "poison"
+	}
+	return w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
+		written, err := command.Write(ctx, outbox.New(nil), tx, command.Command{
+			Consumer: "refunds", Type: "refund", AggregateType: "order", AggregateID: p.Aggregate, IdempotencyKey: c.mark, TraceID: c.mark,
+			Payload: must(json.Marshal(p)), MaxAttempts: maxAttempts,
+		})
+		c.id = written.Command.ID
+		return err
+	}, func() { c.committed = true })
+}
+
+func onCommand(act func(*client.Client, *commandRecord) error) func(*world, line) bool {
+	return func(w *world, l line) bool {
+		list := filter(*stateOf[commandRecords](w), func(c *commandRecord) bool { return c.mark == l.target() && c.committed })
+		return len(list) > 0 && act(w.admin(w.databases[0]), list[0]) == nil
+	}
+}
+
+func replayCommand(api *client.Client, c *commandRecord) error {
+	_, err := api.ReplayCommand(call(), c.id, client.ReplayAction{ResetRetries: true})
+	return err
+}
+
+// checkCommands: each committed command succeeds, and is shown as succeeded only then.
+func checkCommands(w *world, f *facts) {
+	for _, c := range filter(*stateOf[commandRecords](w), func(c *commandRecord) bool { return c.committed && !c.skipped }) {
+		succeeded := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.succeeded })
+		shown, err := w.admin(w.databases[0]).GetCommand(call(), c.id)
+		switch {
+		case w.skippedMark(c.mark), succeeded && w.wipedSince(w.began), w.phase == healed && shown.Status == client.CommandStatusFailed:
+		case !succeeded || shown.Status != client.CommandStatusSucceeded:
+			f.expect("lost", "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package sim
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+
+	"jetmesh/admin/client"
+)
+
+// decisions are an operator's actions on single events and in bulk. They aim at any row that has a mark's trace id:
+// copies, edited events, and the requests, replies and timers of flows.
+var decisions = feature{
+	name: "decisions", needs: []string{"failures"},
+	ops: []op{
+		{"replay {mark} pick={|1|2} reset={|yes}", 3, onRow(func(w *world, l line, db *database, row client.Event) bool {
+			return w.replay(db, row, l.arg("reset") != "")
+		})},
+		{"skip {mark} pick={|1|2}", 3, onRow(func(w *world, _ line, db *database, row client.Event) bool { return w.skip(db, row) })},
+		{"edit {mark} pick={|1|2}", 2, onRow(edit)},
+		{"mark-failed {mark} pick={|1|2}", 1, onRow(markFailed)},
+		{"replay-letter {mark} pick={|1} at={outbox}", 2, onLetter(false)},
+		{"discard-letter {mark} pick={|1} at={outbox}", 1, onLetter(true)},
+		{"replay-all {consumer} at={outbox}", 2, replayConsumer},
+		{"give-up {consumer} at={outbox}", 1, giveUp},
+	},
+	safety: checkDecisions,
+}
+
+// A decision keeps an owner from running an event, until the next one.
+type decision struct {
+	consumer, mark, eventID string
+	since                   time.Time
+	edited                  bool
+}
+
+type decisionState struct {
+	standing []decision
+	skipped  []string
+}
+
+// onRow picks one of a mark's rows, and prefers those that are not handled.
+func onRow(act func(*world, line, *database, client.Event) bool) func(*world, line) bool {
+	return func(w *world, l line) bool {
+		var rows []client.Event
+		homes := map[string]*database{}
+		for _, db := range w.databases {
+			list, _ := all(w.admin(db).Events(call(), client.ListEventsParams{TraceId: l.target()})) // an outbox that does not answer has no target
+			for _, row := range slices.Backward(list) {
+				rows, homes[row.Id] = append(rows, row), db
+			}
+		}
+		if open := filter(rows, func(row client.Event) bool { return row.Status != client.EventStatusDispatched }); len(open) > 0 {
+			rows = open
+		}
+		if len(rows) == 0 {
+			return false
+		}
+		row := rows[number(l.arg("pick"))%len(rows)]
+		return act(w, l, homes[row.Id], row)
+	}
+}
+
+func (w *world) replay(db *database, row client.Event, reset bool) bool {
+	w.lift(row.Consumer, row.TraceId)
+	_, err := w.admin(db).ReplayEvent(call(), row.Id, client.ReplayAction{ResetRetries: reset})
+	return err == nil
+}
+
+// lift ends the skips of a mark, or of all marks, because an operator may have overruled them.
+func (w *world) lift(consumer, mark string) {
+	state := stateOf[decisionState](w)
+	state.standing = filter(state.standing, func(d decision) bool { return d.edited || d.consumer != consumer || d.mark != mark && mark != anyMark })
+}
+
+func (w *world) skip(db *database, row client.Event) bool {
+	_, err := w.admin(db).SkipEvent(call(), row.Id, client.Action{Reason: "the history says so"})
+	return w.decided(row, false, err)
+}
+
+func edit(w *world, _ line, db *database, row client.Event) bool {
+	e := w.event(row.TraceId)
+	if e == nil || e.Script == "write" {
+		return false
+	}
+	edited := e.payload
+	edited.Edited = true
+	_, err := w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(edited)), Reason: "the history says so"})
+	for _, r := range w.readersOf(row.Consumer) {
+		if !refused(err) && (row.Replaces != "" || w.rebuilt()) { // another edited event
+			r.repeats[e.Mark]++
+		}
+	}
+	return w.decided(row, true, err)
+}
+
+func (w *world) decided(row client.Event, edited bool, err error) bool {
+	state := stateOf[decisionState](w)
+	if !refused(err) {
+		state.skipped = append(state.skipped, row.TraceId)
+		w.excuse(row.Consumer, row.TraceId, "an operator has skipped it")
+		w.disturb(row.TraceId)
+	}
+	if err == nil {
+		state.standing = append(state.standing, decision{row.Consumer, row.TraceId, row.Id, time.Now(), edited})
+	}
+	return err == nil
+}
+
+func markFailed(w *world, _ line, db *database, row client.Event) bool {
+	_, err := w.admin(db).FailEvent(call(), row.Id, client.FailAction{Reason: "the history says so"})
+	for _, r := range w.readersOf(row.Consumer) {
+		if !refused(err) { // its handler may be running, and the replay follows later events
+			r.repeats[anyMark]++
+			if !r.once {
+				r.repeats[row.TraceId]++
+			}
+		}
+	}
+	w.disturb(row.TraceId)
+	return err == nil
+}
+
+func onLetter(discard bool) func(*world, line) bool {
+	return func(w *world, l line) bool {
+		letters, _ := all(w.adminAt(l).DeadLetters(call()))
+		if letters = filter(letters, func(d client.DeadLetter) bool { return d.TraceId == l.target() }); len(letters) == 0 {
+			return false
+		}
+		return w.decideLetter(w.adminAt(l), letters[number(l.arg("pick"))%len(letters)], discard)
+	}
+}
+
+func (w *world) decideLetter(api *client.Client, letter client.DeadLetter, discard bool) bool {
+	if !discard {
+		w.lift(letter.Consumer, letter.TraceId)
+		_, err := api.ReplayDeadLetter(call(), letter.Seq, client.ReplayAction{ResetRetries: true})
+		return err == nil
+	}
+	_, err := api.DiscardDeadLetter(call(), letter.Seq, client.Action{Reason: "the history says so"})
+	if r := w.reader(letter.Subscription); r != nil && !refused(err) {
+		r.excused[letter.TraceId] = "an operator has discarded it"
+	}
+	return err == nil
+}
+
+// checkDecisions: an event that was skipped does not run, and a payload that was corrected does not come back.
+func checkDecisions(w *world, f *facts) {
+	for _, d := range stateOf[decisionState](w).standing {
+		for _, r := range f.runsOf(d.consumer, d.mark) {
+			switch late := r.began.After(d.since.Add(2*time.Second)) && !w.troubled(d.since, r.began); {
+			case late && r.eventID == d.eventID:
+				w.fail("overruled", d.consumer, "%s was skipped at %s, and ran at %s", d.mark, w.clock(d.since), w.clock(r.began))
+			case late && d.edited && !r.Edited:
+				w.fail("uncorrected", d.consumer, "%s was edited at %s, and ran with its first payload at %s", d.mark, w.clock(d.since), w.clock(r.began))
+			}
+		}
+	}
+}
+
+// skippedMark reports whether an operator may have skipped one of a mark's rows.
+func (w *world) skippedMark(mark string) bool {
+	return slices.Contains(stateOf[decisionState](w).skipped, mark)
+}

@@ -1,0 +1,124 @@
+package sim
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const (
+	maxAttempts    = 3
+	handlerTimeout = 8 * time.Second
+)
+
+var eventTypes = []string{"order.created", "order.renamed"}
+
+// handlers returns a reader's subscriptions, one for each type.
+func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Subscription) {
+	for _, kind := range eventTypes {
+		s := i.handler(reader, i.route(reader, consumer, kind), once)
+		s.MaxAttempts, s.Timeout, s.AckWait, s.Concurrency = maxAttempts, handlerTimeout, i.settings.duration("ack-wait"), 2
+		s.Backoff = mesh.Backoff{Base: time.Second, Cap: 4 * time.Second}
+		s.Ordered, s.HoldOnFailure = i.settings["ordered"] != "no", i.settings["ordered"] == "hold"
+		s.BatchSize, s.Limit = number(i.settings["batch"]), limitOf(i.settings)
+		subs = append(subs, s)
+	}
+	return subs
+}
+
+func (i *instance) handler(reader string, route mesh.Route[payload], once bool) mesh.Subscription {
+	pool := i.home()
+	switch {
+	case once && i.settings["driver"] == "sql":
+		return handleOnce(i, outbox.NewSQL(stdlib.OpenDBFromPool(pool)), reader, route, func(ctx context.Context, tx *sql.Tx, args ...any) error {
+			_, err := tx.ExecContext(ctx, insertEffect, args...)
+			return err
+		})
+	case once:
+		return handleOnce(i, outbox.New(pool), reader, route, addEffect)
+	case i.settings["batch"] == "0":
+		return mesh.Handle(route, func(ctx context.Context, d mesh.Delivery[payload]) error { return i.perform(ctx, reader, d, nil) })
+	}
+	return mesh.HandleBatch(route, func(ctx context.Context, b mesh.Batch[payload]) error {
+		for _, d := range b {
+			d.Fail(i.perform(ctx, reader, d.Delivery, nil))
+		}
+		return nil
+	})
+}
+
+// home is the database in which the handlers have their effects.
+func (i *instance) home() *pgxpool.Pool { return i.pools[i.world.database(i.settings["home"])] }
+
+func addEffect(ctx context.Context, tx pgx.Tx, args ...any) error {
+	_, err := tx.Exec(ctx, insertEffect, args...)
+	return err
+}
+
+func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route mesh.Route[payload], insert func(context.Context, Tx, ...any) error) mesh.Subscription {
+	one := func(ctx context.Context, tx Tx, d mesh.Delivery[payload]) error {
+		return i.perform(ctx, reader, d, func() error {
+			if d.Data.Script == "write" && reader == "orders" {
+				if _, err := box.Write(ctx, tx, childOf(&event{payload: d.Data}, nil).message()); err != nil {
+					return err
+				}
+			}
+			return insert(ctx, tx, reader, d.Data.Mark, d.Data.Edited, 1, time.Now())
+		})
+	}
+	if i.settings["batch"] == "0" {
+		return outbox.Handle(box, route, one)
+	}
+	return outbox.HandleBatch(box, route, func(ctx context.Context, tx Tx, b mesh.Batch[payload]) error {
+		for _, d := range b {
+			if err := one(ctx, tx, d.Delivery); err != nil {
+				d.Fail(err)
+				break
+			}
+		}
+		if len(b) > 1 {
+			i.world.acted("batches")
+		}
+		return nil
+	})
+}
+
+// childOf returns the event that the script "write" writes.
+func childOf(parent *event, home *database) *event {
+	return &event{
+		payload: newPayload(parent.Mark+"c", "child", ""), outbox: home, consumer: "mail", kind: eventTypes[0],
+		written: parent.written, committed: parent.written, parent: parent,
+	}
+}
+
+// perform notes a run in the journal, follows its script, and then has its effect, if any.
+func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[payload], effect func() error) (err error) {
+	if i.wire.isDead() {
+		return errUnreachable
+	}
+	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, sequence: d.Sequence, began: time.Now()}
+	earlier := 0
+	i.world.journal.add(func(j *journal) {
+		earlier = len(filter(j.runs, func(other *run) bool { return other.reader == reader && other.Mark == r.Mark }))
+		j.runs = append(j.runs, r)
+	})
+	err = errors.New("it panics")
+	defer func() {
+		if !i.wire.isDead() {
+			i.log.Info().Err(err).Msgf("%s has run %s", reader, r.Mark)
+			i.world.journal.add(func(*journal) { r.ended, r.succeeded = time.Now(), err == nil })
+		}
+	}()
+	if err = i.world.follow(ctx, d.Data, earlier); err == nil && effect != nil {
+		err = effect()
+	}
+	return err
+}

@@ -1,0 +1,41 @@
+package sim
+
+import (
+	"time"
+)
+
+// keys lets writers use two idempotency keys again and again.
+var keys = feature{name: "keys", words: map[string]string{"key": "_ k1 k2"}}
+
+// checkKey: a key makes one event while its row exists, and is taken only by an event.
+func (w *world) checkKey(e *event, existed bool) {
+	earlier := filter(w.events, func(o *event) bool {
+		return o != e && o.key != "" && o.key == e.key && o.outbox == e.outbox && (o.consumer == "") == (e.consumer == "")
+	})
+	if existed {
+		w.acted("keys")
+	}
+	if existed && len(earlier) == 0 {
+		w.fail("key-taken", "writer", "the key of %s is taken, but no event has had it", e.Mark)
+	}
+	for _, o := range earlier {
+		kept := w.settings.duration("retention")
+		if e.consumer == "" {
+			kept = w.shortestTopicRetention()
+		}
+		if !existed && o.void == "" && o.notBefore.IsZero() && time.Since(o.written) < kept-time.Second {
+			w.fail("key-reused", "writer", "%s was written, though %s has had its key since %s", e.Mark, o.Mark, w.clock(o.committed))
+		}
+	}
+}
+
+// twins lists the events that may stand in for e at a reader, because they have its key. The stream drops a twin of
+// another outbox, and an inbox remembers a key for longer than an outbox. A scheduled event may find its key taken.
+func (w *world) twins(r *reader, e *event) []*event {
+	return filter(w.events, func(o *event) bool {
+		if o == e || o.key == "" || o.key != e.key || o.void != "" || (o.consumer == "") != (e.consumer == "") {
+			return false
+		}
+		return o.consumer == e.consumer && o.kind == e.kind && (r.once || o.outbox != e.outbox) || !e.notBefore.IsZero() && o.outbox == e.outbox
+	})
+}

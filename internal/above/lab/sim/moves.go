@@ -1,0 +1,57 @@
+package sim
+
+import (
+	"cmp"
+	"context"
+	"strings"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// moves gives the consumer orders to a subscription of another name, and then deploys that name.
+var moves = feature{
+	name: "moves",
+	ops:  []op{{"move", 2, move}},
+	heal: func(w *world) {
+		for try := 0; stateOf[moveState](w).to != "" && !move(w, nil); try++ {
+			if try == 5 {
+				w.fail("unfinished", "move", "it keeps failing after all faults have ended: %v", stateOf[moveState](w).err)
+				return
+			}
+			time.Sleep(20 * time.Second)
+		}
+	},
+}
+
+type moveState struct {
+	to  string // of a move that has failed, and must be repeated
+	err error
+}
+
+func move(w *world, _ line) bool {
+	r, state := w.reader("orders"), stateOf[moveState](w)
+	if _, ok := w.observe().firstStart(func(s settings) bool { return s["owner"] == r.subscription }); !ok {
+		return false
+	}
+	state.to = cmp.Or(state.to, r.subscription+"x")
+	w.trouble("move").endIn(time.Minute)
+	state.err = w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error {
+		opts := outbox.MoveOptions{Inbox: outbox.Database{DB: i.home()}}
+		for _, db := range w.databases[1:] {
+			opts.Outboxes = append(opts.Outboxes, outbox.Database{DB: i.pools[db]})
+		}
+		_, err := op.Move(ctx, mesh.Move{From: r.subscription, To: state.to, Wait: 40 * time.Second}, opts)
+		return err
+	})
+	if state.err != nil {
+		if strings.Contains(state.err.Error(), "has no inbox note") { // refused before any change
+			state.to = ""
+		}
+		return false
+	}
+	r.subscription, state.to = state.to, ""
+	w.deploy("owner", r.subscription)
+	return true
+}

@@ -1,0 +1,96 @@
+package sim
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const adminHost = "admin.test"
+
+// admin returns a client of a running admin server of an outbox. Without one, its calls are refused.
+func (w *world) admin(db *database) *client.Client {
+	return must(client.New(client.Config{URL: "http://" + adminHost, Timeout: 20 * time.Second, Transport: adminTransport(w.instances("admin-" + db.name))}))
+}
+
+// adminAt returns a client of the admin server that a line names.
+func (w *world) adminAt(l line) *client.Client { return w.admin(w.database(l.arg("at"))) }
+
+type adminTransport []*instance
+
+func (servers adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer := httptest.NewRecorder()
+	if len(servers) == 0 || servers[0].serving.Load() == nil {
+		answer.WriteHeader(http.StatusMisdirectedRequest)
+		return answer.Result(), nil
+	}
+	r = r.Clone(r.Context())
+	if r.Host, r.RemoteAddr = adminHost, "127.0.0.1:1"; r.Body == nil {
+		r.Body = http.NoBody
+	}
+	servers[0].serving.Load().(http.Handler).ServeHTTP(answer, r)
+	if servers[0].wire.isDead() {
+		return nil, errUnreachable
+	}
+	if r.Method != http.MethodGet {
+		servers[0].log.Info().Msgf("%s %s: %d %.600s", r.Method, r.URL.RequestURI(), answer.Code, answer.Body)
+	}
+	return answer.Result(), nil
+}
+
+// refused reports that a call has certainly changed nothing. After any other error it may have gone either way.
+func refused(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Status >= 400 && e.Status < 500
+}
+
+// call is the context of an operator's call.
+func call() context.Context { return within(time.Minute) }
+
+// direct runs a command that connects to the servers itself, like `jetmesh subs`. Its connections can have the faults of
+// the process "operator".
+func (w *world) direct(db *database, command func(context.Context, *instance, outbox.Operator) error) error {
+	i := w.newInstance("operator")
+	defer i.wire.cut(true)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	i.cancel = cancel
+	armed := stateOf[operatorTraps](w)
+	for _, arm := range *armed {
+		arm(i)
+	}
+	*armed = nil
+	nc := must(i.connect())
+	defer nc.Close()
+	err := command(ctx, i, outbox.Operator{DB: i.pools[db], Mesh: must(mesh.New(nc, mesh.Config{Logger: i.log}))})
+	w.log.Info().Err(err).Msg("the command has ended")
+	return err
+}
+
+// operatorTraps wait for the next command.
+type operatorTraps []func(*instance)
+
+// names reports whether an answer mentions something.
+func names(answer any, name string) bool {
+	return strings.Contains(string(must(json.Marshal(answer))), name)
+}
+
+// awaitJob returns a job once it has ended.
+func awaitJob(api *client.Client, job client.Job, err error) (client.Job, error) {
+	for ctx := call(); err == nil && job.State == client.JobStateRunning; {
+		time.Sleep(500 * time.Millisecond)
+		if job, err = api.GetJob(ctx, job.Id); err != nil {
+			err = fmt.Errorf("the job may have run: %v", err)
+		}
+	}
+	return job, err
+}

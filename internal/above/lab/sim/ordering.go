@@ -1,0 +1,90 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// ordering makes the subscriptions ordered, with or without a hold on failure, and changes that while they run.
+var ordering = feature{
+	name:     "ordering",
+	settings: map[string]string{"ordered": "no yes yes hold hold"},
+	ops:      []op{{"reorder ordered={no|yes|hold}", 1, reorder}},
+	safety:   checkOrder,
+}
+
+// reorder changes the durables first, and then the code. Until both agree, a process follows the durable.
+func reorder(w *world, l line) bool {
+	to := l.arg("ordered")
+	if to == w.settings["ordered"] || !w.calmSince(time.Now()) {
+		return false
+	}
+	w.deploy("ordered", "no")
+	for _, r := range w.readers {
+		r.orderedSince = time.Time{}
+	}
+	for _, r := range filter(w.readers, func(r *reader) bool { return r.name != "hook" }) {
+		ordered, hold := to != "no", to == "hold" && r.owner == nil
+		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered, HoldOnFailure: &hold}, 30*time.Second)
+		})
+		if err != nil {
+			return false
+		}
+	}
+	w.deploy("ordered", to)
+	for _, r := range w.readers {
+		if r.holds = to == "hold" && r.owner == nil; to != "no" && r.name != "hook" {
+			r.orderedSince = time.Now()
+		}
+	}
+	return true
+}
+
+// checkOrder: an ordered reader has the first effects of an aggregate in the order of their commits, one at a time. Any
+// reader can tell the older of two events by its sequence.
+func checkOrder(w *world, f *facts) {
+	for _, r := range w.readers {
+		for _, a := range w.events {
+			for _, b := range w.events {
+				if precedes(a, b) {
+					checkPair(w, f, r, a, b)
+				}
+			}
+		}
+	}
+}
+
+// precedes reports whether the manual promises an order for two events.
+func precedes(a, b *event) bool {
+	return a.void == "" && b.void == "" && a.outbox == b.outbox && a.Aggregate == b.Aggregate && a.consumer == b.consumer &&
+		a.parent == nil && a.notBefore.IsZero() && b.notBefore.IsZero() && a.committed.Before(b.written)
+}
+
+func checkPair(w *world, f *facts, r *reader, a, b *event) {
+	runsA, runsB := f.runsOf(r.name, a.Mark), f.runsOf(r.name, b.Mark)
+	if len(runsA) == 0 || len(runsB) == 0 || r.name == "hook" || r.excused[a.Mark] != "" || len(w.twins(r, a)) > 0 {
+		return
+	}
+	if first, second := runsA[0], runsB[0]; first.sequence > second.sequence && second.sequence > 0 && !second.Edited && !w.rebuilt() {
+		w.fail("sequence", r.name, "%s committed before %s, but has the sequence %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
+	}
+	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) || r.repeats[anyMark] > 0 || a.consumer == "" && w.joinedApart(f, r, a, b) {
+		return
+	}
+	w.acted("ordering")
+	gaveUp := len(runsA) >= maxAttempts && a.Script != "postpone" || a.Script == "poison" || a.Script == "bad"
+	if gaveUp && !r.holds || r.owner != nil && w.history.has("wipe") {
+		return
+	}
+	place := func(e *event) int {
+		return slices.IndexFunc(f.effects, func(x effect) bool { return x.Reader == r.name && x.Mark == e.Mark })
+	}
+	if i, j := place(a), place(b); j >= 0 && i > j {
+		w.fail("order", r.name, "%s committed before %s, but had its effect at %s, and the other at %s", a.Mark, b.Mark, w.clock(f.effects[i].At), w.clock(f.effects[j].At))
+	}
+}

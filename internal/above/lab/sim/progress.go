@@ -1,0 +1,83 @@
+package sim
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+)
+
+// checkProgress: each reader has handled what it shall, or waits for a reason that the history explains.
+func checkProgress(w *world, f *facts) {
+	for _, r := range w.readers {
+		for _, e := range w.events {
+			if w.duty(f, r, e) != shall || len(f.effectsOf(r.name, e.Mark)) > 0 {
+				continue
+			}
+			if why := w.waits(f, r, e); why != "" && w.phase == healed {
+				f.waiting = append(f.waiting, fmt.Sprintf("%s of %s %s", e.Mark, r.name, why))
+				continue
+			}
+			rule := map[phase]string{healed: "stuck", repaired: "lost"}[w.phase]
+			f.expect(rule, r.name, "it has not handled %s, after %d runs; %s", e.Mark, len(f.runsOf(r.name, e.Mark)), f.describe(r, e))
+		}
+	}
+}
+
+// waits returns why a reader has not handled an event, or "" if it should have.
+func (w *world) waits(f *facts, r *reader, e *event) string {
+	if why := w.waitsItself(f, r, e); why != "" {
+		return why
+	}
+	for _, other := range w.events {
+		why := w.waitsItself(f, r, other)
+		if other == e || why == "" {
+			continue
+		}
+		if why == "is postponed" && w.settings["lag"] != "100000" && w.history.has("ordered") { // its followers count as lag
+			return "is postponed"
+		}
+		if other.Aggregate == e.Aggregate && w.history.has("ordered") && (why == "is postponed" || w.history.has("ordered=hold")) {
+			return "waits behind " + other.Mark + ", which " + why
+		}
+	}
+	if owner := w.reader(r.consumer()); owner != nil && owner != r && len(f.effectsOf(owner.name, e.Mark)) == 0 {
+		return w.waits(f, owner, e) // the event may not be in the stream yet
+	}
+	return ""
+}
+
+func (w *world) waitsItself(f *facts, r *reader, e *event) string {
+	switch {
+	case r.stopped != "":
+		return "is " + r.stopped
+	case f.isDead(r, e):
+		return "is a dead letter"
+	case e.Script == "postpone" && !w.mended.Load() && len(f.runsOf(r.name, e.Mark)) > 0:
+		return "is postponed"
+	}
+	return ""
+}
+
+func (f *facts) rowsOf(consumer string, e *event) []client.Event {
+	return filter(f.rows[e.outbox], func(row client.Event) bool { return row.Consumer == consumer && row.TraceId == e.Mark })
+}
+
+func (f *facts) isDead(r *reader, e *event) bool {
+	if r.owner == nil {
+		return slices.ContainsFunc(f.rowsOf(r.name, e), exhausted)
+	}
+	return slices.ContainsFunc(f.letters, func(l client.DeadLetter) bool { return l.Subscription == r.subscription && l.TraceId == e.Mark })
+}
+
+func (f *facts) describe(r *reader, e *event) string {
+	var states []string
+	for _, row := range f.rowsOf(r.consumer(), e) {
+		states = append(states, strings.TrimSpace(fmt.Sprint(row.Status, " ", row.ErrorCode)))
+	}
+	if len(states) == 0 {
+		return "it has no row"
+	}
+	return "its row is " + strings.Join(states, ", and ")
+}

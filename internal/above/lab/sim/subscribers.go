@@ -1,0 +1,81 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// A registration is one subscription of a consumer to a type, or its end.
+type registration struct {
+	consumer, kind  string
+	asked, answered time.Time
+	from            time.Time // zero for the oldest event
+	fromNow, ends   bool
+	sure            bool // it was answered, and has changed something
+}
+
+type topicState struct {
+	registrations []registration
+	shortest      time.Duration // of the retentions that operators have set
+}
+
+func (w *world) register(r registration, changed bool, err error) bool {
+	if r.answered, r.sure = time.Now(), changed && err == nil; !refused(err) {
+		state := stateOf[topicState](w)
+		state.registrations = append(state.registrations, r)
+	}
+	return r.sure
+}
+
+// registrations lists those of a consumer and type, by operators and in code, oldest first.
+func (w *world) registrations(f *facts, consumer, kind string) []registration {
+	list := filter(stateOf[topicState](w).registrations, func(r registration) bool { return r.consumer == consumer && r.kind == kind })
+	setting := strings.TrimPrefix(kind, "order.")
+	if consumer != "report" || w.settings[setting] == "no" {
+		return list
+	}
+	code := registration{asked: w.began, answered: time.Now(), fromNow: w.settings[setting] == "now"}
+	if start, ok := f.firstStart(func(s settings) bool { return s[setting] != "no" }); ok {
+		code.answered = start.started
+		code.sure = !slices.ContainsFunc(list, func(r registration) bool { return r.asked.Before(start.started) })
+		if !w.troubled(start.began.Add(-2*time.Second), start.began.Add(-2*time.Second)) { // no earlier process can have tried
+			code.asked = start.began
+		}
+	}
+	if code.fromNow {
+		code.from = code.asked
+	}
+	list = append(list, code)
+	slices.SortFunc(list, func(a, b registration) int { return a.answered.Compare(b.answered) })
+	return list
+}
+
+// subscriberDuty says whether a consumer gets a published event.
+func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
+	const slack = 6 * time.Second // a start from now may take events of the 5 s before it
+	skew := w.settings.duration("skew").Abs()
+	for _, r := range w.registrations(f, consumer, e.kind) {
+		start := r.from
+		if r.fromNow {
+			start = r.answered
+		}
+		kept := e.entered().Add(w.shortestTopicRetention() - slack - skew).After(r.answered)
+		secure := !w.wipedSince(r.asked) || !w.troubled(r.answered, r.answered.Add(5*time.Second))
+		switch {
+		case r.ends:
+			d = min(d, may)
+		case r.sure && secure && kept && e.entered().After(start):
+			d = shall
+		case e.entered().After(r.from.Add(-slack - skew)), !e.notBefore.IsZero(), w.wipedSince(r.asked), w.rebuilt():
+			d = max(d, may)
+		}
+	}
+	return d
+}
+
+// joinedApart reports whether a reader may have subscribed to the types of two events at different times, or anew.
+func (w *world) joinedApart(f *facts, r *reader, a, b *event) bool {
+	first, second := w.registrations(f, r.consumer(), a.kind), w.registrations(f, r.consumer(), b.kind)
+	return len(first) != 1 || len(second) != 1 || !first[0].answered.Equal(second[0].answered)
+}

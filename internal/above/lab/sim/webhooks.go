@@ -1,0 +1,175 @@
+package sim
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"net/http"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+// webhooks sends a consumer's events to a partner's endpoint, whose receiver follows their scripts.
+var webhooks = feature{
+	name:     "webhooks",
+	settings: map[string]string{"hooked": "none orders orders orders mail", "hook-ordered": "no yes", "hook-queue": "no yes"},
+	words:    map[string]string{"process": "sender1", "subscription": "hook"},
+	ops: []op{
+		{"disable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), false) }},
+		{"enable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), true) }},
+		{"replay-hook failed={|yes} at={outbox}", 1, replayHook},
+	},
+	start:  startWebhooks,
+	booted: createEndpoint,
+	repair: func(w *world) {
+		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
+			w.switchEndpoint(w.admin(w.databases[0]), true)
+		}
+	},
+}
+
+type hookState struct {
+	id       string
+	created  time.Time
+	disabled []*span
+}
+
+func startWebhooks(w *world) {
+	consumer, state := w.settings["hooked"], stateOf[hookState](w)
+	if consumer == "none" {
+		return
+	}
+	w.addProcess("sender1", func(ctx context.Context, i *instance) error {
+		return mesh.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
+			return must(endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: i.meshConfig(mesh.RoleWebhook), Client: i.webhookClient()})).Run(ctx)
+		})
+	})
+	w.addReader(&reader{name: "hook", owner: func() string { return consumer }, owes: func(f *facts, e *event) duty {
+		d := w.ownerOf(consumer)(f, e)
+		outlasted := slices.ContainsFunc(state.disabled, func(s *span) bool { // an endpoint keeps its events as long as the outbox does
+			return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > w.settings.duration("retention")
+		})
+		lagged := w.settings.duration("stream-retention") < time.Hour && !w.isHealthy(&instance{name: "sender1"}, e.written)
+		if state.id == "" || e.written.Before(state.created) || w.wipedSince(w.began) || outlasted || lagged || len(w.twins(w.reader(consumer), e)) > 0 {
+			return min(d, may)
+		}
+		return d
+	}})
+}
+
+func createEndpoint(w *world) {
+	r, state := w.reader("hook"), stateOf[hookState](w)
+	if r == nil {
+		return
+	}
+	if w.settings["hook-queue"] == "yes" {
+		check(w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+			_, err := op.Mesh.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+			return err
+		}))
+	}
+	e := must(w.admin(w.databases[0]).CreateWebhookEndpoint(call(), client.WebhookEndpointInput{
+		Name: "partner", Url: "http://" + partnerHost + "/", Consumers: []string{r.consumer()}, Secret: "the secret of a simulated partner",
+		MaxRetries: maxAttempts, Ordered: w.settings["hook-ordered"] == "yes", RequestTimeoutSeconds: int(handlerTimeout.Seconds()),
+	}))
+	time.Sleep(time.Second)
+	state.id, state.created, r.subscription = e.Id, time.Now(), e.Subscription
+}
+
+const partnerHost = "partner.test"
+
+// webhookClient reaches the receiver through memory, whatever the address.
+func (i *instance) webhookClient() webhook.ClientConfig {
+	return webhook.ClientConfig{AllowedHosts: []string{partnerHost}, Resolver: &sibling.Network{
+		Address: netip.MustParseAddr("192.0.2.1"),
+		Dial: func() (net.Conn, error) {
+			return i.wire.dial(httpProtocol, func() (net.Conn, error) {
+				near, far := net.Pipe()
+				go i.world.receive(far)
+				return near, nil
+			})
+		},
+	}}
+}
+
+// receive is the partner's server.
+func (w *world) receive(conn net.Conn) {
+	defer conn.Close()
+	partner := &instance{world: w, name: "partner", wire: new(wire), log: w.log}
+	for in := bufio.NewReader(conn); ; {
+		r, err := http.ReadRequest(in)
+		if err != nil {
+			return
+		}
+		d := mesh.Delivery[payload]{Event: mesh.Event{ID: r.Header.Get(webhook.HeaderEventID)}}
+		body, err := io.ReadAll(r.Body)
+		if err != nil {
+			return
+		}
+		check(json.Unmarshal(body, &d.Data))
+		if d.Data.Script == "panic" || d.Data.Script == "postpone" { // a receiver can do neither
+			d.Data.Script = "flaky"
+		}
+		w.acted("webhooks")
+		answer := http.Response{StatusCode: http.StatusNoContent, ProtoMajor: 1, ProtoMinor: 1}
+		if err := partner.perform(context.Background(), "hook", d, nil); errors.As(err, new(*mesh.PermanentError)) {
+			answer.StatusCode = http.StatusUnprocessableEntity
+		} else if err != nil {
+			answer.StatusCode = http.StatusInternalServerError
+		}
+		if answer.Write(conn) != nil {
+			return
+		}
+	}
+}
+
+func (w *world) switchEndpoint(api *client.Client, on bool) bool {
+	r, state := w.reader("hook"), stateOf[hookState](w)
+	if r == nil || r.stopped == "paused" {
+		return false
+	}
+	if !on {
+		_, err := api.DisableWebhookEndpoint(call(), state.id, client.Action{Reason: "the history says so"})
+		if !refused(err) {
+			r.stopped, state.disabled = "disabled", append(state.disabled, &span{from: time.Now()})
+		}
+		return err == nil
+	}
+	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
+	if err == nil || w.wipedSince(w.began) && refused(err) { // only `topology restore` brings an endpoint back
+		r.stopped = ""
+		for _, s := range state.disabled {
+			s.end()
+		}
+	}
+	return err == nil
+}
+
+func replayHook(w *world, l line) bool {
+	r, api := w.reader("hook"), w.adminAt(l)
+	if r == nil {
+		return false
+	}
+	job, err := api.ReplayToWebhookEndpoint(call(), stateOf[hookState](w).id, client.WebhookReplay{From: w.began.Add(-time.Hour), FailedOnly: l.arg("failed") != ""})
+	job, err = awaitJob(api, job, err)
+	for _, e := range w.events {
+		if !refused(err) && l.arg("failed") == "" {
+			r.repeats[e.Mark]++
+		}
+	}
+	return job.Done > 0
+}
