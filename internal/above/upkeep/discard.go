@@ -27,19 +27,23 @@ func Discard(ctx context.Context, m *mesh.Mesh, seq uint64, by string) error {
 func skipAtTap(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by string) error {
 	engine := meshaccess.Engine(m)
 	to, err := engine.Registry.Destination(ctx, letter.Subscription)
+	for hops := 0; err == nil && to.Durable == nil && to.Floor != nil && to.Floor.RenamedTo != "" && hops < 10; hops++ {
+		to, err = m.Subscription(ctx, to.Floor.RenamedTo)
+	}
 	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindTap {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	rec, revision, err := engine.Ledger.Record(ctx, letter.Subscription, letter.ID)
+	rec, revision, err := engine.Ledger.Record(ctx, to.Name, letter.ID)
 	if err != nil || rec == nil || rec.Status != mesh.RecordFailed || !rec.Exhausted || rec.Generation != letter.Generation {
 		return err
 	}
+	rec.Generation++ // so that a redelivery does not run the handler
 	rec.Status, rec.Exhausted, rec.NextRetryAt = mesh.RecordSkipped, false, time.Time{}
 	rec.DecidedBy, rec.Reason, rec.UpdatedAt = by, "its dead letter was discarded", m.Now()
-	if _, err := engine.Ledger.Store(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) { // somebody has just replayed it
+	if err := engine.Ledger.DecideAt(ctx, &to, rec, revision); !errors.Is(err, mesh.ErrConflict) { // somebody has just replayed it
 		return err
 	}
 	return nil

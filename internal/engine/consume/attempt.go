@@ -16,6 +16,7 @@ import (
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	uninterrupted := d.interruptions == d.r.interruptions()
+	d.checkNotCalled(d.failure)
 	switch {
 	case f == nil && d.record == nil && uninterrupted:
 		o := d.outcome()

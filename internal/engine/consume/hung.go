@@ -5,7 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/roster"
+	"jetmesh/mesh/event"
 )
 
 // hungCheckInterval is how often a process checks for hung handlers to report.
@@ -30,6 +32,29 @@ func (h *hungHandlers) remove(d *delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	delete(h.running, d)
+}
+
+func (h *hungHandlers) has(eventID string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for d := range h.running {
+		if d.event.ID == eventID {
+			return true
+		}
+	}
+	return false
+}
+
+// checkNotCalled judges a run that has waited for another run's inbox note. If that is a hung handler of this process,
+// the event is at fault, and must end as a dead letter.
+func (d *delivery) checkNotCalled(f *invoke.Failure) {
+	switch {
+	case f == nil || !f.NotCalled:
+	case d.r.hung.has(d.event.ID):
+		f.Code, f.Postponed, f.Delay = event.CodeTimeout, false, -1
+	default:
+		d.r.log.Warn().Str("event_id", d.event.ID).Str("error", f.Text).Msg("an event has waited too long for its inbox note, trying again")
+	}
 }
 
 // describe counts the handlers and names the oldest. found is false if there are none.

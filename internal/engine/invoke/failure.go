@@ -24,6 +24,7 @@ type Failure struct {
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
 	Outage     bool          // postponed with [sibling.ErrOutage]
+	NotCalled  bool          // postponed with [sibling.ErrNotCalled]
 
 	goType string // Go type of the error or panic value; empty for a plain text error
 	stack  string // stack trace of a panic
@@ -52,7 +53,7 @@ func classify(err error) *Failure {
 	}
 	if postponed := (*event.PostponedError)(nil); errors.As(err, &postponed) {
 		f.Delay, f.Postponed, f.Permanent = postponed.Delay, true, false
-		f.Outage = errors.Is(err, sibling.ErrOutage)
+		f.Outage, f.NotCalled = errors.Is(err, sibling.ErrOutage), errors.Is(err, sibling.ErrNotCalled)
 	}
 	return f
 }

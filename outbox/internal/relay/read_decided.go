@@ -26,7 +26,7 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		var due []*item
 		for _, it := range items {
 			again := r.republishesInOrder(it)
-			if _, reading := r.waiting[it.event.Consumer]; again && !reading && it.tracked == store.TrackRedeliver && !r.publisher.inFlight(it.event.ID) {
+			if _, reading := r.waiting[it.event.Consumer]; again && !reading && it.tracked == store.TrackRedeliver && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
 				r.routes.rereadWaiting([]string{it.event.Consumer}) // it may have been postponed before its owner became ordered
 			}
 			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
