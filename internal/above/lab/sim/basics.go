@@ -54,6 +54,7 @@ var basics = feature{
 	safety: func(w *world, f *facts) {
 		checkEffects(w, f)
 		checkAttempts(w, f)
+		checkOrder(w, f)
 	},
 	atRest: func(w *world, f *facts) {
 		checkProgress(w, f)

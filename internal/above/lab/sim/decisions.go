@@ -19,6 +19,11 @@ var decisions = feature{
 		{"skip {mark} pick={|1|2}", 3, onRow(func(w *world, _ line, db *database, row client.Event) bool { return w.skip(db, row) })},
 		{"edit {mark} pick={|1|2}", 2, onRow(edit)},
 		{"mark-failed {mark} pick={|1|2}", 1, onRow(markFailed)},
+		{"mark-dispatched {mark} pick={|1|2}", 1, onRow(func(w *world, _ line, db *database, row client.Event) bool {
+			_, err := w.admin(db).DispatchEvent(call(), row.Id, client.Action{Reason: "the history says so"})
+			return w.decided(row, false, err)
+		})},
+		{"drop-scheduled {mark} at={outbox}", 1, dropScheduled},
 		{"replay-letter {mark} pick={|1} at={outbox}", 2, onLetter(false)},
 		{"discard-letter {mark} pick={|1} at={outbox}", 1, onLetter(true)},
 		{"replay-all {consumer} at={outbox}", 2, replayConsumer},
@@ -79,16 +84,18 @@ func (w *world) skip(db *database, row client.Event) bool {
 }
 
 func edit(w *world, _ line, db *database, row client.Event) bool {
-	e := w.event(row.TraceId)
-	if e == nil || e.Script == "write" {
+	var fields map[string]any
+	shown, err := w.admin(db).GetEvent(call(), row.Id)
+	if err != nil || json.Unmarshal(shown.Payload, &fields) != nil || fields == nil || fields["script"] == "write" {
 		return false
 	}
-	edited := e.payload
-	edited.Edited = true
-	_, err := w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(edited)), Reason: "the history says so"})
+	if fields["edited"] = true; fields["cents"] != nil {
+		fields["cents"], fields["Script"] = price/2, ""
+	}
+	_, err = w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(fields)), Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
 		if !refused(err) && (row.Replaces != "" || w.rebuilt()) { // another edited event
-			r.repeats[e.Mark]++
+			r.repeats[row.TraceId]++
 		}
 	}
 	return w.decided(row, true, err)
@@ -121,25 +128,17 @@ func markFailed(w *world, _ line, db *database, row client.Event) bool {
 	return err == nil
 }
 
-func onLetter(discard bool) func(*world, line) bool {
-	return func(w *world, l line) bool {
-		letters, _ := all(w.adminAt(l).DeadLetters(call()))
-		if letters = filter(letters, func(d client.DeadLetter) bool { return d.TraceId == l.target() }); len(letters) == 0 {
-			return false
+// dropScheduled cancels a scheduled event of a mark, which may be a flow's deadline.
+func dropScheduled(w *world, l line) bool {
+	list, _ := all(w.adminAt(l).ScheduledEvents(call()))
+	if list = filter(list, func(row client.Event) bool { return row.TraceId == l.target() }); len(list) == 0 {
+		return false
+	}
+	_, err := w.adminAt(l).CancelScheduledEvent(call(), list[0].Id, client.Action{Reason: "the history says so"})
+	for _, r := range w.readers {
+		if !refused(err) {
+			r.excused[l.target()] = "an operator has cancelled it"
 		}
-		return w.decideLetter(w.adminAt(l), letters[number(l.arg("pick"))%len(letters)], discard)
-	}
-}
-
-func (w *world) decideLetter(api *client.Client, letter client.DeadLetter, discard bool) bool {
-	if !discard {
-		w.lift(letter.Consumer, letter.TraceId)
-		_, err := api.ReplayDeadLetter(call(), letter.Seq, client.ReplayAction{ResetRetries: true})
-		return err == nil
-	}
-	_, err := api.DiscardDeadLetter(call(), letter.Seq, client.Action{Reason: "the history says so"})
-	if r := w.reader(letter.Subscription); r != nil && !refused(err) {
-		r.excused[letter.TraceId] = "an operator has discarded it"
 	}
 	return err == nil
 }

@@ -7,9 +7,8 @@ import (
 // Twin returns a history that must end like h: the same, with other drivers, batches and numbers of processes. It returns
 // nil if h has races, because of faults, operators or keys that two outboxes share.
 func Twin(h History) History {
-	quiet := []*feature{&basics, &transactions, &failures, &scheduling, &ordering, &batches, &limits, &topics, &outboxes}
-	racing := []string{"subscribe", "unsubscribe", "add-type", "retain", "cancel", "reschedule", "set+created=now", "set+renamed=now"}
-	if slices.ContainsFunc(h.used(), func(f *feature) bool { return !slices.Contains(quiet, f) }) || slices.ContainsFunc(racing, h.has) ||
+	racing := []string{"subscribe", "unsubscribe", "add-type", "retain", "set+created=now", "set+renamed=now"}
+	if slices.ContainsFunc(h.used(), func(f *feature) bool { return !isQuiet(f) }) || slices.ContainsFunc(racing, h.has) ||
 		h.has("script=hang") || h.has("script=panic") || h.has("script=slow") { // a batch of mail would run again as a whole
 		return nil
 	}
@@ -21,4 +20,8 @@ func Twin(h History) History {
 		twin = append(twin, line{"set", pair[0]})
 	}
 	return twin
+}
+
+func isQuiet(f *feature) bool {
+	return slices.Contains([]*feature{&basics, &transactions, &failures, &ordering, &batches, &limits, &topics, &outboxes}, f)
 }

@@ -37,6 +37,10 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		panic(err)
 	case p.Script == "hang" && earlier == 0:
 		time.Sleep(2 * handlerTimeout)
+	case p.Script == "hang-on" && earlier == 0: // until it is mended
+		for !w.mended.Load() {
+			time.Sleep(time.Second)
+		}
 	case p.Script == "slow":
 		time.Sleep(2 * time.Second)
 	}

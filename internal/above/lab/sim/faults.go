@@ -13,8 +13,7 @@ var kills = feature{
 				if left--; left > 0 {
 					return arrives
 				}
-				i.cancel()
-				w.kills.Add(1)
+				i.noteKill()
 				return fatal
 			})
 		}},

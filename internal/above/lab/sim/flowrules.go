@@ -1,19 +1,11 @@
 package sim
 
 import (
-	"cmp"
-	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/admin/client"
-	"jetmesh/mesh"
-	"jetmesh/outbox"
-	"jetmesh/saga/flow"
 )
 
 type flowState struct {
@@ -41,78 +33,6 @@ func (w *world) disturb(mark string) {
 		state.disturbed = map[string]time.Time{}
 	}
 	state.disturbed[mark] = time.Now()
-}
-
-func startFlow(w *world, l line) bool {
-	r, state := &flowRecord{mark: l.target(), order: cmp.Or(l.arg("order"), "1"), script: l.arg("script"), began: time.Now()}, stateOf[flowState](w)
-	state.flows = append(state.flows, r)
-	exists, data := false, shipment{Mark: r.mark, Script: r.script, Cents: price}
-	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if ctx = mesh.WithTraceID(ctx, r.mark); w.settings["field"] == "amount" {
-			err = shipping[renamed](w.databases[0].pool).Start(ctx, tx, r.order, renamed(data))
-		} else {
-			err = shipping[shipment](w.databases[0].pool).Start(ctx, tx, r.order, data)
-		}
-		if exists = errors.Is(err, flow.ErrExists); exists {
-			return nil
-		}
-		return err
-	}, func() {
-		if !exists {
-			r.committed = time.Now()
-		}
-	})
-	return !r.committed.IsZero()
-}
-
-// ship publishes that a parcel has left, for an order or for a return with the same id.
-func ship(w *world, l line) bool {
-	e, state := shipped.New(l.target(), flow.None{}), stateOf[flowState](w)
-	e.AggregateType = cmp.Or(l.arg("of"), "order")
-	w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := outbox.New(nil).Publish(ctx, tx, e)
-		return err
-	}, func() {
-		if e.AggregateType == "order" {
-			state.parcels = append(state.parcels, &parcel{l.target(), time.Now()})
-		}
-	})
-	return false
-}
-
-// answerLater is a person's decision about a payment. A refusal takes back what the participant did, as the manual says.
-func answerLater(w *world, l line) bool {
-	mark, callers := l.target(), &stateOf[flowState](w).callers
-	caller, ok := callers.Load(mark)
-	if !ok || !slices.ContainsFunc(w.observe().effectsOf("money", mark), func(e effect) bool { return e.Amount > 0 }) {
-		return false
-	}
-	return w.transact(line{"answer", "in=" + w.settings["home"]}, func(ctx context.Context, tx pgx.Tx) error {
-		if l.arg("with") != "refusal" {
-			return flow.Answer(ctx, outbox.New(nil), tx, caller.(flow.Caller), flow.None{})
-		}
-		if err := addEffect(ctx, tx, "money", mark, false, -price, time.Now()); err != nil {
-			return err
-		}
-		return flow.Answer(ctx, outbox.New(nil), tx, caller.(flow.Caller), flow.Refused("a person says no"))
-	}, func() { callers.Delete(mark) })
-}
-
-func onFlow(act func(*client.Client, string) (client.FlowDetail, error)) func(*world, line) bool {
-	return func(w *world, l line) bool {
-		api := w.admin(w.databases[0])
-		list, _ := all(api.Flows(call(), client.ListFlowsParams{TraceId: l.target()}))
-		if len(list) == 0 {
-			return false
-		}
-		_, err := act(api, list[0].Id)
-		for _, r := range stateOf[flowState](w).flows {
-			if r.mark == l.target() && err == nil && l.verb() == "retry-flow" {
-				r.retried = time.Now()
-			}
-		}
-		return err == nil
-	}
 }
 
 // checkFlows: each flow ends, or is shown to an operator. When it has ended, the participants' books match its result.

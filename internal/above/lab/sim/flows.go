@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -30,10 +31,21 @@ var flows = feature{
 		{"undo-flow {mark}", 1, onFlow(func(api *client.Client, id string) (client.FlowDetail, error) {
 			return api.UndoFlow(call(), id, client.FlowDecision{Reason: "the history says so"})
 		})},
+		{"rebuild-flow", 1, func(w *world, _ line) bool {
+			answer, err := w.admin(w.databases[0]).RebuildSubscriber(call(), "flow-ship", client.TopicRebuildAction{From: "oldest", Force: true})
+			if r := w.readerOrStandIn("flow-ship"); !refused(err) {
+				r.stopped = "paused"
+				w.disturb(anyMark)
+				w.resume(r)
+			}
+			return answer.Done
+		}},
+		{"restore-payments {mark}", 1, restorePayments},
 		{"rename-field", 1, func(w *world, _ line) bool { return w.deploy("field", "amount") }},
 	},
 	subscriptions: flowSubscriptions,
 	repair: func(w *world) {
+		pauses.repair(w) // of a rebuild
 		api := w.admin(w.databases[0])
 		list, _ := all(api.Flows(call(), client.ListFlowsParams{State: client.FlowsDead})) // the next round tries again
 		for _, f := range list {
@@ -111,7 +123,7 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 			err := book(ctx, tx, "money", d.Data, d.Data.Cents)
 			switch script := d.Data.Script; {
 			case err != nil:
-			case script == "decline" && !w.mended.Load():
+			case script == "decline" && !stateOf[declined](w).twice(d.Data.Mark):
 				err = flow.Refused("no funds")
 			case script == "fail" && !w.mended.Load():
 				err = errScript
@@ -132,4 +144,12 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		subs[n+1].MaxAttempts, subs[n+1].Backoff, subs[n+1].Concurrency = maxAttempts, mesh.Backoff{Cap: 4 * time.Second}, 2
 	}
 	return subs
+}
+
+// declined has the marks whose payment was declined. Their next try succeeds.
+type declined struct{ marks sync.Map }
+
+func (d *declined) twice(mark string) bool {
+	_, again := d.marks.LoadOrStore(mark, true)
+	return again
 }

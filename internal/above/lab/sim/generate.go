@@ -15,8 +15,9 @@ func Generate(seed uint64, with ...string) History {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), words: map[string][]string{}}
 	names := append([]string{basics.name}, with...)
 	left := map[bool]int{false: 2 + g.IntN(4), true: g.IntN(3)}
+	calm := g.IntN(15) == 0 // so that some histories have a twin
 	for _, i := range g.Perm(len(features)) {
-		if f := features[i]; f != &basics && left[f.fault] > 0 {
+		if f := features[i]; f != &basics && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) {
 			left[f.fault]--
 			names = append(names, f.name)
 		}

@@ -14,7 +14,6 @@ var ordering = feature{
 	name:     "ordering",
 	settings: map[string]string{"ordered": "no yes yes hold hold"},
 	ops:      []op{{"reorder ordered={no|yes|hold}", 1, reorder}},
-	safety:   checkOrder,
 }
 
 // reorder changes the durables first, and then the code. Until both agree, a process follows the durable.

@@ -11,8 +11,8 @@ import (
 var outboxes = feature{
 	name:     "outboxes",
 	settings: map[string]string{"outboxes": "1 2 2 2 2 2 2 2", "home": "alpha beta"},
-	words:    map[string]string{"outbox": "beta", "process": "relay-beta1 admin-beta1"},
-	ops:      []op{{"ask at={outbox}", 2, ask}},
+	words:    map[string]string{"outbox": "beta", "process": "relay-beta1 admin-beta1 admin-beta2"},
+	ops:      []op{{"ask at={outbox}", 4, ask}},
 	start: func(w *world) {
 		if w.settings["outboxes"] == "2" {
 			w.addOutbox("beta")

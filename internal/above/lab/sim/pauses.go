@@ -56,7 +56,9 @@ func pause(w *world, l line) bool {
 	_, err := w.adminAt(l).PauseSubscription(call(), r.subscription, client.PauseAction{Until: time.Now().Add(24 * time.Hour)})
 	if !refused(err) {
 		r.stopped = cmp.Or(r.stopped, "paused")
-		w.disturb(anyMark)
+		if r.owes == nil { // it belongs to flows
+			w.disturb(anyMark)
+		}
 	}
 	if err == nil {
 		state.pauses = append(state.pauses, &span{of: r.name, from: time.Now()})

@@ -16,12 +16,12 @@ var refills = feature{
 func refill(w *world, l line) bool {
 	r, forget := w.readerOrStandIn(l.target()), l.arg("forget") != ""
 	var done outbox.Refilled
-	_ = w.direct(w.database(l.arg("at")), func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
+	err := w.direct(w.database(l.arg("at")), func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
 		opts := outbox.RefillOptions{ForgetNotes: forget, Inbox: outbox.Database{DB: i.home()}}
 		done, err = op.RefillWith(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
 	})
-	if r.repeats != nil {
+	if r.repeats != nil && (err != nil || done != outbox.Refilled{}) {
 		r.repeats[anyMark]++
 		for _, e := range w.events {
 			if forget || !r.once {

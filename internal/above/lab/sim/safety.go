@@ -3,6 +3,7 @@ package sim
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -44,16 +45,17 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 		switch {
 		case r.once && second.Sub(first) < w.settings.inboxRetention()-w.settings.duration("skew").Abs():
 			w.fail("twice", r.name, "%s had an effect at %s, and again at %s", e.Mark, w.clock(first), w.clock(second))
-		case !r.once && !w.troubled(first, second) && !w.sawHang(f, r):
+		case !r.once && !w.troubled(first, second) && !w.sawHang(f, r, e.Mark):
 			w.fail("repeated", r.name, "it handled %s at %s, and again at %s, without a fault", e.Mark, w.clock(first), w.clock(second))
 		}
 	}
 }
 
 // sawHang reports that a run has failed as a whole, which repeats it or the rest of its batch.
-func (w *world) sawHang(f *facts, r *reader) bool {
+func (w *world) sawHang(f *facts, r *reader, mark string) bool {
 	return slices.ContainsFunc(f.runs, func(run run) bool {
-		return run.reader == r.name && (run.Script == "hang" || w.history.has("batch") && (run.Script == "panic" || run.Script == "slow"))
+		return run.reader == r.name && (run.Mark == mark || w.history.has("batch") || w.history.has("rebatch")) &&
+			(strings.HasPrefix(run.Script, "hang") || (w.history.has("batch") || w.history.has("rebatch")) && (run.Script == "panic" || run.Script == "slow"))
 	})
 }
 
@@ -65,9 +67,9 @@ func checkAttempts(w *world, f *facts) {
 			continue
 		}
 		runs := f.runsOf(r.name, e.Mark)
-		if letter.ErrorCode == "crash_loop" && w.kills.Load() == 0 {
-			w.fail("crash", r.name, "%s is a crash loop after %d runs, but no process was killed", e.Mark, len(runs))
-		} else if len(runs) < maxAttempts && !w.sawHang(f, r) {
+		if letter.ErrorCode == "crash_loop" && w.kills.Load() < 2 { // it takes five starts without an outcome
+			w.fail("crash", r.name, "%s is a crash loop after %d runs, and %d kills", e.Mark, len(runs), w.kills.Load())
+		} else if len(runs) < maxAttempts && !w.sawHang(f, r, e.Mark) {
 			w.fail("attempts", r.name, "%s is a dead letter after %d of %d runs: %s: %.200s", e.Mark, len(runs), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
 		}
 	}

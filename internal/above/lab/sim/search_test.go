@@ -62,7 +62,26 @@ func (s *search) try(p *player, began time.Time) {
 	s.mu.Unlock()
 	h := Generate(seed, strings.FieldsFunc(*with, func(r rune) bool { return r == ',' })...)
 	r := p.judge(h)
+	if rest := s.withoutKnown(h, r.Violations); len(rest) < len(h) { // a known fault may hide another
+		other := p.judge(rest)
+		s.count(seed, rest, other, p, began)
+	}
+	s.count(seed, h, r, p, began)
+}
 
+// withoutKnown drops the lines without which a known fault cannot show, if one explains a violation.
+func (s *search) withoutKnown(h History, violations []Violation) History {
+	for _, k := range s.known {
+		if len(k.needs) > 0 && slices.ContainsFunc(violations, func(v Violation) bool { return k.Explains(h, v) }) {
+			last := strings.Split(k.needs[len(k.needs)-1], "|")
+			return filter(h, func(l line) bool { return !slices.ContainsFunc(last, History{l}.has) })
+		}
+	}
+	return h
+}
+
+// count notes a result, and shrinks the first failure of its kind.
+func (s *search) count(seed uint64, h History, r Result, p *player, began time.Time) {
 	s.mu.Lock()
 	s.histories, s.lasted = s.histories+1, s.lasted+r.Lasted
 	for i, a := range r.Acted {
