@@ -482,7 +482,7 @@ func TestKillBetweenCommitAndAck(t *testing.T) {
 	}
 }
 
-// A run that waits for another longer than its Timeout fails like any other, and its connection is free again.
+// A run that waits for another longer than its Timeout spends no attempt, and its connection is free again.
 func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 	t.Parallel()
 	env := effects(t)
@@ -491,12 +491,12 @@ func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	sub := quick(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, effect))
-	sub.Timeout, sub.MaxRetries = 500*time.Millisecond, 1000 // as long as somebody waits
+	sub.Timeout, sub.MaxRetries = 500*time.Millisecond, 1000 // on a busy machine, the last run may time out too
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(keyed("k"))[0].Row.ID
-	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != mesh.CodeTimeout {
-		t.Errorf("row %+v; want error code handler_timeout", row)
+	if row := env.AwaitStatus(id, outbox.StatusFailed); row.ErrorCode != mesh.CodeTimeout || row.RetryCount != 0 {
+		t.Errorf("row %+v; want error code handler_timeout, and no attempt spent", row)
 	}
 	rollback(t, stranger)
 	env.AwaitStatus(id, outbox.StatusDispatched)

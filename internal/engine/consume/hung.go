@@ -7,7 +7,6 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/jsx/roster"
-	"jetmesh/mesh/event"
 )
 
 // hungCheckInterval is how often a process checks for hung handlers to report.
@@ -51,7 +50,7 @@ func (d *delivery) checkNotCalled(f *invoke.Failure) {
 	switch {
 	case f == nil || !f.NotCalled:
 	case d.r.hung.has(d.event.ID):
-		f.Code, f.Postponed, f.Delay = event.CodeTimeout, false, -1
+		f.Postponed, f.Delay = false, -1
 	default:
 		d.r.log.Warn().Str("event_id", d.event.ID).Str("error", f.Text).Msg("an event has waited too long for its inbox note, trying again")
 	}

@@ -55,6 +55,9 @@ func classify(err error) *Failure {
 		f.Delay, f.Postponed, f.Permanent = postponed.Delay, true, false
 		f.Outage, f.NotCalled = errors.Is(err, sibling.ErrOutage), errors.Is(err, sibling.ErrNotCalled)
 	}
+	if f.NotCalled {
+		f.Code = event.CodeTimeout
+	}
 	return f
 }
 
