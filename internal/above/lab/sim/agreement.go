@@ -32,11 +32,11 @@ func checkRows(w *world, f *facts) {
 	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention():
 		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, overview.Causes[0].Text)
 	}
-	if needsPerson >= 0 && len(f.unmet) == 0 && len(w.findings()) == 0 {
+	if needsPerson >= 0 && len(f.unmet) == 0 && len(f.findings()) == 0 {
 		f.expect("silent", "doctor", "%s, but doctor finds nothing", f.waiting[needsPerson])
 	}
 	for db, rows := range f.rows {
-		if got, want := w.gauge(db, "jetmesh_outbox_exhausted_events"), len(filter(rows, exhausted)); got != want {
+		if got, want := w.gauge(db, "jetmesh_outbox_exhausted_events"), len(filter(rows, exhausted)); got != want && !w.lacksRelay(db) {
 			f.expect("miscounted", "metrics", "%s has %d exhausted events, but its relay says %d", db.name, want, got)
 		}
 	}

@@ -21,7 +21,9 @@ var commands = feature{
 		{"command {new} in={outbox} script={script} tx={tx}", 5, enqueue},
 		{"skip-command {mark}", 1, onCommand(func(api *client.Client, c *commandRecord) error {
 			_, err := api.SkipCommand(call(), c.id, client.Action{Reason: "the history says so"})
-			c.skipped = c.skipped || !refused(err)
+			if c.skipped = c.skipped || !refused(err); err == nil {
+				c.skippedAt = time.Now()
+			}
 			return err
 		})},
 		{"replay-command {mark}", 1, onCommand(replayCommand)},
@@ -46,6 +48,11 @@ var commands = feature{
 			if !c.committed && len(f.runsOf("executor", c.mark)) > 0 {
 				w.fail("unwanted", "executor", "it got %s, whose transaction has not committed", c.mark)
 			}
+			for _, r := range f.runsOf("executor", c.mark) {
+				if !c.skippedAt.IsZero() && r.began.After(c.skippedAt.Add(2*time.Second)) && !w.troubled(c.skippedAt, r.began) && !w.wipedSince(w.began) {
+					w.fail("overruled", "executor", "%s was skipped at %s, and ran at %s", c.mark, w.clock(c.skippedAt), w.clock(r.began))
+				}
+			}
 		}
 	},
 	atRest: checkCommands,
@@ -53,13 +60,15 @@ var commands = feature{
 
 type commandRecord struct {
 	mark, id           string
+	outbox             *database
 	committed, skipped bool
+	skippedAt          time.Time // zero unless it is certainly skipped
 }
 
 type commandRecords []*commandRecord
 
 func enqueue(w *world, l line) bool {
-	c, list := &commandRecord{mark: l.target()}, stateOf[commandRecords](w)
+	c, list := &commandRecord{mark: l.target(), outbox: w.database(l.arg("in"))}, stateOf[commandRecords](w)
 	*list = append(*list, c)
 	p := newPayload(c.mark, "command", l.arg("script"))
 	if p.Script == "bad" {
@@ -83,6 +92,7 @@ func onCommand(act func(*client.Client, *commandRecord) error) func(*world, line
 }
 
 func replayCommand(api *client.Client, c *commandRecord) error {
+	c.skippedAt = time.Time{}
 	_, err := api.ReplayCommand(call(), c.id, client.ReplayAction{ResetRetries: true})
 	return err
 }
@@ -93,7 +103,7 @@ func checkCommands(w *world, f *facts) {
 		succeeded := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.succeeded })
 		shown, err := w.admin(w.databases[0]).GetCommand(call(), c.id)
 		switch {
-		case w.skippedMark(c.mark), succeeded && w.wipedSince(w.began), w.phase == healed && shown.Status == client.CommandStatusFailed:
+		case w.skippedMark(c.mark), w.lacksRelay(c.outbox), succeeded && w.wipedSince(w.began), w.phase == healed && shown.Status == client.CommandStatusFailed:
 		case !succeeded || shown.Status != client.CommandStatusSucceeded:
 			f.expect("lost", "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
 		}

@@ -101,11 +101,18 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 	return w.decided(row, true, err)
 }
 
+// wasEdited excuses a reader from an event's first payload. Held events still wait for the second.
+const wasEdited = "an operator has edited it"
+
 func (w *world) decided(row client.Event, edited bool, err error) bool {
 	state := stateOf[decisionState](w)
 	if !refused(err) {
 		state.skipped = append(state.skipped, row.TraceId)
-		w.excuse(row.Consumer, row.TraceId, "an operator has skipped it")
+		why := "an operator has skipped it"
+		if r := w.reader(row.Consumer); edited && err == nil && r != nil && r.excused[row.TraceId] == "" {
+			why = wasEdited
+		}
+		w.excuse(row.Consumer, row.TraceId, why)
 		w.disturb(row.TraceId)
 	}
 	if err == nil {

@@ -5,20 +5,23 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/above/doctor"
 )
 
 // facts are what the handlers have seen and what the admin servers say, at one moment.
 type facts struct {
-	runs    []run
-	starts  []serviceStart
-	effects []effect // in the order in which each reader had them
-	rows    map[*database][]client.Event
-	letters []client.DeadLetter
+	runs     []run
+	starts   []serviceStart
+	effects  []effect // in the order in which each reader had them
+	rows     map[*database][]client.Event
+	letters  []client.DeadLetter
+	findings func() []doctor.Finding // runs doctor at its first call
 
 	waiting []string    // why work waits for an operator
 	unmet   []Violation // rules of a mesh at rest that do not hold yet
@@ -41,7 +44,7 @@ func (db *database) effects() []effect {
 
 // observe returns the facts that need no admin server.
 func (w *world) observe() *facts {
-	f := &facts{rows: map[*database][]client.Event{}}
+	f := &facts{rows: map[*database][]client.Event{}, findings: sync.OnceValue(w.findings)}
 	for _, db := range w.databases {
 		f.effects = append(f.effects, db.effects()...)
 	}

@@ -54,7 +54,7 @@ func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds,
 		&outboxes, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas,
-		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks,
+		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks, &lasting,
 	}
 }
 

@@ -39,6 +39,11 @@ func Generate(seed uint64, with ...string) History {
 			ops = append(ops, slices.Repeat([]op{o}, o.weight)...)
 		}
 	}
+	for _, name := range []string{"script", "request"} {
+		if words := g.words[name]; len(words) > 4 && g.IntN(2) == 0 { // with few scripts, several events get the same
+			g.words[name] = []string{words[0], words[g.IntN(len(words))], words[g.IntN(len(words))]}
+		}
+	}
 	g.words["victim"] = append(g.words["victim"], g.words["process"]...)
 	for n := len(h) + 30 + g.IntN(31); len(h) < n; {
 		if l := g.fill(ops[g.IntN(len(ops))].form); l != nil {

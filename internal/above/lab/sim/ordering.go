@@ -23,10 +23,11 @@ func reorder(w *world, l line) bool {
 		return false
 	}
 	w.deploy("ordered", "no")
-	for _, r := range w.readers {
+	handlers := filter(w.readers, func(r *reader) bool { return r.name != "hook" })
+	for _, r := range handlers {
 		r.orderedSince = time.Time{}
 	}
-	for _, r := range filter(w.readers, func(r *reader) bool { return r.name != "hook" }) {
+	for _, r := range handlers {
 		ordered, hold := to != "no", to == "hold" && r.owner == nil
 		err := w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
 			return op.Mesh.SetSubscription(ctx, r.subscription, mesh.Settings{Ordered: &ordered, HoldOnFailure: &hold}, 30*time.Second)
@@ -36,8 +37,8 @@ func reorder(w *world, l line) bool {
 		}
 	}
 	w.deploy("ordered", to)
-	for _, r := range w.readers {
-		if r.holds = to == "hold" && r.owner == nil; to != "no" && r.name != "hook" {
+	for _, r := range handlers {
+		if r.holds = to == "hold" && r.owner == nil; to != "no" {
 			r.orderedSince = time.Now()
 		}
 	}
@@ -66,16 +67,21 @@ func precedes(a, b *event) bool {
 
 func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	runsA, runsB := f.runsOf(r.name, a.Mark), f.runsOf(r.name, b.Mark)
-	if len(runsA) == 0 || len(runsB) == 0 || r.name == "hook" || r.excused[a.Mark] != "" || len(w.twins(r, a)) > 0 {
+	keepsPlace := r.excused[a.Mark] == "" || r.excused[a.Mark] == wasEdited && r.holds && b.committed.Sub(b.written) < time.Millisecond
+	if len(runsA) == 0 || len(runsB) == 0 || !keepsPlace || len(w.twins(r, a)) > 0 {
 		return
 	}
-	if first, second := runsA[0], runsB[0]; first.sequence > second.sequence && second.sequence > 0 && !second.Edited && !w.rebuilt() {
+	if first, second := runsA[0], runsB[0]; first.sequence > second.sequence && second.sequence > 0 && !first.Edited && !second.Edited && !w.rebuilt() {
 		w.fail("sequence", r.name, "%s committed before %s, but has the sequence %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
 	}
 	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) || r.repeats[anyMark] > 0 || a.consumer == "" && w.joinedApart(f, r, a, b) {
 		return
 	}
 	w.acted("ordering")
+	if first, second := runsA[0], runsB[0]; first.began.Before(second.began) && first.ended.After(second.began) &&
+		!w.sawHang(f, r, a.Mark) && !w.troubled(first.began, second.began) && !w.skippedMark(a.Mark) {
+		w.fail("order", r.name, "%s began at %s, while %s of its aggregate was running", b.Mark, w.clock(second.began), a.Mark)
+	}
 	gaveUp := len(runsA) >= maxAttempts && a.Script != "postpone" || a.Script == "poison" || a.Script == "bad"
 	if gaveUp && !r.holds || r.owner != nil && w.history.has("wipe") {
 		return

@@ -86,7 +86,7 @@ func (w *world) newInstance(name string) *instance {
 
 // start starts a process that is down. Like a service manager, it restarts a process that exits.
 func (w *world) start(p *process) bool {
-	if p.running != nil && !p.running.wire.isDead() {
+	if p.running != nil && !p.running.wire.isDead() || p == stateOf[lastingState](w).abandoned {
 		return false
 	}
 	w.kill(p) // a trap may have killed it

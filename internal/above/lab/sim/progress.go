@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,7 +28,7 @@ func checkProgress(w *world, f *facts) {
 
 // waits returns why a reader has not handled an event, or "" if it should have.
 func (w *world) waits(f *facts, r *reader, e *event) string {
-	if why := w.waitsItself(f, r, e); why != "" {
+	if why := cmp.Or(w.waitsItself(f, r, e), w.waitsForRepair(r, e)); why != "" {
 		return why
 	}
 	for _, other := range w.events {

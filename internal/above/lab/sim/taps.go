@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"slices"
 	"time"
 
+	"jetmesh/internal/above/doctor"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +28,7 @@ var taps = feature{
 				w.acted("taps")
 			}
 			d := w.ownerOf(consumer)(f, e)
-			if !ok || e.committed.Before(start.started) || w.mayHaveGap(e) || len(w.twins(w.reader(consumer), e)) > 0 {
+			if !ok || e.committed.Before(start.started) || w.mayHaveGap(f, e) || len(w.twins(w.reader(consumer), e)) > 0 {
 				return min(d, may)
 			}
 			return d
@@ -52,9 +54,13 @@ func addOwner(w *world, _ line) bool {
 	return true
 }
 
-// mayHaveGap reports whether the stream may have lost an event before a tap got it.
-func (w *world) mayHaveGap(e *event) bool {
-	return w.wipedSince(e.written) || w.settings.duration("stream-retention") < time.Hour && (!w.calmSince(e.written) || w.history.has("pause") || w.history.has("ordered"))
+// mayHaveGap reports whether the tap may have missed an event. Unless NATS has lost its store, doctor must say so.
+func (w *world) mayHaveGap(f *facts, e *event) bool {
+	if w.wipedSince(e.written) {
+		return true
+	}
+	return w.settings.duration("stream-retention") < time.Hour && len(f.effectsOf("audit", e.Mark)) == 0 && (w.history.has("refill+audit") ||
+		slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool { return found.Check == "subscription.gap" && found.Subject == "audit" }))
 }
 
 // mayPrecedeOwner reports whether an event's row may have been purged while its consumer had only taps.

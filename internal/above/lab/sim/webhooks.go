@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -31,6 +32,7 @@ var webhooks = feature{
 	ops: []op{
 		{"disable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), false) }},
 		{"enable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), true) }},
+		{"suspend-hook {mark} without={admin-alpha1|admin-beta1|relay-beta1|sender1} for={100s|11m} at={outbox}", 1, suspendHook},
 		{"replay-hook failed={|yes} at={outbox}", 1, replayHook},
 	},
 	start:  startWebhooks,
@@ -88,6 +90,9 @@ func createEndpoint(w *world) {
 	}))
 	time.Sleep(time.Second)
 	state.id, state.created, r.subscription = e.Id, time.Now(), e.Subscription
+	if w.settings["hook-ordered"] == "yes" {
+		r.orderedSince = state.created
+	}
 }
 
 const partnerHost = "partner.test"
@@ -171,5 +176,28 @@ func replayHook(w *world, l line) bool {
 			r.repeats[e.Mark]++
 		}
 	}
+	if !refused(err) {
+		r.repeats[anyMark]++
+	}
 	return job.Done > 0
+}
+
+// suspendHook keeps the endpoint disabled for longer than a short stream retention, and enables it while a process is down.
+func suspendHook(w *world, l line) bool {
+	r, p := w.reader("hook"), w.process(l.arg("without"))
+	if r == nil || p == nil || w.settings.duration("stream-retention") >= time.Hour || !w.switchEndpoint(w.adminAt(l), false) {
+		return false
+	}
+	time.Sleep(3 * time.Second)
+	for _, db := range w.databases {
+		w.write(line{"write", fmt.Sprintf("%s%s%d", l.target(), db.name, len(w.events)), "in=" + db.name}, r.consumer())
+	}
+	stopped := w.stop(p)
+	time.Sleep(duration(l.arg("for")))
+	defer func() {
+		if time.Sleep(5 * time.Second); stopped {
+			w.start(p)
+		}
+	}()
+	return w.switchEndpoint(w.adminAt(l), true)
 }

@@ -178,9 +178,13 @@ func (w *world) endTx(name string, commit bool) bool {
 		_ = tx.Rollback(call()) // its connection may be closed
 		return true
 	}
+	tx.commit()
+	return true
+}
+
+func (tx *openTx) commit() {
 	check(tx.Commit(call()))
 	for _, committed := range tx.committed {
 		committed()
 	}
-	return true
 }
