@@ -195,7 +195,7 @@ func suspendHook(w *world, l line) bool {
 	stopped := w.stop(p)
 	time.Sleep(duration(l.arg("for")))
 	defer func() {
-		if time.Sleep(5 * time.Second); stopped {
+		if time.Sleep(31 * time.Second); stopped {
 			w.start(p)
 		}
 	}()
