@@ -17,7 +17,7 @@ const reconcileInterval = 15 * time.Second
 const tidyReadersInterval = 10 * time.Minute
 
 func (a *Admin) reconcile(ctx context.Context) error {
-	var swept, tidied time.Time
+	var swept, tidied, retried time.Time
 	for range retry.NowAndEvery(ctx, reconcileInterval) {
 		if time.Since(swept) > time.Hour {
 			swept = time.Now()
@@ -33,6 +33,12 @@ func (a *Admin) reconcile(ctx context.Context) error {
 		}
 		if err := meshaccess.Engine(a.cfg.Mesh).Registry.ReconcilePauses(ctx); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("look after pauses")
+		}
+		if time.Since(retried) > time.Minute {
+			retried = time.Now()
+			if err := upkeep.ForgetLostRetries(ctx, a.cfg.Mesh, a.deps.Failures); err != nil && ctx.Err() == nil {
+				a.log.Debug().Err(err).Msg("cannot delete the records of lost retries")
+			}
 		}
 		if err := upkeep.ForgetProcesses(ctx, a.cfg.Mesh); err != nil && ctx.Err() == nil {
 			a.log.Debug().Err(err).Msg("cannot purge the records of killed processes")

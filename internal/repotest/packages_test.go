@@ -69,8 +69,8 @@ var packages = []string{
 	"internal/engine",
 	"mesh",
 	"internal/above/meshaccess",
-	"internal/above/upkeep",
 	"internal/above/hookqueue",
+	"internal/above/upkeep",
 
 	// The outbox
 	"outbox/internal/store",

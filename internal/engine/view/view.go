@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
@@ -231,6 +232,25 @@ func (v *View) Parked() map[string]int {
 		}
 	}
 	return parked
+}
+
+// An OverdueRetry is a version of a failure record whose next attempt should have run.
+type OverdueRetry struct {
+	Subscription, EventID, Consumer, EventType string
+	UpdatedAt                                  time.Time
+	Revision                                   uint64
+}
+
+// Overdue lists the records of taps and queues whose next attempt was due before a time.
+func (v *View) Overdue(before time.Time) (list []OverdueRetry) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, r := range v.mirror.Data().records {
+		if r.Status == meshtype.RecordFailed && !r.Exhausted && r.NextRetryAt.Before(before) && v.isTapLocked(r.Subscription) {
+			list = append(list, OverdueRetry{r.Subscription, r.EventID, r.Consumer, r.EventType, r.UpdatedAt, r.revision})
+		}
+	}
+	return list
 }
 
 func (v *View) freshness() meshtype.Freshness {

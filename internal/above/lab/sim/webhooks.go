@@ -156,6 +156,10 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 	}
 	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
 	if err == nil || w.wipedSince(w.began) && refused(err) { // only `topology restore` brings an endpoint back
+		if r.stopped != "" && w.settings.duration("stream-retention") < time.Hour { // a refill covers whole seconds, and comes after newer events
+			w.trouble("hook").endIn(aftermath)
+			r.repeats[anyMark]++
+		}
 		r.stopped = ""
 		for _, s := range state.disabled {
 			s.end()
