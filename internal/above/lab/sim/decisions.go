@@ -42,6 +42,7 @@ type decision struct {
 type decisionState struct {
 	standing []decision
 	skipped  []string
+	failed   []string // each counts as an attempt
 }
 
 // onRow picks one of a mark's rows, and prefers those that are not handled.
@@ -131,8 +132,15 @@ func markFailed(w *world, _ line, db *database, row client.Event) bool {
 			}
 		}
 	}
+	if state := stateOf[decisionState](w); !refused(err) {
+		state.failed = append(state.failed, row.TraceId)
+	}
 	w.disturb(row.TraceId)
 	return err == nil
+}
+
+func (w *world) timesMarked(mark string) int {
+	return len(filter(stateOf[decisionState](w).failed, func(other string) bool { return other == mark }))
 }
 
 // dropScheduled cancels a scheduled event of a mark, which may be a flow's deadline.

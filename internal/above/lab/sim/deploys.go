@@ -20,6 +20,7 @@ var deploys = feature{
 		{"stop {process}", 4, onProcess((*world).stop)},
 		{"start {process}", 4, onProcess((*world).start)},
 		{"restart {process}", 2, onProcess(func(w *world, p *process) bool { return w.stop(p) && w.start(p) })},
+		{"hand-over {new}", 1, handOver},
 		{"redeploy driver={pgx|sql}", 1, func(w *world, l line) bool { return w.deploy("driver", l.arg("driver")) }},
 	},
 	heal: func(w *world) {
@@ -28,6 +29,26 @@ var deploys = feature{
 		}
 		time.Sleep(2 * time.Second)
 	},
+}
+
+// handOver restarts the handlers of an idle, healthy mesh. After a clean stop, the next event must not wait for a lease.
+func handOver(w *world, l line) bool {
+	r := w.reader("orders")
+	if w.history.has("script") || w.settings["limit"] != "none" || w.settings["owner"] == "absent" || r.stopped != "" || w.history.has("give-up") {
+		return false
+	}
+	if time.Sleep(aftermath); !w.calmSince(time.Now()) || !w.wiresAreClear() {
+		return false
+	}
+	for _, i := range w.instances("handler") {
+		w.stop(w.process(i.name))
+		w.start(w.process(i.name))
+	}
+	w.write(line{"write", l.target(), "agg=9"}, "orders")
+	if time.Sleep(3 * time.Second); len(w.observe().runsOf("orders", l.target())) == 0 {
+		w.fail("handover", "orders", "%s has waited 3 s after a clean restart", l.target())
+	}
+	return true
 }
 
 func onProcess(do func(*world, *process) bool) func(*world, line) bool {

@@ -102,3 +102,12 @@ func healWires(w *world) {
 		i.wire.heal()
 	}
 }
+
+// wiresAreClear reports that no trap waits for a request.
+func (w *world) wiresAreClear() bool {
+	clear := len(*stateOf[operatorTraps](w)) == 0
+	for _, i := range w.instances("") {
+		i.wire.change(func() { clear = clear && len(i.wire.traps) == 0 })
+	}
+	return clear
+}

@@ -2,21 +2,27 @@ package sim
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/outbox"
 )
 
 // refills sends a consumer's events to one of its subscriptions again.
 var refills = feature{
-	name: "refills",
-	ops:  []op{{"refill {subscription} forget={||yes} at={outbox}", 4, refill}},
+	name:   "refills",
+	ops:    []op{{"refill {subscription} forget={||yes} at={outbox}", 4, refill}},
+	atRest: checkRefills,
 }
 
 func refill(w *world, l line) bool {
 	r, forget := w.readerOrStandIn(l.target()), l.arg("forget") != ""
 	var done outbox.Refilled
-	err := w.direct(w.database(l.arg("at")), func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
+	db := w.database(l.arg("at"))
+	before, _ := all(w.admin(db).Events(call())) // without an answer, nothing is expected
+	began := time.Now()
+	err := w.direct(db, func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
 		opts := outbox.RefillOptions{ForgetNotes: forget, Inbox: outbox.Database{DB: i.home()}}
 		done, err = op.RefillWith(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
@@ -29,5 +35,33 @@ func refill(w *world, l line) bool {
 			}
 		}
 	}
+	if err == nil && forget && r.owes != nil && r.owner == nil {
+		for _, row := range before {
+			if row.Consumer == r.name && row.Status == client.EventStatusDispatched && !row.Unowned {
+				expected := stateOf[[]refilled](w)
+				*expected = append(*expected, refilled{r, row.TraceId, began})
+			}
+		}
+	}
 	return done.Published > 0
+}
+
+// A refilled event was handled by its owner, whose note an operator has then deleted.
+type refilled struct {
+	reader *reader
+	mark   string
+	at     time.Time
+}
+
+// checkRefills: such an event runs again. Only a lost store can lose a refill, since its row stays settled.
+func checkRefills(w *world, f *facts) {
+	for _, x := range *stateOf[[]refilled](w) {
+		e, r := w.event(x.mark), x.reader
+		if e == nil || w.phase != repaired || w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || w.rebuilt() || w.history.has("erase") {
+			continue
+		}
+		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.began.After(x.at) }) {
+			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not run since", x.mark, w.clock(x.at))
+		}
+	}
 }

@@ -6,10 +6,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -18,6 +20,7 @@ import (
 type search struct {
 	t     *testing.T
 	known []KnownFault
+	found atomic.Bool // what -until asks for
 
 	mu        sync.Mutex
 	seed      uint64
@@ -46,7 +49,7 @@ func TestSearch(t *testing.T) {
 	for range runtime.GOMAXPROCS(0) {
 		p := newPlayer(t)
 		workers.Go(func() {
-			for time.Since(began) < *searchFor && !(*untilFailure && t.Failed()) {
+			for time.Since(began) < *searchFor && !s.found.Load() {
 				s.try(p, began)
 			}
 		})
@@ -99,6 +102,9 @@ func (s *search) count(seed uint64, h History, r Result, p *player, began time.T
 		if s.seen[name]++; i < 0 {
 			fmt.Printf("%s, seed %d: %.400s\n", time.Since(began).Round(time.Second), seed, v)
 			s.t.Fail()
+			if regexp.MustCompile("^(" + *until + ")$").MatchString(v.Rule) {
+				s.found.Store(true)
+			}
 			s.save(h, v, seed)
 			if s.seen[name] == 1 {
 				fresh = append(fresh, v)
