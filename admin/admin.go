@@ -75,6 +75,7 @@ func New(cfg Config) (*Admin, error) {
 	a := &Admin{Service: newService(cfg, notifier, copies), cfg: cfg, log: cfg.Logger}
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
+		Timeout: cfg.OutboxTimeout,
 	})
 	groups := access.NewGroups(cfg.Groups)
 	if a.oidc, err = cfg.oidcLogin(groups, a.peers.Secret); err != nil {

@@ -30,6 +30,9 @@ type Config struct {
 	Schema outbox.Schema // default "mesh"
 	Mesh   *mesh.Mesh    // connected as the NATS user admin
 
+	// OutboxTimeout is how long each outbox has for its part of an answer about all of them; default 2s, and less than
+	// RequestTimeout.
+	OutboxTimeout time.Duration
 	// OutboxName is the name by which people choose this outbox, at any admin server of the mesh: up to 63 letters,
 	// digits, dots, dashes and underscores. Default: the database's name. Give all servers of an outbox the same.
 	OutboxName string
@@ -122,6 +125,9 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	}
 	if cfg.MaxInFlight < 0 || cfg.MaxConns < 0 {
 		wrong("maxInFlight, maxConns", "must be positive")
+	}
+	if cfg.OutboxTimeout < 0 || cfg.OutboxTimeout >= cfg.RequestTimeout && cfg.RequestTimeout > 0 {
+		wrong("outboxTimeout", "must be positive and less than %s, the time of a request, not %s", cfg.RequestTimeout, cfg.OutboxTimeout)
 	}
 	if cfg.OutboxName != "" && !outboxname.Pattern.MatchString(cfg.OutboxName) {
 		wrong("outboxName", "must be up to 63 letters, digits, dots, dashes and underscores, such as shop, not %.80q", cfg.OutboxName)

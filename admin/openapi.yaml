@@ -376,6 +376,7 @@ paths:
       description: >-
         Also needs outbox:event:skip. The copy keeps the original's consumer, type, aggregate, headers and trace id. An event is replaced at
         most once, and cannot be replayed afterwards. After a 5xx repeat the request: an original without its copy becomes exhausted.
+        If the event is a subscriber's copy, the log keeps the first payload, and a rebuild delivers that one.
       x-permission: outbox:event:create
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -1455,7 +1456,8 @@ paths:
       tags: [topics]
       summary: "Set how long this server's outbox keeps the published events of a type"
       description: >-
-        The path has the event type. The relay purges older events within minutes, except those that a subscriber still needs.
+        The path has the event type. The relay purges older events within minutes, except those that a subscriber still needs
+        or has declared a longer retention for. With outbox=* all outboxes store it.
       x-permission: outbox:topic:update
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -1529,10 +1531,11 @@ paths:
     post:
       operationId: rebuildSubscriber
       tags: [topics]
-      summary: "Pause a subscriber, and prepare to deliver its published events again"
+      summary: "Deliver a subscriber's published events again"
       description: >-
-        After 202, repeat the request with the same from and a new Idempotency-Key: it continues the same rebuild. After 200, empty the
-        read model and resume the subscription. If events after the start were purged, the response is 409 unless force is set.
+        After 202, repeat the request with the same from and a new Idempotency-Key: it continues the same rebuild. With reset, nothing
+        is left to do after 200, and the response is 409 while there are warnings, unless force is set. Without reset, the subscription is paused:
+        after 200, empty the read model and resume it. If events after the start were purged, the response is then 409 unless force is set.
       x-permission: outbox:topic:update
       parameters:
         - {$ref: '#/components/parameters/Name'}
@@ -1542,10 +1545,10 @@ paths:
         content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuildAction'}}}
       responses:
         '200':
-          description: "No event of an earlier run will be handled; the subscription stays paused"
+          description: "No event is delivered twice from now on"
           content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuild'}}}
         '202':
-          description: "The subscription is paused, but handlers or outboxes have not finished"
+          description: "Handlers or outboxes have not finished"
           content: {application/json: {schema: {$ref: '#/components/schemas/TopicRebuild'}}}
         '401': {$ref: '#/components/responses/Problem'}
         '403': {$ref: '#/components/responses/Problem'}
@@ -3298,6 +3301,8 @@ components:
         refused: {type: array, description: 'ids that would be refused, the first 1,000', items: {$ref: '#/components/schemas/Refusal'}}
         preview: {type: string, description: 'to be given in place of ids and filter, for a job of just this set'}
         previewEndsAt: {type: string, format: date-time}
+        otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
+        incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
     Refusal:
       type: object
       required: [id, code, detail]
@@ -3353,6 +3358,8 @@ components:
         updatedAt: {type: string, format: date-time}
         finishedAt: {type: string, format: date-time}
         erasure: {$ref: '#/components/schemas/Erasure', x-go-type-skip-optional-pointer: false}
+        otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
+        incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
     JobPage:
       type: object
       required: [items]
@@ -3383,6 +3390,7 @@ components:
         processes: {type: integer, description: 'that run it'}
         eventTypes: {type: array, description: 'that its processes handle; * is all', items: {type: string}}
         versions: {type: array, description: 'of jetmesh in its processes', items: {type: string}}
+        awaitsEmptying: {type: array, description: 'consumers whose rebuild goes on at the next resume: empty their read models first', items: {type: string}}
     SubscriptionList:
       type: object
       required: [items]
@@ -3621,11 +3629,12 @@ components:
         start: {type: string, format: date-time, description: 'absent: from the oldest event'}
         run: {type: integer, description: rises with each rebuild}
         lag: {type: integer, format: int64, description: 'events of this type that are not copied yet, in all outboxes'}
-        stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (copies cannot be counted or inserted) or rebuilding'}
+        stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies have failed, or wait behind one that has), failing (copies cannot be counted or inserted) or rebuilding'}
         stoppedIn: {type: array, description: the names of those outboxes, items: {type: string}}
         subscription: {type: string, description: 'the owner of the consumer; absent if there is none'}
         waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
         paused: {type: boolean}
+        awaitsEmptying: {type: boolean, description: 'a rebuild waits for an operator to empty the read model, and to resume the subscription'}
     TopicOutbox:
       type: object
       required: [source, name, reportedAt, stale]
@@ -3644,6 +3653,7 @@ components:
         outbox: {type: string}
         until: {type: string, format: date-time, description: events up to this time are gone}
         oldest: {type: string, format: date-time, description: the oldest event that is kept}
+        events: {type: integer, format: int64, description: all that the outbox has purged of the type}
     TopicSubscribeAction:
       type: object
       additionalProperties: false
@@ -3683,14 +3693,15 @@ components:
       required: [from]
       properties:
         from: {type: string, minLength: 1, maxLength: 64, description: 'oldest, now, or a past time in RFC 3339'}
-        force: {type: boolean, default: false, description: rebuild even if events after the start were purged}
+        force: {type: boolean, default: false, description: 'rebuild even if events after the start were purged; with reset, in spite of all warnings'}
         reason: {type: string, maxLength: 1024}
+        reset: {type: boolean, default: false, description: 'the subscriber''s own code empties its read model, and nothing is paused'}
     TopicRebuild:
       type: object
       required: [consumer, subscription, eventTypes, run, done, waitingFor, purged]
       properties:
         consumer: {type: string}
-        subscription: {type: string, description: 'the owner of the consumer, which is paused'}
+        subscription: {type: string, description: the owner of the consumer}
         eventTypes: {type: array, items: {type: string}}
         start: {type: string, format: date-time, description: 'absent: from the oldest event'}
         run: {type: integer, description: 0 while handlers still run}
@@ -3698,6 +3709,11 @@ components:
         detail: {type: string, description: 'unless done: what the rebuild waits for'}
         waitingFor: {type: array, description: 'outboxes that have not ended the earlier run', items: {$ref: '#/components/schemas/TopicOutbox'}}
         purged: {type: array, items: {$ref: '#/components/schemas/TopicPurge'}}
+        reset: {type: boolean}
+        written: {type: integer, format: int64, description: 'with reset: events that were written for the consumer and still have a row; they are not sent again'}
+        earlier: {type: integer, format: int64, description: 'with reset: events from before the start, or of types that the consumer has left; likewise'}
+        unasked: {type: array, description: 'with reset: outboxes that did not count', items: {$ref: '#/components/schemas/TopicOutbox'}}
+        warnings: {type: array, description: 'what the rebuild loses or repeats, a sentence each', items: {type: string}}
     TopicRetentionAction:
       type: object
       additionalProperties: false
@@ -3711,6 +3727,8 @@ components:
       properties:
         eventType: {type: string}
         retention: {type: string}
+        otherOutboxes: {type: array, description: 'the other outboxes that publish the type, and keep their own retention', items: {type: string}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it has stored the retention', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Overview:
       type: object
       required: [asOf, state, verdict, causes, servers, outboxes]
@@ -3902,7 +3920,7 @@ components:
           enum: [timeout, outdated, no_admin, refused, failed]
           x-enum-varnames: [OutboxTimeout, OutboxOutdated, OutboxNoAdmin, OutboxRefused, OutboxFailed]
           description: >-
-            timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs.
+            timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs.
             refused: NATS or its admin server denied the request. failed: it answered with an error
         detail: {type: string, description: 'the reason for people, with the remedy'}
         own: {type: boolean, description: this server's}

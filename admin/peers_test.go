@@ -321,3 +321,23 @@ func TestAdminServersReplaceALostKeyAndDirectory(t *testing.T) {
 	ctx := access.WithActor(t.Context(), access.Actor{Name: "ada", Person: &access.Person{}})
 	meshtest.Await(t, "both outboxes to answer", func() bool { return reasonsOf(ctx, shop) == "billing: shop: " })
 }
+
+func TestFrozenAdminServerLeavesItsOutboxToTheOther(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	shop.beside(outboxNamed("billing"))
+	source := shop.awaitOutbox("billing", adminIs(client.OutboxAdminRunning)).Source
+	if _, err := shop.env.NC.QueueSubscribeSync("mesh.admin.ask."+source, "admin"); err != nil {
+		t.Fatal(err)
+	}
+	for range 12 {
+		if r := shop.ask("GET", base+"/events?outbox=billing", ""); r.status != 200 {
+			t.Fatalf("got %s, want the answer of the server that runs", r)
+		}
+	}
+	for _, o := range decoded[client.Overview](shop, "GET", "/overview", "").Outboxes {
+		if o.Name != "shop" && o.Name != "billing" {
+			t.Errorf("the overview calls an outbox %q", o.Name)
+		}
+	}
+}

@@ -51,7 +51,7 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 	must(taps[0].Refill(ctx, &mesh.SubscriptionState{Name: "router", Durable: &mesh.Durable{}, Floor: &mesh.Checkpoint{Gaps: []mesh.Gap{gap}}}))
 	must(taps[1].Reconcile(ctx))
 	meshtest.Await(t, "the events of both outboxes to come again", func() bool { return h.times(ids[0]) == 2 && h.times(ids[1]) == 2 })
-	must(shop.Bucket.All(ctx, hooktaps.SharedGapKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
+	must(shop.Bucket.All(ctx, hookqueue.SharedGapKey+">", func(key string, _ []byte, _ uint64) { t.Errorf("%s is left", key) }))
 
 	must(taps[0].InheritGap(ctx, &endpoints.Endpoint{ID: "partner", QueuedAt: time.Now()}, gap))
 	all, err := hookqueue.Of(m).Gaps(ctx)

@@ -17,10 +17,15 @@ import (
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
 func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	var errs []error
+	var models []*readModel
 	byName := map[string]*merged{}
 	owner := map[string]string{}
 	for _, s := range subs {
 		errs = append(errs, s.errs...)
+		if s.readModel != nil {
+			models = append(models, s.readModel)
+			continue
+		}
 		if len(s.routes) == 0 {
 			errs = append(errs, check.Errorf("subscription", "%.80q has no handler: make it with mesh.Handle or outbox.Handle", s.Name))
 		}
@@ -48,6 +53,9 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 			}
 			owner[c] = name
 		}
+	}
+	for _, m := range models {
+		errs = append(errs, m.attach(list))
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, err

@@ -51,6 +51,10 @@ func (private) InDatabase(s Subscription, db sibling.Database) Subscription {
 	return s
 }
 
+func (private) ReadModel(consumer string, model consume.ReadModel) Subscription {
+	return Subscription{Name: consumer, readModel: &readModel{consumer, model}}
+}
+
 func (private) Within(s Subscription, b *sibling.Budget) Subscription {
 	s.budget = b
 	return s

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"reflect"
+	"time"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
@@ -25,6 +26,7 @@ type Route[T any] struct {
 
 	ofTopic    bool
 	subscribes bool // even if From is not set, which is then an error
+	retention  time.Duration
 }
 
 // RawRoute returns the route of a handler that gets the payload's bytes, whatever their content type. The event type
@@ -62,8 +64,11 @@ func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) 
 		s.errs = append(s.errs, check.Errorf("handler", "for %s %s is nil", route.Consumer, route.Type))
 	}
 	if from := route.From; route.subscribes || from != (From{}) {
-		s.topics = map[consume.Route]consume.From{key: {Now: from.kind == fromNow, Time: from.at}}
+		s.topics = map[consume.Route]consume.From{key: {Now: from.kind == fromNow, Time: from.at, Retention: route.retention}}
 		s.errs = append(s.errs, from.check(key))
+		if route.retention != 0 && route.retention < time.Minute {
+			s.errs = append(s.errs, check.Errorf("retention", "of topic %s must be at least 1m, or mesh.Forever, not %s", route.Type, route.retention))
+		}
 		if route.Type == AnyType {
 			s.errs = append(s.errs, check.Errorf("eventType", "of subscriber %s must not be AnyType: subscribe to each type by name", route.Consumer))
 		}

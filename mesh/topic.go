@@ -3,6 +3,8 @@ package mesh
 import (
 	"encoding/json"
 	"fmt"
+	"math"
+	"time"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -14,7 +16,13 @@ type Topic[T any] struct {
 	Type          string // the event type, as in [Event]
 	AggregateType string
 	Codec         *Codec // encodes and decodes the payload, see [NewCodec] and [Raw]; default JSON
+	// Retention is the least time for which every outbox keeps the topic's events, whatever its operators have set: at
+	// least a minute, or [Forever]. It applies once a subscriber of the topic has started.
+	Retention time.Duration
 }
+
+// Forever is the [Topic].Retention of events that are never purged.
+const Forever time.Duration = math.MaxInt64
 
 // New returns an event of this topic with data as its payload, for outbox.Client.Publish. Set its IdempotencyKey,
 // Headers or NotBefore as needed. If data cannot be encoded, the event has a PayloadErr, which Publish returns.
@@ -42,7 +50,7 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 // process runs. Only an operator removes a subscriber. Its handler also gets the events of [Topic.For].
 func (t Topic[T]) Subscriber(consumer string, from From) Route[T] {
 	r := t.For(consumer)
-	r.From, r.subscribes = from, true
+	r.From, r.subscribes, r.retention = from, true, t.Retention
 	return r
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -61,7 +62,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if letter.ContentType == cloudevent.WithheldContentType {
 		row, _, err := o.schema().Get(ctx, o.db(), letter.ID)
 		if errors.Is(err, ErrNotFound) || err == nil && row.ContentType == mesh.ErasedContentType {
-			return refuse("", "the payload was too large for the dead letter, and this outbox does not have it: replay the event at its own outbox")
+			return refuse("", "the payload was too large for the dead letter, and this outbox does not have it: replay the event at its own outbox, "+o.outboxName(ctx, letter.Source))
 		}
 		if err != nil {
 			return DeadReplay{}, err
@@ -113,6 +114,11 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if isReplacement(rec) { // an operator edited and replayed the event, through another outbox
 		return refuse(rec.Status, "it was replaced by an edited copy")
 	}
+	if owns {
+		if err := o.checkLetterOfOwner(ctx, &letter, row, rec); err != nil {
+			return DeadReplay{}, err
+		}
+	}
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
 		return refuse(row.Status, "its payload was erased")
 	}
@@ -142,4 +148,25 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		return done, fmt.Errorf("outbox: the event was replayed, its dead letter stays: %w", err)
 	}
 	return done, nil
+}
+
+// checkLetterOfOwner refuses the replay of a copy that a rebuild has superseded, and of an event that was skipped in
+// another outbox, whose row would stay skipped. row is zero if this outbox lacks it.
+func (o Operator) checkLetterOfOwner(ctx context.Context, letter *mesh.DeadLetter, row Row, rec *mesh.Record) error {
+	superseded, err := o.schema().readCopies(ctx, o.db(), &row)
+	if superseded[row.ID] {
+		return errSuperseded(OpReplay, row)
+	}
+	if err != nil || row.ID != "" || letter.Source == "" || rec == nil || rec.Status != mesh.RecordSkipped {
+		return err
+	}
+	own, err := o.schema().Sources(ctx, o.db())
+	if err != nil || own.Owns(letter.Source) {
+		return err
+	}
+	return &StateError{Op: OpReplay, EventID: letter.ID, Status: rec.Status, Reason: "it was skipped in outbox " + o.outboxName(ctx, letter.Source) + ": replay it there"}
+}
+
+func (o Operator) outboxName(ctx context.Context, source string) string {
+	return outboxname.Lookup(ctx, o.Mesh.JetStream(), o.Mesh.Names, map[string]string{source: ""})[source]
 }

@@ -24,7 +24,8 @@ type targetState struct {
 	next           *mesh.Record
 	revision       uint64
 	owner          string
-	retries        int // the event's retry limit at its owner
+	retries        int  // the event's retry limit at its owner
+	superseded     bool // it is a copy from before a rebuild
 
 	unreadable error // the error from reading the failure record, if any
 
@@ -62,6 +63,9 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 			byOwner[owner] = append(byOwner[owner], r)
 		}
 	}
+	if err := o.findSuperseded(ctx, todo); err != nil {
+		return err
+	}
 	for owner, all := range byOwner {
 		retries, err := o.retriesAt(ctx, owner, 0)
 		if err != nil {
@@ -83,6 +87,20 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 		}
 	}
 	return nil
+}
+
+func (o Operator) findSuperseded(ctx context.Context, todo []*targetState) error {
+	var rows []*Row
+	for _, r := range todo {
+		if r.op == OpReplay || r.op == OpReplace {
+			rows = append(rows, &r.row)
+		}
+	}
+	superseded, err := o.schema().readCopies(ctx, o.db(), rows...)
+	for _, r := range todo {
+		r.superseded = superseded[r.ID]
+	}
+	return err
 }
 
 // admit refuses invalid targets, and recognises those that this action has already handled.
@@ -115,6 +133,9 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	}
 	if err := checkTransition(r.op, r.row, r.record); err != nil {
 		return err
+	}
+	if r.superseded {
+		return errSuperseded(r.op, r.row)
 	}
 	if r.wantGeneration != AnyGeneration && generation != r.wantGeneration {
 		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: "another decision changed the event after it was selected"}
@@ -233,14 +254,19 @@ func (s Schema) rowsByID(ctx context.Context, db Querier, ids []string) (map[str
 	}
 	scan := func(row pgx.CollectableRow) (r Row, err error) {
 		var maxRetries *int
+		var published string
 		err = row.Scan(&r.Seq, &r.ID, &r.Consumer, &r.Type, &r.AggregateType, &r.AggregateID, &r.IdempotencyKey, &r.TraceID,
-			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf)
+			&maxRetries, &r.Status, &r.Generation, &r.RetryCount, &r.PublishedAt, &r.ContentType, &r.Attempt, &r.UpdatedAt, &r.DuplicateOf, &published)
+		if published != "" {
+			r.Headers = map[string]string{mesh.PublishedIDHeader: published}
+		}
 		store.SetMaxRetries(&r.Event, maxRetries)
 		return r, err
 	}
 	rows, err := store.QueryAll(ctx, db, scan, s.SQL(`
 		select o.seq, o.id::text, o.consumer, o.event_type, o.aggregate_type, o.aggregate_id, coalesce(o.idempotency_key, ''), o.trace_id,
-			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, '')
+			o.max_retries, o.status, o.generation, o.retry_count, o.published_at, o.content_type, o.attempt, o.updated_at, coalesce(o.duplicate_of, ''),
+			coalesce(o.headers ->> '`+mesh.PublishedIDHeader+`', '')
 		from {{schema}}.outbox o where o.id = any($1::uuid[])`), store.OnlyUUIDs(ids))
 	if err != nil {
 		return nil, fmt.Errorf("outbox: read events: %w", s.explainMissing(err))

@@ -48,6 +48,9 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	if err != nil {
 		return err
 	}
+	if _, err := o.schema().readCopies(ctx, o.db(), &row); err != nil {
+		return err
+	}
 	now := o.Mesh.Now()
 	// A tap's generations are independent of the row's.
 	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0

@@ -68,8 +68,8 @@ select ` + rowColumns + ` from (
 //
 // For the consumer's owner, Refill publishes the events that it has already handled. Use it when their effects are
 // lost, for example after the owner's database was restored from a backup. The handler runs for each event, even one
-// that failed before it succeeded; only events that an operator settled are left out. A handler made with [Handle] skips
-// events whose inbox notes still exist. An event that fails this time becomes failed like any other.
+// that failed before it succeeded; only events that an operator settled, and copies from before a rebuild, are left
+// out. A handler made with [Handle] skips events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
 // Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
 // that now have a handler. After an error it is safe to run again: events published within the server's dedupe window
@@ -134,14 +134,19 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			return done, err
 		}
 		seq = batch[len(batch)-1].Seq
+		rows := make([]*Row, len(batch))
 		for i := range batch {
-			batch[i].Source, batch[i].Sequence, batch[i].Failures = state.Source, batch[i].Seq, 0
+			rows[i], batch[i].Source, batch[i].Sequence, batch[i].Failures = &batch[i], state.Source, batch[i].Seq, 0
+		}
+		superseded, err := o.schema().readCopies(ctx, o.db(), rows...)
+		if err != nil {
+			return done, err
 		}
 		recorded := 0
 		if tap {
 			recorded, err = o.setTapGenerations(ctx, subscription, batch, opts)
 		} else {
-			batch, err = o.raiseGenerations(ctx, subscription, batch)
+			batch, err = o.raiseGenerations(ctx, subscription, slices.DeleteFunc(batch, func(r Row) bool { return superseded[r.ID] }))
 		}
 		if done.Recorded += recorded; err != nil {
 			return done, err

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -21,7 +22,7 @@ import (
 const OpReplace = "replace"
 
 // HeaderReplaces is the header of a replacement that holds the id of its original.
-const HeaderReplaces = "jetmesh-replaces"
+const HeaderReplaces = subscribers.ReplacesHeader
 
 // An Edit says how a replacement differs from its original.
 type Edit struct {
@@ -35,6 +36,8 @@ type Edit struct {
 // Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's
 // consumer, type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps
 // get it too. An event is replaced at most once, and cannot be replayed afterwards.
+//
+// If the event is a subscriber's copy, the log keeps the first payload. Other subscribers and a rebuild get that one.
 //
 // If the consumer's owner has HoldOnFailure, Replace refuses a failed event that later events of its aggregate wait
 // behind, because they would overtake the copy.
@@ -91,6 +94,11 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 		}
 		holds = durable.HoldOnFailure
 	}
+	if _, isCopy := subscribers.RunOf(&original.Event); isCopy {
+		if err := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names).Mark(ctx, original.Consumer, subscribers.Marks{EditedAt: now.UTC()}); err != nil {
+			return Row{}, err
+		}
+	}
 	return o.commitReplacement(ctx, r, edit.applyTo(&original), holds)
 }
 
@@ -99,6 +107,8 @@ const skipReplaced = `
 update {{schema}}.outbox set status = 'skipped', tracked_status = 'skipped', generation = $2, attempt = 0, duplicate_of = $3,
 	error_code = nullif($5, ''), error_message = nullif($6, ''), retry_count = greatest(retry_count, $4), next_retry_at = null, updated_at = now(), settled_at = now()
 where id = $1 and generation < $2 and status <> 'dispatched' and content_type <> '` + mesh.ErasedContentType + `'`
+
+const keepPosition = `update {{schema}}.outbox set log_position = $2, logged_at = $3 where id = $1`
 
 // replaceTimeout bounds the transaction of a replacement.
 const replaceTimeout = time.Minute
@@ -128,6 +138,11 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 			return &mesh.FieldError{Field: "idempotencyKey", Reason: "belongs to event " + written.Row.ID + ": give a new key, or none"}
 		case err != nil:
 			return err
+		}
+		if r.row.Position > 0 {
+			if _, err := tx.Exec(ctx, o.schema().SQL(keepPosition), e.ID, r.row.Position, r.row.LoggedAt); err != nil {
+				return fmt.Errorf("outbox: replace event %s: %w", r.ID, err)
+			}
 		}
 		if err := o.checkFollowers(ctx, tx, r.row, written.Row.Seq, holds); err != nil || r.owner == "" {
 			return err
@@ -174,6 +189,9 @@ func (edit Edit) applyTo(original *Row) mesh.Event {
 		TraceID: original.TraceID, TraceParent: original.TraceParent, TraceState: original.TraceState, MaxRetries: original.MaxRetries, Time: original.Time,
 	}
 	maps.Copy(e.Headers, original.Headers)
+	if first := original.Replaces(); first != "" && e.Headers[mesh.PublishedIDHeader] != "" { // the first id tells the run
+		e.Headers[subscribers.OriginalHeader] = cmp.Or(e.Headers[subscribers.OriginalHeader], first)
+	}
 	e.Headers[HeaderReplaces] = original.ID
 	if key := original.IdempotencyKey; key != "" && e.IdempotencyKey == "" {
 		const maxKey = 128

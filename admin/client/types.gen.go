@@ -1115,6 +1115,12 @@ type BatchPreview struct {
 	// Examined how many were looked at, the oldest ones; of the others some may be refused, too
 	Examined int `json:"examined"`
 
+	// Incomplete for a tenant, or with outbox=*: an outbox did not do its part
+	Incomplete bool `json:"incomplete,omitempty,omitzero"`
+
+	// OtherOutboxes in the response to a bulk request: the outboxes whose events it leaves out
+	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
+
 	// Preview to be given in place of ids and filter, for a job of just this set
 	Preview       string    `json:"preview,omitempty,omitzero"`
 	PreviewEndsAt time.Time `json:"previewEndsAt,omitempty,omitzero"`
@@ -2402,7 +2408,13 @@ type Job struct {
 	FailedAgainTotal int       `json:"failedAgainTotal,omitempty,omitzero"`
 	FinishedAt       time.Time `json:"finishedAt,omitempty,omitzero"`
 	Id               string    `json:"id"`
-	Kind             JobKind   `json:"kind"`
+
+	// Incomplete for a tenant, or with outbox=*: an outbox did not do its part
+	Incomplete bool    `json:"incomplete,omitempty,omitzero"`
+	Kind       JobKind `json:"kind"`
+
+	// OtherOutboxes in the response to a bulk request: the outboxes whose events it leaves out
+	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
 
 	// Outbox name of the outbox whose admin servers run the job; absent if any admin server may
 	Outbox string `json:"outbox,omitempty,omitzero"`
@@ -2729,7 +2741,7 @@ type OutboxAnswer struct {
 	// Problems in an overview: this outbox's causes that need a person
 	Problems int `json:"problems,omitempty,omitzero"`
 
-	// Reason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+	// Reason timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 	Reason OutboxAnswerReason `json:"reason,omitempty,omitzero"`
 
 	// Source the outbox's id
@@ -2739,7 +2751,7 @@ type OutboxAnswer struct {
 	State string `json:"state,omitempty,omitzero"`
 }
 
-// OutboxAnswerReason timeout: no answer within two seconds. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+// OutboxAnswerReason timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 type OutboxAnswerReason string
 
 // OutboxInfo defines model for OutboxInfo.
@@ -3161,6 +3173,9 @@ type Subscription struct {
 	// AckPending delivered, not yet settled
 	AckPending int `json:"ackPending"`
 
+	// AwaitsEmptying consumers whose rebuild goes on at the next resume: empty their read models first
+	AwaitsEmptying []string `json:"awaitsEmptying,omitempty,omitzero"`
+
 	// BlockedAggregates the details of blockedKeys; not in a list
 	BlockedAggregates []BlockedAggregate `json:"blockedAggregates,omitempty,omitzero"`
 
@@ -3282,6 +3297,9 @@ type TopicOutbox struct {
 type TopicPurge struct {
 	EventType string `json:"eventType"`
 
+	// Events all that the outbox has purged of the type
+	Events int64 `json:"events,omitempty,omitzero"`
+
 	// Oldest the oldest event that is kept
 	Oldest time.Time `json:"oldest,omitempty,omitzero"`
 	Outbox string    `json:"outbox"`
@@ -3295,10 +3313,14 @@ type TopicRebuild struct {
 	Consumer string `json:"consumer"`
 
 	// Detail unless done: what the rebuild waits for
-	Detail     string       `json:"detail,omitempty,omitzero"`
-	Done       bool         `json:"done"`
+	Detail string `json:"detail,omitempty,omitzero"`
+	Done   bool   `json:"done"`
+
+	// Earlier with reset: events from before the start, or of types that the consumer has left; likewise
+	Earlier    int64        `json:"earlier,omitempty,omitzero"`
 	EventTypes []string     `json:"eventTypes"`
 	Purged     []TopicPurge `json:"purged"`
+	Reset      bool         `json:"reset,omitempty,omitzero"`
 
 	// Run 0 while handlers still run
 	Run int `json:"run"`
@@ -3306,27 +3328,44 @@ type TopicRebuild struct {
 	// Start absent: from the oldest event
 	Start time.Time `json:"start,omitempty,omitzero"`
 
-	// Subscription the owner of the consumer, which is paused
+	// Subscription the owner of the consumer
 	Subscription string `json:"subscription"`
+
+	// Unasked with reset: outboxes that did not count
+	Unasked []TopicOutbox `json:"unasked,omitempty,omitzero"`
 
 	// WaitingFor outboxes that have not ended the earlier run
 	WaitingFor []TopicOutbox `json:"waitingFor"`
+
+	// Warnings what the rebuild loses or repeats, a sentence each
+	Warnings []string `json:"warnings,omitempty,omitzero"`
+
+	// Written with reset: events that were written for the consumer and still have a row; they are not sent again
+	Written int64 `json:"written,omitempty,omitzero"`
 }
 
 // TopicRebuildAction defines model for TopicRebuildAction.
 type TopicRebuildAction struct {
-	// Force rebuild even if events after the start were purged
+	// Force rebuild even if events after the start were purged; with reset, in spite of all warnings
 	Force bool `json:"force,omitempty,omitzero"`
 
 	// From oldest, now, or a past time in RFC 3339
 	From   string `json:"from"`
 	Reason string `json:"reason,omitempty,omitzero"`
+
+	// Reset the subscriber's own code empties its read model, and nothing is paused
+	Reset bool `json:"reset,omitempty,omitzero"`
 }
 
 // TopicRetention defines model for TopicRetention.
 type TopicRetention struct {
-	EventType string `json:"eventType"`
-	Retention string `json:"retention"`
+	// Asked with outbox=*: each outbox, and whether it has stored the retention
+	Asked     []OutboxAnswer `json:"asked,omitempty,omitzero"`
+	EventType string         `json:"eventType"`
+
+	// OtherOutboxes the other outboxes that publish the type, and keep their own retention
+	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
+	Retention     string   `json:"retention"`
 }
 
 // TopicRetentionAction defines model for TopicRetentionAction.
@@ -3366,7 +3405,9 @@ type TopicSubscribed struct {
 
 // TopicSubscriber defines model for TopicSubscriber.
 type TopicSubscriber struct {
-	Consumer string `json:"consumer"`
+	// AwaitsEmptying a rebuild waits for an operator to empty the read model, and to resume the subscription
+	AwaitsEmptying bool   `json:"awaitsEmptying,omitempty,omitzero"`
+	Consumer       string `json:"consumer"`
 
 	// Lag events of this type that are not copied yet, in all outboxes
 	Lag    int64 `json:"lag"`
@@ -3378,7 +3419,7 @@ type TopicSubscriber struct {
 	// Start absent: from the oldest event
 	Start time.Time `json:"start,omitempty,omitzero"`
 
-	// Stopped why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies are exhausted or held), failing (copies cannot be counted or inserted) or rebuilding
+	// Stopped why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies have failed, or wait behind one that has), failing (copies cannot be counted or inserted) or rebuilding
 	Stopped string `json:"stopped,omitempty,omitzero"`
 
 	// StoppedIn the names of those outboxes

@@ -57,11 +57,22 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("overview", 0, "2 outboxes")
 
 	direct := " --database-url " + shop.Pool.Config().ConnString() + " --nats-url " + roles.URL(mesh.RoleAdmin)
-	says("erase order O-2 --yes"+direct, 0, "1 other outbox was not searched", "--all-outboxes")
+	says("erase order O-2 --yes"+direct, 0, "Other outboxes are not covered: billing.", "--all-outboxes")
 	says("erase order O-2 --yes --outbox *", 2, "--all-outboxes")
 	says("erase order O-2 --yes --all-outboxes", 6, "billing: nothing was erased", "erased in 1 of 2 outboxes")
 	says("events skip "+id, 0, "The event is in outbox billing.", "skipped")
 	says("erase order O-2 --yes --all-outboxes", 0, "billing", "done")
+
+	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
+	says("events skip --consumer stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")
+	says("events skip --consumer stray --status pending --dry-run --all-outboxes", 0, "billing: 2 events to skip", "shop: 0 events")
+	says("events skip --consumer stray --status pending --yes --all-outboxes", 0, "billing: job", "2 skipped")
+	says("subs give-up stray --dry-run"+direct, 3, "Other outboxes are not covered: billing.")
+
+	must(billing.Pool.Exec(t.Context(), `select mesh.publish('order.paid', 'order', 'O-3', '{}')`))(t)
+	says("topics ls --nats-url "+roles.URL(mesh.RoleHandler), 0, "order.paid", "billing")
+	says("topics retain order.paid 90d"+direct, 0, "in outbox shop is now 90d", "keep their own retention: billing")
+	says("topics retain order.paid 91d --all-outboxes", 0, "in outbox billing is now 91d", "in outbox shop is now 91d")
 
 	stopRelay()
 	billing.Write(meshtest.Event("nobody"))

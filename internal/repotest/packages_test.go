@@ -75,6 +75,7 @@ var packages = []string{
 	// The outbox
 	"outbox/internal/store",
 	"outbox/internal/migratelock",
+	"outbox/internal/readmodel",
 	"outbox/internal/inbox",
 	"outbox/internal/traffic",
 	"outbox/internal/topiclog",

@@ -86,8 +86,13 @@ type Event struct {
 	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry,
 	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
 	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when an older
-	// relay published the event.
+	// relay published the event. A published event's copies are numbered when they are made, so compare Position there.
 	Sequence int64
+	// Position tells older published events from newer ones, across all types, subscribers and rebuilds: it is the
+	// event's place in its outbox's log. Compare it only between events of one Source. LoggedAt is when the event entered
+	// that log, soon after its commit. Both are zero for a written event, and for a copy that an older relay has made.
+	Position int64     `json:",omitempty"`
+	LoggedAt time.Time `json:",omitzero"`
 }
 
 // AnyType, as the type of a mesh.Route, matches each of the consumer's event types that has no handler of

@@ -146,6 +146,14 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // a bad sequence is ignored
 				e.Sequence = n
 			}
+		case cloudevent.HdrPosition:
+			if n, convErr := strconv.ParseInt(value, 10, 64); convErr == nil && n > 0 { // likewise
+				e.Position = n
+			}
+		case cloudevent.HdrLoggedAt:
+			if t, timeErr := time.Parse(time.RFC3339Nano, value); timeErr == nil {
+				e.LoggedAt = t
+			}
 		case cloudevent.HdrRepublished:
 			e.Republished = true
 		default:

@@ -72,7 +72,7 @@ func (e *Event) Counts() (counts []Count) {
 }
 
 // selectStatuses finds a copy by its id, or else by its key: an event that was written with that key, for the same
-// consumer and type, counts as the copy.
+// consumer and type, counts as the copy. The copy of an earlier event with that key does not.
 const selectStatuses = `
 select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
 	coalesce(o.id::text, ''),
@@ -82,9 +82,9 @@ select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, f
 from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join lateral (
 	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
 	union all
-	select o.* from (select s.consumer, s.run, e.idempotency_key) e,
+	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key) e,
 	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + topiclog.CopyKey + ` offset 0) o
-	where o.consumer = s.consumer and o.event_type = s.event_type
+	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + topiclog.IsCopyOfAnother + `
 	limit 1
 ) o on true
 where e.id = any($1::uuid[]) and (not s.removed or o.id is not null)`

@@ -7,6 +7,9 @@
 //
 // # Rebuilding
 //
+// With a reset, the operator has the relays count what would be lost, and stores a request. The subscriber's database
+// decides the rest; see package readmodel. Without a reset, the steps are these:
+//
 //	pause ─▶ wait for the handlers ─▶ note the run ─▶ raise the run ─▶ wait until each outbox reports the run
 //
 // The note holds the run, the start and the end of the pause. While that pause lasts, no event of the run was handled,

@@ -61,12 +61,14 @@ type Subscriber struct {
 	Subscription string `json:"subscription,omitempty"`
 	Waiting      int64  `json:"waiting"`
 	Paused       bool   `json:"paused"`
+	// AwaitsEmptying means that a rebuild waits for an operator to empty the read model, and to resume the subscription.
+	AwaitsEmptying bool `json:"awaitsEmptying,omitempty"`
 }
 
 // Values of Subscriber.Stopped.
 const (
 	StoppedUnsettled  = subscribers.StoppedUnsettled // earlier copies are not handled yet
-	StoppedExhausted  = subscribers.StoppedExhausted // too many copies are exhausted or held
+	StoppedExhausted  = subscribers.StoppedExhausted // too many copies have failed, or wait behind one that has
 	StoppedFailing    = subscribers.StoppedFailing   // copies cannot be counted or inserted; the relay's log says why
 	StoppedRebuilding = "rebuilding"                 // the outbox has not applied the latest rebuild yet
 )
@@ -158,7 +160,7 @@ func (t *Topic) addLog(r subscribers.Report, log subscribers.TypeReport) {
 func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscribers.Report, owner mesh.Durable) Subscriber {
 	to := Subscriber{
 		Consumer: s.Consumer, Start: s.Topics[eventType].Start, Run: s.Run,
-		Subscription: owner.Subscription, Waiting: int64(owner.Lag()), Paused: owner.Paused,
+		Subscription: owner.Subscription, Waiting: int64(owner.Lag()), Paused: owner.Paused, AwaitsEmptying: s.AwaitsEmptying(),
 	}
 	for _, r := range reports {
 		if _, publishes := r.Types[eventType]; !publishes {

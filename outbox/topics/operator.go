@@ -73,9 +73,10 @@ func (o Operator) start(ctx context.Context, consumer, eventType string, from me
 // A Purge reports that an outbox has already purged some of the events after a subscriber's start time.
 type Purge struct {
 	Type   string    `json:"eventType"`
-	Outbox string    `json:"outbox"`          // the outbox's name
-	Until  time.Time `json:"until"`           // events up to this time were purged
-	Oldest time.Time `json:"oldest,omitzero"` // time of the oldest remaining event; zero if there is none
+	Outbox string    `json:"outbox"`           // the outbox's name
+	Until  time.Time `json:"until"`            // events up to this time were purged
+	Oldest time.Time `json:"oldest,omitzero"`  // time of the oldest remaining event; zero if there is none
+	Events int64     `json:"events,omitempty"` // all that the outbox has purged of the type
 }
 
 func (p Purge) String() string {
@@ -87,7 +88,8 @@ func purgesSince(start time.Time, reports []subscribers.Report, types ...string)
 	for _, eventType := range types {
 		for _, r := range reports {
 			if until := r.PurgedUntil(eventType); !until.IsZero() && !start.After(until) {
-				list = append(list, Purge{eventType, r.Name, until, r.Types[eventType].Oldest})
+				t := r.Types[eventType]
+				list = append(list, Purge{eventType, r.Name, until, t.Oldest, t.Published - t.Kept})
 			}
 		}
 	}

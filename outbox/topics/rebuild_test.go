@@ -42,7 +42,10 @@ func TestRebuildDeliversEverythingAgainInOrder(t *testing.T) {
 
 	e.expectRebuilt(1)
 	e.publish(21, 30)
-	meshtest.Await(t, "the copies of run 1", func() bool { return e.count("mesh.outbox") == 50 })
+	e.awaitList("a rebuild that waits for its resume", func(l topics.Listing) bool {
+		s := l.Topics[0].Subscribers[0]
+		return s.AwaitsEmptying && s.Lag == 50
+	})
 	e.expectRebuilt(1)
 	e.exec(`truncate seen`)
 	e.resume()
@@ -181,4 +184,20 @@ func TestRebuildOutlastsARelayThatDiesWhileSkipping(t *testing.T) {
 	e.resume()
 	e.publish(41, 45)
 	e.expectSeen([2]int{1, 45})
+}
+
+func TestRebuildGoesOnWhenAReleasedProgramResumes(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.relay()
+	e.publish(1, 5)
+	e.Handle(e.loyalty(mesh.FromOldest))
+	e.expectSeen([2]int{1, 5})
+	e.awaitPublished(5)
+	e.expectRebuilt(1)
+	e.exec(`truncate seen`)
+	names := e.op.Mesh.Names
+	_, err := e.op.Mesh.JetStream().ResumeConsumer(t.Context(), names.EventsStream(), names.OwnerDurable("loyalty"))
+	e.check(err)
+	e.expectSeen([2]int{1, 5})
 }

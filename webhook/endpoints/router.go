@@ -9,12 +9,13 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/mesh"
 )
 
 // RouterOf returns the name of the router, the tap that copies a consumer's events to the endpoints' queues.
 func RouterOf(consumer string) string {
-	name := "webhook-router_" + consumer
+	name := hookstream.RouterPrefix + consumer
 	if len(name) > 64 {
 		name = fmt.Sprintf("%.47s-%.8x", name, sha256.Sum256([]byte(consumer)))
 	}

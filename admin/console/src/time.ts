@@ -72,7 +72,8 @@ export function clock(iso: string | number): string {
   if (date(at) === date(now.value)) return parts(at, { timeStyle: 'medium' });
   const time = parts(at, { hour: '2-digit', minute: '2-digit' });
   if (Math.abs(now.value - at) < 6 * day) return `${parts(at, { weekday: 'short' })} ${time}`;
-  return `${parts(at, { day: 'numeric', month: 'short' })} ${time}`;
+  const year = (t: number) => parts(t, { year: 'numeric' });
+  return `${parts(at, { day: 'numeric', month: 'short', ...(year(at) === year(now.value) ? {} : { year: 'numeric' }) })} ${time}`;
 }
 
 /** "02:41:08.031". */

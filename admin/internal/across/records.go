@@ -1,6 +1,7 @@
 package across
 
 import (
+	"cmp"
 	"context"
 
 	"jetmesh/admin/client"
@@ -75,4 +76,16 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r peers.Request) (handler
 	}
 	started.Asked = all.asked()
 	return handler.Out{Status: 202, Body: started}, err
+}
+
+// SetTopicRetention sets a type's retention in each outbox.
+func (s *Handlers) SetTopicRetention(ctx context.Context, r peers.Request) (handler.Out, error) {
+	all, err := askAll[client.TopicRetention](ctx, s, r)
+	found := all.found()
+	if len(found) == 0 {
+		return handler.Out{}, cmp.Or(err, all.notFound())
+	}
+	set := *found[0].body
+	set.OtherOutboxes, set.Asked = nil, all.asked()
+	return handler.Out{Body: set}, nil
 }

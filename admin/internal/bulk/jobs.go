@@ -135,7 +135,7 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
 		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
-		Result: doc.Result(), Outbox: doc.OutboxName, Selection: doc.Selection, Erasure: doc.Erasure,
+		Result: doc.Result(), Outbox: cmp.Or(s.OutboxNames()[doc.Outbox], doc.OutboxName), Selection: doc.Selection, Erasure: doc.Erasure,
 	}
 }
 
@@ -255,13 +255,20 @@ func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, select
 			return handler.Out{}, err
 		}
 	}
+	var others []string
+	if ofRows := jobs.Kinds[client.JobKind(doc.Kind)].Event != "" || doc.Kind == string(client.ReplayWebhooks); ofRows && doc.Tenant == "" {
+		others = s.OtherOutboxes()
+	}
 	if opts.DryRun {
 		p, err := s.preview(ctx, doc, selected)
+		p.OtherOutboxes = others
 		return handler.Out{Body: p}, err
 	}
 	doc, err := s.Jobs.Create(ctx, doc, selected)
 	if errors.Is(err, jobs.ErrTooMany) {
 		err = problem.New(429, problem.CodeTooMany, problem.Message(err))
 	}
-	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: s.JobOf(doc)}, err
+	job := s.JobOf(doc)
+	job.OtherOutboxes = others
+	return handler.Out{Status: 202, Location: "/api/v1/admin/outbox/jobs/" + doc.ID, Body: job}, err
 }

@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/jsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -121,7 +122,8 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return report, ErrUnfinished
 	}
 	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
-		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun, Outbox: own.Name}
+		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun,
+		Outbox: outboxname.Lookup(ctx, e.Mesh.JetStream(), e.Mesh.Names, map[string]string{x.outbox.Current(): own.Name})[x.outbox.Current()]}
 	if err := log.Write(ctx, entry); err != nil {
 		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}

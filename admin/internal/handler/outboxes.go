@@ -3,6 +3,8 @@ package handler
 import (
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 
 	"jetmesh/admin/client"
 )
@@ -20,4 +22,21 @@ func (s *Deps) Outboxes(ctx context.Context) ([]client.Outbox, error) {
 		}
 	})
 	return list, err
+}
+
+// OutboxNames returns the name of each outbox of the mesh by its source id, also of those without an admin server.
+func (s *Deps) OutboxNames() map[string]string {
+	if s.Peers == nil {
+		return nil
+	}
+	return s.Peers.Names()
+}
+
+// OtherOutboxes returns the sorted names of all outboxes but this server's.
+func (s *Deps) OtherOutboxes() []string {
+	if s.Peers == nil {
+		return nil
+	}
+	own := s.Peers.Name()
+	return slices.DeleteFunc(slices.Sorted(maps.Values(s.Peers.Names())), func(name string) bool { return name == own })
 }

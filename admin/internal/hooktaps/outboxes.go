@@ -7,37 +7,35 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/above/hookqueue"
 	"jetmesh/mesh"
 )
 
-// A gap is a period whose events a tap missed. It does not say which outbox wrote them, and the first refill closes it.
-// So the admin server that finds a gap first shares it with the other outboxes, under refill.<outbox>.<digest> in the
-// bucket mesh-admin.
-const (
-	SharedGapKey = "refill."
-	sharedGapTTL = 7 * 24 * time.Hour
-)
-
-// A sharedGap is a period of missed events that one outbox has stored, under SharedGapKey, for another to resend.
-type sharedGap struct {
-	Subscription string        `json:"subscription"`
-	Gap          hookqueue.Gap `json:"gap"`
-}
+// sharedGapTTL is the default retention of the rows that a shared gap names.
+const sharedGapTTL = 7 * 24 * time.Hour
 
 var errUnadopted = errors.New("admin: the database is a copy that was not adopted, and may lack events of its original")
 
-// servedOutboxes returns the source ids of the outboxes that have an admin server, this one first.
-func (t *Reconciler) servedOutboxes(ctx context.Context) ([]string, error) {
+// allOutboxes returns the source ids of the mesh's outboxes, this one first. One without an admin server resends its
+// events when it gets one.
+func (t *Reconciler) allOutboxes(ctx context.Context) ([]string, error) {
 	own, err := t.refillableSources(ctx)
 	if err != nil {
 		return nil, err
 	}
-	others, err := t.deps.Outboxes(ctx)
+	registered, err := t.deps.Outboxes(ctx)
+	var known []client.OutboxInfo
+	if err == nil && t.deps.Peers != nil {
+		known, err = t.deps.Peers.List(ctx)
+	}
+	for _, o := range registered {
+		known = append(known, client.OutboxInfo{Source: o.Source})
+	}
 	sources := []string{own[0]}
-	for _, o := range others {
-		if !slices.Contains(own, o.Source) {
+	for _, o := range known {
+		if !o.Own && !slices.Contains(own, o.Source) && !slices.Contains(sources, o.Source) {
 			sources = append(sources, o.Source)
 		}
 	}
@@ -59,7 +57,7 @@ func (t *Reconciler) refillableSources(ctx context.Context) ([]string, error) {
 
 // addQueueGap records a period of missed events on a queue, once for each outbox.
 func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueue.Gap) error {
-	sources, err := t.servedOutboxes(ctx)
+	sources, err := t.allOutboxes(ctx)
 	for _, gap.Source = range sources {
 		err = errors.Join(err, hookqueue.Of(t.deps.Mesh).AddGap(ctx, queue, gap))
 	}
@@ -68,16 +66,16 @@ func (t *Reconciler) addQueueGap(ctx context.Context, queue string, gap hookqueu
 
 // shareGap stores a period of events that a tap missed, so that each of the other outboxes resends its own.
 func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap) error {
-	sources, err := t.servedOutboxes(ctx)
+	sources, err := t.allOutboxes(ctx)
 	if err != nil {
 		return err
 	}
 	for _, gap.Source = range sources[1:] {
-		data, err := json.Marshal(sharedGap{tap, gap})
+		data, err := json.Marshal(hookqueue.SharedGap{Subscription: tap, Gap: gap})
 		if err != nil {
 			return err
 		}
-		_, err = t.deps.Bucket.Put(ctx, SharedGapKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, sharedGapTTL)
+		_, err = t.deps.Bucket.Put(ctx, hookqueue.SharedGapKey+gap.Source+"."+bucket.Digest(string(data)), data, 0, sharedGapTTL)
 		if err != nil && !errors.Is(err, mesh.ErrConflict) { // a conflict means that another server has already shared this period
 			return err
 		}
@@ -88,13 +86,13 @@ func (t *Reconciler) shareGap(ctx context.Context, tap string, gap hookqueue.Gap
 // refillSharedGaps resends this outbox's events from the missed periods that other outboxes have shared with it.
 func (t *Reconciler) refillSharedGaps(ctx context.Context, hasQueue func(string) bool) error {
 	type stored struct {
-		sharedGap
+		hookqueue.SharedGap
 		key      string
 		revision uint64
 	}
 	var gaps []stored
-	err := t.deps.Bucket.All(ctx, SharedGapKey+">", func(key string, data []byte, revision uint64) {
-		if h := (stored{key: key, revision: revision}); json.Unmarshal(data, &h.sharedGap) == nil {
+	err := t.deps.Bucket.All(ctx, hookqueue.SharedGapKey+">", func(key string, data []byte, revision uint64) {
+		if h := (stored{key: key, revision: revision}); json.Unmarshal(data, &h.SharedGap) == nil {
 			gaps = append(gaps, h)
 		}
 	})

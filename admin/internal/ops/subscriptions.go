@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 )
 
@@ -38,6 +39,13 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
+	if s.Snapshots != nil {
+		for i, sub := range answer.Items {
+			if sub.Kind == mesh.KindOwner {
+				answer.Items[i].AwaitsEmptying = s.Snapshots.Peek().Topics.Mesh.AwaitingEmptying(sub.Consumers)
+			}
+		}
+	}
 	return handler.Out{Body: answer}, nil
 }
 
@@ -57,6 +65,15 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	}
 	if err := s.addDetails(ctx, &sub, &state, processes); err != nil {
 		return handler.Out{}, err
+	}
+	if state.Kind == mesh.KindOwner {
+		waiting, err := subscribers.Open(s.Mesh.JetStream(), s.Mesh.Names).AwaitingEmptying(ctx, state.Consumers...)
+		if err != nil {
+			return handler.Out{}, err
+		}
+		for _, rebuilt := range waiting {
+			sub.AwaitsEmptying = append(sub.AwaitsEmptying, rebuilt.Consumer)
+		}
 	}
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)

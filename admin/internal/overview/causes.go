@@ -233,6 +233,25 @@ func (s *Handlers) webhookCauses(_ context.Context, o *client.Overview, snap *sn
 		o.Causes = append(o.Causes, c)
 	}
 	addLateQueues(o, snap)
+	s.addSharedGaps(o, snap)
+}
+
+// addSharedGaps adds a cause for each outbox that has yet to resend what an endpoint has missed. It needs a person unless
+// an admin server of that outbox has registered lately.
+func (s *Handlers) addSharedGaps(o *client.Overview, snap *snapshot.Snapshot) {
+	names, seen := s.OutboxNames(), map[[2]string]bool{}
+	for _, g := range snap.SharedGaps {
+		i := slices.IndexFunc(snap.Endpoints, func(e client.WebhookEndpoint) bool { return e.Subscription == g.Subscription })
+		if key := [2]string{g.Subscription, g.Gap.Source}; i >= 0 && names[g.Gap.Source] != "" && !seen[key] {
+			seen[key] = true
+			served := slices.ContainsFunc(snap.Outboxes, func(r client.Outbox) bool { return r.Source == g.Gap.Source && snap.At.Sub(r.SeenAt) < 2*time.Minute })
+			o.Causes = append(o.Causes, client.Cause{
+				Kind: "webhook", Code: client.EndpointFailing, EndpointId: snap.Endpoints[i].Id, Subscription: g.Subscription, NeedsPerson: !served,
+				Text:  fmt.Sprintf("Endpoint %s has missed events, which an admin server of outbox %s must resend.", snap.Endpoints[i].Name, names[g.Gap.Source]),
+				Since: g.Gap.Since.UTC(), Command: "relays",
+			})
+		}
+	}
 }
 
 // addLateQueues adds a cause for each late webhook queue, unless an earlier cause such as a retrying event explains the

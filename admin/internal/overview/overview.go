@@ -20,8 +20,9 @@ const maxCauses = 100
 func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	snap := s.snapshots.Latest(ctx)
 	o := client.Overview{AsOf: snap.At, Outboxes: slices.Clone(snap.Outboxes), Causes: []client.Cause{}}
-	for i := range o.Outboxes {
-		o.Outboxes[i].Own = o.Outboxes[i].Source == snap.Relay.Source
+	names := s.OutboxNames()
+	for i, registered := range o.Outboxes {
+		o.Outboxes[i].Own, o.Outboxes[i].Name = registered.Source == snap.Relay.Source, cmp.Or(names[registered.Source], registered.Name)
 	}
 	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
 		since, away := snap.Unreachable[name]

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/obs/version"
 )
 
@@ -17,6 +18,7 @@ import (
 type announcer struct {
 	p         *Peers
 	announced string // the source id that was last announced
+	named     string // the name that was last published
 	denied    bool
 	warned    bool
 }
@@ -82,7 +84,13 @@ func (a *announcer) step(ctx context.Context, l *listener) error {
 		if err := a.announce(ctx, e); err != nil {
 			return err
 		}
-		a.announced, a.denied = e.Source, e.Denied
+		a.announced, a.denied, a.named = e.Source, e.Denied, ""
+	}
+	if name := p.Name(); name != a.named {
+		if err := outboxname.Publish(ctx, p.cfg.Mesh.JetStream(), p.cfg.Mesh.Names, e.Source, name); err != nil {
+			return err
+		}
+		a.named = name
 	}
 	return nil
 }

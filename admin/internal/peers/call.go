@@ -9,6 +9,8 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -21,7 +23,7 @@ import (
 )
 
 const (
-	// DefaultTimeout is the initial value of [Peers.Timeout].
+	// DefaultTimeout is the default of [Peers.Timeout].
 	DefaultTimeout = 2 * time.Second
 	// transit is the part of a caller's time that is kept for the response's way back.
 	transit   = 100 * time.Millisecond
@@ -56,7 +58,7 @@ type responseHead struct {
 // Timeout returns how long an outbox has for its part of an answer about several.
 func (p *Peers) Timeout() time.Duration { return time.Duration(p.timeout.Load()) }
 
-// SetTimeout changes [Peers.Timeout]. It is for tests.
+// SetTimeout changes [Peers.Timeout].
 func (p *Peers) SetTimeout(d time.Duration) { p.timeout.Store(int64(d)) }
 
 // Call runs a request in the outbox with a name or id, as the caller in ctx. It waits until ctx ends. It returns an
@@ -81,10 +83,19 @@ func (p *Peers) CallAllWithin(ctx context.Context, r Request, timeout time.Durat
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	return p.callEach(ctx, r, timeout, true), nil
+}
+
+// CallOthers is [Peers.CallAllWithin] without this server's outbox.
+func (p *Peers) CallOthers(ctx context.Context, r Request, timeout time.Duration) []Answer {
+	return p.callEach(ctx, r, timeout, false)
+}
+
+func (p *Peers) callEach(ctx context.Context, r Request, timeout time.Duration, withOwn bool) []Answer {
 	known := p.awaitDirectory(ctx)
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	outboxes := p.known()
+	outboxes := slices.DeleteFunc(p.known(), func(o client.OutboxInfo) bool { return o.Own && !withOwn })
 	answers := make([]Answer, len(outboxes))
 	var wg sync.WaitGroup
 	for i, o := range outboxes {
@@ -94,7 +105,7 @@ func (p *Peers) CallAllWithin(ctx context.Context, r Request, timeout time.Durat
 	if !known {
 		answers = append(answers, Answer{Outbox: client.OutboxInfo{Name: "other outboxes"}, Reason: client.OutboxFailed, Detail: noDirectory})
 	}
-	return answers, nil
+	return answers
 }
 
 func (p *Peers) call(ctx context.Context, o client.OutboxInfo, r Request) Answer {
@@ -173,7 +184,7 @@ func (p *Peers) ask(ctx context.Context, o client.OutboxInfo, head requestHead) 
 	case k == nil:
 		return nil, errNoKey
 	}
-	c := p.converse(k, p.askSubject(o.Source))
+	c := p.converse(k, p.findServer(ctx, o.Source))
 	defer func() {
 		if err != nil {
 			c.close()
@@ -196,6 +207,30 @@ func (p *Peers) ask(ctx context.Context, o client.OutboxInfo, head requestHead) 
 	}
 	chunks.ctx, body.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	return &http.Response{StatusCode: response.Status, Header: response.Header, ContentLength: response.Length, Body: body}, nil
+}
+
+// findServer returns the subject of an outbox's admin server that answers a ping now. NATS gives each ping to one of
+// the servers, even a frozen one, so it sends several. Without a better answer it returns the subject that all share.
+func (p *Peers) findServer(ctx context.Context, source string) (subject string) {
+	const pings, pause = 20, 50 * time.Millisecond
+	shared := p.askSubject(source)
+	c := p.converse(nil, shared)
+	defer c.close()
+	for range pings {
+		if ctx.Err() != nil || p.cfg.Mesh.Conn().PublishRequest(shared, c.own, nil) != nil {
+			break
+		}
+		select {
+		case msg := <-c.mail:
+			if strings.HasPrefix(msg.Reply, shared+".") { // earlier releases name no subject
+				return msg.Reply
+			}
+			return shared
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+	return shared
 }
 
 // A remoteBody is the body of another server's response.

@@ -7,7 +7,8 @@
 // An announcement lists the fields that the outbox hides, so that they stay hidden in its dead letters and failure
 // records at other servers, also while its own is down. See [Peers.HiddenFields].
 //
-// The admin servers of one outbox share the subject <prefix>.admin.ask.<source id> as a queue group. A request and its
+// The admin servers of one outbox share the subject <prefix>.admin.ask.<source id> as a queue group. A caller pings it until
+// one answers, and asks that one, so that a frozen server silences no outbox. A request and its
 // response each travel in chunks, and the receiver asks for each further chunk, so neither side buffers an export:
 //
 //	caller ── request ──▶ <prefix>.admin.ask.<source id>

@@ -31,7 +31,7 @@ const (
 type listener struct {
 	p        *Peers
 	replies  *nats.Subscription
-	asks     map[string]*nats.Subscription // by source id
+	asks     map[string]*nats.Subscription // by subject
 	triedAt  time.Time
 	reported bool // the missing permission was logged
 
@@ -84,25 +84,29 @@ func (l *listener) answerFor(ctx context.Context, sources ...string) error {
 	if l.replies == nil {
 		return nil
 	}
-	for source, sub := range l.asks {
-		if !slices.Contains(sources, source) {
+	var subjects []string
+	for _, source := range sources { // this process's own subject first, because the answer to a ping names it
+		subjects = append(subjects, l.p.askSubject(source)+"."+l.p.process, l.p.askSubject(source))
+	}
+	for subject, sub := range l.asks {
+		if !slices.Contains(subjects, subject) {
 			_ = sub.Unsubscribe() // fails only on a closed connection
-			delete(l.asks, source)
+			delete(l.asks, subject)
 		}
 	}
 	nc := l.p.cfg.Mesh.Conn()
-	for _, source := range sources {
-		if l.asks[source] != nil {
+	for _, subject := range subjects {
+		if l.asks[subject] != nil {
 			continue
 		}
-		sub, err := nc.QueueSubscribe(l.p.askSubject(source), queueGroup, func(msg *nats.Msg) { l.take(ctx, msg) })
+		sub, err := nc.QueueSubscribe(subject, queueGroup, func(msg *nats.Msg) { l.take(ctx, msg) })
 		if err != nil {
 			return err
 		}
 		if l.asks == nil {
 			l.asks = map[string]*nats.Subscription{}
 		}
-		l.asks[source] = sub
+		l.asks[subject] = sub
 	}
 	return nil
 }
@@ -131,7 +135,7 @@ func (l *listener) close() {
 func (l *listener) take(ctx context.Context, msg *nats.Msg) {
 	p := l.p
 	if len(msg.Data) == 0 && strings.HasPrefix(msg.Reply, p.cfg.Mesh.Names.AdminSubject("to.")) { // a ping
-		_ = msg.Respond(nil)
+		_ = p.cfg.Mesh.Conn().PublishRequest(msg.Reply, msg.Subject+"."+p.process, nil)
 		return
 	}
 	c := p.converse(p.key.Load(), "")

@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"net/http"
@@ -23,7 +24,8 @@ type Config struct {
 	Outbox       *bucket.OwnOutbox
 	Name         string // the name that people chose; "" means the database's
 	ConsoleURL   string
-	HiddenFields []string // other outboxes hide these in this outbox's events, and from this server's callers
+	HiddenFields []string      // other outboxes hide these in this outbox's events, and from this server's callers
+	Timeout      time.Duration // see [Peers.Timeout]
 	Logger       zerolog.Logger
 }
 
@@ -60,7 +62,7 @@ func New(cfg Config) *Peers {
 		cfg: cfg, log: cfg.Logger, js: natsconn.Of(cfg.Mesh.JetStream()), bucket: bucket.New(cfg.Mesh), process: rand.Text(),
 		changed: make(chan struct{}, 1), listening: make(chan struct{}),
 	}
-	p.SetTimeout(DefaultTimeout)
+	p.SetTimeout(cmp.Or(cfg.Timeout, DefaultTimeout))
 	p.directory.loaded = make(chan struct{})
 	p.relays.sampled, p.relays.wake, p.relays.silentAfter = make(chan struct{}), make(chan struct{}, 1), silentAfter
 	p.hidden.asked, p.hidden.wake = make(chan struct{}), make(chan struct{}, 1)

@@ -18,18 +18,21 @@ import (
 func (h Handlers) inAllOutboxes() map[string]route {
 	all := &across.Handlers{Deps: h.Ops.Deps}
 	return map[string]route{
-		"eraseAggregate":      routeToAll(all.EraseAggregate),
-		"getDoctorReport":     routeToAll(all.GetDoctorReport),
-		"getEvent":            routeToAll(all.GetEvent),
-		"getFlow":             routeToAll(all.GetFlow),
-		"getOverview":         routeToAll(all.GetOverview),
-		"getPublishedEvent":   routeToAll(all.GetPublishedEvent),
-		"getSaga":             routeToAll(all.GetSaga),
-		"listEvents":          routeToAll(all.ListEvents),
-		"listPublishedEvents": routeToAll(all.ListPublishedEvents),
-		"listRelays":          routeToAll(all.ListRelays),
-		"trace":               routeToAll(all.Trace),
-		"traceTree":           routeTo(h.Trace.TreeInAllOutboxes),
+		"eraseAggregate":             routeToAll(all.EraseAggregate),
+		"getDoctorReport":            routeToAll(all.GetDoctorReport),
+		"getEvent":                   routeToAll(all.GetEvent),
+		"getFlow":                    routeToAll(all.GetFlow),
+		"getOverview":                routeToAll(all.GetOverview),
+		"getPublishedEvent":          routeToAll(all.GetPublishedEvent),
+		"getSaga":                    routeToAll(all.GetSaga),
+		"listEvents":                 routeToAll(all.ListEvents),
+		"listPublishedEvents":        routeToAll(all.ListPublishedEvents),
+		"listRelays":                 routeToAll(all.ListRelays),
+		"redeliverToWebhookEndpoint": routeToAll(all.RedeliverToWebhookEndpoint),
+		"replayToWebhookEndpoint":    routeToAll(all.ReplayToWebhookEndpoint),
+		"setTopicRetention":          routeToAll(all.SetTopicRetention),
+		"trace":                      routeToAll(all.Trace),
+		"traceTree":                  routeTo(h.Trace.TreeInAllOutboxes),
 	}
 }
 

@@ -33,6 +33,9 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	name := x.c.Query(spec.OutboxParameter)
 	switch {
 	case name == "":
+		if x.actor.Tenant() != nil && callerOf(x.c) == nil && len(x.s.deps.OtherOutboxes()) > 0 {
+			x.route = x.s.inAllOutboxes[x.op.ID] // a tenant cannot choose
+		}
 		return nil, nil
 	case x.actor.Tenant() != nil:
 		return nil, problem.New(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant, and cannot choose an outbox")

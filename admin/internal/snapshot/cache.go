@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/above/doctor/flowwatch"
 	"jetmesh/internal/above/doctor/overdue"
 	"jetmesh/internal/above/doctor/topicwatch"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -69,6 +70,7 @@ type Snapshot struct {
 	Outboxes      []client.Outbox
 	Blocked       map[string][]mesh.BlockedKey // blocked aggregates, by ordered subscription
 	LateQueues    lateQueues
+	SharedGaps    []hookqueue.SharedGap
 	Topics        topics
 }
 
@@ -243,6 +245,9 @@ func (c *Cache) natsQueries(snap *Snapshot) []query {
 		},
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.Outboxes)(c.deps.Outboxes(ctx))
+		},
+		func(ctx context.Context) error {
+			return storeOnSuccess(&snap.SharedGaps)(hookqueue.Of(c.deps.Mesh).SharedGaps(ctx))
 		},
 		func(ctx context.Context) error { return c.readBlocked(ctx, snap) },
 		func(ctx context.Context) error { c.readLateQueues(ctx, snap); return nil },

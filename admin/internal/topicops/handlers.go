@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox/topics"
 )
 
@@ -45,7 +46,7 @@ func (s *Handlers) RebuildSubscriber(ctx context.Context, r handler.In[client.Re
 	if err != nil {
 		return handler.Out{}, err
 	}
-	done, err := s.operator().Rebuild(ctx, r.Name, from, topics.RebuildOptions{Force: r.Body.Force, Wait: max(handler.TimeLeft(ctx)/2, 1)})
+	done, err := s.operator().Rebuild(ctx, r.Name, from, topics.RebuildOptions{Reset: r.Body.Reset, Force: r.Body.Force, Wait: max(handler.TimeLeft(ctx)/2, 1)})
 	if !errors.Is(err, topics.ErrUnfinished) {
 		return respond[client.TopicRebuild](done, err)
 	}
@@ -57,10 +58,18 @@ func (s *Handlers) RebuildSubscriber(ctx context.Context, r handler.In[client.Re
 // SetTopicRetention sets a type's retention in this server's outbox.
 func (s *Handlers) SetTopicRetention(ctx context.Context, r handler.In[client.SetTopicRetentionParams, client.TopicRetentionAction]) (handler.Out, error) {
 	retention, err := topics.ParseRetention(r.Body.Retention)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	own, err := s.Outbox.ReadOrLast(ctx)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	others, err := subscribers.Open(s.Mesh.JetStream(), s.Mesh.Names).OtherPublishers(ctx, r.Id, own.Accepts)
 	if err == nil {
 		err = s.operator().SetRetention(ctx, r.Id, retention)
 	}
-	return handler.Out{Body: client.TopicRetention{EventType: r.Id, Retention: retention.String()}}, err
+	return handler.Out{Body: client.TopicRetention{EventType: r.Id, Retention: retention.String(), OtherOutboxes: others}}, err
 }
 
 // respond converts a result of package topics to the API's type T, and its errors to problems.
@@ -69,7 +78,7 @@ func respond[T any](result any, err error) (handler.Out, error) {
 	switch {
 	case errors.Is(err, topics.ErrNotSubscribed):
 		err = problem.New(http.StatusNotFound, problem.CodeNotFound, errorText(err))
-	case errors.Is(err, topics.ErrPurged):
+	case errors.Is(err, topics.ErrPurged), errors.Is(err, topics.ErrUnsafe):
 		err = problem.New(http.StatusConflict, problem.CodeConflict, errorText(err))
 	case err == nil:
 		err = render.ViaJSON(result, &body)

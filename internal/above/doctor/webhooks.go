@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -38,7 +39,9 @@ var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) 
 	}
 	healthy := ok("no endpoint is disabled or failing")
 	queues, err := webhookQueues(ctx, e, &healthy)
-	if findings = append(truncateEndpoints(findings), truncateEndpoints(queues)...); len(findings) == 0 && err == nil {
+	unsent, sharedErr := sharedGaps(ctx, e)
+	err = errors.Join(err, sharedErr)
+	if findings = slices.Concat(truncateEndpoints(findings), truncateEndpoints(queues), truncateEndpoints(unsent)); len(findings) == 0 && err == nil {
 		findings = []Finding{healthy}
 	}
 	return findings, err

@@ -31,6 +31,8 @@ var Private = sibling.Mesh.(interface {
 
 	// InDatabase makes the handlers wait for a connection of db before their attempt begins.
 	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
+	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
+	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
 	// Within makes s share a memory budget with other subscriptions.
 	Within(s mesh.Subscription, b *sibling.Budget) mesh.Subscription
 	// Until makes a tap ack, without handling them, the events published at or after t. The tap's queue delivers those.

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh"
@@ -75,4 +78,28 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 		return 0, fmt.Errorf("mesh: delete durable %s: %w", durable, err)
 	}
 	return unread[source], reports.ForgetReport(ctx, source)
+}
+
+// OtherOutboxes returns the sorted names of the outboxes whose relays the mesh knows, except those that isOwn accepts.
+func OtherOutboxes(ctx context.Context, m *mesh.Mesh, isOwn func(source string) bool) (others []string, err error) {
+	readers, err := meshaccess.Engine(m).Registry.OutcomeReaders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	databases := map[string]string{}
+	for _, r := range readers {
+		databases[r.Source] = ""
+	}
+	reports, _ := subscribers.Open(m.JetStream(), m.Names).Reports(ctx) // they only name outboxes without an admin server
+	for _, r := range reports {
+		databases[r.Source] = r.Database()
+	}
+	names := outboxname.Lookup(ctx, m.JetStream(), m.Names, databases)
+	for _, r := range readers {
+		if !isOwn(r.Source) {
+			others = append(others, names[r.Source])
+		}
+	}
+	slices.Sort(others)
+	return others, nil
 }

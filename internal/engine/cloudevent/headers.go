@@ -31,6 +31,8 @@ const (
 	HdrRetryCount  = "mesh-retry-count"
 	HdrLastAttempt = "mesh-last-attempt"
 	HdrSequence    = "mesh-seq"
+	HdrPosition    = "mesh-position"
+	HdrLoggedAt    = "mesh-logged-at"
 	// HdrRepublished is set to "1" if an earlier message of the event may have been handled.
 	HdrRepublished = "mesh-republished"
 )
@@ -60,7 +62,8 @@ type Event struct {
 	Source                            string
 	Generation, Failures, LastAttempt int
 	Republished                       bool
-	Sequence                          int64
+	Sequence, Position                int64
+	LoggedAt                          time.Time
 }
 
 // Each calls fn for every header of e on the wire, in a fixed order.
@@ -103,6 +106,10 @@ func (e *Event) Each(fn func(key, value string)) {
 	}
 	if e.Sequence > 0 {
 		fn(HdrSequence, strconv.FormatInt(e.Sequence, 10))
+	}
+	if e.Position > 0 {
+		fn(HdrPosition, strconv.FormatInt(e.Position, 10))
+		fn(HdrLoggedAt, e.LoggedAt.UTC().Format(time.RFC3339Nano))
 	}
 	if e.Generation > 0 {
 		fn(HdrGeneration, strconv.Itoa(e.Generation))

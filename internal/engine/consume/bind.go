@@ -70,6 +70,9 @@ func (r *runner) bind(ctx context.Context) error {
 	); err != nil {
 		return err
 	}
+	syncing, cancel := context.WithTimeout(ctx, firstSyncTimeout)
+	defer cancel()
+	r.syncReadModels(syncing, false) // after a failure, events are postponed until a later sync
 	r.consumer = c
 	r.streamCreated.Store(new(stream.CachedInfo().Created))
 	r.recall.Join(ctx, c.CachedInfo())

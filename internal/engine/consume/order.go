@@ -51,6 +51,7 @@ type order struct {
 	slowLane       time.Time // when a long queue of one aggregate was last found to drain slowly
 	wake           chan struct{}
 	running        map[aggregateKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
+	sources        map[string]string    // by aggregate type: the outbox of its first published event, or "" after a warning
 
 	successes recentSuccesses // recently handled event ids; used only with HoldOnFailure
 }
@@ -58,7 +59,7 @@ type order struct {
 func newOrder(r *runner) *order {
 	return &order{
 		r: r, lease: newLease(r), tenures: make(chan context.Context),
-		lanes: newAggregateQueues(), wake: make(chan struct{}, 1), running: map[aggregateKey]int{},
+		lanes: newAggregateQueues(), wake: make(chan struct{}, 1), running: map[aggregateKey]int{}, sources: map[string]string{},
 	}
 }
 

@@ -37,7 +37,8 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true,
 	}
 	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
-	if e, err := event.ParseMessage(h.header, h.data); err == nil {
+	e, err := event.ParseMessage(h.header, h.data)
+	if err == nil {
 		h.id, h.key = e.ID, aggregateKey{e.AggregateType, e.AggregateID}
 	} else {
 		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
@@ -45,6 +46,9 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
 	o.r.slots.prefetch.arrived(h.size, time.Now())
+	if len(o.r.sub.Topics) > 0 && err == nil {
+		o.watchSourcesLocked(&e)
+	}
 	switch {
 	case o.r.slots.stopped:
 		if err := h.Nak(); err != nil {

@@ -3,6 +3,7 @@ package consume
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -39,7 +40,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		}
 		p.Subscriptions = append(p.Subscriptions, roster.SubscriptionInfo{
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.calls(), Ordered: s.Ordered, Routes: routes,
-			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(),
+			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(), ReadModels: slices.Sorted(maps.Keys(s.ReadModels)),
 		})
 	}
 	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))

@@ -18,6 +18,8 @@ type From struct {
 	Time time.Time
 	// Find, if set, supplies Time when the subscription binds. It is a pointer so that From stays comparable.
 	Find *func(context.Context) time.Time
+	// Retention is what the topic declares, or 0.
+	Retention time.Duration
 }
 
 func (f From) String() string {
@@ -37,8 +39,8 @@ type subscriberRegistrar struct {
 	store subscribers.Store
 
 	mu      sync.Mutex
-	waiting map[string]map[string]subscribers.Topic // subscribed topics that are not stored yet, by consumer and type
-	starts  map[Route]time.Time                     // the time first chosen for each FromNow, so that a retry keeps it
+	waiting map[string]map[string]From // subscribed topics that are not stored yet, by consumer and type
+	starts  map[Route]time.Time        // the time first chosen for each FromNow, so that a retry keeps it
 
 	turn   chan struct{}                     // held during an update; guards stored
 	stored map[string]subscribers.Subscriber // the subscribers as last read, for restoring them if NATS loses its data
@@ -47,7 +49,7 @@ type subscriberRegistrar struct {
 func newSubscriberRegistrar(b *bus.Bus) *subscriberRegistrar {
 	return &subscriberRegistrar{
 		bus: b, store: subscribers.Open(b.JS, b.Names), turn: make(chan struct{}, 1),
-		waiting: map[string]map[string]subscribers.Topic{}, starts: map[Route]time.Time{}, stored: map[string]subscribers.Subscriber{},
+		waiting: map[string]map[string]From{}, starts: map[Route]time.Time{}, stored: map[string]subscribers.Subscriber{},
 	}
 }
 
@@ -75,7 +77,7 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		// A corrupt registration keeps waiting, and fails only its own subscription.
-		maps.DeleteFunc(g.waiting, func(c string, _ map[string]subscribers.Topic) bool { return batch[c] != nil && !unreadable.Has(c) })
+		maps.DeleteFunc(g.waiting, func(c string, _ map[string]From) bool { return batch[c] != nil && !unreadable.Has(c) })
 		if slices.ContainsFunc(consumers, unreadable.Has) {
 			err = unreadable
 		}
@@ -99,7 +101,7 @@ func findStarts(ctx context.Context, topics map[Route]From) map[Route]From {
 func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	wanted := map[string]map[string]subscribers.Topic{}
+	wanted := map[string]map[string]From{}
 	for r, from := range topics {
 		if !slices.Contains(consumers, r.Consumer) {
 			continue
@@ -110,25 +112,26 @@ func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string)
 			}
 		}
 		if wanted[r.Consumer] == nil {
-			wanted[r.Consumer] = map[string]subscribers.Topic{}
+			wanted[r.Consumer] = map[string]From{}
 		}
-		wanted[r.Consumer][r.EventType] = subscribers.Topic{Start: g.starts[r]}
+		wanted[r.Consumer][r.EventType] = From{Time: g.starts[r], Retention: from.Retention}
 	}
 	maps.Copy(g.waiting, wanted)
 }
 
 // update stores the event types that each consumer newly subscribes to. It changes no stored start, and restores no
 // type that an operator has removed.
-func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]subscribers.Topic) (*subscribers.UnreadableError, error) {
+func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]From) (*subscribers.UnreadableError, error) {
 	var added sync.Map // []string by consumer: the types that the last try added
 	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {
 		if known, ok := g.stored[sub.Consumer]; ok {
 			changed = sub.Merge(known)
 		}
 		var types []string
-		for eventType, topic := range batch[sub.Consumer] {
+		for eventType, from := range batch[sub.Consumer] {
+			changed = sub.Marks.Declare(eventType, from.Retention, g.bus.Now()) || changed
 			if _, present := sub.Topics[eventType]; !present {
-				sub.Set(eventType, topic)
+				sub.Set(eventType, subscribers.Topic{Start: from.Time})
 				types = append(types, eventType)
 			}
 		}
@@ -161,7 +164,7 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 }
 
 // logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.
-func (g *subscriberRegistrar) logTombstones(sub subscribers.Subscriber, wanted map[string]subscribers.Topic) {
+func (g *subscriberRegistrar) logTombstones(sub subscribers.Subscriber, wanted map[string]From) {
 	for eventType := range wanted {
 		if sub.Topics[eventType].Removed && !g.stored[sub.Consumer].Topics[eventType].Removed {
 			g.bus.Log.Warn().Str("consumer", sub.Consumer).Str("type", eventType).

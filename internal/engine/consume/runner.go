@@ -104,6 +104,9 @@ func (r *runner) run(ctx context.Context) {
 	watch.Go(func() { r.supervise(watching) })
 	watch.Go(func() { r.recall.Run(watching) })
 	watch.Go(func() { r.gate.run(watching, handlers) })
+	if len(r.sub.ReadModels) > 0 {
+		watch.Go(func() { r.keepReadModels(ctx) })
+	}
 	if r.order != nil {
 		watch.Go(func() { r.order.keep(watching, handlers) })
 	}

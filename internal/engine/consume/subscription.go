@@ -29,14 +29,15 @@ type Subscription struct {
 	HoldOnFailure bool
 	Batches       *Batches // nil unless a handler takes batches
 
-	Tap       bool
-	passer    *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
-	Until     time.Time       // the endpoint's queue delivers events published from this time on; zero if never
-	Budget    *sibling.Budget // shared memory limit; nil if only message counts bound the runner
-	Routes    map[Route]Handler
-	Databases map[Route]sibling.Database // the database of each handler made with outbox.Once
-	Topics    map[Route]From             // the subscribed topics, each with its start
-	Build     *readers.Build             // the shapes of the handlers' payloads; may be nil
+	Tap        bool
+	passer     *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
+	Until      time.Time       // the endpoint's queue delivers events published from this time on; zero if never
+	Budget     *sibling.Budget // shared memory limit; nil if only message counts bound the runner
+	Routes     map[Route]Handler
+	Databases  map[Route]sibling.Database // the database of each handler made with outbox.Once
+	Topics     map[Route]From             // the subscribed topics, each with its start
+	ReadModels map[string]ReadModel       // by consumer
+	Build      *readers.Build             // the shapes of the handlers' payloads; may be nil
 
 	assigned registry.Assignment // operators' changes to the subscription, as last read
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -33,8 +34,8 @@ type Entry struct {
 	HiddenFields []string `json:"hiddenFields,omitzero"`
 }
 
-// Lookup returns the names of outboxes by source id. databases has the "database.schema" of each wanted id. If the NATS
-// user may not read the entries, or NATS fails, the names are those of the databases.
+// Lookup returns the names of outboxes by source id. databases has the "database.schema" of each wanted id, if that is
+// known. An outbox that no admin server has named, or whose name NATS does not give in time, is called after its database.
 func Lookup(ctx context.Context, js jetstream.JetStream, names meshtype.Names, databases map[string]string) map[string]string {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
@@ -48,6 +49,18 @@ func Lookup(ctx context.Context, js jetstream.JetStream, names meshtype.Names, d
 				entries[e.Source] = e
 			}
 		})
+		return Unique(entries)
+	}
+	bucket := kv.Open(js, names.FloorsBucket())
+	for source, e := range entries {
+		if _, found, _ := bucket.Load(ctx, floors.OutboxName.Key(source), &e.Name); found {
+			entries[source] = e
+		}
 	}
 	return Unique(entries)
+}
+
+// Publish stores an outbox's name for the NATS users who cannot read the entries.
+func Publish(ctx context.Context, js jetstream.JetStream, names meshtype.Names, source, name string) error {
+	return kv.Open(js, names.FloorsBucket()).Set(ctx, floors.OutboxName.Key(source), name)
 }

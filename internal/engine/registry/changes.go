@@ -135,12 +135,12 @@ var errLockLost = errors.New("mesh: the command has lost its lock in NATS: run i
 func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), error) {
 	me := uuid.NewString()
 	var first uint64
-	for since := time.Now(); ; {
+	for {
 		revision, held, err := reg.Checkpoints.Load(ctx, floors.ChangeLock, new(string))
 		if err != nil {
 			return nil, nil, err
 		}
-		if !held || time.Since(since) > lockTTL && revision == first {
+		if !held || reg.lockUnchangedFor(revision) > lockTTL {
 			if err = reg.Checkpoints.Save(ctx, floors.ChangeLock, me, revision); err == nil {
 				break
 			}
@@ -172,6 +172,21 @@ func (reg *Registry) lockChanges(ctx context.Context) (context.Context, func(), 
 		defer cancel()
 		_ = kv.DeleteUnless(ending, reg.Checkpoints.Bucket, floors.ChangeLock, func(holder string) bool { return holder != me }) // on failure the lock expires
 	}, nil
+}
+
+// A lockSighting is when this process first saw a revision of the lock.
+type lockSighting struct {
+	revision uint64
+	at       time.Time
+}
+
+// lockUnchangedFor counts across calls, because one request to the admin API ends sooner than a dead holder's lock.
+func (reg *Registry) lockUnchangedFor(revision uint64) time.Duration {
+	if seen := reg.lockSeen.Load(); seen != nil && seen.revision == revision {
+		return time.Since(seen.at)
+	}
+	reg.lockSeen.Store(&lockSighting{revision, time.Now()})
+	return 0
 }
 
 // halt pauses a subscription's durable, if it has one, and tells its processes to stop.

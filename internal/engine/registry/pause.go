@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/jsx/kv"
 	"jetmesh/mesh/meshtype"
 )
@@ -27,12 +28,21 @@ func (reg *Registry) PauseSubscription(ctx context.Context, name string, until t
 	return reg.setPause(ctx, name, until.UTC())
 }
 
-// ResumeSubscription ends a pause. It does nothing if the subscription is not paused.
+// ResumeSubscription ends a pause, and lets the rebuilds of the subscription's consumers go on.
 func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (meshtype.SubscriptionState, error) {
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return meshtype.SubscriptionState{}, err
 	}
-	return reg.setPause(ctx, name, time.Time{})
+	s, err := reg.setPause(ctx, name, time.Time{})
+	if err != nil || s.Kind != meshtype.KindOwner {
+		return s, err
+	}
+	store := subscribers.Open(reg.bus.JS, reg.bus.Names)
+	waiting, err := store.AwaitingEmptying(ctx, s.Consumers...)
+	for _, sub := range waiting {
+		err = errors.Join(err, store.Mark(ctx, sub.Consumer, subscribers.Marks{Resumed: sub.Run}))
+	}
+	return s, err
 }
 
 func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {

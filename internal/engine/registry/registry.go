@@ -2,6 +2,7 @@ package registry
 
 import (
 	"context"
+	"sync/atomic"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
@@ -18,6 +19,8 @@ type Registry struct {
 
 	restoreMu slowlock.Mutex
 	restored  bool // RestoreClaims has succeeded
+
+	lockSeen atomic.Pointer[lockSighting]
 }
 
 // New opens the bucket of checkpoints.

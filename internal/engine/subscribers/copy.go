@@ -1,9 +1,16 @@
 package subscribers
 
 import (
+	"bytes"
+	"cmp"
+	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"maps"
+	"slices"
 	"strings"
+
+	"github.com/google/uuid"
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/mesh/event"
@@ -11,6 +18,36 @@ import (
 
 // IDHeader is mesh.PublishedIDHeader.
 const IDHeader = "jetmesh-event-id"
+
+// These headers of an edited event name the event that it replaces, and the copy at the start of a chain of edits.
+const (
+	ReplacesHeader = "jetmesh-replaces"
+	OriginalHeader = "jetmesh-original"
+)
+
+// MaxRun bounds a subscriber's rebuilds, because [RunOf] tries each number.
+const MaxRun = 10_000
+
+// RunOf returns the run of a copy, or of the copy that an edited event stands for. The id tells it, whichever release
+// has made the copy: this is the SQL function topic_copy_id. A written event is no copy, even if it has a copy's headers.
+func RunOf(e *event.Event) (run int, isCopy bool) {
+	published, err := uuid.Parse(e.Headers[IDHeader])
+	if err != nil {
+		return 0, false
+	}
+	id, err := uuid.Parse(cmp.Or(e.Headers[OriginalHeader], e.Headers[ReplacesHeader], e.ID))
+	if err != nil || !bytes.Equal(id[:9], published[:9]) {
+		return 0, false
+	}
+	input := slices.Concat(published[:], make([]byte, 4), []byte(e.Consumer))
+	for run := range MaxRun + 1 {
+		binary.BigEndian.PutUint32(input[len(published):], uint32(run))
+		if sum := sha256.Sum256(input); bytes.Equal(sum[:7], id[9:]) {
+			return run, true
+		}
+	}
+	return 0, false
+}
 
 // maxHeaders leaves room for [IDHeader] among an event's 64 headers.
 const maxHeaders = 63

@@ -43,3 +43,14 @@ func (s Store) IndexChange(ctx context.Context) (revision uint64, at time.Time, 
 	}
 	return revision, at, nil
 }
+
+// OtherPublishers returns the names of the outboxes that have published a type, or may have, except those that isOwn accepts.
+func (s Store) OtherPublishers(ctx context.Context, eventType string, isOwn func(source string) bool) (names []string, err error) {
+	reports, err := s.NamedReports(ctx)
+	for _, r := range reports {
+		if t, listed := r.Types[eventType]; !isOwn(r.Source) && (t.Published > 0 || !listed && r.OmittedTypes > 0) {
+			names = append(names, r.Name)
+		}
+	}
+	return names, err
+}

@@ -86,6 +86,8 @@ type TypeReport struct {
 	// PurgedUntil is when the newest purged event entered the log. A subscriber that starts earlier misses events.
 	PurgedUntil time.Time     `json:"purgedUntil,omitzero"`
 	Retention   time.Duration `json:"retention,omitempty"` // the retention in force; 0 means for ever
+	// AggregateType is that of the oldest kept event.
+	AggregateType string `json:"aggregateType,omitempty"`
 }
 
 // Progress is how far an outbox has served one subscriber.
@@ -96,11 +98,12 @@ type Progress struct {
 	Lag map[string]int64 `json:"lag,omitempty"` // by event type: events that are not copied yet
 	// Stopped says why copying has stopped for longer than a moment: one of the constants below.
 	Stopped string `json:"stopped,omitempty"`
+	Loss    Loss   `json:"loss,omitzero"`
 }
 
 // Values of Progress.Stopped.
 const (
 	StoppedUnsettled = "unsettled" // the subscriber's earlier copies are not handled yet
-	StoppedExhausted = "exhausted" // too many of its copies are exhausted or held
+	StoppedExhausted = "exhausted" // too many of its copies have failed, are postponed, or wait behind such a copy
 	StoppedFailing   = "failing"   // its copies cannot be counted or inserted, as while a transaction holds a key
 )

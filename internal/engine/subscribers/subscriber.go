@@ -16,6 +16,11 @@ type Subscriber struct {
 	// Run counts the rebuilds. It is part of the ids and keys of the consumer's copies.
 	Run    int              `json:"run,omitempty"`
 	Topics map[string]Topic `json:"topics"` // the subscribed topics, by event type
+	Marks  Marks            `json:"marks,omitzero"`
+
+	// An operator's questions, which Merge leaves alone.
+	Survey Survey `json:"survey,omitzero"`
+	Reset  Reset  `json:"reset,omitzero"`
 }
 
 // A Topic is a consumer's subscription to one event type. Its times have the precision of Postgres, a microsecond.
@@ -32,7 +37,7 @@ type Topic struct {
 // Merge combines other into s, and reports whether s changed. The higher rebuild count wins. For each type the later
 // change by an operator wins, and otherwise the earlier start.
 func (s *Subscriber) Merge(other Subscriber) (changed bool) {
-	s.Consumer = other.Consumer
+	s.Consumer, changed = other.Consumer, s.Marks.Merge(other.Marks)
 	if other.Run > s.Run {
 		s.Run, changed = other.Run, true
 	}

@@ -31,6 +31,7 @@ const (
 	Process     Kind = "process."         // a running process, by its instance
 	Queue       Kind = "queue."           // a webhook endpoint's queue, by its name
 	QueueGaps   Kind = "queue-gaps."      // the events that such a queue has missed
+	OutboxName  Kind = "outbox-name."     // an outbox's name, by its source id, for users who cannot read mesh-admin
 	Topics      Kind = "topics="          // begins every key of topics
 	TopicReport Kind = Topics + "outbox=" // what an outbox reports about its topics, by its source id
 )

@@ -15,6 +15,9 @@ import (
 // QueuePrefix, followed by the id of a webhook endpoint, is the name of the endpoint's queue.
 const QueuePrefix = "hook_"
 
+// RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
+const RouterPrefix = "webhook-router_"
+
 // Names builds the stream names and subjects of one mesh. NATS stores them, so changing one orphans the queued events.
 type Names struct{ prefix string }
 

@@ -48,6 +48,8 @@ type SubscriptionInfo struct {
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in releases without shapes.
 	Readers string `json:"readers,omitempty"`
+	// ReadModels lists the consumers whose read models the process can empty.
+	ReadModels []string `json:"readModels,omitempty"`
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

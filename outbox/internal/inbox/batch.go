@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -25,8 +26,18 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
 		notes := notesOf(db.Schema, b)
-		began, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note) error {
-			return undoIfFailed(ctx, conn, b, fn(ctx, tx, withNotes(b, fresh)))
+		began, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
+				superseded := !run.Takes(&d.Event)
+				if superseded {
+					d.Note(readmodel.Superseded)
+				}
+				return superseded
+			})
+			if len(events) == 0 {
+				return nil
+			}
+			return undoIfFailed(ctx, conn, b, fn(ctx, tx, events))
 		})
 		if !began { // no event is at fault, so splitting the batch would only repeat the error
 			for _, d := range b {
@@ -120,11 +131,11 @@ func isConflict(failure error) bool { return strings.HasPrefix(anydriver.SQLStat
 // errSomeNoted rolls back a transaction that has found only some of its notes.
 var errSomeNoted = errors.New("some of the events were handled before")
 
-// onceAll inserts the notes, and calls fn with the new ones if there are any. began is false if it got no transaction.
+// onceAll inserts the notes, and calls fn with the new ones if there are any. began is false if no event can run now.
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note) error) (began bool, err error) {
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (began bool, err error) {
 	insert := insertTogether[Tx]
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
@@ -137,11 +148,17 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			if err != nil {
 				return fmt.Errorf("outbox: note a batch in the inbox: %w", db.Explain(err))
 			}
+			var run readmodel.Run
+			if len(fresh) > 0 {
+				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {
+					return err
+				}
+			}
 			noted, known = true, len(fresh) == 0
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				markRunning(ctx, t)
-				err = fn(tx, t.AnyDriver(), fresh)
+				err = fn(tx, t.AnyDriver(), fresh, run)
 			}
 			done = err == nil
 			return err
@@ -152,6 +169,8 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // see [DB.once]
+		case !noted && errors.As(err, new(*mesh.PostponedError)):
+			return false, err
 		case !noted:
 			return true, db.beforeHandler(ctx, err)
 		case errors.Is(err, pgx.ErrTxCommitRollback):

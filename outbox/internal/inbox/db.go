@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -40,6 +41,7 @@ type DB[Tx any] struct {
 	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
 	Explain func(error) error                              // adds the remedy to an error of Postgres
 
+	model  atomic.Pointer[readmodel.Model] // nil unless the consumer has outbox.OnReset
 	inbox  atomic.Pointer[string]
 	outage atomic.Pointer[string] // why Postgres is out of reach; nil if it is not
 }
@@ -60,20 +62,42 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
 func (db *DB[Tx]) Inbox() string { return *db.inbox.Load() }
 
+// SetReadModel makes the handler keep to a read model's run.
+func (db *DB[Tx]) SetReadModel(m *readmodel.Model) { db.model.Store(m) }
+
+// Transact runs fn in a transaction that has no note. On a single connection it takes its turn among the handlers.
+func (db *DB[Tx]) Transact(ctx context.Context, fn func(Tx, anydriver.Conn) error) (err error) {
+	c := db.Acquire(ctx)
+	defer c.Release()
+	t, err := db.take(c.Attach(ctx))
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
+	if err := t.Run(ctx, func(tx Tx) error { return fn(tx, t.AnyDriver()) }); err != nil {
+		return db.Explain(err)
+	}
+	return nil
+}
+
 // Handler returns a handler that calls fn once for each action. It returns nil for a nil fn, which the mesh reports.
 func Handler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[T]) error) func(context.Context, mesh.Delivery[T]) error {
 	if fn == nil {
 		return nil
 	}
 	return func(ctx context.Context, d mesh.Delivery[T]) error {
-		return db.once(ctx, Note{db.Schema, d.Subscription, &d.Event}, func(tx Tx) error { return fn(ctx, tx, d) })
+		return db.once(ctx, Note{db.Schema, d.Subscription, &d.Event}, d.Note, func(tx Tx) error { return fn(ctx, tx, d) })
 	}
 }
 
 // maxInsertTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
 const maxInsertTries = 3
 
-func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
+func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx) error) error {
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
@@ -85,9 +109,17 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, fn func(Tx) error) error {
 			if err != nil {
 				return n.Failed(db.Explain(err))
 			}
+			var run readmodel.Run
+			if first {
+				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {
+					return err
+				}
+			}
 			noted, known = true, !first
 			db.learnName(inbox)
-			if first {
+			if !run.Takes(n.Event) {
+				log(readmodel.Superseded)
+			} else if first {
 				markRunning(ctx, t)
 				err = fn(tx)
 			}

@@ -89,6 +89,8 @@ func (t *topics) TapsOnly(consumer string) bool {
 	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // webhook endpoints never have an owner
 }
 
+func (t *topics) ClockOffset() time.Duration { return t.s.clock.behind(t.s.m.Now()) }
+
 func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {
 	return t.s.host.Skip(ctx, ids, reason)
 }

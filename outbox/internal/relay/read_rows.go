@@ -22,7 +22,7 @@ const publishable = `(r.status = 'pending' or r.tracked_status in ('retry', 'rep
 // row's history is packed into one column that is null for a new row. The payload size is null unless the row is
 // publishable. Empty headers are detected by their size, without parsing.
 const itemColumns = `r.consumer, r.event_type, r.aggregate_type, r.aggregate_id, r.idempotency_key, r.content_type, r.trace_id, r.tracked_status,
-	r.seq, r.id, coalesce(r.occurred_at, r.created_at), r.max_retries,
+	r.seq, r.id, coalesce(r.occurred_at, r.created_at), r.max_retries, r.log_position, r.logged_at,
 	case when {{publishable}} then octet_length(r.payload) end,
 	case when {{publishable}} and {{fits}} then r.payload end,
 	case when pg_column_size(r.headers) > pg_column_size('{}'::jsonb) and {{publishable}} then r.headers end,
@@ -161,7 +161,8 @@ func (s *session) readRows(ctx context.Context, q rowQuery) (got rowsRead, err e
 type itemRow struct {
 	seq                       int64
 	id                        pgtype.UUID
-	time                      pgtype.Timestamptz
+	time, loggedAt            pgtype.Timestamptz
+	position                  pgtype.Int8
 	maxRetries                *int
 	size                      pgtype.Int4
 	payload, headers, history []byte
@@ -172,7 +173,7 @@ const textColumnCount = 8
 
 // targets returns the scan destinations. The text columns are nil, because item copies them all into one string.
 func (r *itemRow) targets() []any {
-	return append(make([]any, textColumnCount), &r.seq, &r.id, &r.time, &r.maxRetries, &r.size, &r.payload, &r.headers, &r.history)
+	return append(make([]any, textColumnCount), &r.seq, &r.id, &r.time, &r.maxRetries, &r.position, &r.loggedAt, &r.size, &r.payload, &r.headers, &r.history)
 }
 
 func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
@@ -187,7 +188,7 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		*field, texts = texts[:len(raw[i])], texts[len(raw[i]):]
 	}
 	e.ID, e.Source, e.Time, e.Payload = uuid.UUID(r.id.Bytes).String(), source, r.time.Time, r.payload
-	e.Sequence = r.seq
+	e.Sequence, e.Position, e.LoggedAt = r.seq, r.position.Int64, r.loggedAt.Time
 	if r.history != nil {
 		var past struct {
 			Published, Early              bool

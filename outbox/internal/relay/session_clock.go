@@ -23,6 +23,8 @@ type dbClock struct {
 	offset    time.Duration
 	jumpedAt  time.Time     // local time of the last observation before the latest jump
 	applied   time.Duration // total shift already applied to due times
+
+	exactDB, exactLocal time.Time // the latest observation that was answered quickly
 }
 
 // minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below
@@ -44,6 +46,22 @@ func (c *dbClock) observe(epoch int64, dbTime, sentAt, repliedAt time.Time) {
 		c.offset += dbTime.Sub(c.dbTime.Add(repliedAt.Sub(c.localTime)))
 	}
 	c.epoch, c.dbTime, c.localTime = epoch, dbTime, repliedAt
+	if repliedAt.Sub(sentAt) < minClockOffset {
+		c.exactDB, c.exactLocal = dbTime, repliedAt
+	}
+}
+
+// minClockOffset is the smallest difference between two clocks that is corrected.
+const minClockOffset = time.Second
+
+// behind returns how far the database's clock is behind another, which shows now.
+func (c *dbClock) behind(now time.Time) time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if by := now.Sub(c.exactDB) - time.Since(c.exactLocal); !c.exactDB.IsZero() && by.Abs() >= minClockOffset {
+		return by
+	}
+	return 0
 }
 
 // pendingShift returns the shift still to apply to due times, and the time since the clock jumped.

@@ -38,9 +38,18 @@ const CopyKey = `(select case when length(k) > 128 then left(k, 95) || ':' || le
 // digestKey replaces CopyKey if an event of another consumer or type holds that.
 const digestKey = keyPrefix + ` || '.key:' || left(encode(sha256(convert_to(e.event_type || ' ' || e.idempotency_key, 'UTF8')), 'hex'), 32)`
 
-// sameAction is null if the key is free. Otherwise it tells whether the holder has the consumer and type of event e.
-func sameAction(key string) string {
-	return `(select (o.consumer, o.event_type) = (e.consumer, e.event_type) from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
+// eventKey replaces either if the copy of an earlier event still has it, whose key the log has forgotten.
+const eventKey = keyPrefix + ` || '.event:' || e.id`
+
+// IsCopyOfAnother tells whether row o is a copy, but not of the published event e.
+const IsCopyOfAnother = `coalesce(left(o.id::text, 21) = left(o.headers ->> '` + mesh.PublishedIDHeader + `', 21)
+	and o.headers ->> '` + mesh.PublishedIDHeader + `' <> e.id::text, false)`
+
+// holderOf is null if the key is free. Its holder is the 'same' action as event e if it has e's consumer and type, unless
+// it is the copy of a 'former' event.
+func holderOf(key string) string {
+	return `(select case when (o.consumer, o.event_type) <> (e.consumer, e.event_type) then 'other' when ` + IsCopyOfAnother + ` then 'former' else 'same' end
+		from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
 }
 
 // isWanted tells whether subscriber s gets a copy of event e.
@@ -77,21 +86,22 @@ select consumer, event_type, position, id, tid, size, copy_id, false as rekeyed,
 
 // checkedCopies looks up each id and key. Each "offset 0" makes Postgres compute a column once.
 var checkedCopies = `
-select consumer, event_type, position, id, tid, size, copy_id, held is false as rekeyed,
-	case when held is null then key when digest_held is null then ` + digestKey + ` end as key,
-	(wanted and held is not true and digest_held is not true and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null) is true as made
+select consumer, event_type, position, id, tid, size, copy_id, (holder = 'other') is true as rekeyed,
+	case when holder is null then key when 'former' in (holder, digest_holder) then ` + eventKey + ` when digest_holder is null then ` + digestKey + ` end as key,
+	(wanted and ('same' in (holder, digest_holder)) is not true and (select true from {{schema}}.outbox o where o.id = e.copy_id) is null) is true as made
 from (
-	select e.*, case when not held then ` + sameAction(digestKey) + ` end as digest_held from (
-		select e.*, case when key is not null then ` + sameAction("e.key") + ` end as held from (` + candidates + ` offset 0) e offset 0
+	select e.*, case when holder = 'other' then ` + holderOf(digestKey) + ` end as digest_holder from (
+		select e.*, case when key is not null then ` + holderOf("e.key") + ` end as holder from (` + candidates + ` offset 0) e offset 0
 	) e offset 0
 ) e`
 
 // insertCopies begins the insert of copies c of events e. It has no "on conflict", which would drop a copy whose seq or
 // key collides unexpectedly. The transaction must fail then.
 const insertCopies = `
-insert into {{schema}}.outbox (` + store.WrittenColumns + `)
+insert into {{schema}}.outbox (` + store.WrittenColumns + `, log_position, logged_at)
 select c.copy_id, c.consumer, e.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
-	e.headers || jsonb_build_object('` + mesh.PublishedIDHeader + `', e.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at)`
+	e.headers || jsonb_build_object('` + mesh.PublishedIDHeader + `', e.id), e.trace_id, e.max_retries, coalesce(e.occurred_at, e.created_at),
+	e.position, e.numbered_at`
 
 // copyEvents makes the copies that the query {{copies}} selects. It returns one row for each place that it moved.
 //

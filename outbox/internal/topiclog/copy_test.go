@@ -116,6 +116,7 @@ func TestExhaustedCopiesHaveABoundOfTheirOwn(t *testing.T) {
 	e := newEnv(t)
 	e.subscribe("c", oldest, "a")
 	e.publish("a", 1, 5700)
+	e.exec(e.Pool, `update mesh.topic_event set aggregate_id = seq`)
 	e.relay()
 	e.awaitReport("a stopped subscriber", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped != "" })
 	const exhaust = `update mesh.outbox set status = 'failed', tracked_status = 'failed' where seq <= $1`
@@ -124,6 +125,18 @@ func TestExhaustedCopiesHaveABoundOfTheirOwn(t *testing.T) {
 	e.exec(e.Pool, exhaust, 2*maxParked)
 	e.awaitReport("too many exhausted copies", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedExhausted })
 	await(e, 5500, copiesOf, "c")
+}
+
+func TestFollowersOfARetryingCopyLeaveRoomForOthers(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("c", oldest, "a")
+	e.publish("a", 1, 5100)
+	e.exec(e.Pool, `update mesh.topic_event set aggregate_id = seq where seq > $1`, maxParked-100)
+	e.relay()
+	e.awaitReport("a stopped subscriber", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedUnsettled })
+	e.exec(e.Pool, `update mesh.outbox set status = 'failed', tracked_status = 'failed', next_retry_at = now() + interval '1 day' where seq = 1`)
+	await(e, 5100, copiesOf, "c")
 }
 
 func TestSubscriberWithOnlyTapsGetsNoCopies(t *testing.T) {

@@ -40,9 +40,10 @@
 //
 // # Rebuilds
 //
-// A higher run resets the subscriber's places at once. Copying then waits until every unsettled copy of another run is
-// skipped, and only then does the report show the run. A copy's id tells its run, so each session repeats this check,
-// and a crash or a failover cannot leave such a copy behind.
+// A higher run resets the subscriber's places at once. Copying then waits until every unsettled copy that is [Superseded]
+// is skipped, and only then does the report show the run. A copy's id tells its run, so each session repeats this check,
+// and a crash or a failover cannot leave such a copy behind. If an operator must empty the read model, copying also
+// waits for the resume. The table has that state, so a lost NATS store does not end it.
 //
 // # Lost transactions
 //

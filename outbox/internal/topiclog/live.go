@@ -3,6 +3,7 @@ package topiclog
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -69,6 +70,9 @@ func (l *Log) liveLoop(ctx context.Context) {
 	}
 }
 
+// meshTime adds the seconds of parameter $n, which is [Session.ClockOffset], to a time of the database.
+func meshTime(t string, n int) string { return fmt.Sprintf("%s + $%d::float8 * interval '1 s'", t, n) }
+
 // number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's head,
 // and leaves the types in the setting jetmesh.numbered.
 //
@@ -83,7 +87,7 @@ with fresh as materialized (
 		select *, $2::bigint + row_number() over (order by seq, id) as position, row_number() over (partition by event_type order by seq, id) as nth
 		from (select id, seq, event_type from {{schema}}.topic_event where ` + unnumbered(4) + ` order by seq fetch first ($1::int) rows with ties) e) e
 ),
-clock as materialized (select greatest(clock_timestamp(), $3::timestamptz) as at),
+clock as materialized (select greatest(` + meshTime("clock_timestamp()", 6) + `, $3::timestamptz) as at),
 numbered as (
 	update {{schema}}.topic_event e set numbered_at = (select at from clock), (position, ordinal) = (
 		select (n -> 0)::bigint, (n -> 1)::bigint
@@ -98,6 +102,16 @@ types as (
 )
 select *, (select set_config('jetmesh.numbered', array_agg(event_type)::text, true) is null from types) from types`
 
+// numberByCommit is number for the events that have waited for a relay. If Postgres tracks commit times, each event gets
+// the latest one up to its position, so that a subscriber that has started meanwhile does not take it for new.
+var numberByCommit = strings.NewReplacer(
+	"select id, seq, event_type, position,", `select id, seq, event_type, position, greatest($3::timestamptz, max(`+meshTime(`coalesce(
+		case when current_setting('track_commit_timestamp') = 'on' then pg_xact_commit_timestamp(writer) end, clock_timestamp())`, 6)+`) over (order by position)) as at,`,
+	"select id, seq, event_type from", "select id, seq, event_type, xmin as writer from",
+	"numbered_at = (select at from clock)", "numbered_at = ((select jsonb_object_agg(id, at) from fresh) ->> e.id::text)::timestamptz",
+	"max(position), (select at from clock)", "max(position), max(at)",
+).Replace(number)
+
 // liveConsumers selects the subscribers of the types that were just numbered, except those in $1.
 const liveConsumers = `
 select distinct s.consumer from unnest(nullif(current_setting('jetmesh.numbered', true), '')::text[]) t (name), lateral (
@@ -111,7 +125,7 @@ var copyLive = copyStatements(liveConsumers)
 // that the tables show at the head of all their types. It returns a row for each, or one row without a consumer.
 var copyOne = `
 with event as (
-	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(clock_timestamp(), $3::timestamptz),
+	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz),
 		ordinal = 1 + coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
 	where id = (select id from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit 1)
 	returning *
@@ -162,7 +176,16 @@ type liveResult struct {
 func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *liveResult) {
 	var eventType string
 	var position int64
-	l.queue(batch, number, []any{maxNumbered, head, headTime, l.floor.seq, l.floor.sequence}, []any{&eventType, &position, &r.headTime, nil}, func() {
+	var at time.Time
+	statement := number
+	if !l.caughtUp.Load() {
+		statement = numberByCommit
+	}
+	args := []any{maxNumbered, head, headTime, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds()}
+	l.queue(batch, statement, args, []any{&eventType, &position, &at, nil}, func() {
+		if at.After(r.headTime) {
+			r.headTime = at
+		}
 		r.heads[eventType], r.numbered = position, max(r.numbered, int(position-head))
 		r.more = r.numbered >= maxNumbered
 	})
@@ -172,7 +195,7 @@ func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *l
 func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTime time.Time, r *liveResult) {
 	var m move
 	var made bool
-	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers, l.floor.seq, l.floor.sequence},
+	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds()},
 		[]any{&m.eventType, &m.place, &r.headTime, &m.bytes, &m.consumer, &made, &r.more}, func() {
 			r.heads[m.eventType], r.numbered, m.copies = m.place, 1, 1
 			if !made {
@@ -220,6 +243,9 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 	if err != nil {
 		l.loaded.Store(false) // the transaction may have committed
 		return 0, false, fmt.Errorf("number published events: %w", err)
+	}
+	if !r.more {
+		l.caughtUp.Store(true)
 	}
 	if r.numbered == 0 {
 		return 0, false, nil

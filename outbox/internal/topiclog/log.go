@@ -30,6 +30,8 @@ type Session interface {
 	Arrived(numbered int)
 	// TapsOnly reports whether a consumer has taps and no owner. Its rows would be settled without a handler.
 	TapsOnly(consumer string) bool
+	// ClockOffset is how far the mesh's clock is ahead of the database's. The log's times are those of the mesh, as starts are.
+	ClockOffset() time.Duration
 	// Skip skips events as an operator does. It ignores events that are settled.
 	Skip(ctx context.Context, ids []string, reason string) error
 }
@@ -66,6 +68,7 @@ type Log struct {
 	head     int64                    // the highest position of all
 	headTime time.Time                // its numbered_at
 
+	caughtUp atomic.Bool // the events from before this session have their positions
 	loaded   atomic.Bool // the state is believed to match the tables
 	used     atomic.Bool // this outbox has a published event, or the mesh has a subscriber
 	notifies atomic.Bool // writers notify, so the live loop need not poll

@@ -68,14 +68,14 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 
 // purgeType deletes up to $3 of the oldest events of type $2. It takes no advisory lock: only the sync loop moves a
 // place back, and a former relay's last purge was right when it began.
-const purgeType = `
+var purgeType = `
 with gone as (
 	delete from {{schema}}.topic_event where id = any(array(
 		select id from (
 			select id, numbered_at from {{schema}}.topic_event where event_type = $2 and position <= (
 				select coalesce(min(place), 9223372036854775807) from {{schema}}.topic_subscriber where event_type = $2 and not removed)
 			order by position limit $3::int) e
-		where numbered_at < (select now() - ` + retentionOf + ` from {{schema}}.topic t where t.event_type = $2)))
+		where numbered_at < (select ` + meshTime("now()", 4) + ` - ` + retentionOf + ` from {{schema}}.topic t where t.event_type = $2)))
 	returning ordinal, numbered_at
 ),
 noted as (
@@ -88,7 +88,7 @@ func (p *purger) purge(ctx context.Context, eventType string) (purged int, err e
 	batch := p.begin(time.Second)
 	// Numbering waits for the type's row until the commit. A purge that a crash loses is repeated.
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-	p.queue(batch, purgeType, []any{p.Retention.Seconds(), eventType, maxPurged}, []any{&purged}, nil)
+	p.queue(batch, purgeType, []any{p.Retention.Seconds(), eventType, maxPurged, p.session.ClockOffset().Seconds()}, []any{&purged}, nil)
 	if err := p.commit(ctx, batch); err != nil {
 		return 0, fmt.Errorf("purge events of type %s: %w", eventType, err)
 	}

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 )
 
@@ -15,10 +17,10 @@ const (
 	runsInterval = time.Second
 )
 
-// runsLoop ends the earlier runs of subscribers that are being rebuilt.
+// runsLoop serves the subscribers that are being rebuilt.
 func (l *Log) runsLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		l.failed(ctx, "rebuild", l.endRuns(ctx))
+		l.failed(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
 		l.wakeRuns.wait(ctx, runsInterval)
 	}
 }
@@ -40,13 +42,22 @@ func (l *Log) endRuns(ctx context.Context) (err error) {
 	return err
 }
 
-// ofAnotherRun is the condition for a row o that is a copy, but not of run $3. A written event may carry the header
-// too, but only a copy's id begins like the id in it.
-const ofAnotherRun = `case when o.headers ->> '` + mesh.PublishedIDHeader + `' ~ ('^' || left(o.id::text, 21) || '[0-9a-f]{2}-[0-9a-f]{12}$')
-	then o.id <> {{schema}}.topic_copy_id((o.headers ->> '` + mesh.PublishedIDHeader + `')::uuid, o.consumer, $3) end`
+// Superseded is the condition for a row o that is a copy of an earlier run, or an edit of one, and must have no effect:
+// its event is delivered in the present run, or the read model was emptied for that run by its own code. Any other such
+// copy is its event's only chance. A written event may have a copy's headers, but not its id.
+const Superseded = `case when o.headers ->> '` + mesh.PublishedIDHeader + `' ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then exists (
+	select from (select (o.headers ->> '` + mesh.PublishedIDHeader + `')::uuid as event,
+			coalesce(o.headers ->> '` + subscribers.OriginalHeader + `', o.headers ->> '` + subscribers.ReplacesHeader + `', o.id::text) as copy offset 0) c,
+		{{schema}}.topic_subscriber s
+	where s.consumer = o.consumer and s.event_type = o.event_type
+		and c.copy in (select {{schema}}.topic_copy_id(c.event, s.consumer, run)::text from generate_series(0, s.run - 1) run)
+		and ((s.marks ->> 'emptied')::int = s.run
+			or (select not s.removed and ` + isWanted + ` from {{schema}}.topic_event e where e.id = c.event)
+			or (select true from {{schema}}.outbox n where n.id = {{schema}}.topic_copy_id(c.event, s.consumer, s.run)))
+) else false end`
 
 // earlierCopies lists the newest first: skipping an exhausted copy releases the held ones behind it.
-const earlierCopies = `select o.id::text from (` + unsettledCopies + `) o where ` + ofAnotherRun + ` order by o.seq desc`
+const earlierCopies = `select o.id::text from (` + unsettledRows + `) o where ` + Superseded + ` order by o.seq desc`
 
 // disownCopies keeps copies that only taps have received from being handed to a later owner. meta.unowned_from has no
 // entry, and the statement reads no row, unless the consumer has such events.
@@ -57,15 +68,15 @@ update {{schema}}.outbox set unowned = false where seq = any(array(
 		where (o.consumer, o.seq) >= ($1::text, (select (unowned_from ->> $1::text)::bigint + $2::bigint from {{schema}}.meta)) and o.consumer <= $1::text
 			and (select unowned_from ? $1::text from {{schema}}.meta)
 		order by o.consumer, o.seq offset 0) o
-	where o.unowned and ` + ofAnotherRun + `))`
+	where o.unowned and ` + Superseded + `))`
 
-// endRun skips the consumer's unsettled copies of other runs. If none is left, copying and the report may go on.
+// endRun skips the consumer's unsettled copies that are superseded. If none is left, copying and the report may go on.
 func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	find := func() (ids []string, err error) {
 		var id string
 		batch := l.begin(time.Second)
-		batch.Queue(l.Schema.SQL(disownCopies), consumer, 0, run)
-		l.queue(batch, earlierCopies, []any{consumer, 0, run}, []any{&id}, func() { ids = append(ids, id) })
+		batch.Queue(l.Schema.SQL(disownCopies), consumer, 0)
+		l.queue(batch, earlierCopies, []any{consumer, 0}, []any{&id}, func() { ids = append(ids, id) })
 		err = l.commit(ctx, batch)
 		return ids, err
 	}
@@ -93,5 +104,28 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	l.reports.urgent.Store(true)
 	l.wakeSync.send()
 	l.wakeBacklog.send()
+	return nil
+}
+
+// noticeResumes lets a rebuild go on whose subscription a released program has resumed, without a mark. A durable that is
+// younger than the rebuild has only lost its pause.
+func (l *Log) noticeResumes(ctx context.Context) error {
+	var waiting []subscribers.Subscriber
+	l.mu.Lock()
+	for _, s := range l.backlog {
+		if s.AwaitsEmptying() {
+			waiting = append(waiting, s.Subscriber)
+		}
+	}
+	l.mu.Unlock()
+	for _, s := range waiting {
+		owner, found, err := meshaccess.Engine(l.Mesh).Registry.Owner(ctx, s.Consumer)
+		if err == nil && found && !owner.Paused && owner.Created.Before(s.Marks.PausedAt) {
+			err = l.store.Mark(ctx, s.Consumer, subscribers.Marks{Resumed: s.Run})
+		}
+		if err != nil {
+			return fmt.Errorf("look whether %s is still paused: %w", s.Consumer, err)
+		}
+	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/mesh"
 )
 
 // reports is the sync loop's state of reporting.
@@ -79,21 +80,24 @@ func (l *Log) subscribed() func(eventType string) bool {
 	return func(eventType string) bool { return len(byType[eventType]) > 0 }
 }
 
-// retentionOf is the retention of the row t of table topic, given the default in seconds as $1. It is null for ever.
-const retentionOf = `case when not t.keep_forever then coalesce(t.retention, $1::float8 * interval '1 s') end`
+// retentionOf is the retention of the row t of table topic, given the default in seconds as $1. It is at least what any
+// subscriber has declared, and null for ever.
+const retentionOf = `case when not t.keep_forever then greatest(coalesce(t.retention, $1::float8 * interval '1 s'), (
+	select max((s.marks #>> array['keep', s.event_type, 'for'])::bigint) / 1000000000 * interval '1 s'
+	from {{schema}}.topic_subscriber s where s.event_type = t.event_type and not s.removed)) end`
 
 // surveyTypes reads one event per type. Events that were deleted by hand count as purged.
-const surveyTypes = `
+var surveyTypes = `
 select t.event_type, t.published, coalesce(t.published - e.ordinal + 1, 0), e.numbered_at, t.last_at,
 	case when coalesce(e.ordinal - 1, t.published) > t.purged then coalesce(e.numbered_at, t.last_at) else t.purged_until end,
-	coalesce(extract(epoch from ` + retentionOf + `), 0)::float8, (e.numbered_at < now() - ` + retentionOf + `) is true
-from {{schema}}.topic t left join lateral (
-	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
+	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - r.kept) is true, coalesce(e.aggregate_type, '')
+from {{schema}}.topic t cross join lateral (select ` + retentionOf + ` offset 0) r (kept) left join lateral (
+	select ordinal, numbered_at, aggregate_type from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
 	order by e.position limit 1) e on true`
 
-const surveyLag = `
+var surveyLag = `
 select s.consumer, s.event_type, coalesce((select published from {{schema}}.topic t where t.event_type = s.event_type), e.ordinal) - e.ordinal + 1,
-	extract(epoch from now() - e.numbered_at)::float8
+	extract(epoch from ` + meshTime("now()", 2) + ` - e.numbered_at)::float8
 from unnest($1::text[]) c (name), lateral (select * from {{schema}}.topic_subscriber where consumer = c.name and not removed offset 0) s, lateral (
 	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
 	order by e.position limit 1) e`
@@ -120,15 +124,19 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		expired                     bool
 	)
 	duration := func() time.Duration { return time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) }
-	batch := beginRead()
-	l.queue(batch, surveyTypes, []any{l.Retention.Seconds()}, []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired}, func() {
+	batch, offset := beginRead(), l.session.ClockOffset().Seconds()
+	dest := []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired, &t.AggregateType}
+	l.queue(batch, surveyTypes, []any{l.Retention.Seconds(), offset}, dest, func() {
+		if seconds >= mesh.Forever.Seconds()-1 {
+			seconds = 0
+		}
 		t.Oldest, t.Newest, t.PurgedUntil, t.Retention = orZero(oldest).UTC(), orZero(newest).UTC(), orZero(purgedUntil).UTC(), duration()
 		types[eventType] = t
 		if expired {
 			s.expired = append(s.expired, eventType)
 		}
 	})
-	l.queue(batch, surveyLag, []any{lagging}, []any{&consumer, &eventType, &lag, &seconds}, func() {
+	l.queue(batch, surveyLag, []any{lagging, offset}, []any{&consumer, &eventType, &lag, &seconds}, func() {
 		p := progress[consumer]
 		if p.Lag == nil {
 			p.Lag = map[string]int64{}
@@ -149,13 +157,13 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 	defer l.mu.Unlock()
 	progress, lagging = map[string]subscribers.Progress{}, []string{}
 	for consumer, s := range l.all {
-		p := subscribers.Progress{Run: s.endedRun}
+		p := subscribers.Progress{Run: s.endedRun, Loss: s.loss}
 		if l.backlog[consumer] != nil {
 			lagging = append(lagging, consumer)
 		}
 		switch {
-		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < l.Tuning.ReportInterval:
-		case s.unsettled.parked >= l.Tuning.MaxParked:
+		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < l.Tuning.ReportInterval, s.AwaitsEmptying():
+		case s.unsettled.parkedTooMuch(&l.Tuning):
 			p.Stopped = subscribers.StoppedExhausted
 		case s.unsettled.failed:
 			p.Stopped = subscribers.StoppedFailing
@@ -164,7 +172,7 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		case s.failures > 0:
 			p.Stopped = subscribers.StoppedFailing
 		}
-		if p.Run > 0 || p.Stopped != "" {
+		if p.Run > 0 || p.Stopped != "" || p.Loss.Survey != "" {
 			progress[consumer] = p
 		}
 	}

@@ -2,6 +2,7 @@ package topiclog
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -14,7 +15,9 @@ type subscriber struct {
 	subscribers.Subscriber
 	places map[string]int64 // by type, without tombstones
 
-	endedRun int // no copy of a run below this one is unsettled
+	endedRun int // no copy that this run supersedes is unsettled
+	survey   subscribers.Survey
+	loss     subscribers.Loss // the answer to it
 
 	unsettled   unsettled
 	servedAt    time.Time // when the backlog loop last copied for it
@@ -39,7 +42,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return s.unsettled.hasRoom(&l.Tuning) && !s.ending() && !l.session.TapsOnly(s.Consumer)
+	return s.unsettled.hasRoom(&l.Tuning) && !s.ending() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.
@@ -67,7 +70,7 @@ on conflict (event_type) do update set published = excluded.published, last_posi
 
 const (
 	selectHeads       = `select event_type, last_position, coalesce(last_at, 'epoch') from {{schema}}.topic`
-	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place from {{schema}}.topic_subscriber`
+	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place, marks from {{schema}}.topic_subscriber`
 )
 
 // ensureLoaded reads the state unless it is believed to be current.
@@ -75,11 +78,11 @@ func (l *Log) ensureLoaded(ctx context.Context) error {
 	if l.loaded.Load() {
 		return nil
 	}
-	return l.load(ctx, nil)
+	return l.load(ctx, nil, nil)
 }
 
 // load stores changed registrations, if any, and replaces the state with the tables' contents.
-func (l *Log) load(ctx context.Context, changes []change) error {
+func (l *Log) load(ctx context.Context, changes []change, marked map[string]subscribers.Marks) error {
 	l.steps.Lock()
 	defer l.steps.Unlock()
 	batch := l.begin(time.Second, liveLock, backlogLock)
@@ -87,7 +90,10 @@ func (l *Log) load(ctx context.Context, changes []change) error {
 		batch.Queue(l.Schema.SQL(restoreTopics))
 	}
 	if len(changes) > 0 {
-		batch.Queue(l.Schema.SQL(storeChanges), changesJSON(changes))
+		batch.Queue(l.Schema.SQL(storeChanges), toJSON(changes))
+	}
+	if len(marked) > 0 {
+		batch.Queue(l.Schema.SQL(storeMarks), toJSON(marked))
 	}
 	var (
 		heads, all          = map[string]int64{}, map[string]*subscriber{}
@@ -97,6 +103,7 @@ func (l *Log) load(ctx context.Context, changes []change) error {
 		start, changedAt    *time.Time
 		removed             bool
 		run                 int
+		marks               []byte
 	)
 	l.queue(batch, selectHeads, nil, []any{&eventType, &position, &at}, func() {
 		heads[eventType], head = position, max(head, position)
@@ -104,13 +111,16 @@ func (l *Log) load(ctx context.Context, changes []change) error {
 			headTime = at
 		}
 	})
-	l.queue(batch, selectSubscribers, nil, []any{&consumer, &eventType, &start, &removed, &changedAt, &run, &position}, func() {
+	l.queue(batch, selectSubscribers, nil, []any{&consumer, &eventType, &start, &removed, &changedAt, &run, &position, &marks}, func() {
 		s := all[consumer]
 		if s == nil {
 			s = &subscriber{Subscriber: subscribers.Subscriber{Consumer: consumer}, places: map[string]int64{}}
 			all[consumer] = s
 		}
 		s.Set(eventType, subscribers.Topic{Start: orZero(start), Removed: removed, ChangedAt: orZero(changedAt)})
+		if m := (subscribers.Marks{}); marks != nil && json.Unmarshal(marks, &m) == nil {
+			s.Marks.Merge(m)
+		}
 		s.Run, head = max(s.Run, run), max(head, position) // a new position must be above every place
 		if !removed {
 			s.places[eventType] = position

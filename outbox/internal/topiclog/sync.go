@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -92,20 +93,29 @@ func (l *Log) sync(ctx context.Context) error {
 	r.corrupt = corrupt
 	var changes []change
 	var lacking []string
+	marked := map[string]subscribers.Marks{}
 	for _, theirs := range remote {
 		if unreadable.Has(theirs.Consumer) { // the table's registration stays in force
 			continue
 		}
 		ours, known := local[theirs.Consumer]
 		changes = append(changes, changesOf(ours, theirs)...)
+		if marks := ours.Marks; marks.Merge(theirs.Marks) || len(theirs.Topics) > len(ours.Topics) && !reflect.ValueOf(marks).IsZero() {
+			marked[theirs.Consumer] = marks
+		}
 		if _, listed := index.Consumers[theirs.Consumer]; known && (theirs.Merge(ours) || !listed) {
 			lacking = append(lacking, ours.Consumer)
 		}
 	}
-	if len(changes) > 0 {
-		if err := l.load(ctx, changes); err != nil {
+	if len(changes)+len(marked) > 0 {
+		if err := l.load(ctx, changes, marked); err != nil {
 			return err
 		}
+	}
+	for _, theirs := range remote {
+		l.noteSurvey(theirs)
+	}
+	if len(changes) > 0 {
 		l.Logger.Info().Int("changes", len(changes)).Str("consumer", changes[0].Consumer).Msg("subscribers changed")
 	}
 	if len(lacking) > 0 {
@@ -168,8 +178,8 @@ func changesOf(ours, theirs subscribers.Subscriber) (changes []change) {
 	return changes
 }
 
-func changesJSON(changes []change) string {
-	data, _ := json.Marshal(changes) // the times came from JSON or Postgres, so they encode
+func toJSON(v any) string {
+	data, _ := json.Marshal(v) // the times came from JSON or Postgres, so they encode
 	return string(data)
 }
 
@@ -191,3 +201,7 @@ select c.*, case when c.start_at is null then 0 else (
 from json_to_recordset($1::text::json) c (consumer text, event_type text, start_at timestamptz, removed boolean, changed_at timestamptz, run integer)
 on conflict (consumer, event_type) do update
 set start_at = excluded.start_at, removed = excluded.removed, changed_at = excluded.changed_at, run = excluded.run, place = excluded.place`
+
+// storeMarks stores the marks in $1, by consumer. It moves no place.
+const storeMarks = `
+update {{schema}}.topic_subscriber set marks = $1::text::jsonb -> consumer where consumer = any(array(select jsonb_object_keys($1::text::jsonb)))`

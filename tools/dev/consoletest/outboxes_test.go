@@ -82,9 +82,14 @@ func TestConsoleOperatesAnotherOutbox(t *testing.T) {
 	b.press("Review and replay")
 	b.press("Replay all…")
 	b.sees("Counted in the outbox billing")
+	shop.env.Write(receipt(3, 1))
+	shop.env.AwaitCount(outbox.StatusFailed, 1)
+	eval[chromedp.Void](b, `[...document.querySelectorAll('label')].find((l) => l.textContent.startsWith('In all outboxes')).click()`)
+	b.sees("Counted in all outboxes")
 	mail.back.Store(true)
-	b.confirm("Replay 2")
+	b.confirm("Replay 3")
 	b.sees("Replayed 2 events")
+	shop.env.AwaitCount(outbox.StatusDispatched, 1)
 	billing.env.AwaitCount(outbox.StatusDispatched, 2)
 }
 

@@ -157,6 +157,13 @@ func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {
 	b.confirm("Rebuild")
 	b.sees("loyalty is paused. Empty its read model")
 	b.sees("Rebuilt once")
+	b.open("/subscriptions/loyalty")
+	b.press("Resume…")
+	b.sees("every event counts twice")
+	typeInto("act-word", "emptied")
+	b.confirm("Resume loyalty")
+	b.sees("Resumed loyalty")
+	b.open("/topics/order.viewed")
 
 	b.press("Unsubscribe…")
 	typeInto("act-word", "loyalty")

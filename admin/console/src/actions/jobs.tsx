@@ -19,8 +19,8 @@ export type Job = Schemas['Job'];
 /** Jobs that were begun in this tab and are still shown where one works, each with the outbox that was chosen then. */
 const begun = signal<readonly { job: Job; outbox: string }[]>([]);
 
-export function follow(job: Job): void {
-  begun.value = [...begun.value, { job, outbox: chosenOutbox.value }];
+export function follow(job: Job, outbox = chosenOutbox.value): void {
+  begun.value = [...begun.value, { job, outbox }];
 }
 
 const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {

@@ -1,13 +1,14 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-import { api, ask, Problem, type Schemas } from '../api/client';
-import { several, shownOutbox } from '../api/outboxes';
+import { api, ask, inOutbox, Problem, type Schemas } from '../api/client';
+import { outboxes, several, shownOutbox } from '../api/outboxes';
 import { close, closer, Dialog, show } from '../frame/dialog';
 import { newKey } from '../key';
-import { Loading } from '../parts/states';
+import { Bar, Loading } from '../parts/states';
+import { chosenOutbox } from '../router';
 import { clock, second, span } from '../time';
-import { capital, count, doing, number } from '../words';
+import { capital, count, doing, list, number } from '../words';
 import { Refused } from './act';
 import { follow, type Job } from './jobs';
 
@@ -50,6 +51,21 @@ export function many(what: Many): void {
   show(<ManyDialog {...what} />);
 }
 
+type Preview = Schemas['BatchPreview'];
+
+/** One outbox's share. It has no preview if the outbox did not answer. */
+interface Part {
+  outbox: string;
+  preview?: Preview;
+  begun?: boolean;
+}
+
+function sumOf(parts: readonly Part[]): Preview {
+  const all = parts.flatMap((p) => p.preview ?? []);
+  const sum = (field: 'count' | 'total' | 'examined' | 'refusedCount') => all.reduce((n, p) => n + p[field], 0);
+  return { count: sum('count'), total: sum('total'), examined: sum('examined'), refusedCount: sum('refusedCount'), refused: all.flatMap((p) => p.refused) };
+}
+
 const paces = [5, 20, 100, undefined];
 const typedFrom = 100;
 
@@ -57,7 +73,10 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
   const { path, noun, verb } = kinds[kind];
   const replays = verb === 'replay';
   const key = useRef(newKey());
-  const [preview, setPreview] = useState<Schemas['BatchPreview']>();
+  const [everywhere, setEverywhere] = useState(false);
+  const [parts, setParts] = useState<Part[]>();
+  const preview = parts && sumOf(parts);
+  const silent = parts?.filter((p) => !p.preview).map((p) => p.outbox) ?? [];
   const [at, setAt] = useState(0);
   const [problem, setProblem] = useState<Problem>();
   const [perSecond, setPerSecond] = useState<number | undefined>(20);
@@ -67,29 +86,34 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
   const [busy, setBusy] = useState(false);
 
   // The paths answer alike: a preview to a dry run, a job otherwise.
-  const send = (body: object, signal?: AbortSignal) => ask(api.POST(path as `${typeof base}/events/replay-batch`, {
-    body, params: { header: { 'Idempotency-Key': key.current } }, ...(signal ? { signal } : {}),
+  const send = (outbox: string, body: object, signal?: AbortSignal) => ask(api.POST(path as `${typeof base}/events/replay-batch`, {
+    body, params: { header: { 'Idempotency-Key': `${key.current}${outbox}` } }, ...inOutbox(outbox), ...(signal ? { signal } : {}),
   }));
 
   useEffect(() => {
     const stop = new AbortController();
-    send({ ...choice, dryRun: true }, stop.signal).then((answer) => {
+    const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [chosenOutbox.peek()];
+    const counted = names.map((outbox) => send(outbox, { ...choice, dryRun: true }, stop.signal).then((answer) => ({ outbox, preview: answer as Preview }), (e: unknown): Part => {
+      if (everywhere && e instanceof Problem) return { outbox };
+      throw e;
+    }));
+    Promise.all(counted).then((all) => {
       key.current = newKey();
-      setPreview(answer as Schemas['BatchPreview']);
+      setParts(all);
       setAt(Date.now());
-      const n = (answer as Schemas['BatchPreview']).count;
+      const n = sumOf(all).count;
       setPerSecond(n <= 20 ? undefined : n > 20_000 ? 100 : 20);
     }, (e: unknown) => {
       if (e instanceof Problem) setProblem(e);
     });
     return () => stop.abort();
-    // eslint-disable-next-line react-hooks/exhaustive-deps -- one dialog previews once
-  }, []);
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- one dialog previews one choice
+  }, [everywhere]);
 
   // The fields come with the preview.
   useEffect(() => {
-    if (preview) document.getElementById('many-why')?.focus();
-  }, [preview]);
+    if (parts) document.getElementById('many-why')?.focus();
+  }, [parts]);
 
   const n = preview?.count ?? 0;
   const word = !replays ? `${verb.split(' ')[0] ?? verb} ${n}` : n > typedFrom ? String(n) : '';
@@ -100,10 +124,13 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
     setBusy(true);
     setProblem(undefined);
     try {
-      const job = await send({
-        preview: preview.preview, ...(perSecond ? { perSecond } : {}), ...(replays ? { resetRetries } : {}), ...(reason.trim() ? { reason: reason.trim() } : {}),
-      });
-      follow(job as Job);
+      for (const part of parts?.filter((p) => p.preview?.count && !p.begun) ?? []) {
+        const job = await send(part.outbox, {
+          preview: part.preview?.preview, ...(perSecond ? { perSecond } : {}), ...(replays ? { resetRetries } : {}), ...(reason.trim() ? { reason: reason.trim() } : {}),
+        });
+        part.begun = true;
+        follow(job as Job, part.outbox);
+      }
       done();
       after?.();
     } catch (e) {
@@ -119,7 +146,7 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
   return (
     <Dialog
       title={preview && n === 0 ? `Nothing to ${verb}` : `${whole}${which && ` ${which}`}?`}
-      text={preview && `Counted${noun === 'event' && several.value ? ` in the outbox ${shownOutbox.value?.name ?? ''}` : ''} at ${clock(at)}. Later matches are not included.`}
+      text={preview && `Counted${noun === 'event' && several.value ? everywhere ? ' in all outboxes' : ` in the outbox ${shownOutbox.value?.name ?? ''}` : ''} at ${clock(at)}. Later matches are not included.`}
       onSubmit={() => void run()}
       foot={<>
         <span class="hint">{n > 0 && 'Runs as a background job. You can pause or cancel it.'}</span>
@@ -134,6 +161,12 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
           {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">will be refused: {preview.refused.at(0)?.detail ?? 'their status does not allow it'}</span></>}
           {preview.examined < preview.total && <><b /><span class="dim">Only the oldest {number(preview.examined)} were checked. Others may be refused too.</span></>}
         </div>
+      )}
+      {silent.length > 0 && <Bar kind="is-bad" shape="dead">Not included, because they did not answer: {list(silent)}.</Bar>}
+      {noun === 'event' && several.value && 'filter' in choice && (
+        <label class="opt"><input class="check" type="checkbox" checked={everywhere} disabled={busy} onChange={(e) => { setParts(undefined); setEverywhere(e.currentTarget.checked); }} />
+          <span>In all outboxes<small>Otherwise those of {list((outboxes.value ?? []).filter((o) => o !== shownOutbox.value).map((o) => o.name))} are left out.</small></span>
+        </label>
       )}
       {note && n > 0 && <p class="dim">{note}</p>}
       {n > 0 && (

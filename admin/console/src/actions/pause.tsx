@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 
 import { api, ask } from '../api/client';
 import { clock, hour, now } from '../time';
+import { list } from '../words';
 import { act } from './act';
 
 const choices = [[1, '1 h'], [4, '4 h'], [12, '12 h'], [24 * 7, '1 week']] as const;
@@ -33,9 +34,18 @@ export function pause(name: string, after?: () => void, called = name): void {
   });
 }
 
+/** It reads the subscription first, because a list may not show a rebuild yet. */
 export function resume(name: string, after?: () => void, called = name): void {
+  const asking = (rebuilt: readonly string[]) => askToResume(name, rebuilt, after, called);
+  ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } } })).then((sub) => asking(sub.awaitsEmptying ?? []), () => asking([]));
+}
+
+function askToResume(name: string, rebuilt: readonly string[], after: (() => void) | undefined, called: string): void {
+  const rebuild = {
+    text: `Resuming delivers the history of ${list(rebuilt)} again. Unless you have emptied the read model, every event counts twice.`, danger: true, confirm: 'emptied',
+  };
   act({
-    title: `Resume ${called}?`, text: 'Waiting events are delivered, and retries continue.', button: `Resume ${called}`,
+    title: `Resume ${called}?`, text: 'Waiting events are delivered, and retries continue.', button: `Resume ${called}`, ...(rebuilt.length > 0 ? rebuild : {}),
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/resume', { params: { path: { name }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {} })),
     done: { text: `Resumed ${called}` }, ...(after ? { after } : {}),
   });

@@ -5,7 +5,7 @@ import { api, ask, Problem } from '../api/client';
 import { go, link } from '../router';
 import { clock, zone } from '../time';
 import { capital } from '../words';
-import { act } from './act';
+import { act, type Deed } from './act';
 
 /** The start of a subscriber, as the API takes it. It has no default: history can surprise a service. */
 function Start({ change }: { change: (from: string) => void }): JSX.Element {
@@ -70,24 +70,29 @@ export function unsubscribe(name: string, eventType: string, after: () => void):
 }
 
 export function rebuild(name: string, after: () => void): void {
-  let from = '', force = false, subscription = name;
+  let from = '', force = false, reset = false;
+  const done: Deed['done'] = { text: '' };
   act({
     title: `Rebuild ${name}?`, button: 'Rebuild', danger: true, confirm: name,
-    text: `Every type that ${name} subscribes to is delivered again, also to Once handlers. Its subscription is paused and stays paused: empty its read model, then resume it.`,
+    text: `Every type that ${name} subscribes to is delivered again. Its taps and webhook endpoints get these events too.`,
     fields: (
       <>
         <Start change={(value) => (from = value)} />
-        <label class="opt"><input class="check" type="checkbox" onChange={(e) => (force = e.currentTarget.checked)} /><span>Rebuild even if some of these events were purged</span></label>
+        <label class="opt"><input class="check" type="checkbox" onChange={(e) => (reset = e.currentTarget.checked)} />
+          <span>Let its code empty the read model<small>This needs OnReset. Otherwise it stays paused until you have emptied the read model and resumed it.</small></span>
+        </label>
+        <label class="opt"><input class="check" type="checkbox" onChange={(e) => (force = e.currentTarget.checked)} /><span>Rebuild even if events are lost or repeated</span></label>
       </>
     ),
     run: async ({ reason, key }) => {
       const result = await ask(api.POST('/api/v1/admin/outbox/subscribers/{name}/rebuild', {
-        params: { path: { name }, header: { 'Idempotency-Key': key } }, body: { from, force, ...(reason ? { reason } : {}) },
+        params: { path: { name }, header: { 'Idempotency-Key': key } }, body: { from, force, ...(reset ? { reset } : {}), ...(reason ? { reason } : {}) },
       }));
-      subscription = result.subscription;
       // A conflict keeps the dialog open, and gives the next request a new key.
       if (!result.done) throw new Problem(409, 'conflict', `${capital(result.detail ?? 'the rebuild is not finished')}. Press Rebuild again to continue it.`);
+      done.text = reset ? `The read model of ${name} was emptied, and fills again` : [`${name} is paused. Empty its read model, then resume it`, ...(result.warnings ?? [])].join('. ').replaceAll('..', '.');
+      done.then = { word: 'Open', go: () => go(link('subscriptions', result.subscription)) };
     },
-    done: { text: `${name} is paused. Empty its read model, then resume it`, then: { word: 'Open', go: () => go(link('subscriptions', subscription)) } }, after,
+    done, after,
   });
 }

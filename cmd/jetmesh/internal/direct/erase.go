@@ -65,7 +65,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				if s.Admin.Output == "json" {
 					return cmp.Or(err, settings.PrintJSON(cmd.OutOrStdout(), report))
 				}
-				defer mentionOtherOutboxes(ctx, cmd.OutOrStdout(), e)
+				defer nameOtherOutboxes(ctx, cmd.OutOrStdout(), outbox.Operator{DB: e.DB, Schema: e.Schema, Mesh: e.Mesh}, "--all-outboxes erases the aggregate in all of them.")
 				return cmp.Or(err, printErasure(cmd.OutOrStdout(), report, e.DryRun))
 			})
 		}}

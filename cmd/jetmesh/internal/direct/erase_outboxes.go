@@ -2,19 +2,16 @@ package direct
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/meshaccess"
 )
 
 // eraseInOutboxes starts an erasure through the admin API, in one outbox or in all, and waits for the jobs.
@@ -112,7 +109,7 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 // unlistedOutboxes returns the ids of outboxes that have events of the aggregate and were not asked, as after retiring.
 func unlistedOutboxes(result client.ErasureJobs) (sources []string) {
 	for _, job := range result.Items {
-		if job.Erasure == nil || len(result.Asked) == 0 {
+		if job.Erasure == nil {
 			continue
 		}
 		for _, source := range job.Erasure.OtherOutboxes {
@@ -143,24 +140,6 @@ func erasuresError(result client.ErasureJobs, dryRun bool) error {
 		return operate.Conflict("nothing was erased: work is not handled yet. Wait, or skip it with --skip-unfinished")
 	}
 	return operate.Partial(fmt.Sprintf("erased in %d of %d outboxes: fix the causes, and run the command again", complete, total))
-}
-
-// mentionOtherOutboxes says that an erasure in one database has left the mesh's other outboxes as they were.
-func mentionOtherOutboxes(ctx context.Context, w io.Writer, e admin.Eraser) {
-	readers, listErr := meshaccess.Engine(e.Mesh).Registry.OutcomeReaders(ctx)
-	own, err := e.Schema.Sources(ctx, e.DB)
-	others := 0
-	for _, r := range readers {
-		if !own.Owns(r.Source) {
-			others++
-		}
-	}
-	const remedy = "--all-outboxes erases the aggregate in all of them."
-	if errors.Join(listErr, err) != nil {
-		fmt.Fprintf(w, "\nOnly this outbox was searched, and the mesh may have others. %s\n", remedy)
-	} else if others > 0 {
-		fmt.Fprintf(w, "\n%s not searched. %s\n", operate.Count(others, "other outbox was", "other outboxes were"), remedy)
-	}
 }
 
 func printList(w io.Writer, title string, lines []string) {

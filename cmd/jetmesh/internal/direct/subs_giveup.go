@@ -36,6 +36,7 @@ Without --before it also unsubscribes the consumer from published types, in the 
 				if err != nil {
 					return err
 				}
+				defer nameOtherOutboxes(ctx, cmd.ErrOrStderr(), op, "Repeat the command in each that writes for "+u.Consumer+".")
 				subscribed, err := subscribedTypes(ctx, op, u)
 				if err != nil {
 					return err

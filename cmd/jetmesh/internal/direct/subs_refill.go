@@ -81,6 +81,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				if err != nil {
 					return err
 				}
+				defer nameOtherOutboxes(ctx, cmd.ErrOrStderr(), op, "Repeat the command in each that writes for "+consumer+".")
 				switch oldest, err := op.KeptSince(ctx, consumer); {
 				case err != nil:
 					return err
@@ -128,7 +129,7 @@ func printRefillWarnings(w io.Writer, name string, done outbox.Refilled) {
 			"  replay the exhausted ones with `jetmesh dead replay`\n", done.Recorded)
 	}
 	if done.OutOfOrder {
-		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence\n", name)
+		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence, or Position for a published event\n", name)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,23 +22,29 @@ func newTopicsRebuild(s *settings.Settings) *cobra.Command {
 	var c topicChange
 	var opts topics.RebuildOptions
 	var fromText string
-	cmd := &cobra.Command{Use: "rebuild CONSUMER --from oldest|now|TIME", Short: "Deliver a subscriber's published events again, in order", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Deliver all types that a consumer subscribes to again, in order, also to Once handlers.
+	cmd := &cobra.Command{Use: "rebuild CONSUMER --from oldest|now|TIME", Short: "Deliver a subscriber's published events again", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Deliver all types that a consumer subscribes to again, also to handlers with an inbox. Each outbox
+keeps its own order.
 
-The command pauses the consumer's subscription and waits for its handlers. Then it waits until
-every outbox has skipped the consumer's unsettled copies. It leaves the subscription paused:
-empty the read model, then run jetmesh subs resume.
+With --reset, the subscriber's outbox.OnReset empties its read model, and nothing else is to do.
+The command first counts what would be lost or repeated, and then needs --force.
 
-Exit code 5: events after the start were purged, and nothing was changed. 6: handlers or outboxes
-did not answer in time. Until the subscription is resumed, the same command continues the same
-rebuild. On a terminal it asks for confirmation.`,
+Without it, the command pauses the consumer's subscription and waits for its handlers and for every
+outbox. Then empty the read model, and run jetmesh subs resume.
+
+Exit code 5: nothing was changed. 6: handlers or outboxes did not answer in time; the same command
+continues the same rebuild. On a terminal it asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := parseFromFlag(fromText)
 			if err != nil {
 				return err
 			}
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
-				if err := c.confirmOnTerminal(cmd, fmt.Sprintf("Pause %s, and deliver its published events again?", args[0])); err != nil {
+				first, flag := "Pause", ""
+				if opts.Reset {
+					first, flag = "Empty the read model of", " --reset"
+				}
+				if err := c.confirmOnTerminal(cmd, fmt.Sprintf("%s %s, and deliver its published events again?", first, args[0])); err != nil {
 					return err
 				}
 				var done topics.Rebuilt
@@ -48,32 +55,47 @@ rebuild. On a terminal it asks for confirmation.`,
 				if from != mesh.FromNow && !done.Start.IsZero() { // suggest an absolute time: a relative --from would move with each run
 					fromText = done.Start.Format(time.RFC3339Nano)
 				}
-				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + "`"
+				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + flag + "`"
 				switch {
 				case err == nil:
 					return c.print(cmd, done, rebuiltLines(done)...)
 				case errors.Is(err, topics.ErrPurged):
 					return operate.Conflict(err.Error() + " with --force")
+				case errors.Is(err, topics.ErrUnsafe):
+					return cmp.Or(c.print(cmd, done, warningLines(done)...), error(operate.Conflict("nothing was changed: to accept this, give --force")))
+				case errors.Is(err, topics.ErrUnfinished) && opts.Reset:
+					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+"."+again)))
 				case errors.Is(err, topics.ErrUnfinished):
 					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+".\nSubscription "+done.Subscription+" stays paused."+again)))
 				case ctx.Err() != nil:
-					return operate.Interrupted("interrupted: the subscription may be paused." + again)
+					return operate.Interrupted("interrupted: the rebuild may have begun." + again)
 				}
 				return err
 			})
 		}}
 	c.register(cmd)
 	addFromFlag(cmd, &fromText)
-	cmd.Flags().BoolVar(&opts.Force, "force", false, "rebuild even if events after the start were purged")
+	cmd.Flags().BoolVar(&opts.Reset, "reset", false, "let the subscriber's code empty its read model, and pause nothing")
+	cmd.Flags().BoolVar(&opts.Force, "force", false, "rebuild even if events after the start were purged; with --reset, in spite of all warnings")
 	cmd.Flags().DurationVar(&opts.Wait, "wait", 2*time.Minute, "how long to wait for handlers and outboxes")
-	settings.CommandLineOnly(cmd, "force", "wait")
+	settings.CommandLineOnly(cmd, "reset", "force", "wait")
 	return cmd
 }
 
 func rebuiltLines(done topics.Rebuilt) []string {
 	lines := []string{fmt.Sprintf("%s will get %s again from %s (run %d)", done.Consumer, strings.Join(done.Types, ", "), startText(done.Start), done.Run)}
-	return append(append(lines, purgeWarnings(done.Purged)...),
+	if done.Reset {
+		return slices.Concat(lines, warningLines(done), []string{"Its read model was emptied. `jetmesh topics ls` shows how far it is."})
+	}
+	return append(slices.Concat(lines, purgeWarnings(done.Purged), warningLines(done)),
 		fmt.Sprintf("Subscription %s is paused, and none of its handlers runs. Next:", done.Subscription),
 		"  1. Empty its read model.",
 		"  2. jetmesh subs resume "+done.Subscription)
+}
+
+func warningLines(done topics.Rebuilt) (lines []string) {
+	for _, warning := range done.Warnings {
+		lines = append(lines, "Warning: "+operate.Printable(warning))
+	}
+	return lines
 }

@@ -1,27 +1,35 @@
 package direct
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
 
 func newTopicsRetain(s *settings.Settings) *cobra.Command {
 	var c topicChange
+	var everywhere bool
 	cmd := &cobra.Command{Use: "retain TYPE DURATION|forever|default", Short: "Set how long an outbox keeps the published events of a type", Args: settings.CheckArgs(cobra.ExactArgs(2)),
 		Long: `Set how long the outbox of --database-url keeps the published events of a type, such as 90d.
-With default, the relay's --topic-retention applies. Run it for each outbox that publishes the type.
+With default, the relay's --topic-retention applies. The command names the other outboxes that
+publish the type. --all-outboxes reaches them through the admin server at --admin-url.
 
-The relay purges older events within minutes, except those that a subscriber still needs.
+The relay purges older events within minutes, except those that a subscriber still needs, or for
+which its code declares a longer retention.
 If the change may purge events at once, the command asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			eventType := args[0]
@@ -29,14 +37,22 @@ If the change may purge events at once, the command asks for confirmation.`,
 			if err != nil {
 				return settings.NewUsageError(err)
 			}
+			if everywhere {
+				return retainEverywhere(s, cmd, c, eventType, retention)
+			}
 			return withOperator(s, cmd, func(ctx context.Context, own outbox.Operator) error {
 				op := topics.Operator{Mesh: own.Mesh, DB: own.DB, Schema: own.Schema}
-				if !c.yes {
-					if err := confirmPurge(ctx, cmd, op, eventType, retention); err != nil {
+				ids, err := outbox.Schema(s.Schema).Sources(ctx, own.DB)
+				if err != nil {
+					return err
+				}
+				if !c.yes && retention != topics.Forever {
+					list, err := op.List(ctx)
+					if err = cmp.Or(err, confirmPurge(cmd, list, ids.Owns, op.Mesh.Now(), eventType, retention)); err != nil {
 						return err
 					}
 				}
-				ids, err := outbox.Schema(s.Schema).Sources(ctx, own.DB)
+				others, err := subscribers.Open(own.Mesh.JetStream(), own.Mesh.Names).OtherPublishers(ctx, eventType, ids.Owns)
 				if err != nil {
 					return err
 				}
@@ -46,36 +62,70 @@ If the change may purge events at once, the command asks for confirmation.`,
 				if err := c.audited(ctx, op.Mesh, entry, func() error { return op.SetRetention(ctx, eventType, retention) }); err != nil {
 					return err
 				}
-				return c.print(cmd, client.TopicRetention{EventType: eventType, Retention: retention.String()},
-					fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, name, retention))
+				lines := []string{fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, name, retention)}
+				if len(others) > 0 {
+					lines = append(lines, fmt.Sprintf("These outboxes publish it too, and keep their own retention: %s. Give --all-outboxes to reach them.", strings.Join(others, ", ")))
+				}
+				return c.print(cmd, client.TopicRetention{EventType: eventType, Retention: retention.String(), OtherOutboxes: others}, lines...)
 			})
 		}}
 	c.register(cmd)
+	cmd.Flags().BoolVar(&everywhere, "all-outboxes", false, "set it in every outbox, through the admin API")
+	settings.CommandLineOnly(cmd, "all-outboxes")
+	s.Admin.RegisterConnection(cmd.Flags())
 	return cmd
 }
 
-// confirmPurge asks for confirmation if the new retention would purge existing events. The relay's own retention is
-// unknown here, so its default of 7 days is assumed.
-func confirmPurge(ctx context.Context, cmd *cobra.Command, op topics.Operator, eventType string, to topics.Retention) error {
-	if to == topics.Forever {
-		return nil
+func retainEverywhere(s *settings.Settings, cmd *cobra.Command, c topicChange, eventType string, retention topics.Retention) error {
+	api, err := remote.NewClient(s, nil)
+	if err != nil {
+		return err
 	}
+	defer api.Close()
+	if !c.yes {
+		answer, err := operate.Call(cmd.Context(), api.ListTopics)
+		if err != nil {
+			return err
+		}
+		var list topics.Listing
+		if err := cmp.Or(json.Unmarshal(answer.Body, &list), confirmPurge(cmd, list, func(string) bool { return true }, time.Now(), eventType, retention)); err != nil {
+			return err
+		}
+	}
+	answer, err := operate.Call(client.WithOutbox(cmd.Context(), client.AllOutboxes), func(ctx context.Context) (client.TopicRetention, error) {
+		return api.SetTopicRetention(ctx, eventType, client.TopicRetentionAction{Retention: retention.String(), Reason: c.reason})
+	})
+	if err != nil {
+		return err
+	}
+	var lines, missing []string
+	for _, o := range answer.Value.Asked {
+		text := fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, o.Name, retention)
+		if !o.Answered {
+			text, missing = fmt.Sprintf("outbox %s did not answer: %s", o.Name, o.Detail), append(missing, o.Name)
+		}
+		lines = append(lines, operate.Printable(text))
+	}
+	if err := c.print(cmd, answer.Value, lines...); err != nil || len(missing) == 0 {
+		return err
+	}
+	return operate.Partial("not set in outbox " + strings.Join(missing, ", "))
+}
+
+// confirmPurge asks for confirmation if the new retention would purge existing events of the chosen outboxes. The relay's
+// own retention is unknown here, so its default of 7 days is assumed.
+func confirmPurge(cmd *cobra.Command, list topics.Listing, chosen func(source string) bool, now time.Time, eventType string, to topics.Retention) error {
 	keep := time.Duration(to)
 	if to == topics.DefaultRetention {
 		keep = 7 * 24 * time.Hour
 	}
-	ids, err := op.Schema.Sources(ctx, op.DB)
-	if err != nil {
-		return err
-	}
-	list, err := op.List(ctx)
 	for _, t := range list.Topics {
 		for _, log := range t.Logs {
-			shorter := log.Retention == topics.Forever || keep < time.Duration(log.Retention)
-			if t.Type == eventType && ids.Owns(log.Source) && shorter && log.Kept > 0 && op.Mesh.Now().Sub(log.Oldest) > keep {
+			shorter := to != topics.Forever && (log.Retention == topics.Forever || keep < time.Duration(log.Retention))
+			if t.Type == eventType && chosen(log.Source) && shorter && log.Kept > 0 && now.Sub(log.Oldest) > keep {
 				return confirm(cmd, fmt.Sprintf("The oldest %s is from %s. Purge expired events permanently?", eventType, operate.Time(log.Oldest)))
 			}
 		}
 	}
-	return err
+	return nil
 }

@@ -35,6 +35,7 @@ var (
 // bulkFlags are the flags of bulk actions.
 type bulkFlags struct {
 	yes, dryRun, detach bool
+	allOutboxes         bool
 	perSecond           int
 }
 
@@ -45,6 +46,12 @@ func (b *bulkFlags) register(cmd *cobra.Command, v verb) {
 	flags.BoolVar(&b.detach, "detach", false, "print the job's id and do not wait for the job")
 	flags.IntVar(&b.perSecond, "per-second", 0, "maximum records per second (default: no limit)")
 	settings.CommandLineOnly(cmd, "yes", "dry-run", "detach", "per-second")
+}
+
+// registerAllOutboxes adds the flag of an action on rows, which each outbox has its own of.
+func (b *bulkFlags) registerAllOutboxes(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&b.allOutboxes, "all-outboxes", false, "act on the matching events of every outbox, with a job in each")
+	settings.CommandLineOnly(cmd, "all-outboxes")
 }
 
 // A batch holds the two requests of a bulk action: its preview and the start of its job.
@@ -63,12 +70,16 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if !bulk.yes && !bulk.dryRun && !c.canPrompt() {
 		return settings.NewUsageError(fmt.Errorf("no terminal to confirm %s of many %ss: give --yes, or --dry-run to see how many", v.noun, k.noun))
 	}
+	if bulk.allOutboxes {
+		return c.runBatchEverywhere(k, v, b, bulk, key, keyGiven)
+	}
 	previewID := ""
 	if bulk.dryRun || !bulk.yes {
 		preview, err := operate.Call(c.ctx, b.preview)
 		if err != nil {
 			return err
 		}
+		c.hintAtLeftOut(preview.Value.OtherOutboxes)
 		if bulk.dryRun {
 			return c.printPreview(k, v, preview)
 		}
@@ -94,6 +105,9 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return operate.WithAdvice("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
 		}
 		return err
+	}
+	if bulk.yes {
+		defer c.hintAtLeftOut(started.Value.OtherOutboxes)
 	}
 	if bulk.detach {
 		if c.json {
@@ -189,8 +203,8 @@ func (c *adminCall) confirm(question string) error {
 	}
 }
 
-// waitForJob shows a job's progress until it ends, and prints its result.
-func (c *adminCall) waitForJob(id string) error {
+// followJob shows a job's progress until it ends.
+func (c *adminCall) followJob(id string) (operate.Answer[client.Job], error) {
 	onTerminal, errs := operate.IsTerminal(c.errs), c.errs
 	if c.json && !onTerminal {
 		errs = io.Discard // with -o json, stderr carries only JSON errors
@@ -202,11 +216,19 @@ func (c *adminCall) waitForJob(id string) error {
 		err = operate.WithTarget("job "+id, err)
 		if e := operate.AsProblem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
 			e.Advice = strings.TrimSpace(e.Advice + fmt.Sprintf(" jetmesh jobs wait %s follows it, jetmesh jobs cancel %s cancels it.", id, id))
-			return e
+			return job, e
 		}
+		return job, err
+	}
+	return c.awaitOutcomes(job), nil
+}
+
+// waitForJob follows a job, and prints its result.
+func (c *adminCall) waitForJob(id string) error {
+	job, err := c.followJob(id)
+	if err != nil {
 		return err
 	}
-	job = c.awaitOutcomes(job)
 	if c.json {
 		if err := operate.PrintJSON(c.out, job.Body); err != nil {
 			return err
@@ -273,6 +295,9 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		if err != nil {
 			return err
 		}
+		if len(ids) > 0 && bulk.allOutboxes {
+			return settings.NewUsageError(errors.New("--all-outboxes needs a filter: without it, ids that are processed one by one find their outbox"))
+		}
 		if len(ids) > 0 && len(ids) <= m.maxDirectIDs && !bulk.dryRun && !bulk.detach && bulk.perSecond == 0 {
 			return c.runAction(k, ids, m.single)
 		}
@@ -288,6 +313,9 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
+	if k == eventResource {
+		bulk.registerAllOutboxes(cmd)
+	}
 	return cmd
 }
 

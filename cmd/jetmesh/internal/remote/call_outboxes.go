@@ -106,10 +106,8 @@ func (l listing[Row]) search(c *adminCall, p paging, outboxOf func(Row) string) 
 
 // outboxFinders maps the command of each record that lives in one outbox to a request that names this outbox.
 var outboxFinders = map[string]func(context.Context, *client.Client, string) (string, error){
-	"events": func(ctx context.Context, c *client.Client, id string) (string, error) {
-		e, err := c.GetEvent(ctx, id)
-		return e.Outbox, err
-	},
+	"events":    findEvent,
+	"scheduled": findEvent,
 	"published": func(ctx context.Context, c *client.Client, id string) (string, error) {
 		e, err := c.GetPublishedEvent(ctx, id)
 		return e.Outbox, err
@@ -121,6 +119,11 @@ var outboxFinders = map[string]func(context.Context, *client.Client, string) (st
 		}
 		return found.(client.SagaDetail).Outbox, err
 	},
+}
+
+func findEvent(ctx context.Context, c *client.Client, id string) (string, error) {
+	e, err := c.GetEvent(ctx, id)
+	return e.Outbox, err
 }
 
 // inItsOutbox calls do for a record. If this outbox lacks the record and another has it, do runs again in that outbox.

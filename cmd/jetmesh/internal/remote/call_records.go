@@ -53,7 +53,8 @@ type action struct {
 	name, short string
 	flags       actionFlags
 	do          func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error)
-	describe    func(answer any) string // formats the result; if nil, the record's status is printed
+	describe    func(answer any) string             // formats the result; if nil, the record's status is printed
+	confirm     func(c *adminCall, id string) error // may be nil
 }
 
 // describeRecord describes the state of an event or a command.
@@ -107,6 +108,11 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 	}
 	return c.forEach(k.noun, ids, flags.key, func(id string) error {
 		name := c.displayName(k, id) // look the name up first, because the action may remove the record
+		if a.confirm != nil {
+			if err := a.confirm(c, id); err != nil {
+				return err
+			}
+		}
 		var answer operate.Answer[any]
 		err := c.inItsOutbox(k, id, func() (err error) {
 			answer, err = operate.Call(c.ctx, func(ctx context.Context) (any, error) { return a.do(ctx, c.Client, id, flags) })

@@ -47,6 +47,7 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
 		if file.isSet() {
+			defer c.hintAtOutboxes()
 			return export(c, file, q, c.ExportEvents)
 		}
 		return listing[client.Event]{

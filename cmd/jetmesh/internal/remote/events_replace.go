@@ -10,16 +10,21 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/input"
+	"jetmesh/mesh"
 )
 
 func newEventsReplace(s *settings.Settings) *cobra.Command {
 	var n recordFlags
 	var payload []byte
+	var replacement client.EventDetail
 	replace := action{flags: actionFlags{hasIfMatch: true},
 		do: recordAction((*client.Client).ReplaceEvent, func(a *actionFlags) client.EventEdit {
 			return client.EventEdit{Reason: a.reason, PayloadBase64: base64.StdEncoding.EncodeToString(payload), ContentType: n.contentType, IdempotencyKey: n.key}
 		}),
-		describe: func(answer any) string { return "was replaced by " + answer.(client.EventDetail).Id }}
+		describe: func(answer any) string {
+			replacement = answer.(client.EventDetail)
+			return "was replaced by " + replacement.Id
+		}}
 	cmd := &cobra.Command{Use: "replace ID --payload-file FILE --reason TEXT", Short: "Edit and replay: skip a failed event and write a corrected copy", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Edit and replay: skip a failed or skipped event, and write a copy with another payload in its place.
 
@@ -31,7 +36,10 @@ The copy keeps the consumer, type, aggregate, headers and trace id. It follows a
 		case len(payload) == 0 || strings.TrimSpace(replace.flags.reason) == "":
 			return settings.NewUsageError(errors.New("give --reason, and the new payload with --payload or --payload-file"))
 		}
-		return c.runAction(eventResource, []string{input.ID(args[0])}, replace)
+		if err = c.runAction(eventResource, []string{input.ID(args[0])}, replace); replacement.Headers[mesh.PublishedIDHeader] != "" {
+			c.printHint("The log keeps the first payload: other subscribers get that one, and so does a rebuild.")
+		}
+		return err
 	})
 	replace.flags.register(cmd)
 	flags := cmd.Flags()

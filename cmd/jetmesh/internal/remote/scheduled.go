@@ -41,6 +41,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 	var f client.ListScheduledEventsParams
 	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		defer c.hintAtOutboxes()
 		return listing[client.Event]{
 			plural: "scheduled events",
 			fetch: func(ctx context.Context, p paging) (any, error) {

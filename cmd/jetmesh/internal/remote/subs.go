@@ -46,7 +46,19 @@ func NewSubsResume(s *settings.Settings) *cobra.Command {
 			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
 		describe: describeSubscription}
+	var yes bool
+	resume.confirm = func(c *adminCall, name string) error {
+		if yes || !c.canPrompt() { // a script resumes as it always has
+			return nil
+		}
+		if sub, err := c.GetSubscription(withoutLink(c.ctx), name); err == nil && len(sub.AwaitsEmptying) > 0 { // after an error, the resume has it too
+			return c.confirm("Resuming delivers the history of " + strings.Join(sub.AwaitsEmptying, " and ") + " again. Have you emptied the read model?")
+		}
+		return nil
+	}
 	cmd := newAction(s, subscriptionResource, resume)
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask whether the read model of a rebuild was emptied")
+	settings.CommandLineOnly(cmd, "yes")
 	cmd.ValidArgsFunction = CompleteSubscriptions(s)
 	return AddAPIFlags(s, cmd)
 }
@@ -97,6 +109,7 @@ func showSubscription(c *adminCall, args []string) error {
 		t.Field("state", subscriptionState(sub))
 		if sub.HoldOnFailure {
 			t.Field("on failure", HoldText)
+			defer c.hintAtOutboxes() // each has its own held events
 		}
 		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
@@ -149,6 +162,8 @@ func subscriptionState(sub client.Subscription) string {
 	switch {
 	case !sub.Exists:
 		return "removed"
+	case len(sub.AwaitsEmptying) > 0:
+		return "rebuilding"
 	case sub.Paused:
 		return "paused until " + operate.Time(sub.PausedUntil)
 	}

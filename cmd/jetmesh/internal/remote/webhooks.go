@@ -194,8 +194,12 @@ func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
 			return err
 		}
 		return c.forEach(eventResource.noun, ids, flags.key, func(id string) error {
-			answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
-				return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
+			var answer operate.Answer[client.WebhookRedelivered]
+			err := c.inItsOutbox(eventResource, id, func() (err error) {
+				answer, err = operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
+					return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
+				})
+				return err
 			})
 			if err != nil {
 				return err

@@ -130,5 +130,8 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	settings.CommandLineOnly(cmd, "since", "until")
 	act.register(cmd)
 	bulk.register(cmd, verbReplay)
+	if !failedOnly { // dead letters belong to the whole mesh
+		bulk.registerAllOutboxes(cmd)
+	}
 	return cmd
 }

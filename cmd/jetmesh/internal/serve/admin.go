@@ -34,13 +34,14 @@ type AdminSettings struct {
 	userHeader                       string
 	trustedProxies                   []string
 	backupKey                        string
-	commandRetention                 time.Duration
+	commandRetention, outboxTimeout  time.Duration
 }
 
 // Register adds the flags of the admin API, the console and notifications.
 func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.Listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
 	flags.StringVar(&a.name, "outbox-name", "", "name of this outbox in consoles and for --outbox (default: the database's name)")
+	flags.DurationVar(&a.outboxTimeout, "outbox-timeout", 0, "how long each outbox has for its part of an answer about all of them, below 10s (default 2s)")
 	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")
 	flags.StringVar(&a.consoleURL, "console-url", "", "public URL of this server for links in notifications, such as https://mesh.example.com (default: links are paths)")
 	flags.StringVar(&a.environment, "console-environment", "", "name shown in the console's header and browser tab, such as production (default: none)")
@@ -57,7 +58,7 @@ func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 // Config returns the admin configuration from the flags. The caller adds the database and the mesh.
 func (a *AdminSettings) Config() admin.Config {
 	return admin.Config{Hosts: a.hosts, ConsoleURL: a.consoleURL, TraceURL: a.traceURL, RunbookURL: a.runbookURL, HiddenFields: a.hiddenFields, ProxyUserHeader: a.userHeader, TrustedProxies: a.trustedProxies,
-		OutboxName: a.name, Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
+		OutboxName: a.name, OutboxTimeout: a.outboxTimeout, Environment: a.environment, BackupKey: a.backupKey, CommandRetention: a.commandRetention}
 }
 
 // runAdmin runs the admin role on its own NATS connection, and restarts the role if that connection closes.

@@ -18,12 +18,17 @@ type adminFlags struct {
 const AdminURLFlag = "admin-url"
 
 func (a *adminFlags) Register(flags *pflag.FlagSet) {
-	flags.StringVar(&a.URL, AdminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
-	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
-	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
+	a.RegisterConnection(flags)
 	flags.StringVar(&a.Outbox, "outbox", "", "name of the outbox to work in (default: the admin server's own)")
 	// A forgotten variable would narrow every trace to one outbox, and commands that connect to Postgres would ignore it.
 	flags.Lookup("outbox").Annotations = map[string][]string{commandLineOnlyAnnotation: {"true"}}
-	flags.DurationVar(&a.Timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
 	a.Output.registerFlag(flags)
+}
+
+// RegisterConnection adds only the flags that reach the admin server.
+func (a *adminFlags) RegisterConnection(flags *pflag.FlagSet) {
+	flags.StringVar(&a.URL, AdminURLFlag, "http://127.0.0.1:8080", "the admin server (JETMESH_ADMIN_URL)")
+	flags.StringVar(&a.Token, "token", "", "admin API token; prefer JETMESH_TOKEN, since other users can see command lines")
+	flags.StringVar(&a.TokenFile, "token-file", "", "file that holds the token (JETMESH_TOKEN_FILE)")
+	flags.DurationVar(&a.Timeout, "admin-timeout", 0, "timeout of a request, including retries (default 30s)")
 }

@@ -1,10 +1,12 @@
 package topicwatch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/internal/engine/subscribers"
@@ -72,6 +74,20 @@ func (m *Mesh) Unheard() []string {
 		}
 	}
 	return slices.Sorted(maps.Keys(types))
+}
+
+// AwaitingEmptying returns those of the consumers whose rebuilds wait for a resume. m may be nil.
+func (m *Mesh) AwaitingEmptying(consumers []string) (waiting []string) {
+	if m == nil {
+		return nil
+	}
+	for _, consumer := range consumers {
+		i, found := slices.BinarySearchFunc(m.Subscribers, consumer, func(s subscribers.Subscriber, name string) int { return strings.Compare(s.Consumer, name) })
+		if found && m.Subscribers[i].AwaitsEmptying() {
+			waiting = append(waiting, consumer)
+		}
+	}
+	return waiting
 }
 
 // Problems returns the problems of all subscribers, sorted by consumer.
@@ -156,7 +172,7 @@ func (s subscriber) stopped() Problem {
 	p := Problem{Events: s.lag()}
 	behind := "; " + formatCount(p.Events, "published event") + " not copied"
 	if names := stoppedIn(subscribers.StoppedExhausted); names != "" {
-		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies are exhausted or held"+behind
+		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies have failed or are postponed, or wait behind such a copy"+behind
 		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
 	} else if names := stoppedIn(subscribers.StoppedFailing); names != "" {
 		p.Reason, p.Text = Failing, "copying fails in "+names+behind
@@ -164,6 +180,9 @@ func (s subscriber) stopped() Problem {
 	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
 		p.Reason, p.Text = TapsOnly, "it has taps and no owner, so nothing is copied"+behind
 		p.Advice = "start the consumer's handler, or run " + s.unsubscribeCommand(s.Active()[0])
+	} else if names := stoppedIn(subscribers.StoppedUnsettled); names != "" {
+		p.Reason, p.Text = Behind, "copying waits in "+names+" until it has handled its earlier copies"+behind
+		p.Advice = "see that its subscription runs and is not paused; if its handler is slow, raise its Concurrency"
 	}
 	return p
 }
@@ -233,15 +252,30 @@ func (s subscriber) unsubscribed() Problem {
 func (s subscriber) rebuilding() Problem {
 	behind := s.outboxes(func(p subscribers.Progress) bool { return p.Run < s.Run })
 	switch {
+	case s.Reset.IsOpen(s.now) && s.Reset.Error != "":
+		return Problem{
+			Reason: Rebuilding, Text: "its processes fail to empty the read model: " + s.Reset.Error,
+			Advice: "fix the cause; they try until " + s.Reset.Until.UTC().Format(time.RFC3339) + ", and nothing is changed meanwhile",
+		}
+	case s.Marks.Lost > 0 && s.Marks.Lost == s.Marks.Emptied:
+		return Problem{
+			Reason: Rebuilding, Text: fmt.Sprintf("its database has lost rebuild %d, as in a failover or a restore, so its events wait", s.Marks.Lost),
+			Advice: fmt.Sprintf("run `jetmesh topics rebuild %s --from oldest --reset` again", s.Consumer),
+		}
+	case len(behind) > 0 && s.Marks.Emptied == s.Run:
+		return Problem{
+			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for the history of %s", s.Run, joinFirstFew(behind)),
+			Advice: "run a relay there; if the outbox is gone for good, run `jetmesh outbox forget`",
+		}
 	case len(behind) > 0:
 		return Problem{
 			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
 			Advice: "run a relay of this release there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
 		}
-	case s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]):
+	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // a released command sets no mark
 		return Problem{
-			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and the subscription is still paused", s.Run),
-			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", s.owner.Subscription),
+			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and waits for a resume", s.Run),
+			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", cmp.Or(s.owner.Subscription, s.Consumer)),
 		}
 	}
 	return Problem{}

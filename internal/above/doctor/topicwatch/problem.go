@@ -13,7 +13,8 @@ const (
 	NoGrant      = "topic_no_grant"      // the relay's user may not change the log
 	RelayFailing = "topic_relay_failing" // the active relay supports topics, but does not process their events
 
-	Exhausted = "topic_exhausted"    // copying has stopped at the bound of exhausted and held copies
+	Exhausted = "topic_exhausted"    // copying has stopped at the bound of copies that wait on purpose
+	Behind    = "topic_behind"       // copying waits at the bound of the other unsettled copies
 	Failing   = "topic_copy_failing" // copies cannot be counted or inserted
 	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
 

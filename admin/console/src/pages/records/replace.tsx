@@ -78,6 +78,7 @@ function Replace({ event, etag, after }: Props): JSX.Element {
     >
       <PayloadEditor text={text} contentType={event.contentType} fault={fault} onInput={setText} />
       {maskedField(text) && <p class="dim">Hidden fields keep their values if you leave them as <code>"…"</code>.</p>}
+      {event.headers?.['jetmesh-event-id'] && <p class="dim">The log keeps the first payload. Other subscribers get that one, and so does a rebuild.</p>}
       <div class="field">
         <label for="act-why">Reason</label>
         <input class="input" id="act-why" maxLength={1024} value={reason} onInput={(e) => setReason(e.currentTarget.value)} placeholder="Recorded in the audit log" />

@@ -36,6 +36,7 @@ export function rowOf(sub: Subscription, endpoint: Endpoint | undefined): Row {
 function conditionOf(s: Subscription, counts: Counts, endpoint: Endpoint | undefined): Condition {
   if (!s.exists) return { shape: 'pending', word: 'removed', rank: -1 };
   if (endpoint && (!endpoint.enabled || endpoint.failingSince)) return endpointCondition(endpoint);
+  if (s.awaitsEmptying) return { shape: 'running', word: 'rebuilding', rank: 2 };
   if (s.paused) return { shape: 'skipped', word: `paused${s.pausedUntil ? ` until ${clock(s.pausedUntil).replace(/^(\d\d:\d\d):\d\d$/, '$1')}` : ''}`, rank: 1 };
   // An endpoint that is disabled has none; without the right to see endpoints one cannot tell.
   if (!s.processes && s.lag > 0) return endpointOf(s.name) ? { shape: 'skipped', word: 'no process', rank: 1 } : { shape: 'dead', word: 'no process', rank: 4 };

@@ -58,7 +58,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
       <Notices sub={sub} />
       <div class="btns">
         {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
-        {sub.paused
+        {sub.paused || sub.awaitsEmptying
           ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
           : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscription was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
         {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>View endpoint</a>}
@@ -93,6 +93,7 @@ function matter({ sub, endpoint, counts }: Row): string {
   const rest = [are(eventsIn(heldOf(sub)), 'held'), are(waiting, 'waiting')].filter(Boolean).join(' ');
   const wait = failing + (rest || 'No events are waiting.');
   if (!sub.exists) return 'This subscription was removed and receives no events.';
+  if (sub.awaitsEmptying) return `A rebuild waits for you: empty the read model of ${sub.awaitsEmptying.join(' and ')}, then resume.`;
   if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
   if (!sub.processes && sub.lag > 0) return `No process is running this subscription. ${wait}`;

@@ -14,7 +14,7 @@ export interface Condition {
 }
 
 const stopped: Record<string, Condition> = {
-  exhausted: { shape: 'dead', word: 'stopped', rank: 3, why: 'Too many of its copies are exhausted or held. Replay or skip them.' },
+  exhausted: { shape: 'dead', word: 'stopped', rank: 3, why: 'Too many of its copies have failed or are postponed, or wait behind such a copy.' },
   failing: { shape: 'dead', word: 'stopped', rank: 3, why: 'The relay cannot insert its next copy. The relay’s log says why.' },
   unsettled: { shape: 'pending', word: 'behind', rank: 2, why: 'Copying continues when it has handled its earlier copies.' },
   rebuilding: { shape: 'running', word: 'rebuilding', rank: 2, why: 'An outbox has not ended its earlier run yet.' },
@@ -23,6 +23,7 @@ const stopped: Record<string, Condition> = {
 export function conditionOf(s: Subscriber): Condition {
   const stop = stopped[s.stopped ?? ''];
   if (stop && s.stopped !== 'unsettled') return stop;
+  if (s.awaitsEmptying) return { shape: 'running', word: 'rebuilding', rank: 3, why: 'Empty its read model, then resume its subscription.' };
   if (!s.subscription && s.consumer !== topicsConsumer) return { shape: 'failed', word: 'no handler', rank: 2, why: 'No subscription owns this consumer. Its events wait until one starts.' };
   if (s.paused) return { shape: 'skipped', word: 'paused', rank: 2 };
   return stop ?? (s.lag > 0 ? { shape: 'running', word: 'catching up', rank: 1 } : { shape: 'done', word: 'live', rank: 0 });

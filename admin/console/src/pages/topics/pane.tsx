@@ -80,7 +80,7 @@ function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string;
       <div class="btns" role="group" aria-label={s.consumer}>
         {s.consumer === topicsConsumer ? <a class="btn" href={link('webhooks', { q: eventType })}>View endpoints</a> : ( // its types follow those of the endpoints
           <>
-            <ActButton permission={update} not={!s.subscription && 'No subscription owns this consumer, so none can be paused.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
+            <ActButton permission={update} not={!s.subscription && 'No subscription owns this consumer.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
             <ActButton permission={update} onClick={() => unsubscribe(s.consumer, eventType, changed)}>Unsubscribe…</ActButton>
           </>
         )}

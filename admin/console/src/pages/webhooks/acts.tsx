@@ -3,6 +3,7 @@ import { useState } from 'preact/hooks';
 
 import { act } from '../../actions/act';
 import { api, ask } from '../../api/client';
+import { everywhere } from '../../api/outboxes';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { FormDialog, Pick, Text } from '../../parts/form';
@@ -51,7 +52,7 @@ export function sendAgain(endpoint: Endpoint, eventId: string, eventType: string
   const { id, name } = endpoint;
   act({
     title: `Resend ${eventType}?`, text: endpoint.enabled ? `The event is sent again to ${name} only, even if it was already delivered.` : `${name} is disabled. The event will wait until it is enabled.`, button: 'Resend',
-    run: ({ reason, key }) => ask(api.POST(`${base}/redeliver`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body: { eventId, ...(reason ? { reason } : {}) } })),
+    run: ({ reason, key }) => ask(api.POST(`${base}/redeliver`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body: { eventId, ...(reason ? { reason } : {}) }, ...everywhere() })),
     done: { text: `Resending ${eventType} to ${name}` }, after: again,
   });
 }
@@ -66,8 +67,9 @@ function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
   const [seconds, setSeconds] = useState('86400');
   const send = async (key: string) => {
     const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
-    const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body }));
-    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
+    const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body, ...everywhere() }));
+    const but = job.otherOutboxes ? `, but none of ${job.otherOutboxes.join(', ')}` : '';
+    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}${but}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
     again();
   };
   return (

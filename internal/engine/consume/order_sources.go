@@ -1,0 +1,23 @@
+package consume
+
+import (
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/mesh/event"
+)
+
+// maxWatchedTypes bounds the memory if a writer puts ids into its aggregate types.
+const maxWatchedTypes = 1000
+
+// watchSourcesLocked warns once about each aggregate type whose published events come from several outboxes.
+func (o *order) watchSourcesLocked(e *event.Event) {
+	first, known := o.sources[e.AggregateType]
+	switch {
+	case first == e.Source, known && first == "", e.Headers[subscribers.IDHeader] == "":
+	case known:
+		o.sources[e.AggregateType] = ""
+		o.r.log.Warn().Str("aggregate_type", e.AggregateType).Strs("sources", []string{first, e.Source}).
+			Msg("an ordered subscriber gets one aggregate type from several outboxes, which have no common order")
+	case len(o.sources) < maxWatchedTypes:
+		o.sources[e.AggregateType] = e.Source
+	}
+}

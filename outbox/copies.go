@@ -1,0 +1,54 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/topiclog"
+)
+
+// copyFacts is what an outbox knows about a copy of a published event, beside its row.
+type copyFacts struct {
+	ID         string
+	Position   int64
+	LoggedAt   *time.Time
+	Superseded bool // a rebuild has taken its place
+}
+
+const selectCopyFacts = `
+select o.id::text, coalesce(o.log_position, 0), o.logged_at, ` + topiclog.Superseded + ` from {{schema}}.outbox o where o.id = any($1::uuid[])`
+
+// readCopies sets the Position and LoggedAt of the rows that are copies, and returns the ids of those that a rebuild has
+// superseded. Without a copy it runs no statement, so that only users of topics need grants on their tables.
+func (s Schema) readCopies(ctx context.Context, db Querier, rows ...*Row) (superseded map[string]bool, err error) {
+	byID, ids := map[string]*Row{}, []string{}
+	for _, r := range rows {
+		if r.Headers[mesh.PublishedIDHeader] != "" {
+			byID[r.ID], ids = r, append(ids, r.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	list, err := store.QueryAll(ctx, db, pgx.RowToStructByPos[copyFacts], s.SQL(selectCopyFacts), store.OnlyUUIDs(ids))
+	if err != nil {
+		return nil, fmt.Errorf("outbox: look up copies of published events: %w", s.explainMissing(err))
+	}
+	superseded = map[string]bool{}
+	for _, c := range list {
+		if superseded[c.ID] = c.Superseded; c.LoggedAt != nil {
+			byID[c.ID].Position, byID[c.ID].LoggedAt = c.Position, *c.LoggedAt
+		}
+	}
+	return superseded, nil
+}
+
+func errSuperseded(op string, row Row) error {
+	return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "a rebuild of " + row.Consumer + " has taken its place: " +
+		"`jetmesh published show " + row.Headers[mesh.PublishedIDHeader] + "` names the present copy"}
+}

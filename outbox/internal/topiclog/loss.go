@@ -1,0 +1,57 @@
+package topiclog
+
+import (
+	"context"
+	"fmt"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/mesh"
+)
+
+// noteSurvey remembers an operator's question about a subscriber, for the runs loop.
+func (l *Log) noteSurvey(asked subscribers.Subscriber) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.all[asked.Consumer]; s != nil && s.survey.ID != asked.Survey.ID {
+		s.survey, s.loss = asked.Survey, subscribers.Loss{}
+		l.wakeRuns.send()
+	}
+}
+
+// countLoss counts the events of consumer $1 that a run from the time $2 on would not deliver again. It reads all of the
+// consumer's rows.
+const countLoss = `
+select (
+	select count(*) from (select status, headers from {{schema}}.outbox where consumer >= $1::text and consumer <= $1::text order by consumer, seq offset 0) o
+	where status <> 'skipped' and not headers ? '` + mesh.PublishedIDHeader + `'
+), (
+	select count(*) from {{schema}}.topic_subscriber s, lateral (
+		select from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > 0 and ` + isWanted + `
+			and e.numbered_at < case when s.removed then s.changed_at else $2::timestamptz end offset 0) e
+	where s.consumer = $1
+)`
+
+func (l *Log) answerSurveys(ctx context.Context) error {
+	open := map[string]subscribers.Survey{}
+	l.mu.Lock()
+	for consumer, s := range l.all {
+		if s.survey.ID != s.loss.Survey && l.Mesh.Now().Before(s.survey.Until) {
+			open[consumer] = s.survey
+		}
+	}
+	l.mu.Unlock()
+	for consumer, survey := range open {
+		loss := subscribers.Loss{Survey: survey.ID}
+		if err := l.read(ctx, countLoss, []any{consumer, survey.Start}, []any{&loss.Written, &loss.Earlier}, nil); err != nil {
+			return fmt.Errorf("count what a rebuild of %s would lose: %w", consumer, err)
+		}
+		l.mu.Lock()
+		if s := l.all[consumer]; s != nil {
+			s.loss = loss
+		}
+		l.mu.Unlock()
+		l.reports.urgent.Store(true)
+		l.wakeSync.send()
+	}
+	return nil
+}

@@ -1,0 +1,37 @@
+package outbox
+
+import (
+	"context"
+
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/readmodel"
+)
+
+// OnReset says how a subscriber's read model is emptied, so that `jetmesh topics rebuild --reset` needs no pause and no
+// manual step. Give it to the mesh together with the consumer's handlers, which must all be made with [Handle] or
+// [HandleBatch] on the client's database:
+//
+//	outbox.OnReset(box, "loyalty", func(ctx context.Context, tx pgx.Tx) error {
+//		_, err := tx.Exec(ctx, `truncate member`)
+//		return err
+//	})
+//
+// One process calls empty, when no handler of the consumer runs in any. Its work commits together with the start of a
+// new run. From then on no earlier copy of an event has an effect, and every outbox delivers its history again. If empty
+// fails, nothing changes, and it is called again until the request expires after 15 minutes. It may leave its
+// transaction idle for a minute at most.
+//
+// Each of the consumer's handlers takes one more round trip.
+func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Context, tx Tx) error) mesh.Subscription {
+	db := c.inbox()
+	transact := func(ctx context.Context, fn func(anydriver.Conn, func() error) error) error {
+		return db.Transact(ctx, func(tx Tx, conn anydriver.Conn) error { return fn(conn, func() error { return empty(ctx, tx) }) })
+	}
+	sub := db.Bind(meshaccess.Private.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Transact: transact}))
+	if empty == nil {
+		sub = sub.Invalid(&mesh.FieldError{Field: "empty", Reason: "of OnReset is nil: give the function that empties the read model"})
+	}
+	return sub
+}

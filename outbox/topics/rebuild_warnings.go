@@ -1,0 +1,174 @@
+package topics
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// repeatWarnings says what either form of a rebuild repeats outside the read model, or gets wrong in it.
+func (o Operator) repeatWarnings(ctx context.Context, done *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
+	listeners, err := o.listeners(ctx, done.Consumer)
+	if err != nil {
+		return nil, err
+	}
+	if len(listeners) > 0 {
+		warnings = append(warnings, fmt.Sprintf("These taps and webhook endpoints of %s get its events again too: %s.", done.Consumer, joinFirstFew(listeners, ", ")))
+	}
+	stored, err := o.store().Get(ctx, done.Consumer)
+	if err != nil {
+		return nil, err
+	}
+	if at := stored[0].Marks.EditedAt; at.After(done.Start) {
+		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))
+	}
+	reports, err := o.store().NamedReports(ctx)
+	sources := map[string][]string{} // by aggregate type
+	for _, r := range reports {
+		for _, eventType := range done.Types {
+			if kind := r.Types[eventType].AggregateType; kind != "" && !slices.Contains(sources[kind], r.Name) {
+				sources[kind] = append(sources[kind], r.Name)
+			}
+		}
+	}
+	for _, kind := range slices.Sorted(maps.Keys(sources)) {
+		if owner.Ordered && len(sources[kind]) > 1 {
+			warnings = append(warnings, fmt.Sprintf("Events of one %.80s come from %s, and arrive in any order between these outboxes.", kind, joinFirstFew(sources[kind], ", ")))
+		}
+	}
+	return warnings, err
+}
+
+// uncopiedWarning tells of the events that wait in the logs, if a start may pass over them.
+func (o Operator) uncopiedWarning(ctx context.Context, done *Rebuilt) ([]string, error) {
+	reports, err := o.store().Reports(ctx)
+	var lag int64
+	for _, r := range reports {
+		for _, n := range r.Consumers[done.Consumer].Lag {
+			lag += n
+		}
+	}
+	if lag == 0 || done.Start.IsZero() {
+		return nil, err
+	}
+	return []string{fmt.Sprintf("Of the %d events that had no copy yet, those from before the start are not delivered.", lag)}, err
+}
+
+// listeners returns the taps and webhook queues that get a consumer's events.
+func (o Operator) listeners(ctx context.Context, consumer string) (names []string, err error) {
+	durables, err := o.Mesh.Durables(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range durables {
+		if d.Kind == mesh.KindTap && slices.Contains(d.Consumers, consumer) && !strings.HasPrefix(d.Subscription, hookstream.RouterPrefix) {
+			names = append(names, d.Subscription)
+		}
+	}
+	queues, err := hookqueue.Of(o.Mesh).List(ctx)
+	for name, q := range queues {
+		if slices.Contains(q.Consumers, consumer) {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), err
+}
+
+// lossWarnings says which effects a reset destroys for good. handled lists the types of the consumer's handlers.
+func (o Operator) lossWarnings(ctx context.Context, done *Rebuilt, s subscribers.Subscriber, handled []string, deadline time.Time) (warnings []string, err error) {
+	reports, err := o.survey(ctx, done, deadline)
+	if err != nil {
+		return nil, err
+	}
+	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	if done.Written > 0 {
+		warn("Events that were written for %s are not sent again: at least %d.", done.Consumer, done.Written)
+	}
+	if unsent := slices.DeleteFunc(handled, func(t string) bool { return slices.Contains(done.Types, t) }); len(unsent) > 0 {
+		warn("It handles %s without subscribing, so those events are not sent again.", joinFirstFew(unsent, ", "))
+	}
+	if done.Earlier > 0 {
+		warn("Events from before the start, or of types that it has left, are not sent again: %d.", done.Earlier)
+	}
+	for _, eventType := range slices.Sorted(maps.Keys(s.Topics)) {
+		since := s.Topics[eventType].Start // the read model may have events from either start
+		if done.Start.Before(since) && !s.Topics[eventType].Removed {
+			since = done.Start
+		}
+		done.Purged = append(done.Purged, purgesSince(since, reports, eventType)...)
+	}
+	for _, p := range done.Purged[:min(len(done.Purged), 10)] {
+		warn("Outbox %s has purged events of type %s, up to %s: %d.", p.Outbox, p.Type, p.Until.UTC().Format(time.RFC3339), p.Events)
+	}
+	var names []string
+	for _, unasked := range done.Unasked {
+		names = append(names, unasked.Name)
+	}
+	if len(names) > 0 {
+		warn("These outboxes have no relay that could count what is lost: %s.", joinFirstFew(names, ", "))
+	}
+	return warnings, nil
+}
+
+// surveyWait is the longest wait for an outbox's count.
+const surveyWait = 20 * time.Second
+
+// survey has each relay count what the rebuild does not deliver again, and returns their reports.
+func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time) (reports []subscribers.Report, err error) {
+	wait := min(time.Until(deadline)/2, surveyWait)
+	question := subscribers.Survey{ID: uuid.NewString(), Start: done.Start, Until: o.Mesh.Now().Add(wait + subscribers.ClockSlack).UTC()}
+	if _, err := o.store().Update(ctx, []string{done.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
+		return nil, err
+	}
+	// An outbox whose relay is of a release without topics has no report.
+	relays, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
+	if err != nil {
+		return nil, err
+	}
+	silent := map[string]string{} // the name, if known, of each outbox that has not answered, by source
+	for began := time.Now(); ; {
+		if reports, err = o.store().NamedReports(ctx); err != nil {
+			return nil, err
+		}
+		for _, r := range relays {
+			silent[r.Source] = ""
+		}
+		done.Written, done.Earlier = 0, 0
+		for _, r := range reports {
+			if silent[r.Source] = r.Name; r.Consumers[done.Consumer].Loss.Survey == question.ID {
+				loss := r.Consumers[done.Consumer].Loss
+				done.Written, done.Earlier = done.Written+loss.Written, done.Earlier+loss.Earlier
+				delete(silent, r.Source)
+			}
+		}
+		if len(silent) == 0 && len(reports) > 0 || time.Since(began) > wait {
+			break
+		}
+		if err := retry.Sleep(ctx, reportPollInterval); err != nil {
+			return nil, err
+		}
+	}
+	if len(reports) == 0 {
+		return nil, errNoReports
+	}
+	names := outboxname.Lookup(ctx, o.Mesh.JetStream(), o.Mesh.Names, silent)
+	for _, source := range slices.Sorted(maps.Keys(silent)) {
+		done.Unasked = append(done.Unasked, Outbox{Source: source, Name: cmp.Or(silent[source], names[source]), Stale: true})
+	}
+	return reports, nil
+}
