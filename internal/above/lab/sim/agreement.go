@@ -52,7 +52,7 @@ func checkRow(w *world, f *facts, db *database, row client.Event) {
 	}
 	runs := filter(f.runsOf(r.name, e.Mark), func(r run) bool { return r.succeeded })
 	switch {
-	case row.Status == client.EventStatusDispatched && len(runs) == 0 && len(w.twins(r, e)) == 0 && r.excused[e.Mark] == "" && !row.Unowned:
+	case row.Status == client.EventStatusDispatched && len(runs) == 0 && len(w.twins(r, e)) == 0 && r.excused[e.Mark] == "" && !row.Unowned && !w.isSuperseded(db, row):
 		f.expect("not-handled", r.name, "the row of %s is dispatched, but its handler never succeeded", e.Mark)
 	case !settled(row) && (w.phase == repaired || w.waits(f, r, e) == ""):
 		f.expect("unsettled", r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/mesh"
 )
 
@@ -50,7 +51,10 @@ var basics = feature{
 			w.endTx(name, true)
 		}
 	},
-	repair: replayAll,
+	repair: func(w *world) {
+		replayAll(w)
+		cancelBlocked(w) // any write may be scheduled
+	},
 	safety: func(w *world, f *facts) {
 		checkEffects(w, f)
 		checkAttempts(w, f)
@@ -68,7 +72,7 @@ func replayAll(w *world) {
 	f := w.gather()
 	hopeless := func(mark string) bool { e := w.event(mark); return e != nil && e.Script == "bad" }
 	for db, rows := range f.rows {
-		for _, row := range filter(rows, exhausted) {
+		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > time.Hour }) {
 			if hopeless(row.TraceId) {
 				w.skip(db, row)
 			} else {

@@ -20,10 +20,11 @@ func replayConsumer(w *world, l line) bool {
 	}
 	w.lift(consumer, anyMark)
 	job, err := w.admin(db).ReplayEvents(call(), client.EventReplayBatch{Filter: &client.EventFilter{Consumer: client.Values{consumer}, Exhausted: &yes}, ResetRetries: true})
+	others := job.OtherOutboxes
 	if job, err = awaitJob(w.admin(db), job, err); err != nil {
 		return false
 	}
-	w.checkCovers("replay-all", db, job, func(other *database) bool { return len(before[other]) > 0 })
+	w.checkCovers("replay-all", db, others, func(other *database) bool { return len(before[other]) > 0 })
 	if job.Total < len(before[db]) && w.calmSince(time.Now()) {
 		w.fail("left-out", "replay-all", "%s had %d dead letters for %s, but the job took %d", db.name, len(before[db]), consumer, job.Total)
 	}

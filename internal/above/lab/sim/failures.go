@@ -12,7 +12,7 @@ import (
 // failures gives events scripts, which their handlers follow.
 var failures = feature{
 	name:  "failures",
-	words: map[string]string{"script": "_ _ flaky fail fail poison bad postpone panic hang slow write"},
+	words: map[string]string{"script": "_ _ flaky fail fail poison bad postpone tomorrow panic hang slow write"},
 	ops:   []op{{"mend", 1, func(w *world, _ line) bool { w.mended.Store(true); return false }}},
 }
 
@@ -33,6 +33,8 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		return mesh.Permanent(err)
 	case p.Script == "postpone" && broken:
 		return mesh.Postpone(10*time.Second, err)
+	case p.Script == "tomorrow" && broken:
+		return mesh.RetryAfter(24*time.Hour, err)
 	case p.Script == "panic" && earlier == 0:
 		panic(err)
 	case p.Script == "hang" && earlier == 0:
@@ -46,3 +48,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 	}
 	return ctx.Err()
 }
+
+// waitsForTomorrow reports whether a reader follows that script. Only a row can be replayed before its retry, and only
+// while such events do not fill the relay's bound of lag.
+func (w *world) waitsForTomorrow(r *reader) bool { return r.owner == nil && !w.history.has("lag=2") }

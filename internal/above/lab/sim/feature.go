@@ -52,7 +52,7 @@ var features []*feature
 
 func init() {
 	features = []*feature{
-		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds,
+		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks, &lasting,
 	}

@@ -46,7 +46,7 @@ func ship(w *world, l line) bool {
 		return err
 	}, func() {
 		if e.AggregateType == "order" {
-			state.parcels = append(state.parcels, &parcel{l.target(), time.Now()})
+			state.parcels = append(state.parcels, &parcel{w.database(l.arg("in")), l.target(), time.Now()})
 		}
 	})
 	return false

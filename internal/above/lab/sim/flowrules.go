@@ -22,6 +22,7 @@ type flowRecord struct {
 }
 
 type parcel struct {
+	outbox    *database
 	order     string
 	committed time.Time
 }
@@ -73,7 +74,13 @@ func checkEnd(w *world, f *facts, r *flowRecord) {
 	}
 	for _, e := range f.effectsOf("done", r.mark) {
 		if !shippedBy(e.At.Add(time.Millisecond)) && !w.history.has("tx") {
-			w.fail("foreign-event", "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
+			rule := "foreign-event"
+			if slices.ContainsFunc(state.parcels, func(p *parcel) bool {
+				return p.order == r.order && (w.mayBeLoggedAfter(p.outbox, r.began) || p.committed.Sub(r.began).Abs() < 10*time.Second && !w.calmSince(p.committed))
+			}) {
+				rule = "late-event"
+			}
+			w.fail(rule, "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
 		}
 	}
 	paid := f.effectsOf("money", r.mark)

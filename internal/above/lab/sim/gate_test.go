@@ -40,19 +40,19 @@ var oldFaults = []oldFault{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn true\n"}}},
 	{"an outage of Postgres costs attempts", "losses", "attempts", [][3]string{
 		{"outbox/internal/inbox/outage.go", "if db.Shared() ||", "if true || db.Shared() ||"}}},
-	{"an earlier success answers for a refill", "refills,failures", "unrefilled", [][3]string{
+	{"an earlier success answers for a refill", "refills,failures,kills", "unrefilled", [][3]string{
 		{"internal/engine/consume/attempt.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
-	{"an open transaction holds up all due events", "scheduling,keys,transactions", "stuck|lost", [][3]string{
+	{"an open transaction holds up all due events", "scheduling,keys,lasting", "stuck|lost", [][3]string{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available", "exception when division_by_zero"}}},
 	{"only one outbox refills an endpoint", "webhooks,outboxes,retention", "stuck|lost", [][3]string{
-		{"admin/internal/hooktaps/outboxes.go", "if !slices.Contains(own, o.Source) {", "if false && !slices.Contains(own, o.Source) {"}}},
+		{"admin/internal/hooktaps/outboxes.go", "if !o.Own && ", "if false && !o.Own && "}}},
 	{"held events overtake an edited head", "ordering,decisions", "order", [][3]string{
 		{"outbox/replace.go", "holds = durable.HoldOnFailure", "_ = durable"}}},
 	{"held events stay when the hold is switched off", "ordering,failures", "stuck|lost|unsettled", [][3]string{
 		{"outbox/internal/relay/route_watcher.go", "l.routes.withHolding(l.routes.stale())", "l.routes.stale()"}}},
 	{"a flow takes an event from long before it", "flows,deploys", "foreign-event", [][3]string{
 		{"saga/flow/subscription.go", "return time.Now().Add(-clockSlack)", "return time.Time{}"},
-		{"saga/flow/subscription.go", "return oldest.StartedAt.Add(-clockSlack)", "return time.Time{}"}}},
+		{"saga/flow/subscription.go", "return oldest.StartedAt.Add(-clockSlack)", "return oldest.StartedAt.Add(-time.Hour)"}}},
 }
 
 func (f oldFault) overlay(dir string) (string, error) {

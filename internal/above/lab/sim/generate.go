@@ -39,15 +39,20 @@ func Generate(seed uint64, with ...string) History {
 			ops = append(ops, slices.Repeat([]op{o}, o.weight)...)
 		}
 	}
-	for _, name := range []string{"script", "request"} {
-		if words := g.words[name]; len(words) > 4 && g.IntN(2) == 0 { // with few scripts, several events get the same
+	g.words["victim"] = append(g.words["victim"], g.words["process"]...)
+	for _, name := range slices.Sorted(maps.Keys(g.words)) { // with fewer words, lines more often meet the same thing
+		if words := g.words[name]; len(words) > 2 && g.IntN(2) == 0 {
 			g.words[name] = []string{words[0], words[g.IntN(len(words))], words[g.IntN(len(words))]}
 		}
 	}
-	g.words["victim"] = append(g.words["victim"], g.words["process"]...)
 	for n := len(h) + 30 + g.IntN(31); len(h) < n; {
 		if l := g.fill(ops[g.IntN(len(ops))].form); l != nil {
 			h = append(h, l)
+			for (l.verb() == "write" || l.verb() == "publish") && g.IntN(4) == 0 { // a burst for one aggregate
+				h = append(h, filter(slices.Concat(l[:1], g.fill("{new} script={script}"), l[2:]), func(word string) bool {
+					return !strings.HasPrefix(word, "key=") && (word != "script="+l.arg("script") || l.arg("script") == "")
+				}))
+			}
 			if g.IntN(3) == 0 {
 				h = append(h, g.fill("wait {moment}"))
 			}
@@ -86,9 +91,10 @@ func (g *generator) fill(form string) line {
 	})))
 	l = slices.DeleteFunc(l, func(word string) bool { return strings.HasSuffix(word, "=") })
 	if strings.Contains(form, "{new}") {
-		g.words["mark"] = append(g.words["mark"], l.target())
+		mark := fmt.Sprint("m", g.marks)
+		g.words["mark"] = append(g.words["mark"], mark)
 		if l.arg("script") != "" || l.arg("after") != "" { // such events stay, so operators can aim at them
-			g.words["mark"] = append(g.words["mark"], l.target(), l.target(), l.target())
+			g.words["mark"] = append(g.words["mark"], mark, mark, mark)
 		}
 	}
 	return l

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -104,12 +105,15 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 	if i.wire.isDead() {
 		return errUnreachable
 	}
-	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, sequence: d.Sequence, began: time.Now()}
+	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, attempt: d.Attempt, sequence: cmp.Or(d.Position, d.Sequence), began: time.Now()}
 	earlier := 0
 	i.world.journal.add(func(j *journal) {
 		earlier = len(filter(j.runs, func(other *run) bool { return other.reader == reader && other.Mark == r.Mark }))
 		j.runs = append(j.runs, r)
 	})
+	if owner := i.world.reader(reader); d.Data.Script == "tomorrow" && (owner == nil || !i.world.waitsForTomorrow(owner)) {
+		d.Data.Script = "flaky"
+	}
 	err = errors.New("it panics")
 	defer func() {
 		if !i.wire.isDead() {

@@ -23,9 +23,11 @@ func reorder(w *world, l line) bool {
 		return false
 	}
 	w.deploy("ordered", "no")
-	handlers := filter(w.readers, func(r *reader) bool { return r.name != "hook" })
+	handlers := filter(w.readers, func(r *reader) bool {
+		return r.name != "hook" && (r.name != "audit" || w.settings["tap-ordered"] == "no")
+	})
 	for _, r := range handlers {
-		r.orderedSince = time.Time{}
+		r.orderedSince, r.holds = time.Time{}, r.holds || to == "hold"
 	}
 	for _, r := range handlers {
 		ordered, hold := to != "no", to == "hold" && r.owner == nil
@@ -46,7 +48,7 @@ func reorder(w *world, l line) bool {
 }
 
 // checkOrder: an ordered reader has the first effects of an aggregate in the order of their commits, one at a time. Any
-// reader can tell the older of two events by its sequence.
+// reader can tell the older of two events by its sequence, or by its position if they were published.
 func checkOrder(w *world, f *facts) {
 	for _, r := range w.readers {
 		for _, a := range w.events {
@@ -71,8 +73,8 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	if len(runsA) == 0 || len(runsB) == 0 || !keepsPlace || len(w.twins(r, a)) > 0 {
 		return
 	}
-	if first, second := runsA[0], runsB[0]; first.sequence > second.sequence && second.sequence > 0 && !first.Edited && !second.Edited && !w.rebuilt() {
-		w.fail("sequence", r.name, "%s committed before %s, but has the sequence %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
+	if first, second := runsA[0], runsB[0]; first.sequence >= second.sequence && (a.consumer == "" || !first.Edited && !second.Edited) && r.name != "hook" {
+		w.fail("sequence", r.name, "%s committed before %s, but has the number %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
 	}
 	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) || r.repeats[anyMark] > 0 || a.consumer == "" && w.joinedApart(f, r, a, b) {
 		return

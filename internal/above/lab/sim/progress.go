@@ -39,7 +39,8 @@ func (w *world) waits(f *facts, r *reader, e *event) string {
 		if why == "is postponed" && w.settings["lag"] != "100000" && w.history.has("ordered") { // its followers count as lag
 			return "is postponed"
 		}
-		if other.Aggregate == e.Aggregate && w.history.has("ordered") && (why == "is postponed" || w.history.has("ordered=hold")) {
+		ordered := w.history.has("ordered") || w.history.has("tap-ordered") && r.name == "audit"
+		if other.Aggregate == e.Aggregate && ordered && (why == "is postponed" || r.holds) {
 			return "waits behind " + other.Mark + ", which " + why
 		}
 	}
@@ -55,7 +56,7 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 		return "is " + r.stopped
 	case f.isDead(r, e):
 		return "is a dead letter"
-	case e.Script == "postpone" && !w.mended.Load() && len(f.runsOf(r.name, e.Mark)) > 0:
+	case (e.Script == "postpone" && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
 	}
 	return ""
@@ -63,6 +64,10 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 
 func (f *facts) rowsOf(consumer string, e *event) []client.Event {
 	return filter(f.rows[e.outbox], func(row client.Event) bool { return row.Consumer == consumer && row.TraceId == e.Mark })
+}
+
+func (f *facts) hasNoOpenRow(r *reader, e *event) bool {
+	return !slices.ContainsFunc(f.rowsOf(r.name, e), func(row client.Event) bool { return !settled(row) })
 }
 
 func (f *facts) isDead(r *reader, e *event) bool {

@@ -19,6 +19,7 @@ type reader struct {
 	stopped      string            // why an operator keeps it from running
 	excused      map[string]string // why it may miss a mark
 	repeats      map[string]int    // how many further effects operators have asked for
+	rebuilds     int               // that may send a tap any published event again
 }
 
 // anyMark, in a reader's repeats, says that an operator has sent it events out of order.
@@ -35,7 +36,7 @@ const (
 
 func (w *world) addReader(r *reader) *reader {
 	r.subscription, r.excused, r.repeats = cmp.Or(r.subscription, r.name), map[string]string{}, map[string]int{}
-	if w.settings["ordered"] != "no" && r.name != "hook" {
+	if w.settings["ordered"] != "no" && r.name != "hook" || r.name == "audit" && w.settings["tap-ordered"] == "yes" {
 		r.orderedSince, r.holds = w.began, w.settings["ordered"] == "hold" && r.owner == nil
 	}
 	w.readers = append(w.readers, r)
@@ -75,7 +76,7 @@ func (w *world) duty(f *facts, r *reader, e *event) duty {
 	switch {
 	case e.parent != nil && len(f.effectsOf("orders", e.parent.Mark)) == 0, e.void != "":
 		return never
-	case r.excused[e.Mark] != "", len(w.twins(r, e)) > 0:
+	case r.excused[e.Mark] != "", len(w.twins(r, e)) > 0, r.name == "report" && w.mayBeReset(f, e):
 		return min(d, may)
 	}
 	return d

@@ -14,7 +14,14 @@ var rebuilds = feature{
 		{"rebuild from={oldest|oldest|10s} force={|yes} at={outbox}", 3, rebuild},
 		{"finish-rebuild", 3, func(w *world, _ line) bool { return w.finishRebuild() }},
 	},
-	repair: func(w *world) { w.finishRebuild() },
+	repair: func(w *world) {
+		// A lost store may forget a resume that no relay has seen. Then the operator is asked again.
+		state := stateOf[rebuildState](w)
+		if sub, err := w.admin(w.databases[0]).GetSubscription(call(), "report"); err == nil && len(sub.AwaitsEmptying) > 0 && state.pending == nil {
+			state.pending, state.answer.Done = new(client.TopicRebuildAction), true
+		}
+		w.finishRebuild()
+	},
 }
 
 type rebuildState struct {
@@ -33,17 +40,39 @@ func rebuild(w *world, l line) bool {
 	}
 	from, at := startOf(l)
 	action := client.TopicRebuildAction{From: from, Force: l.arg("force") != ""}
+	before := w.gather()
 	answer, err := w.adminAt(l).RebuildSubscriber(call(), "report", action)
 	if refused(err) {
 		return false
 	}
+	for _, e := range w.events {
+		if r := w.reader("report"); e.consumer == "" && e.entered().Before(at.Add(time.Second)) && before.hasNoOpenRow(r, e) {
+			w.excuse("report", e.Mark, "the rebuild begins after it, and no copy waits")
+		}
+	}
 	*state = rebuildState{ever: true, pending: &action, from: at, answer: answer}
+	w.announceRepeats(answer, err)
 	r := w.reader("report")
-	r.stopped, r.repeats[anyMark] = "being rebuilt", 1
+	r.stopped = "being rebuilt"
 	for _, e := range w.events { // until it is emptied, the read model may have anything
 		r.repeats[e.Mark]++
 	}
 	return err == nil
+}
+
+// announceRepeats allows the taps of report to get its events again, if a rebuild's answer names them or is unknown. It
+// also allows the first payloads of edited events.
+func (w *world) announceRepeats(answer client.TopicRebuild, err error) {
+	unknown := err != nil || !answer.Done
+	for _, r := range w.readersOf("report") {
+		r.repeats[anyMark]++
+		if r.owner != nil && (unknown || names(answer.Warnings, r.subscription)) {
+			r.rebuilds++
+		}
+	}
+	if state := stateOf[decisionState](w); unknown || names(answer.Warnings, "edited") || w.wipedSince(w.began) {
+		state.standing = filter(state.standing, func(d decision) bool { return d.consumer != "report" })
+	}
 }
 
 // finishRebuild repeats the command until it is done, empties the read model, and resumes its subscription.
@@ -55,6 +84,9 @@ func (w *world) finishRebuild() bool {
 	if !state.answer.Done {
 		state.pending.Force = true
 		answer, err := api.RebuildSubscriber(call(), "report", *state.pending)
+		if !refused(err) {
+			w.announceRepeats(answer, err)
+		}
 		if refused(err) && w.phase == repaired && answer.Run == 0 && w.resume(r) { // it subscribes to nothing any more
 			state.pending = nil
 			for _, e := range w.events {
@@ -67,7 +99,7 @@ func (w *world) finishRebuild() bool {
 	}
 	f := w.observe()
 	for _, e := range w.events {
-		before := e.entered().Before(state.from.Add(w.settings.duration("skew").Abs() + time.Second))
+		before := e.entered().Before(state.from.Add(time.Second))
 		purged := len(state.answer.Purged) > 0 && time.Since(e.written) > w.shortestTopicRetention()-time.Second
 		if handled := len(f.effectsOf("report", e.Mark)) > 0; before && handled || purged {
 			r.excused[e.Mark] = "the rebuild begins after it"

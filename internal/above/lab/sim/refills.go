@@ -60,8 +60,8 @@ func checkRefills(w *world, f *facts) {
 		if e == nil || w.phase != repaired || w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || w.rebuilt() || w.history.has("erase") {
 			continue
 		}
-		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.began.After(x.at) }) {
-			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not run since", x.mark, w.clock(x.at))
+		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.began.After(x.at) && run.succeeded }) {
+			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not succeeded since", x.mark, w.clock(x.at))
 		}
 	}
 }

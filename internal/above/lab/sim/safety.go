@@ -30,6 +30,9 @@ func checkEffects(w *world, f *facts) {
 func checkOnce(w *world, f *facts, r *reader, e *event) {
 	all := f.effectsOf(r.name, e.Mark)
 	allowed := 1 + r.repeats[e.Mark]
+	if e.consumer == "" {
+		allowed *= 1 + r.rebuilds
+	}
 	if e.parent != nil {
 		allowed *= len(f.effectsOf("orders", e.parent.Mark))
 	}
@@ -61,6 +64,12 @@ func (w *world) sawHang(f *facts, r *reader, mark string) bool {
 
 // checkAttempts: no event is given up before it has used its attempts, or is called a crash without one.
 func checkAttempts(w *world, f *facts) {
+	for i, r := range f.runs {
+		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
+		if batched := w.history.has("batch") || w.history.has("rebatch"); !batched && r.attempt > 1+earlier+w.timesMarked(r.Mark) {
+			w.fail("attempts", r.reader, "run %d of %s is called attempt %d", earlier+1, r.Mark, r.attempt)
+		}
+	}
 	for _, letter := range f.letters {
 		r, e := w.reader(letter.Subscription), w.event(letter.TraceId)
 		if r == nil || e == nil || letter.ErrorCode == "operator" || e.Script == "poison" || e.Script == "bad" {

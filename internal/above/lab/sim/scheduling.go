@@ -27,13 +27,15 @@ var scheduling = feature{
 				func(e *event) { e.notBefore = at })
 		}},
 	},
-	repair: func(w *world) { // an event whose key another has taken waits for an operator
-		for _, e := range w.events {
-			if e.void == "" && !e.notBefore.IsZero() && time.Since(e.notBefore) > aftermath && len(w.twins(new(reader), e)) > 0 {
-				_, _ = w.admin(e.outbox).CancelScheduledEvent(call(), e.id, client.Action{Reason: "its key is taken"}) // most have left the schedule
-			}
+}
+
+// cancelBlocked cancels the scheduled events whose keys others have taken, which wait for an operator.
+func cancelBlocked(w *world) {
+	for _, e := range w.events {
+		if e.void == "" && !e.notBefore.IsZero() && time.Since(e.notBefore) > aftermath && len(w.twins(new(reader), e)) > 0 {
+			_, _ = w.admin(e.outbox).CancelScheduledEvent(call(), e.id, client.Action{Reason: "its key is taken"}) // most have left the schedule
 		}
-	},
+	}
 }
 
 func (w *world) changeSchedule(l line, change func(context.Context, pgx.Tx, *event) error, changed func(*event)) bool {

@@ -54,24 +54,34 @@ func (w *world) registrations(f *facts, consumer, kind string) []registration {
 // subscriberDuty says whether a consumer gets a published event.
 func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
 	const slack = 6 * time.Second // a start from now may take events of the 5 s before it
-	skew := w.settings.duration("skew").Abs()
 	for _, r := range w.registrations(f, consumer, e.kind) {
 		start := r.from
 		if r.fromNow {
 			start = r.answered
 		}
-		kept := e.entered().Add(w.shortestTopicRetention() - slack - skew).After(r.answered)
+		kept := e.entered().Add(w.shortestTopicRetention() - slack).After(r.answered)
 		secure := !w.wipedSince(r.asked) || !w.troubled(r.answered, r.answered.Add(5*time.Second))
 		switch {
 		case r.ends:
 			d = min(d, may)
 		case r.sure && secure && kept && e.entered().After(start):
 			d = shall
-		case e.entered().After(r.from.Add(-slack - skew)), !e.notBefore.IsZero(), w.wipedSince(r.asked), w.rebuilt():
+		case e.entered().After(r.from.Add(-slack)), !e.notBefore.IsZero(), w.wipedSince(r.asked), w.rebuilt(), w.mayBeLoggedAfter(e.outbox, r.from.Add(-slack)):
 			d = max(d, may)
 		}
 	}
 	return d
+}
+
+// mayBeLoggedAfter reports whether an event may have waited for a relay until a time. Its commit time is then unknown.
+func (w *world) mayBeLoggedAfter(db *database, t time.Time) (late bool) {
+	w.journal.add(func(j *journal) {
+		late = slices.ContainsFunc(j.troubles, func(s *span) bool {
+			affects := s.of == "NATS" || strings.HasPrefix(s.of, "relay-"+db.name)
+			return affects && s.overlaps(t.Add(-aftermath), t) // the relay's lease and restart take their time
+		})
+	})
+	return late
 }
 
 // joinedApart reports whether a reader may have subscribed to the types of two events at different times, or anew.

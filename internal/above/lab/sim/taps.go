@@ -11,7 +11,7 @@ import (
 // taps adds the tap audit, at the start or later. The owner of orders may come after it.
 var taps = feature{
 	name:     "taps",
-	settings: map[string]string{"tap": "no yes yes yes", "tapped": "orders orders mail", "owner": "orders orders orders absent"},
+	settings: map[string]string{"tap": "no yes yes yes", "tapped": "orders orders mail", "owner": "orders orders orders absent", "tap-ordered": "no yes"},
 	words:    map[string]string{"subscription": "audit"},
 	ops: []op{
 		{"add-tap", 1, func(w *world, _ line) bool { return w.deploy("tap", "yes") }},
@@ -37,7 +37,7 @@ var taps = feature{
 	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
-				s.HoldOnFailure = false
+				s.HoldOnFailure, s.Ordered = false, s.Ordered || i.settings["tap-ordered"] == "yes"
 				subs = append(subs, mesh.Tap("audit", s))
 			}
 		}

@@ -1,0 +1,93 @@
+package sim
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// resets rebuilds the read model report with one command. Its own code empties it.
+var resets = feature{
+	name: "resets", needs: []string{"topics"},
+	ops: []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
+	subscriptions: func(w *world, i *instance) []mesh.Subscription {
+		// The emptying leaves a row, so that the oracle knows when it has committed.
+		const empty = `with gone as (delete from effect where reader = 'report') insert into effect (reader, mark, edited, amount, at) values ('emptied', '', false, 1, $1)`
+		if i.settings["driver"] == "sql" {
+			return []mesh.Subscription{outbox.OnReset(outbox.NewSQL(stdlib.OpenDBFromPool(i.home())), "report", func(ctx context.Context, tx *sql.Tx) error {
+				_, err := tx.ExecContext(ctx, empty, time.Now())
+				return err
+			})}
+		}
+		return []mesh.Subscription{outbox.OnReset(outbox.New(i.home()), "report", func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, empty, time.Now())
+			return err
+		})}
+	},
+	safety: func(w *world, f *facts) {
+		if emptied, asked := len(f.effectsOf("emptied", "")), stateOf[resetState](w).asked; emptied > asked {
+			w.fail("unwanted", "reset", "the read model was emptied %d times for %d requests", emptied, asked)
+		}
+	},
+}
+
+type resetState struct {
+	asked int
+	loose []looseReset
+}
+
+// A looseReset may have destroyed effects for good, because it was forced.
+type looseReset struct {
+	from, asked time.Time
+	warned      bool // by its answer, or it had none
+}
+
+func reset(w *world, l line) bool {
+	if stateOf[rebuildState](w).pending != nil {
+		return false
+	}
+	from, at := startOf(l)
+	state, asked, before := stateOf[resetState](w), time.Now(), len(w.observe().effectsOf("emptied", ""))
+	answer, err := w.adminAt(l).RebuildSubscriber(call(), "report", client.TopicRebuildAction{From: from, Reset: true, Force: l.arg("force") != ""})
+	if refused(err) && w.calmSince(asked) {
+		return false
+	}
+	state.asked++
+	stateOf[rebuildState](w).ever = true
+	w.announceRepeats(answer, err)
+	state.loose = append(state.loose, looseReset{at, asked, !answer.Done || len(answer.Warnings) > 0})
+	if answer.Done && len(w.observe().effectsOf("emptied", "")) == before && state.asked == before+1 {
+		w.fail("misinformed", "reset", "it has succeeded, but the read model was not emptied")
+	}
+	return answer.Done
+}
+
+// mayBeReset reports whether a reset may have taken an event's effect out of the read model for good. Only its warning
+// allows that, unless the event was written while the command ran.
+func (w *world) mayBeReset(f *facts, e *event) bool {
+	emptied := f.effectsOf("emptied", "")
+	if len(emptied) == 0 {
+		return false
+	}
+	for _, r := range stateOf[resetState](w).loose {
+		lost := e.consumer != "" && e.written.Before(emptied[len(emptied)-1].At) || e.entered().Before(r.from.Add(time.Second)) ||
+			e.consumer == "" && time.Since(e.written) > w.shortestTopicRetention()-time.Second
+		if lost && (r.warned || e.entered().After(r.asked.Add(-time.Second)) || !w.calmSince(e.written)) {
+			return true
+		}
+	}
+	return false
+}
+
+// isSuperseded reports whether a row's delivery log says that a reset has kept it from the handler.
+func (w *world) isSuperseded(db *database, row client.Event) bool {
+	shown, err := w.admin(db).GetEvent(call(), row.Id)
+	return stateOf[resetState](w).asked > 0 && (err != nil || names(shown, "before a reset"))
+}
