@@ -49,7 +49,7 @@ func TestActionsOnOneSubscriptionTakeAFewRequests(t *testing.T) {
 	}
 	costs("a lookup", 4, func() (any, error) { return m.Subscription(ctx, "orders") })
 	costs("a pause", 11, func() (any, error) { return m.PauseSubscription(ctx, "orders", time.Now().Add(time.Hour)) })
-	costs("a resume", 11, func() (any, error) { return m.ResumeSubscription(ctx, "orders") })
+	costs("a resume", 12, func() (any, error) { return m.ResumeSubscription(ctx, "orders") }) // one more looks for a rebuild
 }
 
 func TestPauseWorksWhileAnotherSubscriptionHasNoLeader(t *testing.T) {

@@ -26,7 +26,7 @@ func adminCommands(t *testing.T) (list []*cobra.Command) {
 	t.Helper()
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
-		optional := cmd.Name() == "doctor" || cmd.Name() == "erase" // these ask only about other outboxes
+		optional := cmd.Name() == "doctor" || cmd.Name() == "erase" || cmd.Name() == "retain" // these ask only about other outboxes
 		if cmd.Flag(settings.AdminURLFlag) != nil && !cmd.HasSubCommands() && !optional {
 			list = append(list, cmd)
 		}

@@ -180,7 +180,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			}
 			d.exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
 			for _, grant := range grants {
-				if !upgraded || !strings.Contains(grant[2], "topic") && !strings.Contains(grant[2], "flow") {
+				if !upgraded || !strings.Contains(grant[2], "topic") && !strings.Contains(grant[2], "flow") && !strings.Contains(grant[2], "read_model") {
 					d.exec(strings.Replace(grant[0], "to operator", "to watcher", 1))
 				}
 			}
@@ -189,7 +189,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			for _, grant := range grants {
 				user := strings.Replace(grant[3], "operator", "watcher", 1) + "_" + database
 				const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ', ') t, string_to_table($3, ', ') p
-					where case when t like 'mesh.topic%' or t like 'mesh.flow%' then not has_table_privilege($1::text, t, p) end`
+					where case when t like 'mesh.topic%' or t like 'mesh.flow%' or t = 'mesh.read_model' then not has_table_privilege($1::text, t, p) end`
 				var lacks string
 				if must(owner.QueryRow(ctx, lacking, user, grant[2], grant[1]).Scan(&lacks)); lacks != "" {
 					t.Errorf("%s lacks %s, want all of %q", grant[3], lacks, grant[0])

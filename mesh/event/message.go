@@ -28,13 +28,16 @@ func (e *Event) Header() nats.Header {
 }
 
 // headerSize returns the size of e's headers on the wire. It counts the message id, source and time even if they are
-// not set yet. WireReserve covers the sequence, so that a relay never refuses an event that a writer accepted.
+// not set yet. WireReserve covers the sequence and the place in a log, so that a relay never refuses an event that a
+// writer accepted.
 func (e *Event) headerSize() int {
 	const uuidLen, timeLen = 36, len("2006-01-02T15:04:05.999999999Z")
 	line := func(key, value int) int { return key + len(": \r\n") + value }
 	size := len("NATS/1.0\r\n\r\n") + line(len(nats.MsgIdHdr), len(e.msgIDForSize()))
 	(*cloudevent.Event)(e).Each(func(key, value string) {
-		if key != cloudevent.HdrSequence && key != cloudevent.HdrTraceState {
+		switch key {
+		case cloudevent.HdrSequence, cloudevent.HdrPosition, cloudevent.HdrLoggedAt, cloudevent.HdrTraceState:
+		default:
 			size += line(len(key), len(value))
 		}
 	})

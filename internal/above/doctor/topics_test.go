@@ -146,12 +146,13 @@ func TestStuckSubscribersAreNamed(t *testing.T) {
 	_, by := examineUntil(t, p.cfg, "the process to be listed", func(by map[string]doctor.Finding) bool {
 		return by["topics.unsubscribed removed"].Level != "" && by["topics.stopped tapped"].Level != ""
 	})
-	expect(t, by, "topics.stopped poisoned", doctor.Error, "shop: too many copies are exhausted or held; 7 published events")
+	expect(t, by, "topics.stopped poisoned", doctor.Error, "shop: too many copies have failed or are postponed, or wait behind such a copy; 7 published events")
 	expect(t, by, "topics.stopped tapped", doctor.Warning, "taps and no owner")
 	expect(t, by, "topics.retention slow", doctor.Warning, "order.placed past its retention: 50 events")
 	expect(t, by, "topics.unsubscribed removed", doctor.Warning, "a handler runs for order.placed")
 	expect(t, by, "topics.rebuild search", doctor.Warning, "shop")
-	expectTopicFindings(t, by, 5)
+	expect(t, by, "topics.stopped busy", doctor.Warning, "copying waits in shop until it has handled its earlier copies; 3")
+	expectTopicFindings(t, by, 7)
 }
 
 func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
@@ -168,7 +169,7 @@ func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, by := examine(t, p.cfg)
-	expect(t, by, "topics.rebuild search", doctor.Warning, "still paused")
+	expect(t, by, "topics.rebuild search", doctor.Warning, "waits for a resume")
 	if _, err := m.ResumeSubscription(t.Context(), "search"); err != nil {
 		t.Fatal(err)
 	}

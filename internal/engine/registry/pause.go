@@ -37,7 +37,7 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 	if err != nil || s.Kind != meshtype.KindOwner {
 		return s, err
 	}
-	store := subscribers.Open(reg.bus.JS, reg.bus.Names)
+	store := subscribers.In(reg.Checkpoints.Bucket, reg.bus.JS, reg.bus.Names)
 	waiting, err := store.AwaitingEmptying(ctx, s.Consumers...)
 	for _, sub := range waiting {
 		err = errors.Join(err, store.Mark(ctx, sub.Consumer, subscribers.Marks{Resumed: sub.Run}))

@@ -65,7 +65,12 @@ type Store struct {
 
 // Open returns the store of a mesh. It sends no request.
 func Open(js jetstream.JetStream, names meshtype.Names) Store {
-	return Store{kv.Open(js, names.FloorsBucket()), names.FloorsBucket(), js, names}
+	return In(kv.Open(js, names.FloorsBucket()), js, names)
+}
+
+// In is [Open] for a caller that has the bucket mesh-floors open.
+func In(bucket *kv.Bucket, js jetstream.JetStream, names meshtype.Names) Store {
+	return Store{bucket, names.FloorsBucket(), js, names}
 }
 
 // Index returns the index and its revision, which is 0 if nothing was stored yet.

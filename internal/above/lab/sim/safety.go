@@ -64,9 +64,11 @@ func (w *world) sawHang(f *facts, r *reader, mark string) bool {
 
 // checkAttempts: no event is given up before it has used its attempts, or is called a crash without one.
 func checkAttempts(w *world, f *facts) {
+	// A wait for a note has a number too, though it spends no attempt. So has an event's place in a batch that was undone.
+	exact := !slices.ContainsFunc([]string{"batch", "rebatch", "freeze", "stall", "script=hang", "script=hang-on"}, w.history.has)
 	for i, r := range f.runs {
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
-		if batched := w.history.has("batch") || w.history.has("rebatch"); !batched && r.attempt > 1+earlier+w.timesMarked(r.Mark) {
+		if exact && r.attempt > 1+earlier+w.timesMarked(r.Mark) {
 			w.fail("attempts", r.reader, "run %d of %s is called attempt %d", earlier+1, r.Mark, r.attempt)
 		}
 	}
