@@ -49,6 +49,9 @@ type directory struct {
 	mu       sync.Mutex
 	docs     documents
 	contacts map[string]contact
+
+	lost   map[string]entry // the entries that the last reload lacked, as after a lost NATS store
+	lostAt time.Time
 }
 
 type documents struct {
@@ -97,7 +100,7 @@ func (p *Peers) followDirectory(ctx context.Context) {
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.docs.apply(name, data)
+		d.apply(name, data)
 		if strings.HasPrefix(name, entryKey) { // a server has started, so an earlier failure says nothing
 			delete(d.contacts, strings.TrimPrefix(name, entryKey))
 			wake(p.hidden.wake)
@@ -113,7 +116,8 @@ func (p *Peers) followDirectory(ctx context.Context) {
 			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			d.docs, reading = *reading, nil
+			d.replace(*reading)
+			reading = nil
 			closeOnce(d.loaded)
 			wake(p.changed)
 			wake(p.hidden.wake)
@@ -121,6 +125,32 @@ func (p *Peers) followDirectory(ctx context.Context) {
 		},
 		OnError: func(err error) { p.log.Debug().Err(err).Msg("cannot watch the directory of outboxes") },
 	})
+}
+
+// announceGrace is how long an outbox that NATS has lost stays listed, so that no answer leaves it out silently.
+const announceGrace = time.Minute
+
+// replace takes the documents of a reload. The caller holds the lock.
+func (d *directory) replace(docs documents) {
+	known := d.entries()
+	maps.DeleteFunc(known, func(source string, _ entry) bool { _, has := docs.entries[source]; return has })
+	d.docs, d.lost, d.lostAt = docs, known, time.Now()
+}
+
+// apply takes one change. The caller holds the lock.
+func (d *directory) apply(name string, data []byte) {
+	d.docs.apply(name, data)
+	delete(d.lost, strings.TrimPrefix(name, entryKey))
+}
+
+// entries returns a copy of the entries, with those that were lost a moment ago. The caller holds the lock.
+func (d *directory) entries() map[string]entry {
+	all := map[string]entry{}
+	if time.Since(d.lostAt) < announceGrace {
+		maps.Copy(all, d.lost)
+	}
+	maps.Copy(all, d.docs.entries)
+	return all
 }
 
 // awaitDirectory waits briefly for a server that has just started. It reports whether the directory is known.
@@ -187,11 +217,8 @@ func (d *directory) adminState(source string) client.OutboxInfoAdmin {
 // known returns the outboxes that the server knows of, sorted by name. It sends no request.
 func (p *Peers) known() []client.OutboxInfo {
 	p.directory.mu.Lock()
-	entries, registrations := maps.Clone(p.directory.docs.entries), maps.Clone(p.directory.docs.registrations)
+	entries, registrations := p.directory.entries(), maps.Clone(p.directory.docs.registrations)
 	p.directory.mu.Unlock()
-	if entries == nil {
-		entries = map[string]entry{}
-	}
 	own := p.ownEntry(entries)
 	entries[own.Source] = own
 	for source, r := range registrations {
@@ -326,7 +353,7 @@ func (p *Peers) remove(ctx context.Context, name string) error {
 	if err == nil {
 		p.directory.mu.Lock()
 		defer p.directory.mu.Unlock()
-		p.directory.docs.apply(name, nil)
+		p.directory.apply(name, nil)
 	}
 	return err
 }
