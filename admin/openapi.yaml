@@ -3722,13 +3722,14 @@ components:
         retention: {type: string, minLength: 1, maxLength: 64, description: 'forever, default (the setting of the relay), or a duration of at least 1m such as 90d'}
         reason: {type: string, maxLength: 1024}
     TopicRetention:
+      # Its lists are pointers in Go, because programs may compare the type.
       type: object
       required: [eventType, retention]
       properties:
         eventType: {type: string}
         retention: {type: string}
-        otherOutboxes: {type: array, description: 'the other outboxes that publish the type, and keep their own retention', items: {type: string}}
-        asked: {type: array, description: 'with outbox=*: each outbox, and whether it has stored the retention', items: {$ref: '#/components/schemas/OutboxAnswer'}}
+        otherOutboxes: {type: array, x-go-type-skip-optional-pointer: false, description: 'the other outboxes that publish the type, and keep their own retention', items: {type: string}}
+        asked: {type: array, x-go-type-skip-optional-pointer: false, description: 'with outbox=*: each outbox, and whether it has stored the retention', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Overview:
       type: object
       required: [asOf, state, verdict, causes, servers, outboxes]

@@ -3360,12 +3360,12 @@ type TopicRebuildAction struct {
 // TopicRetention defines model for TopicRetention.
 type TopicRetention struct {
 	// Asked with outbox=*: each outbox, and whether it has stored the retention
-	Asked     []OutboxAnswer `json:"asked,omitempty,omitzero"`
-	EventType string         `json:"eventType"`
+	Asked     *[]OutboxAnswer `json:"asked,omitempty"`
+	EventType string          `json:"eventType"`
 
 	// OtherOutboxes the other outboxes that publish the type, and keep their own retention
-	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
-	Retention     string   `json:"retention"`
+	OtherOutboxes *[]string `json:"otherOutboxes,omitempty"`
+	Retention     string    `json:"retention"`
 }
 
 // TopicRetentionAction defines model for TopicRetentionAction.

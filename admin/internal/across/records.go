@@ -86,6 +86,6 @@ func (s *Handlers) SetTopicRetention(ctx context.Context, r peers.Request) (hand
 		return handler.Out{}, cmp.Or(err, all.notFound())
 	}
 	set := *found[0].body
-	set.OtherOutboxes, set.Asked = nil, all.asked()
+	set.OtherOutboxes, set.Asked = nil, new(all.asked())
 	return handler.Out{Body: set}, nil
 }

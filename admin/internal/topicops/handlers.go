@@ -69,7 +69,11 @@ func (s *Handlers) SetTopicRetention(ctx context.Context, r handler.In[client.Se
 	if err == nil {
 		err = s.operator().SetRetention(ctx, r.Id, retention)
 	}
-	return handler.Out{Body: client.TopicRetention{EventType: r.Id, Retention: retention.String(), OtherOutboxes: others}}, err
+	set := client.TopicRetention{EventType: r.Id, Retention: retention.String()}
+	if len(others) > 0 {
+		set.OtherOutboxes = &others
+	}
+	return handler.Out{Body: set}, err
 }
 
 // respond converts a result of package topics to the API's type T, and its errors to problems.

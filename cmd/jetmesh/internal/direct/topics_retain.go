@@ -66,7 +66,11 @@ If the change may purge events at once, the command asks for confirmation.`,
 				if len(others) > 0 {
 					lines = append(lines, fmt.Sprintf("These outboxes publish it too, and keep their own retention: %s. Give --all-outboxes to reach them.", strings.Join(others, ", ")))
 				}
-				return c.print(cmd, client.TopicRetention{EventType: eventType, Retention: retention.String(), OtherOutboxes: others}, lines...)
+				set := client.TopicRetention{EventType: eventType, Retention: retention.String()}
+				if len(others) > 0 {
+					set.OtherOutboxes = &others
+				}
+				return c.print(cmd, set, lines...)
 			})
 		}}
 	c.register(cmd)
@@ -99,7 +103,7 @@ func retainEverywhere(s *settings.Settings, cmd *cobra.Command, c topicChange, e
 		return err
 	}
 	var lines, missing []string
-	for _, o := range answer.Value.Asked {
+	for _, o := range *cmp.Or(answer.Value.Asked, new([]client.OutboxAnswer)) {
 		text := fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, o.Name, retention)
 		if !o.Answered {
 			text, missing = fmt.Sprintf("outbox %s did not answer: %s", o.Name, o.Detail), append(missing, o.Name)

@@ -76,7 +76,7 @@ func retain(w *world, l line) bool {
 		state.shortest = duration(l.arg("for"))
 	}
 	if err == nil {
-		w.checkCovers("retain", db, answer.OtherOutboxes, func(other *database) bool {
+		w.checkCovers("retain", db, *cmp.Or(answer.OtherOutboxes, new([]string)), func(other *database) bool {
 			return slices.ContainsFunc(w.events, func(e *event) bool {
 				return e.outbox == other && e.consumer == "" && e.kind == typeOf(l) && e.void == "" && time.Since(e.entered()) > 10*time.Second && w.calmSince(e.written)
 			})
