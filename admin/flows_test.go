@@ -249,3 +249,55 @@ func TestEraseReachesFlows(t *testing.T) {
 		t.Errorf("got %+v; want an erased flow that can only be resolved", d)
 	}
 }
+
+func TestFlowShowsItsDeadRequestAndRetryReplaysIt(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	id := shop.Failing("O-1")
+	d := decode[client.FlowDetail](t, s.awaitText(flowsPath+"/"+id, "dead_letter"))
+	q := d.Steps[1].Request
+	if d.WaitsFor != "consumer payments" || !strings.Contains(q.Error, "the bank is closed") {
+		t.Errorf("got %q and %+v; want the consumer and its error", d.WaitsFor, q)
+	}
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: env.Mesh}).Replace(t.Context(), q.EventId, outbox.Edit{Payload: []byte("{}")}, outbox.Action{}); !errors.As(err, new(*outbox.StateError)) {
+		t.Errorf("editing the request: got %v; want a refusal", err)
+	}
+	timer := answer[client.EventPage](t, s.ask("GET", base+"/scheduled-events?aggregateId="+id, "")).Items[0]
+	if r := s.ask("POST", base+"/scheduled-events/"+timer.Id+"/cancel", "{}"); r.status != 409 {
+		t.Errorf("cancelling the deadline: got %s; want 409", r)
+	}
+	shop.Mend()
+	answer[client.FlowDetail](t, s.ask("POST", flowsPath+"/"+id+"/retry", "{}"))
+	shop.Await(id, "done")
+	if requests := answer[client.EventPage](t, s.ask("GET", base+"/events?eventType=payment.collect", "")).Items; len(requests) != 1 {
+		t.Errorf("got %d requests; want the first one alone", len(requests))
+	}
+}
+
+func TestFlowsAreListedByTheirWait(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	shop.Done("O-0")
+	want := []string{shop.Waiting("O-1"), shop.Dead("O-2"), shop.Waiting("O-3")}
+	page := answer[client.FlowPage](t, s.ask("GET", flowsPath+"?waiting=0s&limit=2", ""))
+	if c := page.Steps; len(c) != 2 || c[0].Step != "payment.collect" || c[0].Count != 2 || c[1].State != client.FlowDead {
+		t.Errorf("got the counts %+v; want two flows at payment.collect, then a dead one", c)
+	}
+	var got []string
+	for _, f := range append(page.Items, answer[client.FlowPage](t, s.ask("GET", flowsPath+"?waiting=0s&cursor="+page.NextCursor, "")).Items...) {
+		got = append(got, f.Id)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %v; want %v", got, want)
+	}
+	if page := answer[client.FlowPage](t, s.ask("GET", flowsPath+"?waiting=1h", "")); len(page.Items)+len(page.Steps) > 0 {
+		t.Errorf("got %+v; want no flow that has waited an hour", page)
+	}
+	for query, field := range map[string]string{"?waiting=long": "waiting", "?waiting=0s&cursor=x": "cursor"} {
+		if r := s.ask("GET", flowsPath+query, ""); r.status != 422 || !r.names(field) {
+			t.Errorf("%q: got %s; want 422 for %s", query, r, field)
+		}
+	}
+}

@@ -967,6 +967,7 @@ paths:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
         - {$ref: '#/components/parameters/StateOfFlow'}
+        - {$ref: '#/components/parameters/FlowWaiting'}
         - {$ref: '#/components/parameters/FlowName'}
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/TraceId'}
@@ -2563,6 +2564,11 @@ components:
     SortOfEvents: {name: sort, in: query, description: 'created: the newest event first; failed: the latest failure first', schema: {type: string, enum: [created, failed], default: created}}
     StatusOfCommand: {name: status, in: query, schema: {$ref: '#/components/schemas/CommandStatus'}}
     OutcomeOfSaga: {name: outcome, in: query, schema: {$ref: '#/components/schemas/SagaOutcome'}}
+    FlowWaiting:
+      name: waiting
+      in: query
+      description: 'only unfinished flows that have waited at least this long, such as 0s or 36h; the longest wait first'
+      schema: {type: string, minLength: 1, maxLength: 64}
     StateOfFlow: {name: state, in: query, schema: {$ref: '#/components/schemas/FlowFilter'}}
     FlowName: {name: name, in: query, description: of the definition, schema: {type: string, minLength: 1, maxLength: 64}}
     SagaName: {name: name, in: query, description: of what is executed, schema: {type: string, minLength: 1, maxLength: 256}}
@@ -3093,9 +3099,9 @@ components:
       x-enum-varnames: [FlowRunning, FlowUndoing, FlowDone, FlowUndone, FlowDead, FlowResolved]
     FlowFilter:
       type: string
-      description: 'A state; or stalled, for running or undoing flows with a problem; or overdue'
-      enum: [running, undoing, done, undone, dead, resolved, stalled, overdue]
-      x-enum-varnames: [FlowsRunning, FlowsUndoing, FlowsDone, FlowsUndone, FlowsDead, FlowsResolved, FlowsStalled, FlowsOverdue]
+      description: 'A state; or stalled, for running or undoing flows with a problem; or flagged, for finished ones; or overdue; or failover, for those that were open in one'
+      enum: [running, undoing, done, undone, dead, resolved, stalled, overdue, flagged, failover]
+      x-enum-varnames: [FlowsRunning, FlowsUndoing, FlowsDone, FlowsUndone, FlowsDead, FlowsResolved, FlowsStalled, FlowsOverdue, FlowsFlagged, FlowsInFailover]
     Flow:
       type: object
       required: [id, name, aggregateType, aggregateId, state, createdAt, since]
@@ -3112,7 +3118,12 @@ components:
         dueAt: {type: string, format: date-time, description: 'its deadline, or the next attempt of a stalled flow'}
         overdue: {type: boolean, description: dueAt passed more than 5 minutes ago}
         cause: {type: string, description: why it began to undo}
-        problem: {type: string, description: 'why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased'}
+        waitsFor: {type: string, description: 'whom or what an unfinished flow waits for, in words'}
+        problem:
+          type: string
+          description: >-
+            Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased.
+            Why a finished flow is flagged: late_answer or mismatch
         error: {type: string, description: explains the problem}
         createdAt: {type: string, format: date-time}
     FlowStep:
@@ -3120,11 +3131,32 @@ components:
       required: [name, status]
       properties:
         name: {type: string}
-        status: {type: string, description: 'pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone or skipped'}
+        status: {type: string, description: 'pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone, skipped or not_needed'}
+        kind: {type: string, description: 'sleep or no_return; absent for a request or an awaited event'}
         awaits: {type: string, description: 'the awaited event type; absent for a request'}
+        or: {type: array, description: further event types that end the step, items: {type: string}}
+        request: {$ref: '#/components/schemas/FlowRequest'}
         consumer: {type: string, description: of a request that was sent}
         undoType: {type: string, description: 'the event type that undoes a request that was sent'}
         startedAt: {type: string, format: date-time}
+    FlowRequest:
+      type: object
+      description: The latest request or undo of the step that the flow waits for
+      required: [eventId, state]
+      properties:
+        eventId: {type: string}
+        state: {type: string, description: 'waiting, retrying, dead_letter, skipped or handled'}
+        error: {type: string, description: 'of its last attempt; needs outbox:event:view'}
+        advice: {type: string, description: what helps}
+    FlowStepCount:
+      type: object
+      required: [name, state, count, since]
+      properties:
+        name: {type: string, description: of the definition}
+        state: {$ref: '#/components/schemas/FlowState'}
+        step: {type: string}
+        count: {type: integer}
+        since: {type: string, format: date-time, description: of the flow that has waited longest}
     FlowEntry:
       type: object
       required: [at, kind, summary]
@@ -3133,7 +3165,8 @@ components:
         kind:
           type: string
           description: >-
-            Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled.
+            Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled,
+            not_needed, sleeping, no_return, cancel, late_call, flagged, failover.
             Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
         step: {type: string}
         summary: {type: string}
@@ -3157,6 +3190,7 @@ components:
       required: [items]
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Flow'}}
+        steps: {type: array, description: 'with waiting, on the first page: counts of the 100,000 flows that have waited longest', items: {$ref: '#/components/schemas/FlowStepCount'}}
         nextCursor: {type: string, description: 'absent: the last page'}
     FlowDecision:
       type: object
@@ -3853,7 +3887,7 @@ components:
         variantCount: {type: integer, description: of a failure group}
         sampleId: {type: string, description: 'id of one of the events or commands'}
         sagaId: {type: string, description: the saga that waits longest}
-        flowId: {type: string, description: 'the oldest flow of a cause whose errorCode is flow_dead, flow_stalled or flow_overdue'}
+        flowId: {type: string, description: 'the oldest flow of a cause whose errorCode is flow_dead, flow_stalled, flow_overdue or flow_flagged'}
         flowName: {type: string, description: its definition}
         subscription: {type: string, description: 'the one that fails or waits; of events, the one that handles them'}
         endpointId: {type: string}

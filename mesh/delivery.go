@@ -30,6 +30,7 @@ type attemptState struct {
 	stopping    <-chan struct{}
 	payloads    *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 	publishedAt time.Time
+	clock       interface{ Now() time.Time } // the mesh's
 }
 
 func (d *Delivery[T]) engineState() *attemptState { return &d.state }
@@ -65,7 +66,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
 			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
-			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt},
+			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}
 }

@@ -108,6 +108,13 @@ type anyDelivery interface{ engineState() *attemptState }
 
 func (private) Seat(d any) *gather.Seat { return d.(anyDelivery).engineState().seat }
 
+func (private) Now(d any) time.Time {
+	if clock := d.(anyDelivery).engineState().clock; clock != nil {
+		return clock.Now()
+	}
+	return time.Now()
+}
+
 func (private) NotedIn(d any, inbox string) {
 	if into := d.(anyDelivery).engineState().inbox; into != nil {
 		into.Store(&inbox)

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"reflect"
+	"slices"
 
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/readers"
@@ -50,6 +51,7 @@ func addShapes(subs []*consume.Subscription, parts []Subscription) {
 	reads, writes := map[string][]shape.Reader{}, map[string][]shape.Writer{}
 	for _, part := range parts {
 		r, w := part.shapes()
+		r = slices.DeleteFunc(r, func(r shape.Reader) bool { return r.Type == shape.FlowData }) // it is no event
 		reads[part.Name], writes[part.Name] = append(reads[part.Name], r...), append(writes[part.Name], w...)
 	}
 	for _, s := range subs {

@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/readcommitted"
@@ -36,6 +37,8 @@ type Edit struct {
 // Replace skips a failed or skipped event and writes an edited copy, which it returns. The copy keeps the original's
 // consumer, type, aggregate, headers, time and trace. It is a new event: it follows all events written so far, and taps
 // get it too. An event is replaced at most once, and cannot be replayed afterwards.
+//
+// Replace refuses a flow's request or undo, whose payloads must stay the same.
 //
 // If the event is a subscriber's copy, the log keeps the first payload. Other subscribers and a rebuild get that one.
 //
@@ -72,6 +75,10 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 	original, _, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
 		return Row{}, err
+	}
+	if original.Headers[flowstate.HeaderOp] != "" {
+		return Row{}, &StateError{Op: OpReplace, EventID: id, Status: original.Status, Reason: "a flow has sent it, and would count on the " +
+			"payload that it sent. Fix the handler and replay the event, or undo the flow"}
 	}
 	state, err := o.schema().State(ctx, o.DB)
 	if err != nil {

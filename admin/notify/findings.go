@@ -11,8 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/doctor/flowwatch"
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -235,25 +234,29 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 	return nil
 }
 
-// findFlows reports dead flows under the source of dead sagas. A stalled flow is dead in the end, and an overdue one
+// findFlows reports dead and flagged flows under the source of dead sagas. A stalled flow is dead in the end, and an overdue one
 // has the alert of its relay or its subscription.
 func (s *survey) findFlows(ctx context.Context, f *findings) error {
-	sum, err := flowwatch.Read(ctx, flowstore.Store{DB: s.cfg.DB, Schema: s.cfg.Schema})
+	sum, err := flowstore.Store{DB: s.cfg.DB, Schema: s.cfg.Schema}.Summary(ctx)
 	for _, g := range sum.Groups {
-		if g.Condition != flowwatch.Dead {
+		name := g.Sample.Definition
+		key, advice := flowPrefix+name, "fix the cause and retry the flows, or finish their work by hand and resolve them."
+		switch g.Condition {
+		case flowstore.Dead:
+		case flowstore.Flagged:
+			key, advice = key+" (flagged)", "settle what each flow's error names, then resolve it."
+		default:
 			continue
 		}
 		sample := g.Why()
 		if !g.Sample.Erased {
 			sample = sampleOf(g.Sample.AggregateType, g.Sample.AggregateID, sample)
 		}
-		name := g.Sample.Definition
 		f.Problems = append(f.Problems, problem{
-			Source: SourceSagaDead, Key: flowPrefix + name, Name: flowPrefix + name, Type: name,
-			Advice: "fix the cause and retry the flows, or finish their work by hand and resolve them.\njetmesh " + g.Command(),
+			Source: SourceSagaDead, Key: key, Name: flowPrefix + name, Type: name, Advice: advice + "\njetmesh " + g.Command(),
 			Cause: Cause{
-				Text: pluralize(g.Count, "dead flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
-				Link: s.link(url.Values{"state": {flowwatch.Dead}, "name": {name}}, "flows"),
+				Text: pluralize(g.Count, g.Condition+" flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
+				Link: s.link(url.Values{"state": {g.Condition}, "name": {name}}, "flows"),
 			},
 		})
 	}

@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/testkit/flowshop"
 	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/outbox"
 )
 

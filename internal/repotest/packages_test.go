@@ -65,11 +65,11 @@ var packages = []string{
 	"internal/engine/view",
 	"internal/engine/recall",
 	"internal/engine/consume",
-	"internal/engine/flowstate",
 	"internal/engine",
 	"mesh",
 	"internal/above/meshaccess",
 	"internal/above/hookqueue",
+	"internal/above/flows/flowstate",
 	"internal/above/upkeep",
 
 	// The outbox
@@ -92,7 +92,7 @@ var packages = []string{
 	// Sagas and webhooks
 	"saga",
 	"saga/command",
-	"internal/above/flowstore",
+	"internal/above/flows/flowstore",
 	"saga/flow",
 	"webhook",
 	"webhook/catalog",
@@ -102,7 +102,6 @@ var packages = []string{
 	// Operations
 	"internal/above/health",
 	"outbox/service",
-	"internal/above/doctor/flowwatch",
 	"internal/above/doctor",
 	"admin/notify",
 	"admin/internal/notifyaccess",

@@ -32,6 +32,26 @@ func changes(committed, now shape.File) (lines []string) {
 			}
 		}
 	}
+	for _, r := range now.Flows {
+		for _, old := range committed.Flows {
+			if old.Consumer == r.Consumer {
+				lines = append(lines, dataChanges(old, r)...)
+			}
+		}
+	}
+	return lines
+}
+
+// dataChanges assumes open flows whose data has the committed type.
+func dataChanges(old, now shape.Reader) []string {
+	lines := describe("data of "+now.Consumer, "the type", shape.CompareStored(old.Shape, now.Shape))
+	switch {
+	case len(lines) == 0:
+	case now.Unknown == shape.Upcast:
+		lines[len(lines)-1] += "; make sure that the definition's Convert handles this"
+	default:
+		lines[len(lines)-1] += "; open flows would stall unless the definition has a Convert"
+	}
 	return lines
 }
 

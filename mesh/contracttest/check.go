@@ -23,7 +23,7 @@ type Service struct {
 	// Writes has the topics that the service publishes, and a [Written] for each other event that it writes.
 	Writes []Writer
 	// Handles has the subscriptions that the service runs. No handler is called, so their database may be nil. A flow
-	// adds its requests to the writers, and a participant its replies.
+	// adds its requests and its data, and a participant its replies.
 	Handles []mesh.Subscription
 }
 
@@ -77,6 +77,10 @@ func Check(t testing.TB, path string, s Service) {
 			"Then jetmesh contracts check %s, with the deployed file as --base, shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
+		if now.Flows = nil; len(committed.Flows) == 0 && bytes.Equal(committed.Encode(), now.Encode()) { // as release 0.3 wrote it
+			t.Logf("%s lacks the data of flows. Run the test without the variable CI, and commit the file.", path)
+			return
+		}
 		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)
 	}
 	if err := write(path, now.Encode()); err != nil {
@@ -101,7 +105,14 @@ func (s Service) file() (shape.File, error) {
 	}
 	for _, sub := range s.Handles {
 		readers, writers := meshaccess.Private.Shapes(sub)
-		f.Readers, f.Writers = append(f.Readers, readers...), append(f.Writers, writers...)
+		f.Writers = append(f.Writers, writers...)
+		for _, r := range readers {
+			if r.Type == shape.FlowData {
+				f.Flows = append(f.Flows, r)
+			} else {
+				f.Readers = append(f.Readers, r)
+			}
+		}
 	}
 	switch {
 	case s.Name == "":

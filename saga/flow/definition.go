@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -11,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -36,6 +37,10 @@ type Definition[S any] struct {
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
+	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode, or
+	// a field may have been renamed: one that is not empty is unknown, and another is missing. Without Convert such a
+	// flow stalls. It may run more than once, and must have no side effects.
+	Convert func(stored json.RawMessage) (S, error)
 
 	// Deprecated: use the Done and Undone of a [Runner].
 	Done, Undone func(ctx context.Context, tx pgx.Tx, f Flow[S]) error
@@ -47,7 +52,7 @@ type Definition[S any] struct {
 
 const (
 	maxName     = bounds.MaxConsumer - len("flow-")
-	maxSteps    = 100
+	maxSteps    = flowstate.MaxSteps
 	maxDuration = 10 * 365 * 24 * time.Hour
 )
 
@@ -56,6 +61,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	def := &flowstate.Definition{
 		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
 		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
+		Read: d.read, Blank: blankFields[S], Converts: d.Convert != nil,
 	}
 	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
 	require := func(ok bool, format string, args ...any) {
@@ -70,22 +76,27 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	names := map[string]bool{}
 	var undoable string   // the first step with an undo
 	var age time.Duration // how old its request can be when the last deadline passes
+	var noReturn bool
 	for i, step := range d.Steps {
 		if step == nil {
 			require(false, "step %d is nil", i+1)
 			continue
 		}
 		s, err := step.define(nil)
-		s.Within = cmp.Or(s.Within, DefaultWithin)
-		err = errors.Join(err, checkDuration("Within", s.Within))
+		if s.Kind == "" {
+			s.Within = cmp.Or(s.Within, DefaultWithin)
+			err = errors.Join(err, checkDuration("Within", s.Within))
+		}
 		require(err == nil, "step %d: %w", i+1, err)
 		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)
 		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named", i+1, s.Name)
-		require(s.Awaits != "" || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
+		require(s.Request == nil || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
+		noReturn = noReturn || s.Kind == flowstate.KindNoReturn
+		require(!noReturn || s.Undo.To.Type == "", "step %d: it follows NoReturn, so its undo would never run: remove it", i+1)
 		if undoable == "" && s.Undo.To.Type != "" {
 			undoable = s.Name
 		}
-		if undoable != "" && err == nil {
+		if undoable != "" && err == nil && !noReturn {
 			age = min(age+s.Within, maxDuration)
 		}
 		names[s.Name], def.Steps = true, append(def.Steps, s)

@@ -9,8 +9,8 @@
 //   - Every flow ends as done, undone or dead. Each step and each undo has a deadline.
 //   - A refusal undoes the earlier steps in reverse order. A step that timed out is undone too, and its request has no
 //     effect if it arrives after the undo.
-//   - Duplicate, late and foreign replies change nothing but the flow's history.
+//   - When a flow has ended, the participants' effects match its result, or it is flagged for an operator.
 //   - A flow keeps the steps with which it started, by name.
 //
-// A dead flow waits for an operator: see `jetmesh sagas`.
+// A dead or flagged flow waits for an operator: see `jetmesh sagas`.
 package flow

@@ -3,8 +3,9 @@ package flow
 import (
 	"errors"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/mesh"
 )
 
 // ErrExists is returned by [Runner.Start] if the definition has a flow with this id. The transaction stays usable.
@@ -12,6 +13,10 @@ var ErrExists = errors.New("flow: a flow with this id exists")
 
 // ErrNotFound is returned by [Runner.Get] for a flow that never started, or was purged.
 var ErrNotFound = flowstore.ErrNotFound
+
+// ErrTooLate is returned by [Runner.Cancel] for a flow that can no longer be undone, and by [Answer] for a request that
+// was undone or answered otherwise. The call has sent nothing: roll back whatever your transaction did for it.
+var ErrTooLate = errors.New("flow: too late")
 
 // A State is where a flow stands.
 type State string
@@ -40,15 +45,25 @@ type Flow[S any] struct {
 // A Cause says why a flow is undone.
 type Cause struct {
 	Step              string
-	Refused, TimedOut bool   // if neither is set, an operator undid the flow
-	Reason            string // the participant's or the operator's words, or the deadline that passed
+	Refused, TimedOut bool
+	Cancelled         bool   // by [Runner.Cancel]; if none of the three is set, an operator undid the flow
+	Reason            string // the words of whoever refused, cancelled or undid, or the deadline that passed
+}
+
+// A Late is something that has happened although the flow has ended without it; see [Runner].Late.
+type Late struct {
+	Step string
+	// Event has the Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that has
+	// had its effect, it has the type "flow.replied" and the reply as JSON.
+	Event mesh.Event
 }
 
 func view[S any](f *flowstate.Flow) (Flow[S], error) {
 	data, err := decodeData[S](f.Data)
 	v := Flow[S]{ID: f.AggregateID, Data: data, State: State(f.State), Step: f.Step()}
 	if c := f.Cause; c != nil {
-		v.Cause = &Cause{Step: c.Step, Refused: c.Kind == flowstate.EntryRefused, TimedOut: c.Kind == flowstate.EntryTimedOut, Reason: c.Reason}
+		v.Cause = &Cause{Step: c.Step, Refused: c.Kind == flowstate.EntryRefused, TimedOut: c.Kind == flowstate.EntryTimedOut,
+			Cancelled: c.Kind == flowstate.ActionCancel, Reason: c.Reason}
 	}
 	return v, err
 }

@@ -10,11 +10,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/testkit/leaktest"
 	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

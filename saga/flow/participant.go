@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -49,7 +49,8 @@ func Refused(reason string) error { return &Refusal{Reason: reason} }
 var ErrReplyLater = errors.New("flow: the reply follows later")
 
 // Handle makes the participant's subscription for a request. It runs the barrier, fn and the reply in one transaction of
-// the client, as [outbox.Handle] does. fn does not run for a duplicate, or after the request's undo.
+// the client, as [outbox.Handle] does. fn does not run for a duplicate, which gets the first answer again, or after
+// the request's undo.
 //
 // If fn returns a [Refusal], its changes are rolled back, and the flow undoes its earlier steps. Any other error is
 // retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
@@ -107,9 +108,9 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 			return err
 		case !first && undo:
 			return c.reply(ctx, tx, None{})
-		case !first: // any answer was committed with the first delivery
+		case !first:
 			d.Note("no effect: the request is a duplicate, was undone, or has expired")
-			return nil
+			return c.repeat(ctx, tx)
 		case !undo:
 			if err := exec(`savepoint jetmesh_flow`); err != nil {
 				return err

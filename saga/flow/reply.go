@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -48,6 +48,9 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 // reply is sent as JSON, unless it is the result of [Refused]. A refused request must have left no effect: Answer marks
 // it as undone in the barrier, and its undo never runs. Refusing an undo makes the flow dead; do so in a transaction that
 // has not passed the barrier.
+//
+// Answer returns [ErrTooLate] if the request was undone or refused meanwhile, and for a refusal after a reply. Your
+// transaction must then not commit.
 func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reply any) error {
 	err, _ := reply.(error)
 	if value, ok := reply.(Refusal); ok {
@@ -65,6 +68,9 @@ func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller,
 func sendReply[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, data any) error {
 	t, err := open(box, c.Schema, tx)
 	if err != nil {
+		return err
+	}
+	if err := c.mayAnswer(ctx, t, false); err != nil {
 		return err
 	}
 	return c.reply(ctx, t, data)
@@ -90,7 +96,7 @@ func (c Caller) refuse(ctx context.Context, tx flowstore.Tx, reason string) erro
 		return c.write(ctx, tx, flowstate.TypeUndoRefused, Refusal{reason})
 	}
 	// If the step times out before the refusal arrives, its undo must find nothing to do.
-	if _, err := c.pass(ctx, tx, true, ""); err != nil {
+	if err := c.mayAnswer(ctx, tx, true); err != nil {
 		return err
 	}
 	return c.write(ctx, tx, flowstate.TypeRefused, Refusal{reason})
@@ -98,14 +104,63 @@ func (c Caller) refuse(ctx context.Context, tx flowstore.Tx, reason string) erro
 
 func (c Caller) write(ctx context.Context, tx flowstore.Tx, eventType string, data any) error {
 	if c.Key == "" {
-		return errors.New("flow: the Caller is empty: make it with CallerOf")
+		return errEmptyCaller
 	}
 	payload, err := json.Marshal(data)
 	if err != nil {
 		return fmt.Errorf("flow: encode the reply: %w", err)
 	}
-	return tx.Write(ctx, mesh.Event{Consumer: c.Consumer, Type: eventType, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
-		TraceID: c.TraceID, Payload: payload, Headers: map[string]string{flowstate.HeaderKey: c.Key}})
+	return tx.Write(ctx, c.event(eventType, payload))
+}
+
+func (c Caller) event(eventType string, payload []byte) mesh.Event {
+	return mesh.Event{Consumer: c.Consumer, Type: eventType, AggregateType: c.AggregateType, AggregateID: c.AggregateID,
+		TraceID: c.TraceID, Payload: payload, Headers: map[string]string{flowstate.HeaderKey: c.Key}}
+}
+
+var errEmptyCaller = errors.New("flow: the Caller is empty: make it with CallerOf")
+
+// mayAnswer orders the answer to a request and the request's undo.
+func (c Caller) mayAnswer(ctx context.Context, tx flowstore.Tx, refuses bool) error {
+	if c.Undo {
+		return nil
+	}
+	if c.Key == "" {
+		return errEmptyCaller
+	}
+	var ok bool
+	if err := anydriver.QueryRow(ctx, tx, tx.Schema.SQL(`select {{schema}}.flow_answer($1, $2)`), []any{c.Key, refuses}, &ok); err != nil || ok {
+		return flowstore.Explain("pass the barrier", err)
+	}
+	return fmt.Errorf("%w: the request for %s %.80q was undone or answered: roll the transaction back", ErrTooLate, c.AggregateType, c.AggregateID)
+}
+
+// selectAnswer finds a request's first answer in the participant's outbox, and whether the request was undone or refused.
+const selectAnswer = `
+select coalesce(o.event_type, ''), coalesce(o.payload, ''), exists (select from {{schema}}.barrier where key = $3 and op = 'compensate')
+from (select) one left join (
+	select event_type, payload from (select * from {{schema}}.outbox where aggregate_id = $1 offset 0) o
+	where consumer = $2 and event_type in ('` + flowstate.TypeReplied + `', '` + flowstate.TypeRefused + `') and headers ->> '` + flowstate.HeaderKey + `' = $3
+		and content_type <> '` + mesh.ErasedContentType + `' order by seq limit 1) o on true`
+
+// repeat answers a request that has come again, in case the flow never got the answer. It sends nothing if the answer is
+// still to come, or its row was purged.
+func (c Caller) repeat(ctx context.Context, tx flowstore.Tx) error {
+	var eventType string
+	var payload []byte
+	var undone bool
+	if err := anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectAnswer), []any{c.AggregateID, c.Consumer, c.Key}, &eventType, &payload, &undone); err != nil {
+		return flowstore.Explain("find the answer to a repeated request", err)
+	}
+	if undone && eventType != flowstate.TypeRefused {
+		eventType, payload = flowstate.TypeRefused, []byte(`{"reason":"the request was undone"}`)
+	}
+	if eventType == "" {
+		return nil
+	}
+	e := c.event(eventType, payload)
+	e.Headers[flowstate.HeaderRepeat] = "true"
+	return tx.Write(ctx, e)
 }
 
 const passBarrier = `select {{schema}}.flow_barrier($1, $2, nullif($3, '')::timestamptz)`

@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -24,6 +24,10 @@ type Runner[S, Tx any] struct {
 	// are optional, and have a minute. After an error the transaction is rolled back and retried; see
 	// [Definition].MaxAttempts. Set them before you call [Runner.Subscription].
 	Done, Undone func(ctx context.Context, tx Tx, f Flow[S]) error
+	// Late runs, like Done and Undone and after them, for something that the flow's result does not account for: an awaited
+	// event that came too late, or the success of a request that no undo covers. Without it such a flow is flagged for an
+	// operator, and not purged.
+	Late func(ctx context.Context, tx Tx, f Flow[S], late Late) error
 }
 
 // New returns the runner of a definition.
@@ -80,11 +84,12 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err := e.Validate(); err != nil {
 		return failed(err)
 	}
-	now, err := t.Now(ctx)
+	now, began, err := t.Now(ctx)
 	if err != nil {
 		return err
 	}
-	result, err := flowstate.Start(def, flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded}, now)
+	result, err := flowstate.Start(def, flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded,
+		BeganAt: began}, now)
 	if err != nil {
 		return failed(err)
 	}
@@ -93,6 +98,26 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		return fmt.Errorf("%w: %s %q", ErrExists, def.Name, id)
 	}
 	return err
+}
+
+// Cancel undoes a flow if the caller's transaction commits, as when a customer cancels an order. Undone follows once the
+// steps are undone, with the reason in the flow's Cause.
+//
+// It returns nil if the flow is being undone already, or is undone. It returns [ErrTooLate] if the flow is done, past its
+// [NoReturn], or was closed by an operator, and [ErrNotFound] if there is none. The transaction then stays usable.
+func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) error {
+	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	if err != nil {
+		return err
+	}
+	row, err := t.Lock(ctx, r.Definition.Name, id)
+	if err != nil || row.Cause != nil && row.State != flowstate.Resolved {
+		return err
+	}
+	if err := row.Allows(flowstate.ActionCancel); err != nil {
+		return fmt.Errorf("%w: %s %q: %v", ErrTooLate, r.Definition.Name, id, err)
+	}
+	return t.Save(ctx, row, flowstate.Next(nil, row.Flow, flowstate.Message{Now: row.Now, Action: flowstate.ActionCancel, Reason: reason}))
 }
 
 // Get reads a flow, or returns [ErrNotFound]. The data of an erased flow is the zero value.
@@ -110,20 +135,22 @@ func (r Runner[S, Tx]) GetTx(ctx context.Context, tx Tx, id string) (Flow[S], er
 	if err != nil {
 		return Flow[S]{}, err
 	}
-	return get[S](ctx, t, t.Schema, r.Definition.Name, id)
+	return get[S](ctx, t, t.Schema, r.Definition, id)
 }
 
-func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, name, id string) (Flow[S], error) {
+func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, def Definition[S], id string) (f Flow[S], err error) {
 	if err := schema.Check(); err != nil {
-		return Flow[S]{}, err
+		return f, err
 	}
-	row, err := flowstore.Find(ctx, db, schema, name, id)
+	row, err := flowstore.Find(ctx, db, schema, def.Name, id)
 	if err != nil {
-		return Flow[S]{}, err
+		return f, err
 	}
-	f, err := view[S](&row.Flow)
+	if row.Data, _, err = def.read(row.Data, row.Blank); err == nil {
+		f, err = view[S](&row.Flow)
+	}
 	if err != nil {
-		return Flow[S]{}, fmt.Errorf("flow: read %s %q: %w", name, id, err)
+		return Flow[S]{}, fmt.Errorf("flow: read %s %q: %w", def.Name, id, err)
 	}
 	return f, nil
 }

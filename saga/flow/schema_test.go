@@ -12,10 +12,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/doctor/flowwatch"
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"
@@ -193,10 +192,10 @@ func TestFlowsAreListedAndCounted(t *testing.T) {
 			t.Errorf("%+v: got %v, want %s", f, got, want)
 		}
 	}
-	counts, err := w.store.Counts(t.Context(), 2)
+	sum, err := w.store.Summary(t.Context())
 	w.check(err)
 	got := ""
-	for _, c := range counts {
+	for _, c := range sum.Counts {
 		if c.Flows > 0 {
 			got += fmt.Sprint(c)
 		}
@@ -205,7 +204,7 @@ func TestFlowsAreListedAndCounted(t *testing.T) {
 		t.Errorf("got the counts %s, want %s", got, want)
 	}
 	var dead []string
-	w.check(flowwatch.Deaths(t.Context(), w.store, w.row("B").Since, func(f *flowstate.Flow) error { dead = append(dead, f.AggregateID); return nil }))
+	w.check(w.store.Deaths(t.Context(), w.row("B").Since, func(f *flowstate.Flow) error { dead = append(dead, f.AggregateID); return nil }))
 	if fmt.Sprint(dead) != "[B]" {
 		t.Errorf("got the deaths %v, want B", dead)
 	}

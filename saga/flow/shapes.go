@@ -3,7 +3,7 @@ package flow
 import (
 	"reflect"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 )
 
@@ -13,8 +13,15 @@ func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers [
 		r, w := step.shapes(flowstate.Consumer(d.Name))
 		readers, writers = append(readers, r...), append(writers, w...)
 	}
-	return readers, writers
+	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S]()}
+	if d.Convert != nil {
+		data.Unknown = shape.Upcast
+	}
+	return append(readers, data), writers
 }
+
+func (SleepStep[S]) shapes(string) ([]shape.Reader, []shape.Writer) { return nil, nil }
+func (noReturn[S]) shapes(string) ([]shape.Reader, []shape.Writer)  { return nil, nil }
 
 func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shape.Writer) {
 	for _, to := range []flowstate.Address{s.def.To, s.def.Undo.To} {
@@ -28,18 +35,23 @@ func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shap
 	return readers, writers
 }
 
-// shapes reports no fields for a step without Apply, which never decodes its event.
+// shapes reports no fields for a step without Apply and Check, which never decodes its event.
 func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer) {
 	r := shape.Reader{Type: s.topic.Type, Consumer: consumer}
 	switch {
-	case s.def.Apply == nil:
+	case s.event.Apply == nil && s.event.Refuses == nil:
 		r.Shape = shape.OfReader(reflect.TypeFor[None]())
 	case s.topic.Codec != nil:
 		r.Unknown = shape.Codec
 	default:
 		r.Shape = shape.OfReader(reflect.TypeFor[T]())
 	}
-	return []shape.Reader{r}, nil
+	readers := []shape.Reader{r}
+	for _, other := range s.or {
+		more, _ := other.shapes(consumer)
+		readers = append(readers, more...)
+	}
+	return readers, nil
 }
 
 // shapes adds the reply to what the participant's handler reads.

@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"strings"
 	"time"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/mesh"
 )
 
 // The deadlines of steps and undos that set none.
@@ -19,7 +16,8 @@ const (
 	DefaultUndoWithin = 24 * time.Hour
 )
 
-// A Step is a step of a flow whose data has the type S. Make one with [Ask] or [Await].
+// A Step is a step of a flow whose data has the type S. Make one with [Ask], [Await], [Sleep] or [NoReturn].
+// The functions given to a step may run more than once, and must have no side effects.
 type Step[S any] interface {
 	define(*S) (flowstate.StepDefinition, error)
 	shapes(consumer string) ([]shape.Reader, []shape.Writer)
@@ -54,6 +52,16 @@ func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] { s.def.Name = nam
 // Within sets how long the step waits for its reply; default [DefaultWithin]. Then the flow is undone, this step
 // included.
 func (s AskStep[S, Q, R]) Within(d time.Duration) AskStep[S, Q, R] { s.def.Within = d; return s }
+
+// Until takes the step's deadline from the flow's data, when the step begins. If fn returns the zero time, Within applies.
+// If the time has passed, the request is not sent.
+func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
+	s.def.Until = ofData(fn)
+	return s
+}
+
+// If makes the step optional: the flow passes over it unless fn returns true when the step is next.
+func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] { s.def.If = ofData(fn); return s }
 
 // Undo sets the event that undoes the request, and has the same payload. Give one to every request with an effect, the
 // last included: without it, a request that timed out may still take effect.
@@ -95,112 +103,41 @@ func (s AskStep[S, Q, R]) define(*S) (flowstate.StepDefinition, error) {
 	return def, errors.Join(errs...)
 }
 
-// An AwaitStep waits for a published event of type T. Its methods return changed copies.
-type AwaitStep[S, T any] struct {
-	def   flowstate.StepDefinition
-	topic mesh.Topic[T]
+// A SleepStep lets time pass. Its methods return changed copies.
+type SleepStep[S any] struct{ def flowstate.StepDefinition }
+
+// Sleep makes a step that waits for d: Sleep[Order](24 * time.Hour). The flow can be cancelled meanwhile. The step's name
+// is "sleep".
+func Sleep[S any](d time.Duration) SleepStep[S] {
+	return SleepStep[S]{flowstate.StepDefinition{Name: "sleep", Kind: flowstate.KindSleep, Within: d}}
 }
 
-// Await makes a step that waits for an event of the topic whose aggregate id is the flow's id. S is the type of the
-// flow's data: Await[Order](ParcelShipped). An event that arrives before the step is kept, if the flow has started. The
-// step's name is the topic's type.
-func Await[S, T any](topic mesh.Topic[T]) AwaitStep[S, T] {
-	return AwaitStep[S, T]{flowstate.StepDefinition{Name: topic.Type, Awaits: topic.Type}, topic}
-}
+// Named sets the name under which flows store the step. Use it for a second sleep.
+func (s SleepStep[S]) Named(name string) SleepStep[S] { s.def.Name = name; return s }
 
-// Named sets the name under which flows store the step. Use it for a second step of the same type.
-func (s AwaitStep[S, T]) Named(name string) AwaitStep[S, T] { s.def.Name = name; return s }
-
-// Within sets how long the step waits for its event; default [DefaultWithin]. Then the flow is undone.
-func (s AwaitStep[S, T]) Within(d time.Duration) AwaitStep[S, T] { s.def.Within = d; return s }
-
-// Apply sets a function that changes the flow's data by the event. It may run more than once, and must have no side
-// effects.
-func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
-	topic := s.topic
-	s.def.Apply = applier(fn, func(a flowstate.Answer) (T, error) {
-		return topic.Decode(mesh.Event{Type: topic.Type, ContentType: a.ContentType, Payload: a.Payload})
-	})
+// Until takes the end of the sleep from the flow's data. If fn returns the zero time, the duration given to [Sleep]
+// applies, which may then be 0.
+func (s SleepStep[S]) Until(fn func(data S) time.Time) SleepStep[S] {
+	s.def.Until = ofData(fn)
 	return s
 }
 
-func (s AwaitStep[S, T]) define(*S) (flowstate.StepDefinition, error) {
-	return s.def, checkAddress("topic", flowstate.Address{Consumer: "any", Type: s.def.Awaits})
+// If makes the step optional; see [AskStep.If].
+func (s SleepStep[S]) If(fn func(data S) bool) SleepStep[S] { s.def.If = ofData(fn); return s }
+
+func (s SleepStep[S]) define(*S) (flowstate.StepDefinition, error) {
+	if s.def.Within == 0 && s.def.Until != nil {
+		return s.def, nil
+	}
+	return s.def, checkDuration("the duration of Sleep", s.def.Within)
 }
 
-func applier[S, A any](fn func(*S, A), decode func(flowstate.Answer) (A, error)) func(json.RawMessage, flowstate.Answer) (json.RawMessage, error) {
-	if fn == nil {
-		return nil
-	}
-	return func(data json.RawMessage, a flowstate.Answer) (_ json.RawMessage, err error) {
-		defer catch(&err)
-		answer, err := decode(a)
-		if err != nil {
-			return nil, fmt.Errorf("decode the answer: %w", err)
-		}
-		s, err := decodeData[S](data)
-		if err != nil {
-			return nil, err
-		}
-		known, err := json.Marshal(&s)
-		if err != nil {
-			return nil, err
-		}
-		fn(&s, answer)
-		changed, err := json.Marshal(&s)
-		if err != nil {
-			return nil, err
-		}
-		return keepUnknown(data, known, changed), nil
-	}
-}
+// NoReturn makes the point of no return. Once the steps before it are done, the flow cannot be cancelled or undone. If a
+// later step is refused or times out, the flow is dead, and waits for an operator or for the late answer.
+func NoReturn[S any]() Step[S] { return noReturn[S]{} }
 
-func decodeData[S any](data json.RawMessage) (s S, err error) {
-	if err = json.Unmarshal(data, &s); err != nil {
-		err = fmt.Errorf("decode the flow's data: %w", err)
-	}
-	return s, err
-}
+type noReturn[S any] struct{}
 
-// keepUnknown adds to changed the fields of stored that did not survive decoding, as known shows. During a deploy they
-// belong to the other version of the type. It descends into objects, but not into arrays.
-func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
-	var was, kept, now map[string]json.RawMessage
-	if string(stored) == string(known) || json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil ||
-		json.Unmarshal(changed, &now) != nil || now == nil {
-		return changed
-	}
-	for name, value := range was {
-		switch name := spelling(name, kept, now); {
-		case kept[name] == nil && now[name] == nil:
-			now[name] = value
-		case kept[name] != nil && now[name] != nil:
-			now[name] = keepUnknown(value, kept[name], now[name])
-		}
-	}
-	merged, _ := json.Marshal(now) // every value has just been parsed
-	return merged
-}
-
-// spelling returns the name that a stored field has in the objects. Decoding ignores case, so the old value under the
-// other version's spelling could replace the new one.
-func spelling(name string, objects ...map[string]json.RawMessage) string {
-	for _, object := range objects {
-		if object[name] != nil {
-			return name
-		}
-		for other := range object {
-			if strings.EqualFold(name, other) {
-				return other
-			}
-		}
-	}
-	return name
-}
-
-// catch turns a panic of the application's code into an error, so that it counts as a failed attempt of the flow.
-func catch(err *error) {
-	if p := recover(); p != nil {
-		*err = fmt.Errorf("panic: %v", p)
-	}
+func (noReturn[S]) define(*S) (flowstate.StepDefinition, error) {
+	return flowstate.StepDefinition{Name: "no return", Kind: flowstate.KindNoReturn}, nil
 }

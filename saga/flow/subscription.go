@@ -2,14 +2,13 @@ package flow
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/above/outboxaccess"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -30,9 +29,10 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	sub = sub.Invalid(checkSchema(r.Outbox, d.Schema)).Invalid(h.adoptCallbacks())
 	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverFail), d.shapes)
 	sub.Title = "Runs the flows of " + d.Name
+	h.def.HasLate = r.Late != nil
 	for _, s := range h.def.Steps {
-		if s.Awaits != "" {
-			sub = meshaccess.Private.AlsoSubscribed(sub, consumer, s.Awaits, h.topicStart)
+		for _, e := range s.Events {
+			sub = meshaccess.Private.AlsoSubscribed(sub, consumer, e.Type, h.topicStart)
 		}
 	}
 	return sub
@@ -108,73 +108,4 @@ func neverFail(once mesh.Handler) mesh.Handler {
 		}
 		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), err)
 	}
-}
-
-func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]byte]) error {
-	tx, err := flowstore.Open(h.Outbox, own)
-	if err != nil {
-		return err
-	}
-	var row flowstore.Row
-	if d.Type == flowstate.TypeTimer {
-		row, err = tx.LockID(ctx, d.AggregateID)
-	} else {
-		row, err = tx.Lock(ctx, h.def.Name, d.AggregateID)
-	}
-	if errors.Is(err, flowstore.ErrNotFound) || err == nil && row.Definition != h.def.Name {
-		return tx.Drop(ctx, h.def.Name, d.Type)
-	}
-	if err != nil {
-		return err
-	}
-	if d.Type == flowstate.TypeTimer && d.ID != row.TimerID { // a failover that loses commits reuses timers' numbers
-		return nil
-	}
-	a := ctx.Value(attemptKey{}).(*attempt)
-	m := message(d)
-	m.Now, m.Failure = row.Now, a.failure
-	result := flowstate.Next(h.def, row.Flow, m)
-	if err := tx.Save(ctx, row, result); err != nil {
-		if errors.As(err, new(*mesh.FieldError)) && result.Send != nil { // such as a request that is too large
-			a.suspect = "send " + result.Send.To.Type
-		}
-		return err
-	}
-	ctx = mesh.WithTraceID(ctx, row.TraceID)
-	switch {
-	case result.Call == flowstate.Done && h.Done != nil:
-		a.suspect = "Done"
-		return call(ctx, own, h.Done, &result.Flow)
-	case result.Call == flowstate.Undone && h.Undone != nil:
-		a.suspect = "Undone"
-		return call(ctx, own, h.Undone, &result.Flow)
-	}
-	return nil
-}
-
-func call[S, Tx any](ctx context.Context, tx Tx, fn func(context.Context, Tx, Flow[S]) error, f *flowstate.Flow) (err error) {
-	defer catch(&err)
-	v, err := view[S](f)
-	if err != nil {
-		return err
-	}
-	return fn(ctx, tx, v)
-}
-
-// message never fails: a timer that does not decode has a number that no flow has, and a refusal needs no reason.
-func message(d mesh.Delivery[[]byte]) flowstate.Message {
-	m := flowstate.Message{Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey]}
-	switch d.Type {
-	case flowstate.TypeTimer:
-		var t flowstore.Timer
-		_ = json.Unmarshal(d.Data, &t)
-		m.Timer = t.Number
-	case flowstate.TypeRefused, flowstate.TypeUndoRefused:
-		var r Refusal
-		_ = json.Unmarshal(d.Data, &r)
-		m.Reason = r.Reason
-	default:
-		m.Answer = flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}
-	}
-	return m
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -43,7 +43,7 @@ func (f *Flows[S]) Start(id string, data S) {
 }
 
 const (
-	stalledFlows = `from {{schema}}.flow where definition = $1 and problem is not null and state <> 'dead'`
+	stalledFlows = `from {{schema}}.flow where definition = $1 and problem is not null and state in ('running', 'undoing')`
 	skipPauses   = `with skipped as (update {{schema}}.scheduled set not_before = now() where id in (select timer_id ` + stalledFlows + `))
 		select count(*) ` + stalledFlows
 )
@@ -83,6 +83,29 @@ func (f *Flows[S]) RequireWaiting(id, step string) flow.Flow[S] {
 		f.tb.Fatalf("sagatest: want the flow to wait at %s, but %s", step, describeFlow(row))
 	}
 	return f.Require(id, flow.Running)
+}
+
+// RequireFlagged fails the test unless the flow has finished and is flagged for an operator, and returns why.
+func (f *Flows[S]) RequireFlagged(id string) (why string) {
+	f.tb.Helper()
+	row := f.find(id)
+	if !row.Flagged() {
+		f.tb.Fatalf("sagatest: want the flow to be flagged, but %s", describeFlow(row))
+	}
+	return row.Error
+}
+
+// Cancel cancels the flow in a transaction of its own, and returns the error of [flow.Runner.Cancel].
+func (f *Flows[S]) Cancel(id, reason string) (err error) {
+	f.tb.Helper()
+	f.commit(func(tx pgx.Tx) error {
+		err = flow.New(f.env.Outbox, f.def).Cancel(f.tb.Context(), tx, id, reason)
+		if errors.Is(err, flow.ErrTooLate) || errors.Is(err, flow.ErrNotFound) {
+			return nil
+		}
+		return err
+	})
+	return err
 }
 
 // Retry repeats the flow's request, its undo or the code that failed, as an operator would.

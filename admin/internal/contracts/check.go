@@ -34,8 +34,8 @@ func (h *Handlers) CheckContracts(ctx context.Context, r handler.In[handler.None
 	c := check{ContractCheck: client.ContractCheck{Writers: len(file.Writers), Findings: []client.ContractFinding{}}, state: s}
 	c.compareWriters(file.Writers, base.Writers)
 	c.compareDropped(file, base)
-	if changed := c.compareReaders(file); len(changed) > 0 {
-		if err := c.tryEverywhere(ctx, h.Peers, changed); err != nil {
+	if changed := c.compareReaders(file); len(changed)+len(file.Flows) > 0 {
+		if err := c.tryEverywhere(ctx, h.Peers, shape.File{Version: shape.FileVersion, Readers: changed, Flows: file.Flows}); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -65,8 +65,11 @@ func (c *check) add(r shape.Reader, found shape.Result, suffix string) {
 
 func findingOf(r shape.Reader, f shape.Finding) client.ContractFinding {
 	subject := r.Type
-	if r.Reply {
+	switch {
+	case r.Reply:
 		subject = "the reply to " + r.Type
+	case r.Type == shape.FlowData:
+		subject = "the data of open flows"
 	}
 	return client.ContractFinding{
 		Verdict: client.ContractVerdict(f.Verdict), EventType: r.Type, Subscription: r.Subscription, Consumer: r.Consumer, Field: f.Field,
@@ -187,8 +190,8 @@ func (c *check) compareReaders(file shape.File) (try []shape.Reader) {
 }
 
 // tryEverywhere has each outbox try the readers on its own payloads, so that no payload travels.
-func (c *check) tryEverywhere(ctx context.Context, p *peers.Peers, readers []shape.Reader) error {
-	body, err := json.Marshal(map[string]shape.File{"file": {Version: shape.FileVersion, Readers: readers}})
+func (c *check) tryEverywhere(ctx context.Context, p *peers.Peers, file shape.File) error {
+	body, err := json.Marshal(map[string]shape.File{"file": file})
 	if err != nil {
 		return err
 	}

@@ -119,6 +119,11 @@ func (h *Handlers) TryContracts(ctx context.Context, r handler.In[handler.None, 
 	for _, t := range trials {
 		result.Findings = append(result.Findings, t.findings...)
 	}
+	for _, data := range file.Flows {
+		if err := h.tryFlows(ctx, data, &result); err != nil {
+			return handler.Out{}, err
+		}
+	}
 	return handler.Out{Body: result}, nil
 }
 
@@ -145,6 +150,10 @@ func (t *trial) try(id string, payload []byte) {
 			})
 		}
 	}
+	t.add(id, found)
+}
+
+func (t *trial) add(id string, found shape.Result) {
 	for _, f := range found {
 		i, known := t.index[f]
 		if !known {

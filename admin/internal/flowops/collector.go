@@ -6,14 +6,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/doctor/flowwatch"
+	"jetmesh/internal/above/flows/flowstore"
 )
 
 var (
 	openFlows = prometheus.NewDesc("jetmesh_flows_open",
 		"Flows that have not finished, by state: running, undoing, dead; at most 10,000 of each.", []string{"schema", "flow", "state"}, nil)
 	stuckFlows = prometheus.NewDesc("jetmesh_flows_stuck",
-		"Running or undoing flows that do not move, by reason: stalled (an unknown step or a failing function), overdue (a deadline passed 5 minutes ago); at most 10,000.",
+		"Flows that are not dead but need an operator, by reason: stalled (an unknown step, changed data or a failing function), overdue (a deadline passed 5 minutes ago), flagged (finished, with books that may not balance); at most 10,000.",
 		[]string{"schema", "flow", "reason"}, nil)
 	droppedEvents = prometheus.NewDesc("jetmesh_flows_dropped_events_total",
 		"Replies and awaited events that found no flow. All admin servers of an outbox report the same count.", []string{"schema", "flow", "type"}, nil)
@@ -24,7 +24,7 @@ var (
 func (s *Handlers) Observe(_ context.Context, snap *snapshot.Snapshot) {
 	sum := snap.Flows
 	if _, away := snap.Unreachable[snapshot.PostgresServer]; away {
-		sum = flowwatch.Summary{}
+		sum = flowstore.Summary{}
 	}
 	s.latest.Store(&sum)
 }
@@ -46,10 +46,12 @@ func (s *Handlers) Collect(to chan<- prometheus.Metric) {
 	stuck := map[[2]string]int{}
 	for _, n := range sum.Counts {
 		to <- prometheus.MustNewConstMetric(openFlows, prometheus.GaugeValue, float64(n.Flows), schema, n.Definition, string(n.State))
-		stuck[[2]string{n.Definition, flowwatch.Stalled}], stuck[[2]string{n.Definition, flowwatch.Overdue}] = 0, 0
+		for _, reason := range []string{flowstore.Stalled, flowstore.Overdue, flowstore.Flagged} {
+			stuck[[2]string{n.Definition, reason}] = 0
+		}
 	}
 	for _, g := range sum.Groups {
-		if g.Condition != flowwatch.Dead {
+		if g.Condition != flowstore.Dead {
 			stuck[[2]string{g.Sample.Definition, g.Condition}] = g.Count
 		}
 	}

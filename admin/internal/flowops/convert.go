@@ -2,12 +2,12 @@ package flowops
 
 import (
 	"cmp"
+	"strings"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/above/doctor/flowwatch"
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 )
 
 func flowOf(r *flowstore.Row) client.Flow {
@@ -17,10 +17,28 @@ func flowOf(r *flowstore.Row) client.Flow {
 		CreatedAt: render.UTC(r.StartedAt), Since: render.UTC(r.Since),
 	}
 	if !r.State.Finished() {
-		f.Step, f.DueAt = r.Step(), render.UTC(r.DueAt)
-		f.Overdue = !r.DueAt.IsZero() && r.Now.Sub(r.DueAt) > flowwatch.OverdueAfter
+		f.Step, f.DueAt, f.WaitsFor = r.Step(), render.UTC(r.DueAt), waitsFor(&r.Flow)
+		f.Overdue = !r.DueAt.IsZero() && r.Now.Sub(r.DueAt) > flowstore.OverdueAfter
 	}
 	return f
+}
+
+func waitsFor(f *flowstate.Flow) string {
+	var s flowstate.Step
+	if i := f.Current(); i >= 0 {
+		s = f.Steps[i]
+	}
+	switch {
+	case f.State == flowstate.Dead:
+		return "an operator"
+	case s.Status != flowstate.StepWaiting && s.Status != flowstate.StepUndoing:
+		return "consumer " + flowstate.Consumer(f.Definition)
+	case s.Kind == flowstate.KindSleep:
+		return "the end of its sleep"
+	case s.Awaits != "":
+		return "event " + strings.Join(s.Events(), " or ")
+	}
+	return "consumer " + s.To.Consumer
 }
 
 func detailOf(r *flowstore.Row) client.FlowDetail {
@@ -28,7 +46,7 @@ func detailOf(r *flowstore.Row) client.FlowDetail {
 	d := client.FlowDetail{
 		Id: f.Id, Name: f.Name, AggregateType: f.AggregateType, AggregateId: f.AggregateId, TraceId: f.TraceId, State: f.State,
 		Step: f.Step, Cause: f.Cause, Problem: f.Problem, Error: f.Error, CreatedAt: f.CreatedAt, Since: f.Since, DueAt: f.DueAt,
-		Overdue: f.Overdue, Erased: r.Erased, Omitted: r.Omitted, Actions: []string{}, History: []client.FlowEntry{},
+		Overdue: f.Overdue, WaitsFor: f.WaitsFor, Erased: r.Erased, Omitted: r.Omitted, Actions: []string{}, History: []client.FlowEntry{}, Steps: []client.FlowStep{},
 	}
 	if !r.Erased {
 		d.Payload = r.Data
@@ -39,8 +57,12 @@ func detailOf(r *flowstore.Row) client.FlowDetail {
 		}
 	}
 	for _, s := range r.Steps {
+		if s.NotNeeded {
+			s.Status = flowstate.EntryNotNeeded
+		}
 		d.Steps = append(d.Steps, client.FlowStep{
-			Name: s.Name, Status: string(s.Status), Awaits: s.Awaits, Consumer: s.To.Consumer, UndoType: s.Undo.To.Type, StartedAt: render.UTC(s.StartedAt),
+			Name: s.Name, Kind: s.Kind, Status: string(s.Status), Awaits: s.Awaits, Or: s.Or, Consumer: s.To.Consumer, UndoType: s.Undo.To.Type,
+			StartedAt: render.UTC(s.StartedAt),
 		})
 	}
 	for _, e := range r.History {
@@ -82,9 +104,25 @@ func Describe(e flowstate.Entry) string {
 		phrase = "the undo of " + e.Step + " was requested"
 	case flowstate.EntryUndoDone:
 		phrase = e.Step + " was undone"
+	case flowstate.EntryNotNeeded:
+		phrase = e.Step + " was not needed"
+	case flowstate.EntrySleeping:
+		phrase = "began to sleep"
+	case flowstate.EntryNoReturn:
+		phrase = "passed the point of no return"
+	case flowstate.EntryLateCall:
+		phrase = "the service dealt with the late answer for " + e.Step
+	case flowstate.EntryFlagged:
+		phrase = "flagged for an operator"
+	case flowstate.EntryFailover:
+		phrase = "a database lost commits, so the steps were checked again"
+	case flowstate.ActionCancel:
+		phrase = "the service cancelled the flow"
 	case flowstate.EntryErased:
 		phrase = actor + " erased the flow's data"
-	case flowstate.EntryDuplicate, flowstate.EntryLate:
+	case flowstate.EntryLate:
+		return "got a late " + messageName(e.Text) + " for " + e.Step
+	case flowstate.EntryDuplicate:
 		return "ignored a " + e.Kind + " " + messageName(e.Text) + " for " + e.Step
 	case flowstate.EntryForeign:
 		return "ignored a foreign " + messageName(e.Text)

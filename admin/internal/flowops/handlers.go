@@ -8,14 +8,14 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/doctor/flowwatch"
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/mesh"
 )
 
@@ -25,7 +25,7 @@ const defaultLimit = 50 // flows in a page
 type Handlers struct {
 	*handler.Deps
 
-	latest atomic.Pointer[flowwatch.Summary] // of the latest snapshot
+	latest atomic.Pointer[flowstore.Summary] // of the latest snapshot
 }
 
 // ListFlows returns a page of flows, newest first.
@@ -34,28 +34,53 @@ func (s *Handlers) ListFlows(ctx context.Context, r handler.In[client.ListFlowsP
 	f := flowstore.Filter{Definition: p.Name, AggregateID: p.AggregateId, TraceID: p.TraceId}
 	switch p.State {
 	case "":
-	case flowwatch.Stalled:
+	case flowstore.Stalled:
 		f.HasProblem, f.States = true, []flowstate.State{flowstate.Running, flowstate.Undoing}
-	case flowwatch.Overdue:
-		f.OverdueBy = flowwatch.OverdueAfter
+	case flowstore.Flagged:
+		f.HasProblem, f.States = true, []flowstate.State{flowstate.Done, flowstate.Undone, flowstate.Resolved}
+	case flowstore.InFailover:
+		f.InFailover = true
+	case flowstore.Overdue:
+		f.OverdueBy = flowstore.OverdueAfter
 	default:
 		f.States = []flowstate.State{flowstate.State(p.State)}
 	}
-	rows, next, err := s.Flows().List(ctx, f, cmp.Or(p.Limit, defaultLimit), p.Cursor)
-	if err != nil {
-		return handler.Out{}, err
+	if p.Waiting != "" {
+		return s.listWaiting(ctx, f, p)
 	}
+	rows, next, err := s.Flows().List(ctx, f, cmp.Or(p.Limit, defaultLimit), p.Cursor)
+	return handler.Out{Body: pageOf(rows, next)}, err
+}
+
+func (s *Handlers) listWaiting(ctx context.Context, f flowstore.Filter, p client.ListFlowsParams) (handler.Out, error) {
+	atLeast, err := time.ParseDuration(p.Waiting)
+	if err != nil || atLeast < 0 {
+		return handler.Out{}, &mesh.FieldError{Field: "waiting", Reason: "must be a duration such as 0s, 15m or 36h"}
+	}
+	rows, next, err := s.Flows().Waiting(ctx, f, atLeast, cmp.Or(p.Limit, defaultLimit), p.Cursor)
+	page := pageOf(rows, next)
+	if err != nil || p.Cursor != "" {
+		return handler.Out{Body: page}, err
+	}
+	counts, err := s.Flows().StepCounts(ctx, f, atLeast)
+	for _, c := range counts {
+		page.Steps = append(page.Steps, client.FlowStepCount{Name: c.Definition, State: client.FlowState(c.State), Step: c.Step, Count: int(c.Flows), Since: c.Since.UTC()})
+	}
+	return handler.Out{Body: page}, err
+}
+
+func pageOf(rows []flowstore.Row, next string) client.FlowPage {
 	page := client.FlowPage{Items: make([]client.Flow, len(rows)), NextCursor: next}
 	for i := range rows {
 		page.Items[i] = flowOf(&rows[i])
 	}
-	return handler.Out{Body: page}, nil
+	return page
 }
 
 // GetFlow returns one flow with its steps, history and data.
 func (s *Handlers) GetFlow(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
 	row, err := s.Flows().Get(ctx, r.Id)
-	return respond(ctx, r.Id, &row, err)
+	return s.respond(ctx, r.Id, &row, err)
 }
 
 // RetryFlow sends a flow's request or undo again, or repeats what failed.
@@ -73,7 +98,7 @@ func (s *Handlers) SkipFlowUndo(ctx context.Context, r handler.In[client.SkipFlo
 	return s.act(ctx, r.Id, flowstate.ActionSkip, r.Params.IfMatch, r.Body.Reason)
 }
 
-// ResolveFlow closes a dead flow.
+// ResolveFlow closes a dead flow, or clears a flag.
 func (s *Handlers) ResolveFlow(ctx context.Context, r handler.In[client.ResolveFlowParams, client.FlowDecision]) (handler.Out, error) {
 	return s.act(ctx, r.Id, flowstate.ActionResolve, r.Params.IfMatch, r.Body.Reason)
 }
@@ -88,6 +113,9 @@ func (s *Handlers) act(ctx context.Context, id, name, ifMatch, reason string) (h
 		action.IfVersion, err = row.Version, handler.CheckMatch(ifMatch, strconv.Itoa(row.Version))
 	}
 	state := row.State
+	if err == nil && name == flowstate.ActionRetry && row.Allows(name) == nil {
+		action.Resent, err = s.replayRequest(ctx, &row.Flow, action)
+	}
 	if err == nil {
 		row, err = s.Flows().Act(ctx, id, action)
 	}
@@ -99,10 +127,10 @@ func (s *Handlers) act(ctx context.Context, id, name, ifMatch, reason string) (h
 		p.CurrentStatus = string(state)
 		return handler.Out{}, p
 	}
-	return respond(ctx, id, &row, err)
+	return s.respond(ctx, id, &row, err)
 }
 
-func respond(ctx context.Context, id string, row *flowstore.Row, err error) (handler.Out, error) {
+func (s *Handlers) respond(ctx context.Context, id string, row *flowstore.Row, err error) (handler.Out, error) {
 	switch {
 	case errors.Is(err, flowstore.ErrNotFound):
 		return handler.Out{}, fmt.Errorf("%w: no flow has the id %.80q", problem.ErrNotFound, id)
@@ -112,6 +140,14 @@ func respond(ctx context.Context, id string, row *flowstore.Row, err error) (han
 		return handler.Out{}, err
 	}
 	d := detailOf(row)
+	// The flow is worth showing without its request, and an action has been taken by now.
+	if sent, _ := s.request(ctx, &row.Flow); sent != nil {
+		q := requestOf(sent)
+		if actor := access.ActorOf(ctx); !actor.May(access.ViewEvents) || !actor.May(access.ViewSagas) {
+			q.Error = ""
+		}
+		d.Steps[row.Current()].Request = q
+	}
 	// The permission to act does not include the permission to view. A flow's data is as private as a payload.
 	switch actor := access.ActorOf(ctx); {
 	case !actor.May(access.ViewSagas):

@@ -3,7 +3,7 @@ package handler
 import (
 	"cmp"
 
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/outbox"
 )
 

@@ -6,6 +6,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/outbox"
 )
 
@@ -23,7 +25,7 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 
 // MoveScheduledEvent changes the time of a scheduled event.
 func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.MoveScheduledEventParams, client.MoveAction]) (handler.Out, error) {
-	e, err := s.scheduledEvent(ctx, r.Id)
+	e, err := s.scheduledEvent(ctx, r.Id, false)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -33,7 +35,7 @@ func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.M
 
 // CancelScheduledEvent deletes a scheduled event.
 func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client.CancelScheduledEventParams, client.Action]) (handler.Out, error) {
-	e, err := s.scheduledEvent(ctx, r.Id)
+	e, err := s.scheduledEvent(ctx, r.Id, true)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -42,7 +44,7 @@ func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client
 }
 
 // scheduledEvent reads a scheduled event, and checks that the caller may act on it.
-func (s *Handlers) scheduledEvent(ctx context.Context, id string) (client.Event, error) {
+func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) (client.Event, error) {
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: id}, 1, "")
 	if err != nil {
 		return client.Event{}, err
@@ -50,7 +52,15 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string) (client.Event,
 	if len(page.Items) == 0 || page.Items[0].ID != id {
 		return client.Event{}, outbox.ErrNotScheduled
 	}
-	return eventOf(&page.Items[0]), access.CheckConsumer(ctx, page.Items[0].Consumer)
+	e := &page.Items[0]
+	if err := access.CheckConsumer(ctx, e.Consumer); err != nil {
+		return client.Event{}, err
+	}
+	if cancels && e.Type == flowstate.TypeTimer {
+		return client.Event{}, problem.New(409, problem.CodeTransition,
+			"the event is the deadline of flow "+e.AggregateID+", which would never end without it: retry or undo the flow, or move the event")
+	}
+	return eventOf(e), nil
 }
 
 // eventStatusOf reports a scheduled event as pending, because released clients accept only the known statuses. They can

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/doctor/flowwatch"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 )
 
 // flowCheckpointKey is [CheckpointKey] for flows. It is another key, because older servers advance that one without
@@ -45,7 +45,7 @@ func (d *Watcher) pollFlows(ctx context.Context) error {
 		from = oldest
 	}
 	var upTo time.Time
-	err = flowwatch.Deaths(ctx, d.flows, from, func(f *flowstate.Flow) error {
+	err = d.flows.Deaths(ctx, from, func(f *flowstate.Flow) error {
 		err := d.notifier.NotifyPrograms(ctx, flowNotification(f))
 		if err == nil {
 			upTo = f.Since

@@ -10,9 +10,9 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/doctor/flowwatch"
 	"jetmesh/internal/above/doctor/overdue"
 	"jetmesh/internal/above/doctor/topicwatch"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/roster"
@@ -57,7 +57,7 @@ type Snapshot struct {
 	OwnSources       []string                 // source ids of this outbox
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
-	Flows            flowwatch.Summary
+	Flows            flowstore.Summary
 	Failures         []outbox.FailureGroup  // failure groups of this outbox
 	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
 	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
@@ -224,7 +224,7 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
 		},
 		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.Flows)(flowwatch.Read(ctx, c.deps.Flows()))
+			return storeOnSuccess(&snap.Flows)(c.deps.Flows().Summary(ctx))
 		},
 	}
 }

@@ -9,9 +9,9 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/flowops"
-	"jetmesh/internal/above/flowstore"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/clip"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/outbox"
 )
 

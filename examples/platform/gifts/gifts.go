@@ -1,5 +1,6 @@
-// Package gifts sends a thank-you gift for each paid order, with a flow: it reserves a sample, and has a card printed.
-// The printer loses every fourth request. That step then times out, and the flow gives the sample back.
+// Package gifts sends a thank-you gift for each paid order, with a flow: it reserves a sample, has a card printed, and
+// waits for the customer to claim or decline it. Of four gifts, the printer loses one, so that its step times out. One is
+// claimed, one is declined, and one is cancelled because the customer wants no more mail.
 package gifts
 
 import (
@@ -29,12 +30,17 @@ var (
 	returnSample  = flow.Undo[Gift]{Consumer: "samples", Type: "sample.return"}
 	printCard     = flow.Request[Gift, string]{Consumer: "printer", Type: "card.print"}
 	cancelCard    = flow.Undo[Gift]{Consumer: "printer", Type: "card.cancel"}
+
+	claimed  = mesh.Topic[Gift]{Type: "gift.claimed", AggregateType: mall.OrderTopic.AggregateType}
+	declined = mesh.Topic[Gift]{Type: "gift.declined", AggregateType: mall.OrderTopic.AggregateType}
+	optedOut = mesh.Topic[Gift]{Type: "gift.opted-out", AggregateType: mall.OrderTopic.AggregateType}
 )
 
 // SendGift has one flow for each order.
 var SendGift = flow.Definition[Gift]{Name: "send-gift", AggregateType: mall.OrderTopic.AggregateType, Retention: time.Hour, Steps: []flow.Step[Gift]{
 	flow.Ask(reserveSample, whole).Undo(returnSample),
 	flow.Ask(printCard, whole).Within(20 * time.Second).Undo(cancelCard).Apply(func(g *Gift, card string) { g.Card = card }),
+	flow.Await[Gift](claimed).Or(flow.Await[Gift](declined).Check(func(Gift, Gift) error { return flow.Refused("the customer wants no gift") })),
 }}
 
 func whole(g Gift) Gift { return g }
@@ -50,11 +56,21 @@ func Subscriptions(db *pgxpool.Pool) []mesh.Subscription {
 		gifts.Subscription(),
 		flow.Handle(box, reserveSample, func(context.Context, pgx.Tx, mesh.Delivery[Gift]) (flow.None, error) { return flow.None{}, nil }),
 		flow.HandleUndo(box, returnSample, undo),
-		flow.Handle(box, printCard, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[Gift]) (string, error) {
-			if requests.Add(1)%4 == 1 {
+		flow.Handle(box, printCard, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Gift]) (string, error) {
+			n := (requests.Add(1) - 1) % 4
+			if n == 0 {
 				return "", flow.ErrReplyLater // which never comes
 			}
-			return "Thank you, " + d.Data.UserID + "!", nil
+			answer := []mesh.Topic[Gift]{claimed, declined, optedOut}[n-1].New(d.AggregateID, d.Data)
+			_, err := box.Publish(ctx, tx, answer) // in the customer's place
+			return "Thank you, " + d.Data.UserID + "!", err
+		}),
+		outbox.Handle(box, optedOut.Subscriber("gifts", mesh.FromNow), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Gift]) error {
+			err := gifts.Cancel(ctx, tx, d.AggregateID, "the customer wants no more mail")
+			if errors.Is(err, flow.ErrTooLate) || errors.Is(err, flow.ErrNotFound) { // the gift is on its way
+				return nil
+			}
+			return err
 		}),
 		flow.HandleUndo(box, cancelCard, undo),
 	}

@@ -27,7 +27,7 @@ func runbook(check string) string {
 		return "docs/runbook.md#held-events"
 	case "sagas":
 		return "docs/runbook.md#dead-sagas"
-	case "flows.dead", "flows.stalled", "flows.overdue":
+	case "flows.dead", "flows.stalled", "flows.overdue", "flows.flagged", "flows.failover":
 		return "docs/runbook.md#stuck-flows"
 	case "streams.state":
 		return "docs/runbook.md#a-full-stream"

@@ -54,6 +54,8 @@ var Private = sibling.Mesh.(interface {
 
 	// Seat returns the place of a *[mesh.Delivery] in its batch, or nil.
 	Seat(delivery any) *gather.Seat
+	// Now returns the time by the clock of the mesh that made a *[mesh.Delivery].
+	Now(delivery any) time.Time
 	// NotedIn names the inbox that has the note of a *[mesh.Delivery].
 	NotedIn(delivery any, inbox string)
 })

@@ -58,6 +58,7 @@ type Call struct {
 	Inbox        *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery; may be nil
 	Stopping     <-chan struct{}
 	PublishedAt  time.Time // zero for a replay or a refill
+	Clock        interface{ Now() time.Time }
 }
 
 // Handler finds the handler of an event, the type's own before the consumer's AnyType.

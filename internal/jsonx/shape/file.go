@@ -75,6 +75,7 @@ type File struct {
 	Service string   `json:"service"`
 	Writers []Writer `json:"writers"`
 	Readers []Reader `json:"readers"`
+	Flows   []Reader `json:"flows,omitempty"` // of the type FlowData; Unknown is Upcast if the definition converts old data
 }
 
 // Encode returns the file as indented JSON, in the current version. The order of its entries, and duplicates, do not
@@ -85,6 +86,7 @@ func (f File) Encode() []byte {
 	f.Readers = sorted(f.Readers, func(r Reader) []string {
 		return []string{r.Type, r.Subscription, r.Consumer, fmt.Sprint(r.Reply), r.Hash()}
 	})
+	f.Flows = sorted(f.Flows, func(r Reader) []string { return []string{r.Consumer, r.Hash()} })
 	data, _ := json.MarshalIndent(f, "", "  ") // a file is plain data
 	return append(data, '\n')
 }

@@ -143,6 +143,9 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 	if again += more; err != nil {
 		return err
 	}
+	if err := r.tellFlows(ctx, owners, earlier); err != nil {
+		return err
+	}
 	r.log.Warn().Str("timeline", here.Timeline).Str("wal", here.WAL).Str("timeline_before", earlier.Database.Timeline).Str("wal_before", earlier.Database.WAL).
 		Int("events", again).Msg("the database lacks its latest transactions: events whose effect may be lost are delivered again")
 	return nil

@@ -17,25 +17,32 @@ import (
 
 var flowResource = resource{noun: "flow", command: "sagas", id: "ID"}
 
-var flowStates = []string{"running", "undoing", "done", "undone", "dead", "resolved", "stalled", "overdue"}
+var flowStates = []string{"running", "undoing", "done", "undone", "dead", "resolved", "stalled", "overdue", "flagged", "failover"}
 
 func newFlowsList(s *settings.Settings) *cobra.Command {
 	var p paging
-	var state, name, aggregateID, traceID string
+	var state, name, aggregateID, traceID, waiting string
 	cmd := &cobra.Command{Use: "flows", Short: "List flows, the sagas that wait for replies, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		var steps []client.FlowStepCount
 		err := listing[client.Flow]{
 			plural: "flows",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListFlows(ctx, client.ListFlowsParams{Limit: p.limit, Cursor: p.cursor, State: client.FlowFilter(state), Name: name,
-					AggregateId: aggregateID, TraceId: traceID})
+				page, err := c.ListFlows(ctx, client.ListFlowsParams{Limit: p.limit, Cursor: p.cursor, State: client.FlowFilter(state), Name: name,
+					AggregateId: aggregateID, TraceId: traceID, Waiting: waiting})
+				steps = append(steps, page.Steps...)
+				return page, err
 			},
-			header: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE"},
+			header: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "WAITS FOR", "NAME", "DUE", "CAUSE"},
+			piped: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE", "WAITS FOR"},
 			row: func(f client.Flow) []any {
-				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.Name, f.DueAt,
+				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
 					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}
 			},
 		}.run(c, p)
+		if err == nil {
+			err = c.printStepCounts(steps)
+		}
 		if err == nil {
 			c.hintAtOutboxes()
 		}
@@ -47,18 +54,35 @@ func newFlowsList(s *settings.Settings) *cobra.Command {
 	flags.StringVar(&name, "name", "", "only flows of this definition")
 	flags.StringVar(&aggregateID, "aggregate-id", "", "only flows that were started with this id")
 	flags.StringVar(&traceID, "trace-id", "", "only this trace id")
-	settings.CommandLineOnly(cmd, "state", "name", "aggregate-id", "trace-id")
+	flags.StringVar(&waiting, "waiting", "", "only unfinished flows that have waited this `long`, such as 0s or 36h: longest first, with counts by step")
+	settings.CommandLineOnly(cmd, "waiting", "state", "name", "aggregate-id", "trace-id")
 	completeValues(cmd, "state", flowStates...)
 	return cmd
 }
 
-// flowCondition returns a flow's state, or the reason why a running or undoing flow does not move.
+// printStepCounts prints a second table for a person. Scripts find the counts in the JSON.
+func (c *adminCall) printStepCounts(steps []client.FlowStepCount) error {
+	if len(steps) == 0 || c.json || !c.terminal() {
+		return nil
+	}
+	c.printHint("\nBy step:")
+	table := c.table("NAME", "STATE", "STEP", "FLOWS", "SINCE")
+	for _, s := range steps {
+		table.Row(s.Name, string(s.State), s.Step, s.Count, s.Since)
+	}
+	return table.Flush()
+}
+
+// flowCondition returns a flow's state, or else why it needs an operator.
 func flowCondition(state, problem string, overdue bool) string {
 	switch {
 	case overdue:
 		return "overdue"
-	case problem != "" && state != "dead":
+	case problem == "" || state == "dead":
+	case state == "running" || state == "undoing":
 		return "stalled"
+	default:
+		return "flagged"
 	}
 	return state
 }
@@ -100,6 +124,7 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	t.Field("flow", d.Name)
 	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
 	t.Field("state", flowStatus(&d)+", for "+max(time.Since(d.Since), 0).Round(time.Second).String())
+	t.Field("waits for", d.WaitsFor)
 	t.Field("due", d.DueAt)
 	t.Field("cause", d.Cause)
 	t.Field("error", d.Error)
@@ -110,6 +135,10 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	}
 	for i, s := range d.Steps {
 		t.Field("step", fmt.Sprintf("%d, %s, %s", i+1, s.Name, s.Status))
+		if q := s.Request; q != nil {
+			t.Field("request", strings.TrimSuffix(q.EventId+", "+strings.ReplaceAll(q.State, "_", " ")+": "+q.Error, ": "))
+			t.Field("advice", q.Advice)
+		}
 	}
 	for _, e := range d.History {
 		t.Field("history", operate.PreciseTime(e.At)+"  "+e.Summary)
@@ -122,6 +151,9 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 
 func flowStatus(d *client.FlowDetail) string {
 	text := flowCondition(string(d.State), d.Problem, d.Overdue)
+	if text == "flagged" {
+		text = string(d.State) + " and flagged"
+	}
 	if d.Step != "" {
 		text += " at " + d.Step
 	}
@@ -136,7 +168,7 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 		{name: "retry", short: "Send a flow's request or undo again, or repeat what failed", do: recordAction((*client.Client).RetryFlow, (*actionFlags).plainBody)},
 		{name: "undo", short: "Undo the steps of an unfinished flow", do: recordAction((*client.Client).UndoFlow, decision)},
 		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision)},
-		{name: "resolve", short: "Close a dead flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision)},
+		{name: "resolve", short: "Close a dead or flagged flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision)},
 	} {
 		a.flags, a.describe = actionFlags{hasIfMatch: true}, describe
 		cmd := newAction(s, flowResource, a)

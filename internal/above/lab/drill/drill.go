@@ -77,6 +77,8 @@ type drill struct {
 	jobs             JobCounts
 	traces           TraceCounts
 	joined           []Joined
+
+	namedFlows []NamedFlow // before their purge
 }
 
 // A span is an interval on the machine's wall clock, which Postgres uses too.

@@ -20,13 +20,15 @@ func TestOracleFindsTornFlows(t *testing.T) {
 		trouble  string // at step 2
 		ends     []FlowEnd
 		effects  []int
-		failover bool
+		failover, named bool
 		want     []string
 	}{
 		"done":                      {ends: done, effects: []int{1, 2, 3}},
 		"undone":                    {ends: undone, effects: []int{1, 2, -2, -1}},
 		"undone before any effect":  {ends: undone},
-		"torn by a failover":        {ends: undone, effects: []int{1, 2, -1}, failover: true},
+		"torn by a failover":        {ends: undone, effects: []int{1, 2, -1}, failover: true, named: true},
+		"torn, and not named": {ends: undone, effects: []int{1, 2, -1}, failover: true, want: []string{"flow-effects"}},
+		"named without a failover": {ends: undone, named: true, want: []string{"flow-named"}},
 		"never ended":               {effects: []int{1}, failover: true, want: []string{"flow-end"}},
 		"ended twice":               {ends: slices.Concat(done, undone), want: []string{"flow-end"}},
 		"done despite silence":      {trouble: workload.Silent, ends: done, effects: []int{1, 2, 3}, want: []string{"flow-end"}},
@@ -41,6 +43,9 @@ func TestOracleFindsTornFlows(t *testing.T) {
 		e := Evidence{Flows: FlowEvidence{Started: []StartedFlow{{ID: "f", Trouble: c.trouble, At: 2, StartedAt: now}}, Ends: c.ends}}
 		for _, step := range c.effects {
 			e.Flows.Effects = append(e.Flows.Effects, FlowEffect{ID: "f", Step: max(step, -step), Undo: step < 0})
+		}
+		if c.named {
+			e.Flows.Named = []NamedFlow{{ID: "f"}}
 		}
 		if c.failover {
 			e.Failovers = []span{{now, now}}

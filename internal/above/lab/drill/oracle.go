@@ -60,7 +60,8 @@ func (f Finding) String() string {
 //	flow-start    No uncommitted flow had an effect or ended.
 //	flow-end      Every committed flow ended once, as done or undone, and was purged. A done flow applied each answer once.
 //	flow-effects  A done flow has each effect once. An undone flow has none left, and undid them in reverse order. Flows
-//	              that were open in a failover are only counted: NATS may keep requests whose commits Postgres has lost.
+//	              that the product has named after a failover are only counted.
+//	flow-named    A named flow was open near a failover.
 //
 // Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.
 //

@@ -20,7 +20,7 @@ const openWork = `(
 		or consumer = 'jetmesh-commands' and status <> 'failed' and command_ended is not true
 		or $1 and unowned
 	union all
-	select consumer, not_before from mesh.scheduled
+	select consumer, not_before from mesh.scheduled where not_before <= now() or id not in (` + purgeTimers + `)
 	union all` + uncopiedEvents + `
 ) work`
 
@@ -46,6 +46,12 @@ func (d *drill) settle(ctx context.Context) error {
 		idleTimeout = progressInterval
 	}
 	left, err := d.awaitSettled(ctx, idleTimeout)
+	if err == nil {
+		err = d.purgeFlows(ctx)
+	}
+	if err == nil && left == 0 {
+		left, err = d.awaitSettled(ctx, idleTimeout)
+	}
 	if left > 0 {
 		d.logf("%d events do not settle", left)
 	}

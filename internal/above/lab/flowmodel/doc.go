@@ -19,11 +19,12 @@
 //
 // # The rules
 //
-//   - ends: a flow that is not dead has a timer. It ends as done, undone or dead, and a finished flow is purged.
+//   - ends: a flow that is neither dead nor flagged has a timer. It ends as done, undone or dead, and a finished flow is purged.
 //   - effects: a done flow has every effect once. An undone flow has none that has an undo, then or later.
 //   - order: requests follow the order with which the flow started, and undos the reverse order.
 //   - once: Done or Undone commits once, and each answer is applied once.
-//   - ignored: only the awaited reply moves the flow. Any other changes nothing but the history.
+//   - ignored: only the awaited reply moves the flow. Any other is recorded, and may flag the flow or repeat an undo.
+//   - told: an event for a flow that is undone flags it.
 //   - deadline: a timer does nothing before its time, or after it was replaced.
 //   - kept: a step never waits for an event that has arrived.
 //   - pure: a transition that rolls back leaves no trace.

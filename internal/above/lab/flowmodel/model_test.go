@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/outbox/outboxtest"
 )
 

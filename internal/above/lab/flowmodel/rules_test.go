@@ -1,13 +1,14 @@
 package flowmodel
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 )
 
 // A violation ends a world, by a panic.
@@ -67,11 +68,18 @@ func (w *world) checkEffects() {
 	}
 }
 
+// progress returns a flow without its records of messages.
+func progress(f flowstate.Flow) flowstate.Flow {
+	f.History, f.Version, f.Omitted, f.Format, f.LooseEnds, f.Steps = nil, 0, 0, 0, nil, slices.Clone(f.Steps)
+	for i := range f.Steps {
+		f.Steps[i].Had = nil
+	}
+	return f
+}
+
 // checkMessage checks what a message does to the flow, before the result is committed.
 func (w *world) checkMessage(m flowstate.Message, r flowstate.Result) {
-	rest := r.Flow
-	rest.History, rest.Version, rest.Omitted = w.flow.History, w.flow.Version, w.flow.Omitted
-	moved := !reflect.DeepEqual(rest, w.flow) || r.Send != nil || r.Call != "" || r.Purge
+	moved := !reflect.DeepEqual(progress(r.Flow), progress(w.flow)) || r.Send != nil || r.Call != "" || r.Purge
 	recorded := len(r.Flow.History)+r.Flow.Omitted > len(w.flow.History)+w.flow.Omitted
 	switch {
 	case m.Action != "":
@@ -79,6 +87,16 @@ func (w *world) checkMessage(m flowstate.Message, r flowstate.Result) {
 		if moved && m.Action == flowstate.ActionSkip {
 			w.skipped[w.flow.Step()] = true
 		}
+	case w.flow.State.Finished() && m.Type != flowstate.TypeTimer: // it may flag the flow, or undo a success
+		w.require(recorded && !slices.ContainsFunc(r.Send, func(s flowstate.Send) bool { return !s.Undo }), "ignored", "%s moved a finished flow on", m.Type)
+		if strings.HasPrefix(m.Type, "flow.") {
+			return
+		}
+		if !w.arrived[m.Type] && w.called == flowstate.Undone {
+			w.require(r.Flow.Flagged() || r.Flow.Ended != "", "told", "the flow is undone, and nobody is told of %s", m.Type)
+		}
+		w.arrived[m.Type] = true
+		return
 	case m.Type == flowstate.TypeTimer:
 		w.require(!moved || !w.dueAt.IsZero() && !w.now.Before(w.dueAt), "deadline", "timer %d moved the flow before its deadline", m.Timer)
 	case strings.HasPrefix(m.Type, "flow."):
@@ -99,14 +117,14 @@ func (w *world) checkMessage(m flowstate.Message, r flowstate.Result) {
 func (w *world) checkCommit(r flowstate.Result) {
 	f := w.flow
 	fired := slices.ContainsFunc(w.inFlight, func(l letter) bool { return l.message.Type == flowstate.TypeTimer && l.message.Timer == f.Timer })
-	w.require(f.State == flowstate.Dead || w.timer != nil || fired, "ends", "the flow is %s, and has no timer", f.State)
+	w.require(f.State == flowstate.Dead || f.Flagged() || w.timer != nil || fired, "ends", "the flow is %s, and has no timer", f.State)
 	w.require(f.State != flowstate.Dead || f.Problem != "" && f.Error != "", "ends", "the flow is dead without a reason")
 	if i := f.Current(); i >= 0 && f.State == flowstate.Running && f.Steps[i].Status == flowstate.StepWaiting {
 		w.require(!w.arrived[f.Steps[i].Name], "kept", "the flow waits for %s, which has arrived", f.Steps[i].Name)
 	}
-	if s := r.Send; s != nil {
-		w.checkSend(*s)
-		w.awaited = s
+	for _, s := range r.Send {
+		w.checkSend(s)
+		w.awaited = &s
 	}
 	if r.Call != "" {
 		w.require(w.called == "", "once", "%s is called after %s", r.Call, w.called)
@@ -114,7 +132,7 @@ func (w *world) checkCommit(r flowstate.Result) {
 		w.checkEffects()
 	}
 	if w.called != "" || f.State == flowstate.Done || f.State == flowstate.Undone {
-		w.require(f.State == w.called, "once", "the flow is %s, and called %q", f.State, w.called)
+		w.require(cmp.Or(f.Ended, f.State) == w.called, "once", "the flow is %s, and called %q", f.State, w.called)
 	}
 	if r.Call == flowstate.Done {
 		var got, want []string
@@ -130,6 +148,10 @@ func (w *world) checkSend(s flowstate.Send) {
 	i := w.index(step)
 	w.require(i >= 0, "order", "the flow sends to %s, which it did not start with", step)
 	if s.Undo {
+		spare := w.effects[step] == 0 // a late reply has the flow repeat an undo
+		if spare && w.lastUndo != "" && i > w.index(w.lastUndo) {
+			return
+		}
 		w.require(w.lastUndo == "" || i <= w.index(w.lastUndo), "order", "the undo of %s follows that of %s", step, w.lastUndo)
 		w.lastUndo = step
 		return

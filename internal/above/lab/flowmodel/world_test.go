@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 )
 
 const retention = 100 * time.Hour // of the barrier
@@ -90,7 +90,7 @@ func (w *world) newStep(name string) flowstate.StepDefinition {
 	}
 	kind := w.IntN(8)
 	if kind < 2 {
-		s.Awaits = name
+		s.Events, s.Apply = []flowstate.EventDefinition{{Type: name, Apply: s.Apply}}, nil
 		return s
 	}
 	s.To = flowstate.Address{Consumer: name, Type: "do"}
@@ -142,6 +142,9 @@ func (w *world) run() {
 	}
 	w.inFlight = append(w.inFlight, w.sent...)
 	w.settle()
+	if w.flow.Flagged() {
+		w.handle(nil, flowstate.Message{Action: flowstate.ActionResolve})
+	}
 	if w.flow.State.Finished() {
 		w.pass(max(0, w.dueAt.Sub(w.now)))
 		w.settle()
@@ -204,8 +207,8 @@ func (w *world) pass(d time.Duration) {
 }
 
 func (w *world) publish(s flowstate.StepDefinition) {
-	if s.Awaits != "" {
-		w.post(letter{message: flowstate.Message{Type: s.Awaits, Answer: flowstate.Answer{Payload: []byte(s.Name)}}})
+	for _, e := range s.Events {
+		w.post(letter{message: flowstate.Message{Type: e.Type, Answer: flowstate.Answer{Payload: []byte(s.Name)}}})
 	}
 }
 
@@ -307,8 +310,8 @@ func (w *world) commit(r flowstate.Result) {
 			w.timer = &flowstate.Message{Type: flowstate.TypeTimer, Timer: w.flow.Timer}
 		}
 	}
-	if r.Send != nil {
-		w.post(letter{send: r.Send})
+	for _, s := range r.Send {
+		w.post(letter{send: &s})
 	}
 	w.logf("the flow is %s at %q %s", w.flow.State, w.flow.Step(), w.flow.Problem)
 	w.checkCommit(r)
@@ -316,6 +319,7 @@ func (w *world) commit(r flowstate.Result) {
 
 func clone(f flowstate.Flow) flowstate.Flow {
 	f.Data, f.Steps, f.History = slices.Clone(f.Data), slices.Clone(f.Steps), slices.Clone(f.History)
+	f.LooseEnds = slices.Clone(f.LooseEnds)
 	if f.Cause != nil {
 		f.Cause = new(*f.Cause)
 	}

@@ -18,12 +18,12 @@ import (
 func startFlow(w *world, l line) bool {
 	r, state := &flowRecord{mark: l.target(), order: cmp.Or(l.arg("order"), "1"), script: l.arg("script"), began: time.Now()}, stateOf[flowState](w)
 	state.flows = append(state.flows, r)
-	exists, data := false, shipment{Mark: r.mark, Script: r.script, Cents: price}
+	exists, data := false, shipment{Mark: r.mark, Script: r.script, Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if ctx = mesh.WithTraceID(ctx, r.mark); w.settings["field"] == "amount" {
-			err = shipping[renamed](w.databases[0].pool).Start(ctx, tx, r.order, renamed(data))
+		if ctx = mesh.WithTraceID(ctx, r.mark); w.settings["field"] != "cents" {
+			err = shipping[renamed](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, renamed(data))
 		} else {
-			err = shipping[shipment](w.databases[0].pool).Start(ctx, tx, r.order, data)
+			err = shipping[shipment](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, data)
 		}
 		if exists = errors.Is(err, flow.ErrExists); exists {
 			return nil
@@ -35,6 +35,43 @@ func startFlow(w *world, l line) bool {
 		}
 	})
 	return !r.committed.IsZero()
+}
+
+// cancelFlow is a customer who cancels the order of a flow. That may reach a later flow of the same order.
+func cancelFlow(w *world, l line) bool {
+	state := stateOf[flowState](w)
+	i := slices.IndexFunc(state.flows, func(r *flowRecord) bool { return r.mark == l.target() })
+	if i < 0 {
+		return false
+	}
+	var mark string
+	var answer error
+	w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
+		answer = shipping[shipment](w.databases[0].pool, w.settings).Cancel(ctx, tx, state.flows[i].order, "the customer cancels")
+		switch {
+		case errors.Is(answer, flow.ErrNotFound):
+			return nil
+		case answer != nil && !errors.Is(answer, flow.ErrTooLate):
+			return answer
+		}
+		return tx.QueryRow(ctx, `select trace_id from mesh.flow where aggregate_id = $1`, state.flows[i].order).Scan(&mark)
+	}, func() {
+		for _, r := range state.flows {
+			if r.mark == mark {
+				r.cancelled, r.tooLate = r.cancelled || answer == nil, r.tooLate || answer != nil
+			}
+		}
+	})
+	return mark != ""
+}
+
+// mislay publishes that the parcel of an order is lost.
+func mislay(w *world, l line) bool {
+	w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(ctx, tx, mislaid.New(l.target(), flow.None{}))
+		return err
+	}, func() {})
+	return false
 }
 
 // ship publishes that a parcel has left, for an order or for a return with the same id.

@@ -19,6 +19,7 @@ type flowRecord struct {
 	mark, order, script string
 	began, committed    time.Time // of the transaction that starts it
 	retried             time.Time
+	cancelled, tooLate bool // what Cancel has answered
 }
 
 type parcel struct {
@@ -47,7 +48,14 @@ func checkFlows(w *world, f *facts) {
 	for _, r := range state.flows {
 		done, undone, stock, money := f.balance("done", r.mark), f.balance("undone", r.mark), f.balance("stock", r.mark), f.balance("money", r.mark)
 		i := slices.IndexFunc(shown, func(s client.Flow) bool { return s.TraceId == r.mark })
-		flagged := i >= 0 && (shown[i].State == client.FlowDead || shown[i].Problem != "" || shown[i].Overdue)
+		late := i >= 0 && shown[i].Problem == "late_answer" // every request has an undo, so that excuses no wrong books
+		flagged := i >= 0 && !late && (shown[i].State == client.FlowDead || shown[i].Problem != "" || shown[i].Overdue)
+		owed, invoices := price, 0
+		if w.settings["steps"] == "all" {
+			if invoices = 1; r.script == "free" {
+				owed = 0
+			}
+		}
 		switch {
 		case r.committed.IsZero():
 			if len(f.effectsOf("stock", r.mark)) > 0 {
@@ -58,33 +66,40 @@ func checkFlows(w *world, f *facts) {
 			if w.phase == repaired && !w.history.has("erase") {
 				f.expect("endless", "flow", "%s has not ended, and is not shown to an operator", r.mark)
 			}
-		case done+undone > 1 || stock != done || money != done*price:
-			f.expect("books", "flow", "%s was done %d and undone %d times, with the stock %d and the money %d", r.mark, done, undone, stock, money)
+		case done+undone > 1 || stock != done || money != done*owed || f.balance("invoice", r.mark) != done*invoices:
+			f.expect("books", "flow", "%s was done %d and undone %d times, with the stock %d, the money %d and %d invoices", r.mark, done, undone, stock, money,
+				f.balance("invoice", r.mark))
+		case r.cancelled && done > 0, r.tooLate && undone > 0:
+			w.fail("cancel", "flow", "%s was done %d times, although Cancel has said that it was too late: %t", r.mark, done, r.tooLate)
 		default:
-			checkEnd(w, f, r)
+			checkEnd(w, f, r, late || f.balance("late "+shipped.Type, r.mark) > 0)
 		}
 	}
 }
 
 // checkEnd: a flow is done by its own parcel, and misses no deadline without a reason.
-func checkEnd(w *world, f *facts, r *flowRecord) {
+func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 	state := stateOf[flowState](w)
 	shippedBy := func(t time.Time) bool {
 		return slices.ContainsFunc(state.parcels, func(p *parcel) bool { return p.order == r.order && p.committed.After(r.began) && p.committed.Before(t) })
 	}
 	for _, e := range f.effectsOf("done", r.mark) {
 		if !shippedBy(e.At.Add(time.Millisecond)) && !w.history.has("tx") {
-			rule := "foreign-event"
-			if slices.ContainsFunc(state.parcels, func(p *parcel) bool {
-				return p.order == r.order && (w.mayBeLoggedAfter(p.outbox, r.began) || p.committed.Sub(r.began).Abs() < 10*time.Second && !w.calmSince(p.committed))
+			// The commit of an event that waited for a relay has no known time, and clocks may differ by a second.
+			if !slices.ContainsFunc(state.parcels, func(p *parcel) bool {
+				return p.order == r.order && (w.mayBeLoggedAfter(p.outbox, r.began) || r.began.Sub(p.committed) < 2*time.Second ||
+					r.began.Sub(p.committed) < 10*time.Second && !w.calmSince(p.committed))
 			}) {
-				rule = "late-event"
+				w.fail("foreign-event", "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
 			}
-			w.fail(rule, "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
+		}
+		if r.script == "nap" && w.settings["steps"] == "all" && e.At.Before(r.began.Add(nap)) && !w.history.has("skew") && !w.history.has("reschedule") {
+			w.fail("sleep", "flow", "%s was done at %s, before the end of its sleep", r.mark, w.clock(e.At))
 		}
 	}
-	paid := f.effectsOf("money", r.mark)
-	if len(f.effectsOf("timeout of "+shipped.Type, r.mark)) > 0 && shippedBy(paid[0].At.Add(stepWithin-time.Second)) && state.disturbed[anyMark].IsZero() && state.disturbed[r.mark].IsZero() {
+	reserved := slices.Concat(f.effectsOf("money", r.mark), f.effectsOf("stock", r.mark))
+	if len(f.effectsOf("timeout of "+shipped.Type, r.mark)) > 0 && shippedBy(reserved[0].At.Add(stepWithin-time.Second)) && !toldOfParcel &&
+		r.committed.Sub(r.began) < time.Minute && state.disturbed[anyMark].IsZero() && state.disturbed[r.mark].IsZero() {
 		w.fail("ignored-event", "flow", "the order of %s was shipped in time, but the flow was undone, and nobody is told", r.mark)
 	}
 	for _, e := range slices.Concat(f.effectsOf("timeout of "+reserve.Type, r.mark), f.effectsOf("timeout of "+collect.Type, r.mark)) {

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"encoding/json"
 	"sync"
 	"time"
 
@@ -14,15 +15,20 @@ import (
 	"jetmesh/saga/flow"
 )
 
-// flows ships orders: it reserves stock, collects 100 cents, and waits for the parcel.
+// flows ships orders: it reserves stock, collects 100 cents, and waits for the parcel. With steps=all, the payment is
+// optional, the flow may sleep, the parcel may be lost, and an invoice follows the point of no return.
 var flows = feature{
 	name:  "flows",
 	words: map[string]string{"subscription": "flow-ship depot payments", "consumer": "flow-ship depot payments"},
 	settings: map[string]string{
-		"field": "cents", // the name of the amount in the flow's data
+		"field": "cents", // the name of the amount in the flow's data; "converted" is "amount" with a Convert
+		"steps": "plain all",
+		"late":  "flag call",
 	},
 	ops: []op{
-		{"flow {new} order={1|2|3} script={||decline|later|later|fail|keep} tx={tx}", 6, startFlow},
+		{"flow {new} order={1|2|3} script={||decline|later|later|fail|keep|free|nap|unbilled} tx={tx}", 6, startFlow},
+		{"cancel-flow {mark} tx={tx}", 2, cancelFlow},
+		{"mislay {1|2|3} in={outbox}", 1, mislay},
 		{"ship {1|2|3} of={|||return} in={outbox} tx={tx}", 5, ship},
 		{"answer {mark} with={reply|refusal}", 3, answerLater},
 		{"retry-flow {mark}", 1, onFlow(func(api *client.Client, id string) (client.FlowDetail, error) {
@@ -42,10 +48,14 @@ var flows = feature{
 		}},
 		{"restore-payments {mark}", 1, restorePayments},
 		{"rename-field", 1, func(w *world, _ line) bool { return w.deploy("field", "amount") }},
+		{"convert-field", 1, func(w *world, _ line) bool { return w.deploy("field", "converted") }},
 	},
 	subscriptions: flowSubscriptions,
 	repair: func(w *world) {
 		pauses.repair(w) // of a rebuild
+		if w.settings["field"] == "amount" {
+			w.deploy("field", "converted")
+		}
 		api := w.admin(w.databases[0])
 		list, _ := all(api.Flows(call(), client.ListFlowsParams{State: client.FlowsDead})) // the next round tries again
 		for _, f := range list {
@@ -58,16 +68,19 @@ var flows = feature{
 const (
 	price      = 100
 	stepWithin = 40 * time.Second
+	nap = 20 * time.Second
 )
 
 // shipment is the flow's data. In renamed, a deploy has renamed a field.
 type (
 	shipment struct {
 		Mark, Script string
+		Began time.Time
 		Cents        int `json:"cents"`
 	}
 	renamed struct {
 		Mark, Script string
+		Began time.Time
 		Cents        int `json:"amount"`
 	}
 )
@@ -78,16 +91,42 @@ var (
 	collect = flow.Request[shipment, flow.None]{Consumer: "payments", Type: "payment.collect"}
 	refund  = flow.Undo[shipment]{Consumer: "payments", Type: "payment.refund"}
 	shipped = mesh.Topic[flow.None]{Type: "parcel.shipped", AggregateType: "order"}
+	mislaid = mesh.Topic[flow.None]{Type: "parcel.mislaid", AggregateType: "order"}
+	invoice = flow.Request[shipment, flow.None]{Consumer: "payments", Type: "invoice.send"}
 )
 
 // shipping returns the runner of the flow, whose ends leave effects.
-func shipping[S shipment | renamed](pool *pgxpool.Pool) flow.Runner[S, pgx.Tx] {
+func shipping[S shipment | renamed](pool *pgxpool.Pool, settings map[string]string) flow.Runner[S, pgx.Tx] {
 	request := func(s S) shipment { return shipment(s) }
 	r := flow.New(outbox.New(pool), flow.Definition[S]{Name: "ship", AggregateType: "order", MaxAttempts: maxAttempts, Retention: time.Minute, Steps: []flow.Step[S]{
 		flow.Ask(reserve, request).Within(stepWithin).Undo(release).UndoWithin(stepWithin),
 		flow.Ask(collect, request).Within(stepWithin).Undo(refund).UndoWithin(stepWithin),
 		flow.Await[S](shipped).Within(stepWithin),
 	}})
+	if steps := &r.Definition.Steps; settings["steps"] == "all" {
+		has := func(script string) func(S) bool { return func(s S) bool { return shipment(s).Script == script } }
+		refuse := func(S, flow.None) error { return flow.Refused("the parcel is lost") }
+		*steps = []flow.Step[S]{
+			(*steps)[0],
+			flow.Ask(collect, request).If(func(s S) bool { return !has("free")(s) }).Within(stepWithin).Undo(refund).UndoWithin(stepWithin),
+			flow.Sleep[S](0).If(has("nap")).Until(func(s S) time.Time { return shipment(s).Began.Add(nap) }),
+			flow.Await[S](shipped).Or(flow.Await[S](mislaid).Check(refuse)).Within(stepWithin),
+			flow.NoReturn[S](),
+			flow.Ask(invoice, request).Within(stepWithin),
+		}
+	}
+	if settings["field"] == "converted" {
+		r.Definition.Convert = func(stored json.RawMessage) (S, error) {
+			var old shipment
+			err := json.Unmarshal(stored, &old)
+			return S(old), err
+		}
+	}
+	if settings["late"] == "call" {
+		r.Late = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S], l flow.Late) error {
+			return addEffect(ctx, tx, "late "+l.Event.Type, shipment(f.Data).Mark, false, 1, time.Now())
+		}
+	}
 	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S]) error {
 		return addEffect(ctx, tx, "done", shipment(f.Data).Mark, false, 1, time.Now())
 	}
@@ -109,7 +148,7 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		return addEffect(ctx, tx, account, s.Mark, false, amount, time.Now())
 	}
 	subs := []mesh.Subscription{
-		shipping[shipment](i.pools[w.databases[0]]).Subscription(),
+		shipping[shipment](i.pools[w.databases[0]], i.settings).Subscription(),
 		flow.Handle(box, reserve, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[shipment]) (flow.None, error) {
 			return flow.None{}, book(ctx, tx, "stock", d.Data, 1)
 		}),
@@ -136,9 +175,15 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		flow.HandleUndo(box, refund, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[shipment]) error {
 			return book(ctx, tx, "money", d.Data, -d.Data.Cents)
 		}),
+		flow.Handle(box, invoice, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[shipment]) (flow.None, error) {
+			if d.Data.Script == "unbilled" && !w.mended.Load() {
+				return flow.None{}, flow.Refused("no address")
+			}
+			return flow.None{}, book(ctx, tx, "invoice", d.Data, 1)
+		}),
 	}
-	if i.settings["field"] == "amount" {
-		subs[0] = shipping[renamed](i.pools[w.databases[0]]).Subscription()
+	if i.settings["field"] != "cents" {
+		subs[0] = shipping[renamed](i.pools[w.databases[0]], i.settings).Subscription()
 	}
 	for n := range subs[1:] {
 		subs[n+1].MaxAttempts, subs[n+1].Backoff, subs[n+1].Concurrency = maxAttempts, mesh.Backoff{Cap: 4 * time.Second}, 2

@@ -2,6 +2,7 @@ package flowshop
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 
@@ -54,6 +55,9 @@ func Open(tb testing.TB, env *meshtest.Env) *Shop {
 			return flow.Refused(`the depot is closed for {"card":"` + Card + `"}`)
 		}),
 		flow.Handle(box, collect, func(_ context.Context, _ pgx.Tx, d mesh.Delivery[order]) (flow.None, error) {
+			if d.Data.Payment == "fails" && !s.mended.Load() {
+				return flow.None{}, mesh.Permanent(errors.New("the bank is closed"))
+			}
 			return flow.None{}, map[string]error{"declined": flow.Refused("no funds"), "later": flow.ErrReplyLater}[d.Data.Payment]
 		}),
 		flow.HandleUndo(box, refund, func(context.Context, pgx.Tx, mesh.Delivery[order]) error { return nil }),
@@ -69,6 +73,9 @@ func (s *Shop) Done(id string) string { return s.start(id, "paid", "done", "") }
 
 // Waiting returns a flow that waits an hour for payment.collect.
 func (s *Shop) Waiting(id string) string { return s.start(id, "later", "running", collect.Type) }
+
+// Failing returns a flow whose payment.collect becomes a dead letter. Call it before Mend.
+func (s *Shop) Failing(id string) string { return s.start(id, "fails", "running", collect.Type) }
 
 // Dead returns a flow whose payment was refused, and then its undo. Call it before Mend.
 func (s *Shop) Dead(id string) string { return s.start(id, "declined", "dead", reserve.Type) }

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useRef } from 'preact/hooks';
 
-import { api, ask } from '../../api/client';
+import { api, ask, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
 import { useSteps } from '../../parts/beside';
 import { asked, type Filter, Filters, Pager, Segments } from '../../parts/filters';
@@ -11,6 +11,7 @@ import { narrow } from '../../parts/narrow';
 import { Part, State } from '../../parts/states';
 import { Ago } from '../../parts/when';
 import { link, place, refine } from '../../router';
+import { count } from '../../words';
 import { Kinds } from './kinds';
 import { FlowView } from './pane';
 import { shapeOf, summary } from './states';
@@ -18,12 +19,14 @@ import { shapeOf, summary } from './states';
 const filters: readonly Filter[] = [{ name: 'name', word: 'Name' }, { name: 'aggregateId', word: 'Aggregate id' }, { name: 'traceId', word: 'Trace' }];
 
 const segments = [
-  { word: 'All', query: { state: undefined } },
-  { word: <><Sign shape="dead" />Dead</>, query: { state: 'dead' } },
-  { word: <><Sign shape="running" />Running</>, query: { state: 'running' } },
-  { word: <><Sign shape="failed" />Undoing</>, query: { state: 'undoing' } },
-  { word: <><Sign shape="skipped" />Undone</>, query: { state: 'undone' } },
-  { word: <><Sign shape="done" />Done</>, query: { state: 'done' } },
+  { word: 'All', query: { state: undefined, waiting: undefined } },
+  { word: <><Sign shape="dead" />Dead</>, query: { state: 'dead', waiting: undefined } },
+  { word: <><Sign shape="failed" />Flagged</>, query: { state: 'flagged', waiting: undefined } },
+  { word: 'Longest wait', query: { state: undefined, waiting: '0s' } },
+  { word: <><Sign shape="running" />Running</>, query: { state: 'running', waiting: undefined } },
+  { word: <><Sign shape="failed" />Undoing</>, query: { state: 'undoing', waiting: undefined } },
+  { word: <><Sign shape="skipped" />Undone</>, query: { state: 'undone', waiting: undefined } },
+  { word: <><Sign shape="done" />Done</>, query: { state: 'done', waiting: undefined } },
 ];
 
 const mostDead = 10;
@@ -34,7 +37,7 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
   useSteps(list);
   const address = place.value.query.toString();
   const given = Object.fromEntries(place.value.query);
-  const query = { ...asked([...filters, { name: 'state', word: '' }]), cursor: place.value.query.get('cursor') ?? undefined };
+  const query = { ...asked([...filters, { name: 'state', word: '' }, { name: 'waiting', word: '' }]), cursor: place.value.query.get('cursor') ?? undefined };
   const live = useLive(`flows?${address}`, async (signal) => {
     const get = (extra: object) => ask(api.GET('/api/v1/admin/outbox/flows', { params: { query: { limit: 30, ...query, ...extra } }, signal }));
     const [page, dead] = await Promise.all([get({}), address ? undefined : get({ state: 'dead', limit: mostDead })]);
@@ -55,8 +58,9 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
       <div class="cols cols-pane">
         <section class="sec" aria-label="Flows">
           <h2 class="vh">All flows</h2>
-          <Part live={live} what="the flows">{({ items, nextCursor }) => items.length === 0 ? <Empty names={Object.keys(given)} /> : (
+          <Part live={live} what="the flows">{({ items, steps, nextCursor }) => items.length === 0 ? <Empty names={Object.keys(given)} /> : (
             <>
+              {steps && <StepCounts steps={steps} />}
               <div class="groups" ref={list}>
                 {items.map((f) => (
                   <a key={f.id} class="group group-plain" href={link('flows', f.id, given)} aria-current={f.id === chosen || undefined}>
@@ -66,7 +70,7 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
                   </a>
                 ))}
               </div>
-              <Pager next={nextCursor}>{address ? 'Newest first' : 'Dead flows first, then newest'}</Pager>
+              <Pager next={nextCursor}>{given['waiting'] ? 'Longest wait first' : address ? 'Newest first' : 'Dead flows first, then newest'}</Pager>
             </>
           )}
           </Part>
@@ -74,6 +78,19 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
         {pane}
       </div>
     </>
+  );
+}
+
+function StepCounts({ steps }: { steps: readonly Schemas['FlowStepCount'][] }): JSX.Element {
+  return (
+    <ul class="flow-counts" aria-label="Flows by step">
+      {steps.map((s) => (
+        <li key={`${s.name} ${s.state} ${s.step ?? ''}`}>
+          <span><b>{count(s.count, 'flow', 'flows')}</b> of {s.name} {s.state === 'running' ? 'at' : `${s.state} at`} {s.step ?? 'the end'}</span>
+          <span class="dim">the first since <Ago at={s.since} /></span>
+        </li>
+      ))}
+    </ul>
   );
 }
 

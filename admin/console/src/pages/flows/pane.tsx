@@ -16,7 +16,7 @@ import { caller } from '../../session';
 import { clock, second } from '../../time';
 import { count } from '../../words';
 import { Life } from '../records/life';
-import { entryLook, waited } from './states';
+import { entryLook, flagged, waited } from './states';
 import '../../style/flows.css';
 import '../../style/records.css';
 
@@ -45,7 +45,8 @@ export function FlowView({ id, changed }: { id: string; changed: () => void }): 
 function sentence(f: Flow): string {
   const step = f.step ?? 'its last transaction';
   const due = f.dueAt ? clock(f.dueAt) : '';
-  let next = `The deadline is ${due}.`;
+  if (flagged(f)) return `Flagged: ${f.error ?? 'its books may not balance'}. Settle that, then resolve the flow.`;
+  let next = f.steps.some((s) => s.name === f.step && s.kind === 'sleep') ? `It wakes at ${due}.` : `The deadline is ${due}.`;
   if (f.problem) next = `It is stalled: ${f.error ?? ''}. The next attempt is at ${due}.`;
   if (f.overdue) next = `It was due at ${due}: check the relay, and the service that runs the flow.`;
   switch (f.state) {
@@ -61,7 +62,30 @@ function sentence(f: Flow): string {
 const stepLooks: Record<string, [Shape, string]> = {
   pending: ['pending', 'not started'], waiting: ['running', 'waiting'], answered: ['running', 'answered'], done: ['done', 'done'], refused: ['failed', 'refused'],
   unknown: ['failed', 'no answer'], undoing: ['running', 'undoing'], undone: ['skipped', 'undone'], skipped: ['skipped', 'undo skipped'],
+  not_needed: ['skipped', 'not needed'],
 };
+
+const requestLooks: Record<string, [Shape, string]> = {
+  waiting: ['pending', 'is not handled yet'], retrying: ['failed', 'is being retried'], dead_letter: ['dead', 'is a dead letter'], skipped: ['skipped', 'was skipped'],
+  handled: ['done', 'was handled'],
+};
+
+function Request({ request: q, undo }: { request: Schemas['FlowRequest']; undo: boolean }): JSX.Element {
+  const [shape, words] = requestLooks[q.state] ?? ['pending', q.state];
+  return (
+    <div class="flow-request">
+      <Mark shape={shape}><a class="link" href={link('events', q.eventId)}>The {undo ? 'undo' : 'request'}</a> {words}</Mark>
+      {q.error && <p class="mono">{q.error}</p>}
+      <p class="dim">{q.advice}</p>
+    </div>
+  );
+}
+
+function about(s: Schemas['FlowStep']): string | undefined {
+  if (s.or) return `or ${s.or.join(' or ')}`;
+  if (s.kind === 'no_return') return 'nothing is undone after this';
+  return s.awaits ? 'awaited event' : s.consumer && `by ${s.consumer}`;
+}
 
 function Step({ flow, step: s }: { flow: Flow; step: Schemas['FlowStep'] }): JSX.Element {
   const current = s.name === flow.step;
@@ -69,8 +93,9 @@ function Step({ flow, step: s }: { flow: Flow; step: Schemas['FlowStep'] }): JSX
   const [shape, word] = stuck ? ['dead', flow.cause ? 'not undone' : 'failed'] as const : (stepLooks[s.status] ?? ['pending', s.status]);
   return (
     <li aria-current={current ? 'step' : undefined}>
-      <span>{s.name} <span class="faint">{s.awaits ? 'awaited event' : s.consumer && `by ${s.consumer}`}</span></span>
+      <span>{s.name} <span class="faint">{about(s)}</span></span>
       <Mark shape={shape}>{word}{current && ` for ${waited(flow)}`}</Mark>
+      {s.request && <Request request={s.request} undo={s.status === 'undoing'} />}
     </li>
   );
 }
@@ -80,7 +105,7 @@ function Detail({ flow, etag, after }: { flow: Flow; etag: string | undefined; a
   const data = (flow as Message).payloadText;
   return (
     <>
-      <ol class="flow-steps" aria-label="Steps">{flow.steps.map((s) => <Step key={s.name} flow={flow} step={s} />)}</ol>
+      {flow.steps.length > 0 && <ol class="flow-steps" aria-label="Steps">{flow.steps.map((s) => <Step key={s.name} flow={flow} step={s} />)}</ol>}
       {flow.actions.length > 0 && <Actions flow={flow} etag={etag} after={after} />}
       <section class="sec flow-history" aria-label="History">
         <h3>History</h3>
@@ -105,7 +130,7 @@ function Actions({ flow, etag, after }: { flow: Flow; etag: string | undefined; 
   const params = (key: string) => ({ path: { id: flow.id }, header: { 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) } });
   const retry = () => act({
     title: `Retry ${name}?`, button: 'Retry', done: { text: `Retrying ${name}` }, after,
-    text: `${flow.cause && step ? `The undo of ${step}` : step || 'The last transaction'} is tried again, with a new deadline. A participant that has already done the work does not repeat it.`,
+    text: flagged(flow) ? 'The service’s function Late is called for what has arrived. Without one, the flow stays flagged.' : `${flow.cause && step ? `The undo of ${step}` : step || 'The last transaction'} is tried again, with a new deadline. A participant that has already done the work does not repeat it.`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/flows/{id}/retry', { params: params(key), body: reason ? { reason } : {} })),
   });
   const decide = (path: 'undo' | 'skip-undo' | 'resolve', button: string, title: string, text: string, done: string) => () => act({
@@ -114,14 +139,17 @@ function Actions({ flow, etag, after }: { flow: Flow; etag: string | undefined; 
   });
   const undo = decide('undo', 'Undo flow', `Undo ${name}?`, 'Its steps are undone in reverse order, the current one included. This cannot be stopped.', `Undoing ${name}`);
   const skip = decide('skip-undo', 'Skip undo', `Skip undoing ${step}?`, 'The effects of the step remain unless you have undone them manually. The earlier steps are then undone.', `Skipped the undo of ${step}`);
-  const resolve = decide('resolve', 'Resolve flow', `Resolve ${name}?`, 'The flow is closed as it stands. Nothing more is sent, and the service runs neither Done nor Undone. Finish its work manually.', `Resolved ${name}`);
+  const resolving = flagged(flow)
+    ? 'The flag is cleared, and the flow is purged in time. Settle what it names first.'
+    : 'The flow is closed as it stands. Nothing more is sent, and the service runs neither Done nor Undone. Finish its work manually.';
+  const resolve = decide('resolve', 'Resolve flow', `Resolve ${name}?`, resolving, `Resolved ${name}`);
   const allows = (action: string) => flow.actions.includes(action);
   return (
     <div class="btns">
-      {allows('retry') && <ActButton main={flow.state === 'dead' || flow.overdue === true} icon="replay" permission="outbox:saga:replay" onClick={retry}>Retry</ActButton>}
+      {allows('retry') && <ActButton main={flow.state === 'dead' || flow.overdue === true || flow.steps.some((s) => s.request?.state === 'dead_letter')} icon="replay" permission="outbox:saga:replay" onClick={retry}>Retry</ActButton>}
       {allows('undo') && <ActButton permission="outbox:saga:undo" onClick={undo}>Undo flow…</ActButton>}
       {allows('skip') && <ActButton permission="outbox:saga:skip" onClick={skip}>Skip undo…</ActButton>}
-      {allows('resolve') && <ActButton permission="outbox:saga:skip" onClick={resolve}>Resolve…</ActButton>}
+      {allows('resolve') && <ActButton main={flagged(flow)} permission="outbox:saga:skip" onClick={resolve}>Resolve…</ActButton>}
     </div>
   );
 }

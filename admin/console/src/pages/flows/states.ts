@@ -6,6 +6,11 @@ export type Flow = Schemas['Flow'];
 
 const shapes: Record<string, Shape> = { running: 'running', undoing: 'failed', done: 'done', undone: 'skipped', dead: 'dead', resolved: 'skipped' };
 
+/** Whether a finished flow waits for an operator. */
+export function flagged(flow: Flow): boolean {
+  return Boolean(flow.problem) && ['done', 'undone', 'resolved'].includes(flow.state);
+}
+
 export function shapeOf(flow: Flow): Shape {
   return flow.overdue === true || (flow.problem && flow.state !== 'dead') ? 'failed' : (shapes[flow.state] ?? 'pending');
 }
@@ -17,6 +22,7 @@ export function waited(flow: Flow): string {
 
 /** A flow's state in a few words, for a list. */
 export function summary(flow: Flow): string {
+  if (flagged(flow)) return `flagged: ${flow.error ?? flow.state}`;
   const stuck = flow.overdue ? 'overdue, ' : flow.problem ? 'stalled, ' : '';
   switch (flow.state) {
     case 'running': return `${stuck}waiting ${waited(flow)} for ${flow.step ?? 'its last transaction'}`;
@@ -30,6 +36,7 @@ export function summary(flow: Flow): string {
 const entryShapes: Record<string, Shape> = {
   replied: 'done', arrived: 'done', kept: 'done', undo_replied: 'done', done: 'done', refused: 'failed', timed_out: 'failed', stalled: 'failed', dead: 'dead',
   duplicate: 'skipped', late: 'skipped', foreign: 'skipped', undone: 'skipped', resolved: 'skipped', awaiting: 'pending',
+  not_needed: 'skipped', sleeping: 'pending', no_return: 'done', late_call: 'done', flagged: 'failed', failover: 'failed', cancel: 'failed',
 };
 
 /** The sign of an entry in a flow's history. */

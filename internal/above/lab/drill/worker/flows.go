@@ -47,12 +47,13 @@ func flowsOf(pool *pgxpool.Pool) flow.Runner[flowData, pgx.Tx] {
 		return flow.Ask(r, func(f flowData) flowData { return f }).Within(stepDeadline).Undo(u).Apply(note)
 	}
 	flows := flow.New(outbox.New(pool), flow.Definition[flowData]{
-		Name: "drill-" + pool.Config().ConnConfig.Database, Retention: time.Second,
+		Name: "drill-" + pool.Config().ConnConfig.Database, Retention: time.Hour, // the drill ends it
 		Steps: []flow.Step[flowData]{
 			ask(reserve, release), ask(pay, refund), ask(book, unbook), flow.Await[flowData](shipped).Within(stepDeadline).Apply(note),
 		},
 	})
 	flows.Done, flows.Undone = endFlow, endFlow
+	flows.Late = func(context.Context, pgx.Tx, flow.Flow[flowData], flow.Late) error { return nil } // a parcel is no effect that the drill counts
 	return flows
 }
 

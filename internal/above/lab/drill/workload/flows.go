@@ -74,7 +74,7 @@ begin
 	elsif not first then
 		return;
 	elsif trouble = '` + Refuses + `' then
-		perform mesh.flow_barrier(key, 'compensate');
+		perform mesh.flow_answer(key, true);
 		answer := 'flow.refused';
 		payload := '{"reason": "the drill refuses"}';
 	else

@@ -1,17 +1,23 @@
 package flowstate
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strconv"
+	"strings"
 )
 
-// Allows returns nil if an operator may take the action now, and otherwise says why not.
+// Allows returns nil if the action may be taken now, and otherwise says why not.
 func (f *Flow) Allows(action string) error {
 	var why string
+	undoes := action == ActionUndo || action == ActionCancel
 	switch {
 	case action == ActionErase:
-	case action != ActionRetry && action != ActionUndo && action != ActionSkip && action != ActionResolve:
+	case action != ActionRetry && action != ActionSkip && action != ActionResolve && !undoes:
 		why = "there is no such action"
+	case f.Flagged() && action == ActionResolve:
+	case f.Flagged() && action == ActionRetry && f.Problem == LateAnswer && f.State != Resolved && !f.Erased:
 	case f.State.Finished():
 		why = "it is " + string(f.State)
 	case (action == ActionResolve || action == ActionSkip) && f.State != Dead:
@@ -19,8 +25,12 @@ func (f *Flow) Allows(action string) error {
 	case action == ActionResolve:
 	case f.Erased:
 		why = "its data was erased: resolve it"
-	case action == ActionUndo && f.Cause != nil:
+	case undoes && f.Cause != nil:
 		why = "it has already begun to undo"
+	case undoes && f.Ended != "":
+		why = "it is " + string(f.Ended)
+	case undoes && f.pastNoReturn():
+		why = "it is past its point of no return"
 	case action == ActionSkip && (f.Cause == nil || f.Current() < 0):
 		why = "it did not die of an undo"
 	case action == ActionRetry && f.Problem == UndoTooOld:
@@ -37,34 +47,51 @@ func (t *transition) act() {
 		t.erase()
 		return
 	}
-	step := t.Step()
+	step, i := t.Step(), t.Current()
 	t.log(Entry{Kind: t.m.Action, Step: step, Text: t.m.Reason, Actor: t.m.Actor})
-	t.State, t.Problem, t.Error, t.Attempts = Running, "", "", 0
-	if t.Cause != nil {
-		t.State = Undoing
+	if t.m.Action == ActionResolve {
+		t.resolve()
+		return
 	}
-	i := t.Current()
-	waits := i >= 0 && t.Steps[i].Status == StepWaiting
+	t.reopen()
 	switch {
-	case t.m.Action == ActionResolve:
-		t.finish(Resolved)
-	case t.m.Action == ActionUndo:
-		if waits {
-			t.Steps[i].Status = StepUnknown
-		}
-		t.turnBack(ActionUndo, step, t.m.Reason)
+	case t.m.Action == ActionUndo || t.m.Action == ActionCancel:
+		t.turnBack(t.m.Action, step, t.m.Reason)
 	case t.m.Action == ActionSkip:
 		t.Steps[i].Status = StepSkipped
 		t.advance()
-	case waits:
+	case i >= 0 && t.Steps[i].Status == StepRefused: // past the point of no return
+		t.askAnew(&t.Steps[i])
+	case i >= 0 && t.Steps[i].Status == StepWaiting:
 		t.ask(&t.Steps[i])
 	default:
 		t.advance()
 	}
 }
 
+// askAnew repeats a refused step. A request needs a new key, because the participant's barrier has closed the old one.
+func (t *transition) askAnew(s *Step) {
+	if number, err := strconv.Atoi(strings.TrimPrefix(s.Key, t.ID+"/")); err == nil {
+		s.Key = t.key(number + MaxSteps - 1)
+	}
+	s.StartedAt, s.Had = t.m.Now, nil
+	t.ask(s)
+}
+
+func (t *transition) resolve() {
+	if !t.State.Finished() {
+		t.State = cmp.Or(t.Ended, Resolved)
+		t.log(Entry{Kind: string(t.State)})
+	}
+	t.LooseEnds = nil
+	t.rest()
+}
+
 func (t *transition) erase() {
 	t.Data, t.Error, t.Erased = json.RawMessage("null"), "", true
+	for i := range t.LooseEnds {
+		t.LooseEnds[i].Answer.Payload = nil
+	}
 	for i := range t.Steps {
 		t.Steps[i].Request, t.Steps[i].Answer = nil, nil
 	}

@@ -12,10 +12,13 @@
 //	             ▼                operator's resolve              │
 //	           dead ──────────────────────────────────▶ resolved ─┘
 //
-// Every flow that is not dead has exactly one timer: a deadline, its next attempt, or its purge. A timer carries a
-// number, so one that fires after it was replaced changes nothing.
+// Every flow that is neither dead nor flagged has exactly one timer: a deadline, its next attempt, or its purge. A timer
+// carries a number, so one that fires after it was replaced changes nothing.
 //
-// A flow stalls if the process does not know its step, or if a function of the definition fails. It keeps what it has
+// A message that the flow's result does not account for, such as a parcel that leaves after the refund, is a [LooseEnd].
+// The flow deals with these when it ends, and opens again for one that comes later.
+//
+// A flow stalls if the process does not know its step or its data, or if a function fails. It keeps what it has
 // received, and tries again at its timer. After MaxAttempts it is dead.
 //
 // A flow stores the names of all its steps when it starts, and each request with its undo when it sends it. So a deploy

@@ -1,4 +1,4 @@
-package flowwatch
+package flowstore
 
 import (
 	"context"
@@ -9,8 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
 )
 
@@ -24,9 +23,13 @@ const (
 // The conditions of flows that need an operator.
 const (
 	Dead    = "dead"
-	Stalled = "stalled" // no process knows its step, or a function of its definition fails
+	Stalled = "stalled" // no process knows its step or its data, or a function of its definition fails
 	Overdue = "overdue" // its timer has not fired
+	Flagged = "flagged" // it has finished, and something has happened that its result does not account for
 )
+
+// InFailover selects the flows that were open in a failover. They need no operator unless they are flagged.
+const InFailover = "failover"
 
 // A Group is the flows of one definition that share a condition.
 type Group struct {
@@ -74,17 +77,10 @@ func (g Group) Brief() bool { return g.Condition == Stalled && g.Sample.Attempts
 
 // A Summary is the state of an outbox's flows.
 type Summary struct {
-	Counts  []flowstore.Count // of running, undoing and dead flows; each at most MaxCount
+	Counts  []Count // of running, undoing and dead flows; each at most MaxCount
 	Groups  []Group
-	Dropped []flowstore.Dropped
+	Dropped []Dropped
 }
-
-const definitions = `
-with recursive definitions (name) as (
-	select min(definition) from {{schema}}.flow
-	union all
-	select (select min(definition) from {{schema}}.flow where definition > name) from definitions where name is not null
-)`
 
 const countOpen = definitions + `
 select name, wanted, (select count(*) from (
@@ -95,7 +91,9 @@ const findGroups = definitions + `, found (condition, definition, id) as (
 	select 'dead', name, id from definitions, lateral (
 		select id from {{schema}}.flow where definition = name and state >= 'dead' and state <= 'dead' order by state, id limit $1) f
 	union all
-	(select 'stalled', definition, id from {{schema}}.flow where problem is not null and state <> 'dead' order by id limit $1)
+	(select 'stalled', definition, id from {{schema}}.flow where problem is not null and state in ('running', 'undoing') order by id limit $1)
+	union all
+	(select 'flagged', definition, id from {{schema}}.flow where problem is not null and state in ('done', 'undone', 'resolved') order by id limit $1)
 	union all
 	(select 'overdue', definition, id from {{schema}}.flow
 	where state in ('running', 'undoing') and due_at < now() - $2::interval order by due_at limit $1)
@@ -121,30 +119,29 @@ func scanFlow(row pgx.CollectableRow, before ...any) (f flowstate.Flow, err erro
 const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`
 
 // query runs one statement with plans that use indexes, whatever the table's statistics say.
-func query[T any](ctx context.Context, s flowstore.Store, scan pgx.RowToFunc[T], statement string, args ...any) (all []T, err error) {
+func query[T any](ctx context.Context, s Store, scan pgx.RowToFunc[T], statement string, args ...any) (all []T, err error) {
 	err = pgx.BeginTxFunc(ctx, s.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, useIndexes); err != nil {
 			return err
 		}
-		rows, err := tx.Query(ctx, s.Schema.SQL(statement), args...)
+		rows, err := tx.Query(ctx, s.schema().SQL(statement), args...)
 		if err == nil {
 			all, err = pgx.CollectRows(rows, scan)
 		}
 		return err
 	})
-	return all, flowstore.Explain("look for flows that need an operator", err)
+	return all, Explain("look for flows that need an operator", err)
 }
 
-// Read summarizes the flows. The summary is empty if the schema lacks their tables, or the user may not read them.
-// s.Schema must be set.
-func Read(ctx context.Context, s flowstore.Store) (sum Summary, err error) {
+// Summary summarizes the flows. The summary is empty if the schema lacks their tables, or the user may not read them.
+func (s Store) Summary(ctx context.Context) (sum Summary, err error) {
 	if ok, err := s.Readable(ctx); !ok {
 		return sum, err
 	}
 	if sum.Dropped, err = s.Dropped(ctx); err != nil {
 		return Summary{}, err
 	}
-	if sum.Counts, err = query(ctx, s, pgx.RowToStructByPos[flowstore.Count], countOpen, MaxCount); err != nil || len(sum.Counts) == 0 {
+	if sum.Counts, err = query(ctx, s, pgx.RowToStructByPos[Count], countOpen, MaxCount); err != nil || len(sum.Counts) == 0 {
 		return sum, err
 	}
 	sum.Groups, err = query(ctx, s, func(row pgx.CollectableRow) (g Group, err error) {
@@ -152,4 +149,11 @@ func Read(ctx context.Context, s flowstore.Store) (sum Summary, err error) {
 		return g, err
 	}, findGroups, MaxCount, OverdueAfter)
 	return sum, err
+}
+
+// A Count is the number of a definition's flows in one state.
+type Count struct {
+	Definition string
+	State      flowstate.State
+	Flows      int64
 }

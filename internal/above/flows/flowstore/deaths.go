@@ -1,4 +1,4 @@
-package flowwatch
+package flowstore
 
 import (
 	"context"
@@ -7,8 +7,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flowstore"
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 )
 
 const deathsPerPage = 500
@@ -20,7 +19,7 @@ order by died_at, f.id limit $3`
 
 // Deaths calls do for each dead flow that died at or after a time, rounded down to the second. It stops at the first
 // error. s must be readable.
-func Deaths(ctx context.Context, s flowstore.Store, from time.Time, do func(*flowstate.Flow) error) error {
+func (s Store) Deaths(ctx context.Context, from time.Time, do func(*flowstate.Flow) error) error {
 	since, id := from.Truncate(time.Second), uuid.Nil.String()
 	for {
 		page, err := query(ctx, s, func(row pgx.CollectableRow) (flowstate.Flow, error) { return scanFlow(row, &since) },

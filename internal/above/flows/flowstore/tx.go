@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/above/outboxaccess"
-	"jetmesh/internal/engine/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -103,18 +103,18 @@ func (tx Tx) LockID(ctx context.Context, id string) (Row, error) {
 
 func isUUID(id string) bool { return len(id) == 36 && uuid.Validate(id) == nil }
 
-// Now returns the database's time.
-func (tx Tx) Now(ctx context.Context) (time.Time, error) {
-	var now int64
-	err := anydriver.QueryRow(ctx, tx, `select `+nowMicros, nil, &now)
-	return time.UnixMicro(now).UTC(), Explain("read the time", err)
+// Now returns the database's time, and when the transaction began.
+func (tx Tx) Now(ctx context.Context) (now, began time.Time, err error) {
+	var micros [2]int64
+	err = anydriver.QueryRow(ctx, tx, `select `+nowMicros+`, (extract(epoch from now()) * 1000000)::bigint`, nil, &micros[0], &micros[1])
+	return time.UnixMicro(micros[0]).UTC(), time.UnixMicro(micros[1]).UTC(), Explain("read the time", err)
 }
 
 const insertFlow = `
-insert into {{schema}}.flow (id, state, step, problem, due_at, timer_id, data, progress, history, died_at, definition, aggregate_id, trace_id)
+insert into {{schema}}.flow (id, state, step, problem, due_at, timer_id, data, progress, history, died_at, since, definition, aggregate_id, trace_id)
 values ($1::uuid, $2, $3, nullif($4, ''), nullif($5, '')::timestamptz, nullif($6, '')::uuid, $7::text::json, $8::text::json, $9::text::json,
-	nullif($10, '')::timestamptz, $11, $12, $13)
-on conflict (aggregate_id, definition) do nothing`
+	nullif($10, '')::timestamptz, $11::text::timestamptz, $12, $13, $14)
+on conflict do nothing`
 
 const deleteFlow = `delete from {{schema}}.flow where id = $1::uuid`
 
@@ -137,9 +137,10 @@ func (tx Tx) Insert(ctx context.Context, r flowstate.Result) (inserted bool, err
 }
 
 const updateFlow = `
-with cancelled as (delete from {{schema}}.scheduled where id = nullif($11, '')::uuid and id is distinct from nullif($6, '')::uuid)
+with cancelled as (delete from {{schema}}.scheduled where id = nullif($12, '')::uuid and id is distinct from nullif($6, '')::uuid)
 update {{schema}}.flow set state = $2, step = $3, problem = nullif($4, ''), due_at = nullif($5, '')::timestamptz, timer_id = nullif($6, '')::uuid,
-	data = $7::text::json, progress = $8::text::json, history = $9::text::json, died_at = nullif($10, '')::timestamptz
+	data = $7::text::json, progress = $8::text::json, history = $9::text::json, died_at = nullif($10, '')::timestamptz,
+	since = $11::text::timestamptz
 where id = $1::uuid`
 
 // Save stores the result of flowstate.Next for a locked row.
@@ -166,11 +167,11 @@ type Timer struct {
 	Number int `json:"timer"`
 }
 
-// encode returns the events of a result, and the first ten arguments of insertFlow and updateFlow.
+// encode returns the events of a result, and the first eleven arguments of insertFlow and updateFlow.
 func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err error) {
 	f := &r.Flow
 	consumer := flowstate.Consumer(f.Definition)
-	if s := r.Send; s != nil {
+	for _, s := range r.Send {
 		headers := map[string]string{flowstate.HeaderKey: s.Key, flowstate.HeaderReplyTo: consumer, flowstate.HeaderOp: "forward",
 			flowstate.HeaderExpires: s.Expires.UTC().Format(time.RFC3339)}
 		if s.Undo {
@@ -197,7 +198,8 @@ func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err e
 	if err := errors.Join(err, err2); err != nil {
 		return nil, nil, fmt.Errorf("flow: encode flow %s: %w", f.ID, err)
 	}
-	return events, []any{f.ID, string(f.State), f.Step(), f.Problem, dueAt, timerID, string(f.Data), string(progress), string(history), diedAt}, nil
+	return events, []any{f.ID, string(f.State), f.Step(), f.Problem, dueAt, timerID, string(f.Data), string(progress), string(history), diedAt,
+		f.Since.UTC().Format(time.RFC3339Nano)}, nil
 }
 
 const countDropped = `
@@ -210,13 +212,22 @@ func (tx Tx) Drop(ctx context.Context, definition, eventType string) error {
 	return Explain("count an event without a flow", err)
 }
 
+// Keep schedules an awaited event that found no flow. It is due at once when the flow starts.
+func (tx Tx) Keep(ctx context.Context, definition string, kept mesh.Event) error {
+	if err := tx.Write(ctx, kept); err != nil {
+		return err
+	}
+	_, err := tx.Exec(ctx, tx.Schema.SQL(`select {{schema}}.flow_wake($1, $2, false)`), definition, kept.AggregateID)
+	return Explain("keep an event without a flow", err)
+}
+
 // Explain wraps an error of Postgres, and adds the remedy for a missing table, function or grant. nil stays nil.
 func Explain(doing string, err error) error {
 	if err == nil {
 		return nil
 	}
 	switch anydriver.SQLState(err) {
-	case "42P01", "42883", "3F000": // undefined_table, undefined_function, invalid_schema_name
+	case "42P01", "42703", "42883", "3F000": // an undefined table, column, function or schema
 		doing += " (run `jetmesh migrate up`)"
 	case "42501": // insufficient_privilege
 		doing += " (the database user lacks a grant that docs/security.md lists for flows)"

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/engine/flowstate"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -48,8 +48,43 @@ func (s Store) Get(ctx context.Context, id string) (Row, error) {
 type Filter struct {
 	Definition, AggregateID, TraceID string
 	States                           []flowstate.State // any of them
-	HasProblem                       bool              // stalled or dead
+	HasProblem                       bool              // stalled, dead or flagged
+	InFailover                       bool              // open in a failover
 	OverdueBy                        time.Duration     // running or undoing, with a timer that should have fired this long ago
+}
+
+// where returns the filter's conditions, whose arguments follow the given ones.
+func (f Filter) where(args ...any) (string, []any) {
+	where := "true"
+	and := func(condition string, arg any) {
+		args = append(args, arg)
+		where += fmt.Sprintf(" and "+condition, len(args))
+	}
+	for _, c := range [][2]string{{"definition", f.Definition}, {"aggregate_id", f.AggregateID}, {"trace_id", f.TraceID}} {
+		if c[1] != "" {
+			and(c[0]+" = $%d", strings.ReplaceAll(strings.ToValidUTF8(c[1], "\uFFFD"), "\x00", "\uFFFD"))
+		}
+	}
+	if len(f.States) > 0 {
+		and(`state = any($%d)`, stateNames(f.States))
+	}
+	if f.HasProblem {
+		where += ` and problem is not null`
+	}
+	if f.InFailover {
+		where += ` and failover_at is not null`
+	}
+	if f.OverdueBy > 0 {
+		and(`state in ('running', 'undoing') and due_at < now() - $%d::interval`, f.OverdueBy)
+	}
+	return where, args
+}
+
+func checkLimit(limit int) error {
+	if limit < 1 || limit > 1000 {
+		return &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and 1000, not %d", limit)}
+	}
+	return nil
 }
 
 // definitions lists the definitions that have flows, with one probe of the index for each.
@@ -63,34 +98,21 @@ with recursive definitions (name) as (
 // List reads a page of flows, newest first, without Data and History. limit is 1 to 1000. Pass "" as cursor for the
 // first page, then the returned next, which is "" on the last page.
 func (s Store) List(ctx context.Context, f Filter, limit int, cursor string) (page []Row, next string, err error) {
-	if limit < 1 || limit > 1000 {
-		return nil, "", &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and 1000, not %d", limit)}
+	if err := checkLimit(limit); err != nil {
+		return nil, "", err
 	}
 	if cursor = cmp.Or(cursor, uuid.Max.String()); !isUUID(cursor) {
-		return nil, "", &mesh.FieldError{Field: "cursor", Reason: "is not from a page of flows"}
+		return nil, "", errCursor
 	}
-	if len(f.States) == 0 {
-		f.States = flowstate.States()
+	states := f.States
+	if f.States = nil; len(states) == 0 {
+		states = flowstate.States()
 	}
-	where, args := `id < $2::uuid`, []any{limit + 1, cursor, stateNames(f.States)}
-	and := func(condition string, arg any) {
-		args = append(args, arg)
-		where += fmt.Sprintf(" and "+condition, len(args))
-	}
-	for _, c := range [][2]string{{"definition", f.Definition}, {"aggregate_id", f.AggregateID}, {"trace_id", f.TraceID}} {
-		if c[1] != "" {
-			and(c[0]+" = $%d", strings.ReplaceAll(strings.ToValidUTF8(c[1], "\uFFFD"), "\x00", "\uFFFD"))
-		}
-	}
-	if f.HasProblem {
-		where += ` and problem is not null`
-	}
-	if f.OverdueBy > 0 {
-		and(`state in ('running', 'undoing') and due_at < now() - $%d::interval`, f.OverdueBy)
-	}
+	where, args := f.where(limit+1, cursor, stateNames(states))
+	where += ` and id < $2::uuid`
 	// "offset 0" keeps the planner from walking the primary key in search of a few rows.
 	ids := `select id from (select id from {{schema}}.flow where state = any($3) and ` + where + ` offset 0) few order by id desc limit $1`
-	if f.AggregateID == "" && f.TraceID == "" && !f.HasProblem && f.OverdueBy <= 0 {
+	if f.AggregateID == "" && f.TraceID == "" && !f.HasProblem && f.OverdueBy <= 0 && !f.InFailover {
 		// Only the index flow_state has this order, and the range on state keeps the planner from reducing it to id.
 		ids = definitions + ` select id from definitions, (select distinct unnest($3::text[])) s (wanted), lateral (
 			select id from {{schema}}.flow where definition = name and state >= wanted and state <= wanted and ` + where + `
@@ -119,30 +141,6 @@ func stateNames(states []flowstate.State) (names []string) {
 	return names
 }
 
-// A Count is the number of a definition's flows in one state.
-type Count struct {
-	Definition string
-	State      flowstate.State
-	Flows      int64
-}
-
-// As in List, the range and the order make each count read the index flow_state, instead of scanning for a rare state.
-const countFlows = definitions + `
-select name, wanted, (select count(*) from (
-	select from {{schema}}.flow where definition = name and state >= wanted and state <= wanted order by state, id limit $2) f)
-from definitions, unnest($1::text[]) s (wanted) where name is not null order by name, wanted`
-
-// Counts returns a count for each state of each definition that has flows. It stops each count at atMost.
-func (s Store) Counts(ctx context.Context, atMost int) (counts []Count, err error) {
-	err = s.db().Query(ctx, s.schema().SQL(countFlows), []any{stateNames(flowstate.States()), atMost}, func(scan anydriver.Scanner) error {
-		var c Count
-		err := scan(&c.Definition, &c.State, &c.Flows)
-		counts = append(counts, c)
-		return err
-	})
-	return counts, Explain("count flows", err)
-}
-
 // Dropped counts the events of one type that found no flow.
 type Dropped struct {
 	Definition, EventType string
@@ -167,7 +165,8 @@ func (s Store) Dropped(ctx context.Context) (all []Dropped, err error) {
 type Action struct {
 	Name          string // an Action constant of flowstate
 	Actor, Reason string
-	IfVersion     int // if not 0, the flow must have this Version
+	IfVersion     int  // if not 0, the flow must have this Version
+	Resent        bool // of a retry: the caller sends the request or undo again itself
 }
 
 // ErrChanged is returned if a flow does not have the version that an action names.
@@ -200,7 +199,7 @@ func (s Store) Act(ctx context.Context, id string, a Action) (changed Row, err e
 		if err := row.Allows(a.Name); err != nil {
 			return &StateError{err.Error()}
 		}
-		result := flowstate.Next(nil, row.Flow, flowstate.Message{Now: row.Now, Action: a.Name, Actor: a.Actor, Reason: a.Reason})
+		result := flowstate.Next(nil, row.Flow, flowstate.Message{Now: row.Now, Action: a.Name, Actor: a.Actor, Reason: a.Reason, Resent: a.Resent})
 		if err := tx.Save(ctx, row, result); err != nil {
 			return err
 		}

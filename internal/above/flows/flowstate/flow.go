@@ -2,6 +2,7 @@ package flowstate
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -25,18 +26,27 @@ func States() []State { return []State{Running, Undoing, Done, Undone, Dead, Res
 // Finished reports whether only the purge is left.
 func (s State) Finished() bool { return s == Done || s == Undone || s == Resolved }
 
-// Problems say why a flow is stalled or dead. A flow with one of the first two stalls before it is dead.
+// Problems say why a flow is stalled, dead or flagged. A flow with one of the first three stalls before it is dead.
 const (
 	UnknownStep  = "unknown_step"   // no process knows the step
-	CodeFailed   = "code_failed"    // Done, Undone, Apply or the function that makes a request fails
+	CodeFailed   = "code_failed"    // a function of the definition or its runner fails
+	DataChanged  = "data_changed"   // the stored data has other fields than the definition's type
 	UndoTimedOut = "undo_timed_out" // an undo got no reply
 	UndoRefused  = "undo_refused"
 	UndoTooOld   = "undo_too_old" // the participant's barrier may have forgotten the request
+	PastNoReturn = "no_return"    // a step after the point of no return was refused or timed out
 	Erased       = "erased"       // the data of an unfinished flow was erased
+
+	LateAnswer = "late_answer" // an event or a success came after the flow had given up on it
+	Mismatch   = "mismatch"    // a participant's books differ from the flow's
 )
 
 // A Flow is one row of the table flow.
 type Flow struct {
+	// Format is 1 once the flow needs a release after 0.3. It must be the first stored field: a trigger looks for it, and
+	// refuses the changes of programs that drop it.
+	Format int `json:"format,omitempty"`
+
 	ID          string          `json:"-"` // a UUID
 	Definition  string          `json:"-"`
 	AggregateID string          `json:"-"` // the id that the application gave to Start
@@ -55,10 +65,17 @@ type Flow struct {
 	Omitted       int    `json:"omitted,omitempty"`  // entries that History lacks
 	Erased        bool   `json:"erased,omitempty"`
 
+	// Blank lists the fields that Data lacks because they were empty. It is nil if release 0.3 stored the flow last.
+	Blank     []string   `json:"blank,omitzero"`
+	Seen      []string   `json:"seen,omitempty"` // the published events that have counted, which a rebuild sends again
+	LooseEnds []LooseEnd `json:"looseEnds,omitempty"`
+	Ended     State      `json:"ended,omitempty"` // set while a finished flow is open again: how it had ended
+
 	Timer     int       `json:"timer"`          // the number of the timer that counts
 	DueAt     time.Time `json:"dueAt,omitzero"` // when that timer fires; zero for a dead flow
 	StartedAt time.Time `json:"startedAt"`
-	Since     time.Time `json:"since"` // when the flow began to wait for its step or undo, died, or finished
+	BeganAt   time.Time `json:"beganAt,omitzero"` // when the transaction of Start began
+	Since     time.Time `json:"since"`            // when the flow began to wait for its step or undo, died, or finished
 
 	Retention        time.Duration `json:"retention"`
 	BarrierRetention time.Duration `json:"barrierRetention"`
@@ -66,7 +83,7 @@ type Flow struct {
 
 // A Cause says why a flow is undone.
 type Cause struct {
-	Kind   string `json:"kind"` // EntryRefused, EntryTimedOut, or ActionUndo
+	Kind   string `json:"kind"` // EntryRefused, EntryTimedOut, ActionUndo or ActionCancel
 	Step   string `json:"step,omitempty"`
 	Reason string `json:"reason,omitempty"`
 }
@@ -89,21 +106,45 @@ const (
 
 // A Step is a step of one flow. The fields from StartedAt on are set when it begins.
 type Step struct {
-	Name   string  `json:"name"`
-	Awaits string  `json:"awaits,omitempty"` // the awaited event type; empty for a request
-	Status Status  `json:"status"`
-	Answer *Answer `json:"answer,omitempty"` // kept until it is applied
+	Name   string   `json:"name"`
+	Kind   string   `json:"kind,omitempty"`   // KindSleep or KindNoReturn; empty for a request or an awaited event
+	Awaits string   `json:"awaits,omitempty"` // the awaited event type
+	Or     []string `json:"or,omitempty"`     // further types, of which any will do
+	Of     []string `json:"of,omitempty"`     // the aggregate type for each of these types; "" for any
+	Status Status   `json:"status"`
+	Answer *Answer  `json:"answer,omitempty"` // kept until it is applied
 
 	StartedAt time.Time       `json:"startedAt,omitzero"`
+	NotNeeded bool            `json:"notNeeded,omitempty"` // its condition was false, so it is done without an effect
 	Within    time.Duration   `json:"within,omitempty"`
-	Key       string          `json:"key,omitempty"` // a saga.Key
+	Until     time.Time       `json:"until,omitzero"` // the first deadline, if it came from the data
+	Key       string          `json:"key,omitempty"`  // a saga.Key
 	To        Address         `json:"to,omitzero"`
 	Request   json.RawMessage `json:"request,omitempty"` // the payload of the request and of its undo
 	Undo      Undo            `json:"undo,omitzero"`
+	Rechecked bool            `json:"rechecked,omitempty"` // its undo was sent again after a failover
+	Had       []string        `json:"had,omitempty"`       // the types of the messages that have counted for it, late ones too
 }
+
+// The kinds of steps that neither ask nor await.
+const (
+	KindSleep    = "sleep"
+	KindNoReturn = "no_return"
+)
+
+// Events returns the event types that the step awaits.
+func (s *Step) Events() []string {
+	if s.Awaits == "" {
+		return nil
+	}
+	return append([]string{s.Awaits}, s.Or...)
+}
+
+func (s *Step) asks() bool { return s.Awaits == "" && s.Kind == "" }
 
 // An Answer is the payload of a reply or of an awaited event.
 type Answer struct {
+	Type        string `json:"type,omitempty"` // empty if release 0.3 stored it
 	ContentType string `json:"contentType,omitempty"`
 	Payload     []byte `json:"payload,omitempty"`
 }
@@ -149,6 +190,14 @@ func (f *Flow) Step() string {
 	return ""
 }
 
+// Flagged reports whether the flow has finished with loose ends, and waits for an operator.
+func (f *Flow) Flagged() bool { return f.State.Finished() && f.Problem != "" }
+
+// pastNoReturn reports whether the flow can no longer be undone.
+func (f *Flow) pastNoReturn() bool {
+	return slices.ContainsFunc(f.Steps, func(s Step) bool { return s.Kind == KindNoReturn && s.Status == StepDone })
+}
+
 func (f *Flow) key(i int) string { return f.ID + "/" + strconv.Itoa(i+1) }
 
 // An Entry is a line of a flow's history.
@@ -161,7 +210,7 @@ type Entry struct {
 	Actor   string    `json:"actor,omitempty"`   // the operator
 }
 
-// The kinds of entries. The last three record messages that changed nothing.
+// The kinds of entries. The last three record messages that did not move the flow.
 const (
 	EntryStarted   = "started"
 	EntryAsked     = "asked"
@@ -175,6 +224,12 @@ const (
 	EntryUndoDone  = "undo_replied"
 	EntryStalled   = "stalled"
 	EntryErased    = "erased"
+	EntryNotNeeded = "not_needed"
+	EntrySleeping  = "sleeping"
+	EntryNoReturn  = "no_return"
+	EntryLateCall  = "late_call" // the runner's Late has dealt with a loose end
+	EntryFlagged   = "flagged"
+	EntryFailover  = "failover"
 	EntryDuplicate = "duplicate"
 	EntryLate      = "late"
 	EntryForeign   = "foreign"

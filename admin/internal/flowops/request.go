@@ -1,0 +1,71 @@
+package flowops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/render"
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/outbox"
+)
+
+// request returns the latest event that the flow has sent for its current step, or nil.
+func (s *Handlers) request(ctx context.Context, f *flowstate.Flow) (*outbox.Row, error) {
+	i := f.Current()
+	if i < 0 || f.State.Finished() || f.Steps[i].Key == "" {
+		return nil, nil
+	}
+	step, to := f.Steps[i], f.Steps[i].To
+	switch step.Status {
+	case flowstate.StepWaiting:
+	case flowstate.StepUndoing:
+		to = step.Undo.To
+	default:
+		return nil, nil
+	}
+	page, err := s.Schema.List(ctx, s.DB, outbox.Filter{AggregateID: f.AggregateID, Consumer: to.Consumer, Type: to.Type}, outbox.MaxLimit, "")
+	if err != nil {
+		return nil, fmt.Errorf("find the flow's request: %w", err)
+	}
+	for i := range page.Items {
+		if page.Items[i].Headers[flowstate.HeaderKey] == step.Key {
+			return &page.Items[i], nil
+		}
+	}
+	return nil, nil
+}
+
+func requestOf(r *outbox.Row) *client.FlowRequest {
+	q := &client.FlowRequest{EventId: r.ID}
+	switch {
+	case r.Status == outbox.StatusDispatched:
+		q.State, q.Advice = "handled", "Consumer "+r.Consumer+" has it, and its answer has not arrived. If the answer was lost, retry the flow."
+		return q
+	case r.Status == outbox.StatusSkipped:
+		q.State, q.Advice = "skipped", "Retry the flow to send it again."
+	case r.Status != outbox.StatusFailed:
+		q.State, q.Advice = "waiting", "Check that a relay runs, and a handler of consumer "+r.Consumer+"."
+	case r.NextRetryAt != nil:
+		q.State, q.Advice = "retrying", "Fix the handler of consumer "+r.Consumer+". The event is tried again by itself."
+	default:
+		q.State, q.Advice = "dead_letter", "Fix the handler of consumer "+r.Consumer+", then retry the flow, which replays the event."
+	}
+	q.Error, _ = render.SplitStack(r.ErrorMessage)
+	return q
+}
+
+// replayRequest replays the flow's request or undo if it has failed, because a new one would leave it a dead letter.
+func (s *Handlers) replayRequest(ctx context.Context, f *flowstate.Flow, a flowstore.Action) (replayed bool, err error) {
+	sent, err := s.request(ctx, f)
+	if sent == nil || sent.Status != outbox.StatusFailed {
+		return false, err
+	}
+	_, err = s.Operator.Replay(ctx, sent.ID, outbox.Action{By: a.Actor, Reason: a.Reason})
+	if errors.As(err, new(*outbox.StateError)) { // it has been settled meanwhile, or has no owner
+		return false, nil
+	}
+	return err == nil, err
+}

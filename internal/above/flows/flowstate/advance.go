@@ -1,0 +1,244 @@
+package flowstate
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// advance moves the flow on until it waits, stalls or ends.
+func (t *transition) advance() {
+	for {
+		switch i := t.Current(); {
+		case t.m.Failure != "":
+			t.stall(CodeFailed, t.m.Failure)
+		case i >= 0 && t.Cause != nil:
+			t.askUndo(&t.Steps[i])
+		case i < 0 && t.undoAgain():
+			continue
+		case t.def == nil, i < 0 && t.starting: // only the flows' handler calls Done and Undone
+			t.Since = t.m.Now
+			t.setTimer(0)
+		case !t.readData():
+		case i < 0:
+			t.end()
+		case t.runStep(i):
+			continue
+		}
+		return
+	}
+}
+
+// readData stalls the flow unless its data fits the definition's type.
+func (t *transition) readData() bool {
+	if t.read || t.def.Read == nil {
+		return true
+	}
+	data, blank, err := t.def.Read(t.Data, t.Blank)
+	if err != nil {
+		t.stall(DataChanged, err.Error())
+		return false
+	}
+	if string(data) != string(t.Data) {
+		t.Format = 1
+	}
+	t.Data, t.Blank, t.read = data, blank, true
+	return true
+}
+
+func (t *transition) noteBlank() {
+	if t.def.Blank != nil {
+		t.Blank = t.def.Blank(t.Data, t.Blank)
+	}
+}
+
+// runStep begins a step or applies its answer, and reports whether the step is done.
+func (t *transition) runStep(i int) (done bool) {
+	s := &t.Steps[i]
+	if s.Kind == KindNoReturn {
+		s.Status = StepDone
+		t.log(Entry{Kind: EntryNoReturn, Step: s.Name})
+		return true
+	}
+	def := t.def.find(s)
+	if def == nil || s.Answer != nil && s.Awaits != "" && def.event(s.answerType()) == nil {
+		t.stall(UnknownStep, fmt.Sprintf("definition %s has no step %s: run a process that has it, or undo the flow", t.Definition, s.Name))
+		return false
+	}
+	needed, err := true, error(nil)
+	if def.If != nil && s.Status == StepPending {
+		needed, err = def.If(t.Data)
+	}
+	switch {
+	case err != nil:
+	case !needed:
+		t.passOver(i)
+		return true
+	case s.Answer != nil:
+		done, err = t.apply(s, def)
+	default:
+		err = t.beginStep(i, def)
+	}
+	if err != nil {
+		t.stall(CodeFailed, fmt.Sprintf("step %s: %v", s.Name, err))
+	}
+	return done
+}
+
+func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits) }
+
+// passOver ends a step that is not needed. An event that it has kept goes to the next step that awaits it.
+func (t *transition) passOver(i int) {
+	s := &t.Steps[i]
+	for j := i + 1; j < len(t.Steps) && s.Answer != nil; j++ {
+		if next := &t.Steps[j]; slices.Contains(next.Events(), s.answerType()) {
+			next.Answer, next.Had, s.Answer = s.Answer, []string{s.answerType()}, next.Answer
+		}
+	}
+	s.Status, s.NotNeeded, s.Answer = StepDone, true, nil
+	t.log(Entry{Kind: EntryNotNeeded, Step: s.Name})
+}
+
+func (t *transition) apply(s *Step, def *StepDefinition) (done bool, err error) {
+	apply, refuses, reason := def.Apply, false, ""
+	if e := def.event(s.answerType()); e != nil {
+		if apply = e.Apply; e.Refuses != nil {
+			refuses, reason, err = e.Refuses(t.Data, *s.Answer)
+		}
+	}
+	data := t.Data
+	if err == nil && apply != nil {
+		data, err = apply(data, *s.Answer)
+	}
+	if err != nil {
+		return false, err
+	}
+	if t.Data, s.Status, s.Answer, t.Attempts = data, StepDone, nil, 0; apply != nil {
+		t.noteBlank()
+	}
+	if refuses {
+		t.refuse(s, reason, "")
+	}
+	return !refuses, nil
+}
+
+func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
+	s := &t.Steps[i]
+	if def.Until != nil {
+		if s.Until, err = def.Until(t.Data); err != nil {
+			return err
+		}
+		if s.Until.After(t.m.Now.AddDate(10, 0, 0)) {
+			s.Until = time.Time{}
+			return errors.New("the function of Until must return a time within 10 years")
+		}
+		if !s.Until.IsZero() {
+			s.Until = slices.MaxFunc([]time.Time{s.Until, t.m.Now}, time.Time.Compare).UTC()
+		}
+	}
+	s.StartedAt, s.Within = t.m.Now, def.Within
+	if s.asks() && s.Until.Equal(t.m.Now) && !t.pastNoReturn() { // the request would only be undone again
+		t.timeOut(s)
+		return nil
+	}
+	if s.asks() {
+		if s.Request, err = def.Request(t.Data); err != nil {
+			return err
+		}
+		s.Key, s.To, s.Undo = t.key(i), def.To, def.Undo
+	}
+	t.ask(s)
+	return nil
+}
+
+// ask waits for a step, and sends its request.
+func (t *transition) ask(s *Step) {
+	kind, within := EntryAwaiting, s.Within
+	switch {
+	case s.Kind == KindSleep: // a retry does not change when it ends
+		kind, within = EntrySleeping, max(cmp.Or(s.Until, s.StartedAt.Add(s.Within)).Sub(t.m.Now), 0)
+	case !s.Until.Before(t.m.Now):
+		within = s.Until.Sub(t.m.Now)
+	}
+	if s.asks() {
+		kind = EntryAsked
+		t.sendFor(s, false)
+	}
+	s.Status = StepWaiting
+	t.log(Entry{Kind: kind, Step: s.Name})
+	t.wait(within)
+}
+
+func (t *transition) sendFor(s *Step, undo bool) {
+	to := s.To
+	if undo {
+		to = s.Undo.To
+	}
+	if !t.m.Resent {
+		t.send = append(t.send, Send{To: to, Key: s.Key, Undo: undo, Payload: s.Request, Expires: s.StartedAt.Add(t.BarrierRetention)})
+	}
+}
+
+func (t *transition) timeOut(s *Step) {
+	reason := fmt.Sprintf("no answer within %s", s.Within)
+	if !s.Until.IsZero() {
+		reason = "no answer by " + s.Until.Format(time.RFC3339)
+	}
+	t.log(Entry{Kind: EntryTimedOut, Step: s.Name})
+	if t.pastNoReturn() { // the step still waits, so its answer revives the flow
+		t.die(PastNoReturn, fmt.Sprintf("step %s got %s, and the flow is past its point of no return", s.Name, reason))
+		return
+	}
+	s.Status = StepUnknown
+	t.turnBack(EntryTimedOut, s.Name, reason)
+}
+
+func (t *transition) refuse(s *Step, reason, eventID string) {
+	s.Status = StepRefused
+	t.log(Entry{Kind: EntryRefused, Step: s.Name, Text: reason, EventID: eventID})
+	if t.pastNoReturn() {
+		t.die(PastNoReturn, fmt.Sprintf("step %s was refused after the point of no return: %s", s.Name, reason))
+		return
+	}
+	t.turnBack(EntryRefused, s.Name, reason)
+}
+
+// turnBack begins to undo the flow.
+func (t *transition) turnBack(kind, step, reason string) {
+	t.State, t.Cause = Undoing, &Cause{Kind: kind, Step: step, Reason: clean(reason)}
+	t.Problem, t.Error, t.Attempts = "", "", 0
+	for i := range t.Steps {
+		s := &t.Steps[i]
+		if s.Status == StepWaiting {
+			s.Status = StepUnknown
+		}
+		if s.Awaits != "" && s.Answer != nil { // it has happened, and the flow will not get to it
+			answer := *s.Answer
+			answer.Type, s.Answer = s.answerType(), nil
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: answer})
+		}
+	}
+	t.advance()
+}
+
+func (t *transition) askUndo(s *Step) {
+	if t.dieIfTooOld(s) {
+		return
+	}
+	s.Status = StepUndoing
+	t.sendFor(s, true)
+	t.log(Entry{Kind: EntryUndoAsked, Step: s.Name})
+	t.wait(s.Undo.Within)
+}
+
+func (t *transition) tooOld(s *Step) bool { return t.m.Now.Sub(s.StartedAt) >= t.BarrierRetention }
+
+func (t *transition) dieIfTooOld(s *Step) bool {
+	if t.tooOld(s) {
+		t.die(UndoTooOld, fmt.Sprintf("step %s is older than the barrier's retention of %s, so consumer %s may have forgotten it: undo it by hand",
+			s.Name, t.BarrierRetention, s.To.Consumer))
+	}
+	return t.tooOld(s)
+}

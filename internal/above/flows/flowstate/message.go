@@ -1,0 +1,174 @@
+package flowstate
+
+import (
+	"encoding/json"
+	"slices"
+	"time"
+)
+
+// The types of the events for a flow's consumer, and the headers of requests. Participants in other languages depend on
+// them.
+const (
+	TypeReplied = "flow.replied"
+	TypeRefused = "flow.refused"
+	TypeUndone  = "flow.undone"
+	// TypeUndoRefused differs from TypeRefused, because a late refusal of the request has the same key.
+	TypeUndoRefused = "flow.undo-refused"
+	TypeTimer       = "flow.timer"
+	TypeKept        = "flow.kept"     // an awaited event that found no flow, on its second and last try
+	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
+
+	HeaderKey     = "flow-key" // also in replies
+	HeaderOp      = "flow-op"
+	HeaderReplyTo = "flow-reply-to"
+	HeaderExpires = "flow-expires"
+	HeaderRepeat  = "flow-repeat" // marks an answer that tells of no new effect
+)
+
+// Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
+func Consumer(definition string) string { return "flow-" + definition }
+
+// MaxSteps is the most steps of a definition.
+const MaxSteps = 100
+
+// A Definition is what the transitions need of a flow.Definition. Its functions must be pure.
+type Definition struct {
+	Name, AggregateType         string
+	Steps                       []StepDefinition
+	MaxAttempts                 int
+	Retention, BarrierRetention time.Duration
+	// Read returns the data in the form of the definition's type, and its blank fields. It fails if a field may have
+	// been renamed. It is optional.
+	Read     func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)
+	Blank    func(data json.RawMessage, known []string) []string // adds the fields that the type has left out; optional
+	Converts bool                                                // Read can convert old data
+	HasLate  bool                                                // the runner has a function for loose ends
+}
+
+// A StepDefinition has either Events, or To and Request, or a Kind. All other functions are optional.
+type StepDefinition struct {
+	Name    string
+	Kind    string
+	Events  []EventDefinition
+	To      Address
+	Undo    Undo
+	Within  time.Duration
+	If      func(data json.RawMessage) (bool, error)
+	Until   func(data json.RawMessage) (time.Time, error) // replaces Within, unless it is zero
+	Request func(data json.RawMessage) (json.RawMessage, error)
+	Apply   func(data json.RawMessage, a Answer) (json.RawMessage, error) // of the reply
+}
+
+// An EventDefinition is one of the events that a step awaits.
+type EventDefinition struct {
+	Type, AggregateType string // the latter is optional
+	Refuses             func(data json.RawMessage, a Answer) (refuses bool, reason string, err error)
+	Apply               func(data json.RawMessage, a Answer) (json.RawMessage, error)
+}
+
+// stored returns the step as a new flow keeps it.
+func (d *StepDefinition) stored() Step {
+	s := Step{Name: d.Name, Kind: d.Kind, Status: StepPending}
+	for i, e := range d.Events {
+		if s.Of = append(s.Of, e.AggregateType); i == 0 {
+			s.Awaits = e.Type
+		} else {
+			s.Or = append(s.Or, e.Type)
+		}
+	}
+	return s
+}
+
+// event returns the definition of an awaited type, or nil.
+func (d *StepDefinition) event(eventType string) *EventDefinition {
+	if i := slices.IndexFunc(d.Events, func(e EventDefinition) bool { return e.Type == eventType }); i >= 0 {
+		return &d.Events[i]
+	}
+	return nil
+}
+
+// needsFormat reports whether release 0.3 would run the definition's flows wrongly.
+func (d *Definition) needsFormat() bool {
+	return d.Converts || slices.ContainsFunc(d.Steps, func(s StepDefinition) bool {
+		return s.Kind != "" || s.If != nil || s.Until != nil || len(s.Events) > 1 || len(s.Events) == 1 && s.Events[0].Refuses != nil
+	})
+}
+
+// Concerns reports whether a published event may be for the definition's flows.
+func (d *Definition) Concerns(eventType, aggregateType string) bool {
+	known := false
+	for i := range d.Steps {
+		if e := d.Steps[i].event(eventType); e != nil {
+			if known = true; e.AggregateType == "" || e.AggregateType == aggregateType {
+				return true
+			}
+		}
+	}
+	return !known // another version may await it
+}
+
+// find returns the definition of a stored step, or nil.
+func (d *Definition) find(s *Step) *StepDefinition {
+	for i := range d.Steps {
+		if found := &d.Steps[i]; found.Name == s.Name && found.Kind == s.Kind &&
+			(len(found.Events) == 0 && s.Awaits == "" || found.event(s.Awaits) != nil) {
+			return found
+		}
+	}
+	return nil
+}
+
+// An operator's actions; see [Flow.Allows].
+const (
+	ActionRetry   = "retry"   // send the request or undo again with a new deadline, or repeat what failed
+	ActionUndo    = "undo"    // undo all steps, the current one included
+	ActionSkip    = "skip"    // pass over the undo of which the flow died, and undo the earlier steps
+	ActionResolve = "resolve" // close a dead flow, or clear a flag; nothing more is sent or called
+	ActionCancel  = "cancel"  // ActionUndo, by the service
+	// ActionErase deletes the data, payloads and texts. An unfinished flow becomes dead, and can only be resolved.
+	ActionErase = "erase"
+)
+
+// A Message is an event for a flow, or an operator's action.
+type Message struct {
+	Now     time.Time // by the database's clock
+	Type    string    // a Type constant or an awaited event type; empty for an action
+	EventID string
+	Key     string // of a reply
+	Answer  Answer
+	Timer   int
+	Repeat  bool // see HeaderRepeat
+
+	// Of an awaited event. CommittedBy is the latest time at which it can have committed, by the clock of Now.
+	AggregateType, PublishedID string
+	CommittedBy                time.Time
+
+	Action string
+	Actor  string
+	Reason string // of an action or a refusal
+	Resent bool   // of a retry: the caller sends the request or undo again itself
+
+	// Failure is why the result of this same message could not be committed. The flow then takes the message, but
+	// stalls before it sends or calls anything.
+	Failure string
+}
+
+// A Result is what one transaction must do. If Flow.Timer has changed, it also cancels the old timer, and schedules the
+// new one for Flow.DueAt unless that is zero.
+type Result struct {
+	Flow    Flow
+	Changed bool       // store Flow
+	Purge   bool       // delete the row
+	Call    State      // Done or Undone: call the definition's function of that name
+	Late    []LooseEnd // then call the runner's Late for each
+	Send    []Send
+}
+
+// A Send is a request or an undo.
+type Send struct {
+	To      Address
+	Key     string
+	Undo    bool
+	Payload json.RawMessage
+	Expires time.Time // after this time a participant must ignore the request, and may forget its key
+}

@@ -1,0 +1,143 @@
+package shape
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// FlowData is the Type of the [Reader] that stands for a flow's stored data.
+const FlowData = "flow.data"
+
+// A Drift is how a stored value differs from the type that reads it. Fields are named as in [Field].
+type Drift struct {
+	Unknown []string // stored and not empty, but not in the type
+	Missing []string // in the type, but not stored
+	// optional has the missing fields that the type itself leaves out when they are empty.
+	optional []string
+}
+
+// DriftOf compares a stored value with a reader's shape.
+func DriftOf(s Shape, stored []byte) (d Drift) {
+	if v, ok := parse(stored); ok && !s.IsZero() {
+		d.value(s, v, s.root, "")
+	}
+	slices.Sort(d.Unknown)
+	slices.Sort(d.Missing)
+	return d
+}
+
+func (d *Drift) value(s Shape, v any, n *node, path string) {
+	if n, _ = s.resolve(n); n.Opaque != "" {
+		return
+	}
+	switch v := v.(type) {
+	case []any:
+		for _, item := range v {
+			d.value(s, item, n.Items, path+"[]")
+		}
+	case map[string]any:
+		if n.Type.name == object {
+			d.object(s, v, n, path)
+		}
+	}
+}
+
+func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
+	add := func(to *[]string, name string) {
+		if at := join(path, name); len(*to) < maxDrift && !slices.Contains(*to, at) {
+			*to = append(*to, at)
+		}
+	}
+	present := map[string]bool{}
+	for key, value := range v {
+		if n.Values != nil {
+			d.value(s, value, n.Values, join(path, "*"))
+			continue
+		}
+		names := n.fieldsFor(key)
+		for _, name := range names {
+			present[name] = true
+			d.value(s, value, n.Properties[name], join(path, name))
+		}
+		if len(names) == 0 && !isEmpty(value) {
+			if !fieldName.MatchString(key) {
+				key = "*"
+			}
+			add(&d.Unknown, key)
+		}
+	}
+	for name := range n.Properties {
+		if !present[name] {
+			if add(&d.Missing, name); !n.requires(name) {
+				add(&d.optional, name)
+			}
+		}
+	}
+}
+
+const maxDrift = 1000 // a recursive type has as many paths as its values have nodes
+
+func isEmpty(v any) bool {
+	switch v := v.(type) {
+	case json.Number:
+		f, err := v.Float64()
+		return f == 0 && err == nil
+	case []any:
+		return len(v) == 0
+	case map[string]any:
+		for _, field := range v {
+			if !isEmpty(field) {
+				return false
+			}
+		}
+		return true
+	}
+	return v == nil || v == "" || v == false || v == "0001-01-01T00:00:00Z"
+}
+
+// Renamed describes the drift if a field may have been renamed: one is unknown, and another is missing. Otherwise it
+// returns "". blank lists the fields that the value's writers left out because they were empty. If it is nil, any
+// optional field may be such.
+func (d Drift) Renamed(blank []string) string {
+	if blank == nil {
+		blank = d.optional
+	}
+	missing := slices.DeleteFunc(slices.Clone(d.Missing), func(path string) bool {
+		return slices.ContainsFunc(blank, func(other string) bool { return strings.EqualFold(path, other) })
+	})
+	if len(d.Unknown) == 0 || len(missing) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("lacks the stored %s, and reads %s, which is not stored", fieldList(d.Unknown), fieldList(missing))
+}
+
+func fieldList(paths []string) string {
+	if len(paths) > 1 {
+		return fmt.Sprintf("%q and %d more", paths[0], len(paths)-1)
+	}
+	return fmt.Sprintf("%q", paths[0])
+}
+
+// CompareStored returns what keeps a type from reading the values that its earlier version has stored. Only adding
+// fields is safe, and so is only removing them.
+func CompareStored(before, after Shape) Result {
+	found := slices.DeleteFunc(Compare(Writer{Shape: before}, Reader{Shape: after}), func(f Finding) bool {
+		return f.Kind == Missing || slices.Contains(Compare(Writer{Shape: before}, Reader{Shape: before}), f)
+	})
+	only := func(a, b Shape) (paths []string) {
+		others := b.Fields()
+		for _, f := range a.Fields() {
+			if !slices.ContainsFunc(others, func(o Field) bool { return strings.EqualFold(o.Path, f.Path) }) {
+				paths = append(paths, f.Path)
+			}
+		}
+		return paths
+	}
+	d := Drift{Unknown: only(before, after), Missing: only(after, before)}
+	if text := d.Renamed([]string{}); text != "" {
+		found.add(Missing, d.Missing[0], "%s", text)
+	}
+	return found
+}

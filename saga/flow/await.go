@@ -1,0 +1,115 @@
+package flow
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/mesh"
+)
+
+// An AwaitStep waits for a published event of type T. Its methods return changed copies.
+type AwaitStep[S, T any] struct {
+	def   flowstate.StepDefinition // without its Events
+	event flowstate.EventDefinition
+	topic mesh.Topic[T]
+	or    []Step[S]
+}
+
+// Await makes a step that waits for an event of the topic whose aggregate id is the flow's id. S is the type of the
+// flow's data: Await[Order](ParcelShipped). If the topic declares an AggregateType, the event must have it.
+//
+// An event counts if it commits after the transaction of [Runner.Start] began. One that arrives before the step is kept.
+// The step's name is the topic's type.
+func Await[S, T any](topic mesh.Topic[T]) AwaitStep[S, T] {
+	return AwaitStep[S, T]{def: flowstate.StepDefinition{Name: topic.Type}, topic: topic,
+		event: flowstate.EventDefinition{Type: topic.Type, AggregateType: topic.AggregateType}}
+}
+
+// Named sets the name under which flows store the step. Use it for a second step of the same type.
+func (s AwaitStep[S, T]) Named(name string) AwaitStep[S, T] { s.def.Name = name; return s }
+
+// Within sets how long the step waits for its event; default [DefaultWithin]. Then the flow is undone.
+func (s AwaitStep[S, T]) Within(d time.Duration) AwaitStep[S, T] { s.def.Within = d; return s }
+
+// Until takes the step's deadline from the flow's data; see [AskStep.Until].
+func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
+	s.def.Until = ofData(fn)
+	return s
+}
+
+// If makes the step optional; see [AskStep.If].
+func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] { s.def.If = ofData(fn); return s }
+
+// Apply sets a function that changes the flow's data by the event, also if the event refuses the step.
+func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
+	s.event.Apply = applier(fn, s.decode)
+	return s
+}
+
+// Check sets a function that judges the event. If it returns [Refused], the step is refused. Any other error stalls the
+// flow.
+func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
+	if s.event.Refuses = nil; fn == nil {
+		return s
+	}
+	s.event.Refuses = func(data json.RawMessage, a flowstate.Answer) (refuses bool, reason string, err error) {
+		defer catch(&err)
+		event, err := s.decode(a)
+		if err != nil {
+			return false, "", fmt.Errorf("decode the answer: %w", err)
+		}
+		stored, err := decodeData[S](data)
+		if err == nil {
+			err = fn(stored, event)
+		}
+		if refusal, ok := errors.AsType[*Refusal](err); ok {
+			return true, refusal.Reason, nil
+		}
+		return false, "", err
+	}
+	return s
+}
+
+// Or lets the event of another [Await] end the step too; the first to arrive counts. other may have its own Apply and
+// Check:
+//
+//	flow.Await[Order](Paid).Or(flow.Await[Order](Declined).Check(refuse)).Within(time.Hour)
+func (s AwaitStep[S, T]) Or(other Step[S]) AwaitStep[S, T] {
+	s.or = append(slices.Clip(s.or), other)
+	return s
+}
+
+func (s AwaitStep[S, T]) decode(a flowstate.Answer) (T, error) {
+	return s.topic.Decode(mesh.Event{Type: s.topic.Type, ContentType: a.ContentType, Payload: a.Payload})
+}
+
+func (s AwaitStep[S, T]) define(*S) (flowstate.StepDefinition, error) {
+	def := s.def
+	def.Events = []flowstate.EventDefinition{s.event}
+	errs := []error{checkAddress("topic", flowstate.Address{Consumer: "any", Type: s.event.Type})}
+	for _, step := range s.or {
+		var other flowstate.StepDefinition
+		if step != nil {
+			var err error
+			other, err = step.define(nil)
+			errs = append(errs, err)
+		}
+		switch {
+		case len(other.Events) == 0:
+			errs = append(errs, errors.New("the argument of Or must be an Await"))
+		case other.Name != other.Events[0].Type || other.Within != 0 || other.Until != nil || other.If != nil:
+			errs = append(errs, errors.New("call Named, Within, Until and If on the step, not on the argument of Or"))
+		}
+		for _, e := range other.Events {
+			if slices.ContainsFunc(def.Events, func(o flowstate.EventDefinition) bool { return o.Type == e.Type }) {
+				errs = append(errs, fmt.Errorf("it awaits %s twice", e.Type))
+			}
+			def.Events = append(def.Events, e)
+		}
+	}
+	return def, errors.Join(errs...)
+}

@@ -1,0 +1,146 @@
+package flow
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/jsonx/shape"
+)
+
+var dataShapes sync.Map // by reflect.Type
+
+func dataShape[S any]() shape.Shape {
+	t := reflect.TypeFor[S]()
+	s, known := dataShapes.Load(t)
+	if !known {
+		s, _ = dataShapes.LoadOrStore(t, shape.OfReader(t))
+	}
+	return s.(shape.Shape)
+}
+
+// read is flowstate.Definition.Read.
+func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMessage, _ []string, err error) {
+	defer catch(&err)
+	renamed := shape.DriftOf(dataShape[S](), data).Renamed(blank)
+	switch {
+	case d.Convert == nil && renamed != "":
+		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
+	case d.Convert == nil:
+		return data, blank, nil
+	}
+	if _, err := decodeData[S](data); err == nil && renamed == "" {
+		return data, blank, nil
+	}
+	s, err := d.Convert(data)
+	if err == nil {
+		data, err = json.Marshal(&s)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("convert the flow's data: %w", err)
+	}
+	return data, blankFields[S](data, nil), nil
+}
+
+// blankFields is flowstate.Definition.Blank.
+func blankFields[S any](data json.RawMessage, known []string) []string {
+	all := append(append([]string{}, known...), shape.DriftOf(dataShape[S](), data).Missing...)
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// ofData adapts a function of the flow's data. nil stays nil.
+func ofData[S, T any](fn func(S) T) func(json.RawMessage) (T, error) {
+	if fn == nil {
+		return nil
+	}
+	return func(data json.RawMessage) (result T, err error) {
+		defer catch(&err)
+		s, err := decodeData[S](data)
+		if err != nil {
+			return result, err
+		}
+		return fn(s), nil
+	}
+}
+
+func applier[S, A any](fn func(*S, A), decode func(flowstate.Answer) (A, error)) func(json.RawMessage, flowstate.Answer) (json.RawMessage, error) {
+	if fn == nil {
+		return nil
+	}
+	return func(data json.RawMessage, a flowstate.Answer) (_ json.RawMessage, err error) {
+		defer catch(&err)
+		answer, err := decode(a)
+		if err != nil {
+			return nil, fmt.Errorf("decode the answer: %w", err)
+		}
+		s, err := decodeData[S](data)
+		if err != nil {
+			return nil, err
+		}
+		known, err := json.Marshal(&s)
+		if err != nil {
+			return nil, err
+		}
+		fn(&s, answer)
+		changed, err := json.Marshal(&s)
+		if err != nil {
+			return nil, err
+		}
+		return keepUnknown(data, known, changed), nil
+	}
+}
+
+func decodeData[S any](data json.RawMessage) (s S, err error) {
+	if err = json.Unmarshal(data, &s); err != nil {
+		err = fmt.Errorf("decode the flow's data: %w", err)
+	}
+	return s, err
+}
+
+// keepUnknown adds to changed the fields of stored that did not survive decoding, as known shows. During a deploy they
+// belong to the other version of the type. It descends into objects, but not into arrays.
+func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
+	var was, kept, now map[string]json.RawMessage
+	if string(stored) == string(known) || json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil ||
+		json.Unmarshal(changed, &now) != nil || now == nil {
+		return changed
+	}
+	for name, value := range was {
+		switch name := spelling(name, kept, now); {
+		case kept[name] == nil && now[name] == nil:
+			now[name] = value
+		case kept[name] != nil && now[name] != nil:
+			now[name] = keepUnknown(value, kept[name], now[name])
+		}
+	}
+	merged, _ := json.Marshal(now) // every value has just been parsed
+	return merged
+}
+
+// spelling returns the name that a stored field has in the objects. Decoding ignores case, so the old value under the
+// other version's spelling could replace the new one.
+func spelling(name string, objects ...map[string]json.RawMessage) string {
+	for _, object := range objects {
+		if object[name] != nil {
+			return name
+		}
+		for other := range object {
+			if strings.EqualFold(name, other) {
+				return other
+			}
+		}
+	}
+	return name
+}
+
+// catch turns a panic of the application's code into an error, so that it counts as a failed attempt of the flow.
+func catch(err *error) {
+	if p := recover(); p != nil {
+		*err = fmt.Errorf("panic: %v", p)
+	}
+}

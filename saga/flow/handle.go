@@ -1,0 +1,173 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/mesh"
+	"jetmesh/saga"
+)
+
+// The headers in which an event of type flowstate.TypeKept remembers its original.
+const keptType, keptID, keptTime = "flow-event-type", "flow-event-id", "flow-event-time"
+
+// clockError is how far two processes may disagree about the mesh's clock.
+const clockError = time.Second
+
+func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]byte]) error {
+	tx, err := flowstore.Open(h.Outbox, own)
+	if err != nil {
+		return err
+	}
+	if d.Type == flowstate.TypeFailover {
+		return h.recheck(ctx, tx, d)
+	}
+	meshNow := meshaccess.Private.Now(&d) // before the database's time, so that an event never seems older than it is
+	var row flowstore.Row
+	if d.Type == flowstate.TypeTimer {
+		row, err = tx.LockID(ctx, d.AggregateID)
+	} else {
+		row, err = tx.Lock(ctx, h.def.Name, d.AggregateID)
+	}
+	switch {
+	case errors.Is(err, flowstore.ErrNotFound) || err == nil && row.Definition != h.def.Name:
+		return h.noFlow(ctx, tx, d, meshNow)
+	case err != nil:
+		return err
+	case d.Type == flowstate.TypeTimer && d.ID != row.TimerID: // a failover that loses commits reuses timers' numbers
+		return nil
+	}
+	a := ctx.Value(attemptKey{}).(*attempt)
+	m := message(d, row.Now, meshNow)
+	m.Failure = a.failure
+	switch {
+	case m.PublishedID == "":
+	case !h.def.Concerns(m.Type, m.AggregateType):
+		d.Note("no effect: the flow awaits this event for another type of aggregate")
+	case row.Precedes(m.CommittedBy):
+		d.Note("no effect: the event is older than the flow")
+	}
+	result := flowstate.Next(h.def, row.Flow, m)
+	if err := tx.Save(ctx, row, result); err != nil {
+		if errors.As(err, new(*mesh.FieldError)) && len(result.Send) > 0 { // such as a request that is too large
+			a.suspect = "send " + result.Send[0].To.Type
+		}
+		return err
+	}
+	return h.call(mesh.WithTraceID(ctx, row.TraceID), own, a, result)
+}
+
+// call runs the runner's functions that a result asks for.
+func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstate.Result) (err error) {
+	defer catch(&err)
+	var end func(context.Context, Tx, Flow[S]) error
+	switch {
+	case r.Call == flowstate.Done && h.Done != nil:
+		a.suspect, end = "Done", h.Done
+	case r.Call == flowstate.Undone && h.Undone != nil:
+		a.suspect, end = "Undone", h.Undone
+	case len(r.Late) > 0:
+		a.suspect = "Late"
+	default:
+		return nil
+	}
+	f, err := view[S](&r.Flow)
+	if err == nil && end != nil {
+		err = end(ctx, tx, f)
+	}
+	for i := 0; err == nil && i < len(r.Late); i++ {
+		a.suspect = "Late"
+		l := r.Late[i]
+		err = h.Late(ctx, tx, f, Late{Step: l.Step, Event: mesh.Event{
+			Type: l.Answer.Type, AggregateType: r.Flow.AggregateType, AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
+		}})
+	}
+	return err
+}
+
+// noFlow keeps a recent awaited event, whose flow an open transaction may be starting. It drops any other event, and
+// leaves a record of a request that has had its effect.
+func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], meshNow time.Time) error {
+	now, _, err := tx.Now(ctx)
+	if err != nil {
+		return err
+	}
+	m := message(d, now, meshNow)
+	if d.Type == m.Type && m.PublishedID != "" && now.Sub(m.CommittedBy) < flowstate.KeepEvents && h.def.Concerns(m.Type, m.AggregateType) {
+		err := tx.Keep(ctx, h.def.Name, mesh.Event{
+			Consumer: d.Consumer, Type: flowstate.TypeKept, AggregateType: d.AggregateType, AggregateID: d.AggregateID, TraceID: d.TraceID,
+			ContentType: d.ContentType, Payload: d.Data, NotBefore: now.Add(flowstate.KeepEvents),
+			Headers: map[string]string{keptType: m.Type, keptID: m.PublishedID, keptTime: m.CommittedBy.Format(time.RFC3339Nano)},
+		})
+		if !errors.As(err, new(*mesh.FieldError)) { // an event of the largest size has no room for the headers
+			d.Note("no flow has this id yet: the event is kept for a minute, as " + flowstate.TypeKept)
+			return err
+		}
+	}
+	if key, err := saga.ParseKey(m.Key); err == nil && m.Type == flowstate.TypeReplied && !m.Repeat {
+		if _, err := tx.Insert(ctx, flowstate.Lost(h.def, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, d.AggregateID, m)); err != nil {
+			return err
+		}
+	}
+	if d.Type != flowstate.TypeTimer {
+		d.Note("dropped: no flow of " + h.def.Name + " has this id")
+	}
+	return tx.Drop(ctx, h.def.Name, m.Type)
+}
+
+// recheck handles a relay's report of a failover, one page of flows at a time.
+func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte]) error {
+	var over flowstate.Failover
+	if json.Unmarshal(d.Data, &over) != nil {
+		d.Note("dropped: the payload is not a relay's report of a failover")
+		return nil
+	}
+	meshNow := meshaccess.Private.Now(&d)
+	now, _, err := tx.Now(ctx)
+	if err != nil {
+		return err
+	}
+	ahead := now.Sub(meshNow)
+	here := flowstate.Failover{From: over.From.Add(ahead - clockError), To: over.To.Add(ahead + clockError), After: over.After}
+	if over.After, err = tx.Recheck(ctx, h.def, here); err != nil || over.After == "" {
+		return err
+	}
+	payload, err := json.Marshal(over)
+	if err != nil {
+		return err
+	}
+	return tx.Write(ctx, mesh.Event{Consumer: d.Consumer, Type: d.Type, AggregateType: d.AggregateType, AggregateID: d.AggregateID, Payload: payload})
+}
+
+// message never fails: a timer that does not decode has a number that no flow has, and a refusal needs no reason. now and
+// meshNow are one moment, by the clocks of the flows' database and of the mesh.
+func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message {
+	m := flowstate.Message{Now: now, Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey], Repeat: d.Headers[flowstate.HeaderRepeat] != "",
+		AggregateType: d.AggregateType, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
+	switch d.Type {
+	case flowstate.TypeReplied, flowstate.TypeUndone:
+	case flowstate.TypeTimer:
+		var t flowstore.Timer
+		_ = json.Unmarshal(d.Data, &t)
+		m.Timer = t.Number
+	case flowstate.TypeRefused, flowstate.TypeUndoRefused:
+		var r Refusal
+		_ = json.Unmarshal(d.Data, &r)
+		m.Reason = r.Reason
+	case flowstate.TypeKept:
+		m.Type, m.PublishedID = cmp.Or(d.Headers[keptType], d.Type), d.Headers[keptID]
+		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[keptTime])
+	default:
+		m.PublishedID, m.CommittedBy = d.PublishedID(), now
+		if stored := cmp.Or(d.LoggedAt, d.PublishedAt()); !stored.IsZero() {
+			m.CommittedBy = now.Add(min(stored.Sub(meshNow)+clockError, 0))
+		}
+	}
+	return m
+}
