@@ -164,6 +164,10 @@ func (s *Handlers) sagaCauses(_ context.Context, o *client.Overview, snap *snaps
 func (s *Handlers) subscriptionCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, blockedCauses(snap)...)
 	runs := snapshot.ProcessesBySubscription(snap.Processes)
+	sending := map[string]bool{} // webhookCauses reports the other endpoints
+	for i := range snap.Endpoints {
+		sending[snap.Endpoints[i].Subscription] = snap.Endpoints[i].Enabled && snap.Endpoints[i].PausedUntil.IsZero()
+	}
 	for i := range snap.Subscriptions {
 		sub := &snap.Subscriptions[i]
 		d := sub.Durable
@@ -175,7 +179,7 @@ func (s *Handlers) subscriptionCauses(_ context.Context, o *client.Overview, sna
 		case d.Paused:
 			o.Subscriptions.Paused++
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
-		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && !strings.HasPrefix(sub.Name, "hook_"): // webhookCauses reports disabled endpoints
+		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && (!strings.HasPrefix(sub.Name, "hook_") || sending[sub.Name]):
 			o.Subscriptions.Unattended++
 			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, render.Count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
 		}
