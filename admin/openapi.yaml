@@ -3134,8 +3134,8 @@ components:
         status: {type: string, description: 'pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone, skipped or not_needed'}
         kind: {type: string, description: 'sleep or no_return; absent for a request or an awaited event'}
         awaits: {type: string, description: 'the awaited event type; absent for a request'}
-        or: {type: array, description: further event types that end the step, items: {type: string}}
-        request: {$ref: '#/components/schemas/FlowRequest'}
+        or: {type: array, x-go-type-skip-optional-pointer: false, description: further event types that end the step, items: {type: string}}
+        request: {$ref: '#/components/schemas/FlowRequest', x-go-type-skip-optional-pointer: false}
         consumer: {type: string, description: of a request that was sent}
         undoType: {type: string, description: 'the event type that undoes a request that was sent'}
         startedAt: {type: string, format: date-time}

@@ -271,14 +271,16 @@ func (e FailureGroupStatus) Valid() bool {
 
 // Defines values for FlowFilter.
 const (
-	FlowsDead     FlowFilter = "dead"
-	FlowsDone     FlowFilter = "done"
-	FlowsOverdue  FlowFilter = "overdue"
-	FlowsResolved FlowFilter = "resolved"
-	FlowsRunning  FlowFilter = "running"
-	FlowsStalled  FlowFilter = "stalled"
-	FlowsUndoing  FlowFilter = "undoing"
-	FlowsUndone   FlowFilter = "undone"
+	FlowsDead       FlowFilter = "dead"
+	FlowsDone       FlowFilter = "done"
+	FlowsFlagged    FlowFilter = "flagged"
+	FlowsInFailover FlowFilter = "failover"
+	FlowsOverdue    FlowFilter = "overdue"
+	FlowsResolved   FlowFilter = "resolved"
+	FlowsRunning    FlowFilter = "running"
+	FlowsStalled    FlowFilter = "stalled"
+	FlowsUndoing    FlowFilter = "undoing"
+	FlowsUndone     FlowFilter = "undone"
 )
 
 // Valid indicates whether the value is a known member of the FlowFilter enum.
@@ -287,6 +289,10 @@ func (e FlowFilter) Valid() bool {
 	case FlowsDead:
 		return true
 	case FlowsDone:
+		return true
+	case FlowsFlagged:
+		return true
+	case FlowsInFailover:
 		return true
 	case FlowsOverdue:
 		return true
@@ -1178,7 +1184,7 @@ type Cause struct {
 	// Fingerprint of the failure group
 	Fingerprint string `json:"fingerprint,omitempty,omitzero"`
 
-	// FlowId the oldest flow of a cause whose errorCode is flow_dead, flow_stalled or flow_overdue
+	// FlowId the oldest flow of a cause whose errorCode is flow_dead, flow_stalled, flow_overdue or flow_flagged
 	FlowId string `json:"flowId,omitempty,omitzero"`
 
 	// FlowName its definition
@@ -2257,7 +2263,7 @@ type Flow struct {
 	// Overdue dueAt passed more than 5 minutes ago
 	Overdue bool `json:"overdue,omitempty,omitzero"`
 
-	// Problem why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased
+	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
 	Problem string `json:"problem,omitempty,omitzero"`
 
 	// Since when it began to wait for its step or undo, died, or finished
@@ -2267,6 +2273,9 @@ type Flow struct {
 	// Step the step that it waits for, undoes, or died of
 	Step    string `json:"step,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
+
+	// WaitsFor whom or what an unfinished flow waits for, in words
+	WaitsFor string `json:"waitsFor,omitempty,omitzero"`
 }
 
 // FlowDecision defines model for FlowDecision.
@@ -2313,7 +2322,7 @@ type FlowDetail struct {
 	// Payload the flow's data
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
 
-	// Problem why it is stalled or dead: unknown_step, code_failed, undo_timed_out, undo_refused, undo_too_old or erased
+	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
 	Problem string `json:"problem,omitempty,omitzero"`
 
 	// Since when it began to wait for its step or undo, died, or finished
@@ -2324,6 +2333,9 @@ type FlowDetail struct {
 	Step    string     `json:"step,omitempty,omitzero"`
 	Steps   []FlowStep `json:"steps"`
 	TraceId string     `json:"traceId,omitempty,omitzero"`
+
+	// WaitsFor whom or what an unfinished flow waits for, in words
+	WaitsFor string `json:"waitsFor,omitempty,omitzero"`
 
 	// Withheld the missing permission. Without outbox:event:view the data is left out; without outbox:saga:view also cause, error and history
 	Withheld string `json:"withheld,omitempty,omitzero"`
@@ -2338,13 +2350,13 @@ type FlowEntry struct {
 	// EventId the reply or awaited event
 	EventId string `json:"eventId,omitempty,omitzero"`
 
-	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled. Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled, not_needed, sleeping, no_return, cancel, late_call, flagged, failover. Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
 	Kind    string `json:"kind"`
 	Step    string `json:"step,omitempty,omitzero"`
 	Summary string `json:"summary"`
 }
 
-// FlowFilter A state; or stalled, for running or undoing flows with a problem; or overdue
+// FlowFilter A state; or stalled, for running or undoing flows with a problem; or flagged, for finished ones; or overdue; or failover, for those that were open in one
 type FlowFilter string
 
 // FlowPage defines model for FlowPage.
@@ -2353,6 +2365,22 @@ type FlowPage struct {
 
 	// NextCursor absent: the last page
 	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+
+	// Steps with waiting, on the first page: counts of the 100,000 flows that have waited longest
+	Steps []FlowStepCount `json:"steps,omitempty,omitzero"`
+}
+
+// FlowRequest The latest request or undo of the step that the flow waits for
+type FlowRequest struct {
+	// Advice what helps
+	Advice string `json:"advice,omitempty,omitzero"`
+
+	// Error of its last attempt; needs outbox:event:view
+	Error   string `json:"error,omitempty,omitzero"`
+	EventId string `json:"eventId"`
+
+	// State waiting, retrying, dead_letter, skipped or handled
+	State string `json:"state"`
 }
 
 // FlowState defines model for FlowState.
@@ -2364,15 +2392,37 @@ type FlowStep struct {
 	Awaits string `json:"awaits,omitempty,omitzero"`
 
 	// Consumer of a request that was sent
-	Consumer  string    `json:"consumer,omitempty,omitzero"`
-	Name      string    `json:"name"`
-	StartedAt time.Time `json:"startedAt,omitempty,omitzero"`
+	Consumer string `json:"consumer,omitempty,omitzero"`
 
-	// Status pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone or skipped
+	// Kind sleep or no_return; absent for a request or an awaited event
+	Kind string `json:"kind,omitempty,omitzero"`
+	Name string `json:"name"`
+
+	// Or further event types that end the step
+	Or *[]string `json:"or,omitempty"`
+
+	// Request The latest request or undo of the step that the flow waits for
+	Request   *FlowRequest `json:"request,omitempty"`
+	StartedAt time.Time    `json:"startedAt,omitempty,omitzero"`
+
+	// Status pending, waiting, answered, done, refused, unknown (no answer came), undoing, undone, skipped or not_needed
 	Status string `json:"status"`
 
 	// UndoType the event type that undoes a request that was sent
 	UndoType string `json:"undoType,omitempty,omitzero"`
+}
+
+// FlowStepCount defines model for FlowStepCount.
+type FlowStepCount struct {
+	Count int `json:"count"`
+
+	// Name of the definition
+	Name string `json:"name"`
+
+	// Since of the flow that has waited longest
+	Since time.Time `json:"since"`
+	State FlowState `json:"state"`
+	Step  string    `json:"step,omitempty,omitzero"`
 }
 
 // Freshness How old the failure ledger's view is that answered
@@ -4040,6 +4090,9 @@ type Fingerprints = []string
 // FlowName defines model for FlowName.
 type FlowName = string
 
+// FlowWaiting defines model for FlowWaiting.
+type FlowWaiting = string
+
 // FormatOfExport defines model for FormatOfExport.
 type FormatOfExport = ExportFormat
 
@@ -4100,7 +4153,7 @@ type Seq = int64
 // SortOfEvents defines model for SortOfEvents.
 type SortOfEvents string
 
-// StateOfFlow A state; or stalled, for running or undoing flows with a problem; or overdue
+// StateOfFlow A state; or stalled, for running or undoing flows with a problem; or flagged, for finished ones; or overdue; or failover, for those that were open in one
 type StateOfFlow = FlowFilter
 
 // Status defines model for Status.
@@ -4581,6 +4634,9 @@ type ListFlowsParams struct {
 	// Cursor nextCursor of the page before
 	Cursor Cursor      `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
 	State  StateOfFlow `form:"state,omitempty" json:"state,omitempty,omitzero"`
+
+	// Waiting only unfinished flows that have waited at least this long, such as 0s or 36h; the longest wait first
+	Waiting FlowWaiting `form:"waiting,omitempty" json:"waiting,omitempty,omitzero"`
 
 	// Name of the definition
 	Name        FlowName    `form:"name,omitempty" json:"name,omitempty,omitzero"`

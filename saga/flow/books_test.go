@@ -28,7 +28,9 @@ func (w *world) awaitRows(from string, want int) {
 // paying returns a runner whose flows wait for the parcel, and then record their data.
 func paying[S any](w *world, convert func(json.RawMessage) (S, error)) flow.Runner[S, pgx.Tx] {
 	r := flow.New(outbox.New(w.Pool), flow.Definition[S]{Name: "order", MaxAttempts: 1, Convert: convert, Steps: []flow.Step[S]{flow.Await[S](shipped)}})
-	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S]) error { return effect(ctx, tx, f.ID, fmt.Sprint(f.Data)) }
+	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[S]) error {
+		return effect(ctx, tx, f.ID, fmt.Sprint(f.Data))
+	}
 	return r
 }
 
@@ -227,11 +229,12 @@ func TestEventThatCommitsWhileStartIsOpenCounts(t *testing.T) {
 func TestRetryGetsTheAnswerAgain(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.Handle(w.participants()...)
+	m := w.NewMesh()
 	for id, item := range map[string]string{"A": "book", "B": "dear"} {
 		w.start(def, id, item)
 		const answers = `mesh.outbox where consumer = 'flow-order' and status <> 'skipped'`
 		w.awaitRows(answers, 1)
-		_, err := outbox.Operator{DB: w.Pool, Mesh: w.Mesh}.Skip(t.Context(), query[string](w, `select id::text from `+answers), outbox.Action{})
+		_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Skip(t.Context(), query[string](w, `select id::text from `+answers), outbox.Action{})
 		w.check(err)
 	}
 	w.Handle(def.Subscription(w.Pool))

@@ -60,10 +60,14 @@ func detailOf(r *flowstore.Row) client.FlowDetail {
 		if s.NotNeeded {
 			s.Status = flowstate.EntryNotNeeded
 		}
-		d.Steps = append(d.Steps, client.FlowStep{
-			Name: s.Name, Kind: s.Kind, Status: string(s.Status), Awaits: s.Awaits, Or: s.Or, Consumer: s.To.Consumer, UndoType: s.Undo.To.Type,
+		step := client.FlowStep{
+			Name: s.Name, Kind: s.Kind, Status: string(s.Status), Awaits: s.Awaits, Consumer: s.To.Consumer, UndoType: s.Undo.To.Type,
 			StartedAt: render.UTC(s.StartedAt),
-		})
+		}
+		if len(s.Or) > 0 {
+			step.Or = &s.Or
+		}
+		d.Steps = append(d.Steps, step)
 	}
 	for _, e := range r.History {
 		d.History = append(d.History, client.FlowEntry{At: e.At.UTC(), Kind: e.Kind, Step: e.Step, Summary: Describe(e), EventId: e.EventID, Actor: e.Actor})

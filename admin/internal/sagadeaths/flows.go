@@ -8,7 +8,6 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
 )
 
 // flowCheckpointKey is [CheckpointKey] for flows. It is another key, because older servers advance that one without

@@ -34,7 +34,7 @@ func newFlowsList(s *settings.Settings) *cobra.Command {
 				return page, err
 			},
 			header: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "WAITS FOR", "NAME", "DUE", "CAUSE"},
-			piped: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE", "WAITS FOR"},
+			piped:  []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE", "WAITS FOR"},
 			row: func(f client.Flow) []any {
 				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
 					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}

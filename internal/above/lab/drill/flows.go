@@ -17,7 +17,7 @@ type FlowEvidence struct {
 	Ends    []FlowEnd
 	Effects []FlowEffect // oldest first
 	Left    []LeftFlow
-	Named []NamedFlow
+	Named   []NamedFlow
 }
 
 // A StartedFlow is the business's row about a flow.
@@ -57,7 +57,7 @@ type FlowCounts struct {
 	Done, Undone int
 	Late         int // undone although it had no trouble, because a fault outlasted a deadline
 	FailedOver   int // open during a failover
-	Named int
+	Named        int
 	Torn         int // of the named flows, those whose effects do not add up to their end
 }
 

@@ -17,18 +17,18 @@ func TestOracleFindsTornFlows(t *testing.T) {
 	now := time.Now()
 	done, undone := []FlowEnd{{ID: "f", Done: true, Answers: []int{1, 2, 3, 4}, At: now}}, []FlowEnd{{ID: "f", At: now}}
 	for name, c := range map[string]struct {
-		trouble  string // at step 2
-		ends     []FlowEnd
-		effects  []int
+		trouble         string // at step 2
+		ends            []FlowEnd
+		effects         []int
 		failover, named bool
-		want     []string
+		want            []string
 	}{
 		"done":                      {ends: done, effects: []int{1, 2, 3}},
 		"undone":                    {ends: undone, effects: []int{1, 2, -2, -1}},
 		"undone before any effect":  {ends: undone},
 		"torn by a failover":        {ends: undone, effects: []int{1, 2, -1}, failover: true, named: true},
-		"torn, and not named": {ends: undone, effects: []int{1, 2, -1}, failover: true, want: []string{"flow-effects"}},
-		"named without a failover": {ends: undone, named: true, want: []string{"flow-named"}},
+		"torn, and not named":       {ends: undone, effects: []int{1, 2, -1}, failover: true, want: []string{"flow-effects"}},
+		"named without a failover":  {ends: undone, named: true, want: []string{"flow-named"}},
 		"never ended":               {effects: []int{1}, failover: true, want: []string{"flow-end"}},
 		"ended twice":               {ends: slices.Concat(done, undone), want: []string{"flow-end"}},
 		"done despite silence":      {trouble: workload.Silent, ends: done, effects: []int{1, 2, 3}, want: []string{"flow-end"}},

@@ -19,7 +19,7 @@ type flowRecord struct {
 	mark, order, script string
 	began, committed    time.Time // of the transaction that starts it
 	retried             time.Time
-	cancelled, tooLate bool // what Cancel has answered
+	cancelled, tooLate  bool // what Cancel has answered
 }
 
 type parcel struct {

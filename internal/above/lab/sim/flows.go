@@ -68,19 +68,19 @@ var flows = feature{
 const (
 	price      = 100
 	stepWithin = 40 * time.Second
-	nap = 20 * time.Second
+	nap        = 20 * time.Second
 )
 
 // shipment is the flow's data. In renamed, a deploy has renamed a field.
 type (
 	shipment struct {
 		Mark, Script string
-		Began time.Time
+		Began        time.Time
 		Cents        int `json:"cents"`
 	}
 	renamed struct {
 		Mark, Script string
-		Began time.Time
+		Began        time.Time
 		Cents        int `json:"amount"`
 	}
 )
