@@ -240,7 +240,7 @@ func TestFlowWithAnUnknownStepWaitsAndIsThenDead(t *testing.T) {
 func TestOlderProcessKeepsTheFieldsOfANewerOne(t *testing.T) {
 	w, def := newWorld(t), define(chargeStep)
 	w.start(def, "A", "book")
-	w.exec(`update mesh.flow set data = '{"Item": "book", "Coupon": 12345678901234567890}'`)
+	w.exec(`update mesh.flow set data = '{"Item": "book", "Receipt": "", "Tracking": "", "Coupon": 12345678901234567890}'`)
 	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
 	const want = `{"Coupon":12345678901234567890,"Item":"book","Receipt":"R","Tracking":""}`
 	if got := string(w.await("A", "done").Data); got != want {

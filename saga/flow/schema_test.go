@@ -39,8 +39,8 @@ func TestBarrierFunctionInEachOrder(t *testing.T) {
 		t.Errorf("a malformed key: got %v, want an error that names the header", err)
 	}
 	w.exec(`update mesh.barrier set created_at = now() - interval '29 days'`)
-	if n, err := (saga.Participant{DB: w.Pool}).Purge(t.Context(), 0); n != 4 || err != nil {
-		t.Errorf("purged %d rows, %v, want 4", n, err)
+	if n, err := (saga.Participant{DB: w.Pool}).Purge(t.Context(), 0); n != 6 || err != nil {
+		t.Errorf("purged %d rows, %v, want 6", n, err)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestFlowsAreListedAndCounted(t *testing.T) {
 			got += fmt.Sprint(c)
 		}
 	}
-	if want := "{order dead 1}{order running 2}{return running 2}"; got != want {
+	if want := "{order dead 1}{order running 2}{return running 3}"; got != want {
 		t.Errorf("got the counts %s, want %s", got, want)
 	}
 	var dead []string
