@@ -233,7 +233,7 @@ func TestFlowWithAnUnknownStepWaitsAndIsThenDead(t *testing.T) {
 	w.ship("B")
 	w.await("B", "dead shipped unknown_step")
 	w.act("B", flowstate.ActionUndo) // needs none of the old steps
-	w.await("B", "undone")
+	w.await("B", "undone late_answer") // it was shipped
 	w.wantEffects("B", "charge refund undone(shipped: asked)")
 }
 

@@ -259,7 +259,7 @@ func TestEarlyEventIsKeptOnlyIfItsFlowHasStarted(t *testing.T) {
 	w.ship("A")
 	w.ship("B")
 	w.ageLog(2, time.Hour)
-	w.exec(`update mesh.flow set progress = jsonb_set(progress::jsonb, '{startedAt}', to_jsonb(now() - interval '2 hours'))`)
+	w.exec(`update mesh.flow set progress = progress::jsonb || jsonb_build_object('startedAt', t, 'beganAt', t) from (select now() - interval '2 hours') v (t)`)
 	w.Handle(def.Subscription(w.Pool))
 	w.AwaitCount(outbox.StatusDispatched, 2)
 	w.start(def, "B", "book")
@@ -317,8 +317,12 @@ func TestReplyAndDeadlineThatRaceHaveOneWinner(t *testing.T) {
 	w.check(lock.Rollback(t.Context()))
 	w.AwaitCount(outbox.StatusDispatched, 2)
 	w.wantCount("effect", 1)
-	w.wantCount("mesh.scheduled", 1)
-	if got := kinds(w.row("A").History); got != "started asked replied done" && got != "started asked timed_out undone late" {
+	switch got := kinds(w.row("A").History); got {
+	case "started asked replied done":
+		w.wantCount("mesh.scheduled", 1) // its purge
+	case "started asked timed_out undone late flagged":
+		w.wantCount("mesh.scheduled", 0)
+	default:
 		t.Errorf("got the history %q, want one winner", got)
 	}
 }

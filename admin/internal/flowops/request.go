@@ -49,7 +49,7 @@ func requestOf(r *outbox.Row) *client.FlowRequest {
 	case r.Status != outbox.StatusFailed:
 		q.State, q.Advice = "waiting", "Check that a relay runs, and a handler of consumer "+r.Consumer+"."
 	case r.NextRetryAt != nil:
-		q.State, q.Advice = "retrying", "Fix the handler of consumer "+r.Consumer+". The event is tried again by itself."
+		q.State, q.Advice = "retrying", "Fix the handler of consumer "+r.Consumer+". The event is retrying."
 	default:
 		q.State, q.Advice = "dead_letter", "Fix the handler of consumer "+r.Consumer+", then retry the flow, which replays the event."
 	}
