@@ -4,7 +4,9 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -23,7 +25,7 @@ const (
 	thirdReleaseCommit  = "99bdc527be2d3940d29bcdd6ed6145930c5a57c4"
 )
 
-// A release is a folder with the programs jetmesh and service.
+// A release is a folder with jetmesh and a program of testdata.
 type release struct{ name, dir string }
 
 func execute(t *testing.T, dir string, args ...string) string {
@@ -37,25 +39,39 @@ func execute(t *testing.T, dir string, args ...string) string {
 	return strings.TrimSpace(string(out))
 }
 
+func moduleDir(t *testing.T) string {
+	return execute(t, "", "go", "list", "-m", "-f", "{{.Dir}}", version.Module)
+}
+
+// checkOut returns the source of a commit, to which it adds a program of testdata if the commit lacks it.
+func checkOut(t *testing.T, commit, program string) string {
+	t.Helper()
+	if err := exec.Command("git", "cat-file", "-e", commit).Run(); err != nil {
+		t.Skip("the history here does not reach back to", commit)
+	}
+	dir := t.TempDir()
+	execute(t, moduleDir(t), "git", "clone", "--quiet", "--shared", "--no-checkout", ".", dir)
+	execute(t, dir, "git", "checkout", "--quiet", commit)
+	err := os.CopyFS(filepath.Join(dir, "cmd", "jetmesh", "testdata", program), os.DirFS(filepath.Join("testdata", program)))
+	if err != nil && !errors.Is(err, fs.ErrExist) {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// buildRelease builds jetmesh, and a program of testdata.
+func buildRelease(t *testing.T, name, source, program string, flags ...string) release {
+	t.Helper()
+	r := release{name, t.TempDir()}
+	args := append([]string{"go", "build", "-o", r.dir + string(filepath.Separator)}, flags...)
+	execute(t, source, append(args, "./cmd/jetmesh", "./cmd/jetmesh/testdata/"+program)...)
+	return r
+}
+
 // buildReleases builds the three releases out of the repository's history, this one, and a later one, which has one more migration.
 func buildReleases(t *testing.T) (first, second, third, this, later release) {
 	t.Helper()
-	module := execute(t, "", "go", "list", "-m", "-f", "{{.Dir}}", version.Module)
-	if err := exec.Command("git", "-C", module, "cat-file", "-e", firstReleaseCommit).Run(); err != nil {
-		t.Skip("the history here does not reach back to the first release")
-	}
-	temp := t.TempDir()
-	service := filepath.Join("cmd", "jetmesh", "testdata", "service")
-	checkOut := func(commit string) string {
-		dir := filepath.Join(temp, commit)
-		execute(t, module, "git", "clone", "--quiet", "--shared", "--no-checkout", ".", dir)
-		execute(t, dir, "git", "checkout", "--quiet", commit)
-		return dir
-	}
-	source := checkOut(firstReleaseCommit)
-	if err := os.CopyFS(filepath.Join(source, service), os.DirFS(filepath.Join(module, service))); err != nil {
-		t.Fatal(err)
-	}
+	module, temp := moduleDir(t), t.TempDir()
 	migrations := filepath.Join(module, "outbox", "migrations")
 	known, err := filepath.Glob(filepath.Join(migrations, "*.up.sql"))
 	if err != nil {
@@ -82,17 +98,11 @@ func buildReleases(t *testing.T) (first, second, third, this, later release) {
 	if err := os.WriteFile(overlayPath, overlay, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	build := func(name, source string, flags ...string) release {
-		r := release{name, filepath.Join(temp, name)}
-		args := append([]string{"go", "build", "-o", r.dir + string(filepath.Separator)}, flags...)
-		if err := os.Mkdir(r.dir, 0o700); err != nil {
-			t.Fatal(err)
-		}
-		execute(t, source, append(args, "./cmd/jetmesh", "./"+filepath.ToSlash(service))...)
-		return r
+	released := func(name, commit string) release {
+		return buildRelease(t, name, checkOut(t, commit, "service"), "service")
 	}
-	return build("first", source), build("second", checkOut(secondReleaseCommit)), build("third", checkOut(thirdReleaseCommit)),
-		build("this", module), build("later", module, "-overlay", overlayPath)
+	return released("first", firstReleaseCommit), released("second", secondReleaseCommit), released("third", thirdReleaseCommit),
+		buildRelease(t, "this", module, "service"), buildRelease(t, "later", module, "service", "-overlay", overlayPath)
 }
 
 // A deployment is two relays and two services on one Postgres and one NATS, whose users have the rights of the first release.
