@@ -73,15 +73,25 @@ func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 	const stored = `select progress from mesh.flow where aggregate_id = 'new'`
 	before := value(stored)
 
-	handler := d.start(third, "flows", urls, "old", "timed-out")
-	await("waiting", awaiting, "old")
-	await("waiting", awaiting, "timed-out")
+	handler := d.start(third, "flows", urls, "old", "timed-out", "kept")
+	for _, id := range []string{"old", "timed-out", "kept"} {
+		await("waiting", awaiting, id)
+	}
 	inTx(func(tx pgx.Tx) error {
-		_, err := tx.Exec(t.Context(), `update mesh.scheduled set not_before = now() where id in (select timer_id from mesh.flow where aggregate_id <> 'old')`)
+		_, err := tx.Exec(t.Context(), `update mesh.scheduled set not_before = now() where id in (select timer_id from mesh.flow where aggregate_id in ('new', 'timed-out'))`)
 		return err
 	})
 	await("undone", state, "timed-out")
 	meshtest.Await(t, "the handler to put off the new flow's deadline", func() bool { return strings.Contains(handler.log.String(), "needs a newer release") })
+
+	for _, e := range []mesh.Event{
+		{Type: "flow.kept", AggregateID: "kept", Headers: map[string]string{"flow-event-type": "shipped"}},
+		{Type: "flow.failover", AggregateID: "flow-order"},
+	} {
+		e.Consumer, e.AggregateType, e.Payload = "flow-order", "order", []byte(`{}`)
+		id := env.Write(e)[0].Row.ID
+		meshtest.Await(t, "the handler to put off "+e.Type, func() bool { return strings.Contains(handler.log.String(), id) })
+	}
 
 	undo := exec.Command(jetmesh, "sagas", "undo", value(`select id from mesh.flow where aggregate_id = 'new'`), "--reason", "test")
 	undo.Env = append(cleanEnv(), "JETMESH_ADMIN_URL=http://"+address, "JETMESH_TOKEN="+token)
@@ -94,6 +104,7 @@ func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 	_ = handler.cmd.Process.Kill()
 	env.Handle(orders.Subscription())
 	await("dead no_return", state, "new")
+	await("done", state, "kept")
 	for _, id := range []string{"old", "new"} {
 		inTx(func(tx pgx.Tx) error {
 			_, err := box.Publish(t.Context(), tx, shipped.New(id, flow.None{}))

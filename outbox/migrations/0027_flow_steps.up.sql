@@ -6,7 +6,10 @@ where state in ('running', 'undoing', 'dead');
 create index if not exists flow_since on {{schema}}.flow (since, id) where state in ('running', 'undoing', 'dead');
 create index if not exists flow_failover on {{schema}}.flow (failover_at) where failover_at is not null;
 
--- Release 0.3 drops the fields of progress that it does not know, so it must not change a flow that depends on them.
+-- Release 0.3 drops the fields of progress that it does not know, so it must not change a flow that depends on them. Nor must it
+-- ignore or drop the events flow.kept and flow.failover. After an error, it postpones them.
+alter table {{schema}}.flow_dropped drop constraint if exists event_needs_a_newer_release,
+    add constraint event_needs_a_newer_release check (event_type not in ('flow.kept', 'flow.failover')) not valid;
 create or replace function {{schema}}.flow_refuse_old_format() returns trigger language plpgsql as $$
 begin
     raise object_not_in_prerequisite_state using
@@ -14,7 +17,8 @@ begin
 end $$;
 drop trigger if exists flow_format on {{schema}}.flow;
 create trigger flow_format before update on {{schema}}.flow for each row
-    when (old.progress::text like '{"format":%' and new.progress::text not like '{"format":%')
+    when (old.progress::text like '{"format":%' and new.progress::text not like '{"format":%'
+        or new.history::text like '%"kind":"foreign","text":"flow.kept"%')
     execute function {{schema}}.flow_refuse_old_format();
 
 -- An awaited event that finds no flow is scheduled again, as flow.kept. The transaction that starts the flow makes it due as it

@@ -279,5 +279,98 @@ func TestSuccessWithoutAFlowLeavesAFlaggedRecord(t *testing.T) {
 	if r := w.await(id, "resolved mismatch"); !strings.Contains(r.Error, "for A,") {
 		t.Errorf("got the error %q, want the flow's id", r.Error)
 	}
+	w.deliver(answer("A", flowstate.TypeReplied, id+"/2", `"R"`))
+	if ends := w.row(id).LooseEnds; len(ends) != 2 {
+		t.Errorf("got %+v, want both requests", ends)
+	}
 	w.start(def, "A", "book")
+}
+
+func TestFieldThatIsRenamedWhileEmptyIsNoticed(t *testing.T) {
+	type plain struct {
+		Amount int `json:"amount"`
+	}
+	type omitted struct {
+		Amount int `json:"amount,omitempty"`
+	}
+	t.Run("stored", func(t *testing.T) { quoteByTheOldName[plain](newWorld(t)) })
+	t.Run("omitted", func(t *testing.T) { quoteByTheOldName[omitted](newWorld(t)) })
+}
+
+// quoteByTheOldName lets an old process fill in the price of a flow that a new one starts and ends.
+func quoteByTheOldName[New any](w *world) {
+	type old struct{ Cents int }
+	box := outbox.New(w.Pool)
+	before := flow.New(box, flow.Definition[old]{Name: "order", Steps: []flow.Step[old]{
+		flow.Await[old](lost).Apply(func(o *old, _ parcel) { o.Cents = 100 }), flow.Await[old](shipped)}})
+	after := flow.New(box, flow.Definition[New]{Name: "order", MaxAttempts: 1, Steps: []flow.Step[New]{flow.Await[New](lost), flow.Await[New](shipped)}})
+	w.check(w.inTx(func(tx pgx.Tx) error { return after.Start(w.Context(), tx, "A", *new(New)) }))
+	_, stop := w.Handle(before.Subscription())
+	w.publish(lost.New("A", parcel{}))
+	stop()
+	w.Handle(after.Subscription())
+	w.publish(shipped.New("A", parcel{}))
+	if r := w.row("A"); r.Problem != flowstate.DataChanged {
+		w.t.Errorf("the flow is %s with %s, want it stopped", r.State, r.Data)
+	}
+}
+
+// Each of these histories ends with an effect that the flow has not accounted for.
+func TestEffectThatTheFlowHasNotSettledIsFlagged(t *testing.T) {
+	for name, history := range map[string]func(w *world, key string){
+		"only a repeat tells of it": func(w *world, key string) {
+			w.fire("A")
+			w.await("A", "undoing reserve")
+			repeat := answer("A", flowstate.TypeReplied, key, `"R"`)
+			repeat.Headers[flowstate.HeaderRepeat] = "true"
+			w.deliver(repeat)
+			w.answer("A", 0, flowstate.TypeUndone, `{}`)
+		},
+		"it came before the request": func(w *world, _ string) {
+			w.answer("A", 1, flowstate.TypeRefused, `{}`)
+			w.answer("A", 0, flowstate.TypeUndone, `{}`)
+		},
+		"an operator closes the flow": func(w *world, key string) {
+			w.fire("A")
+			w.await("A", "undoing reserve")
+			w.answer("A", 0, flowstate.TypeUndoRefused, `{}`)
+			w.deliver(answer("A", flowstate.TypeReplied, key, `"R"`))
+			w.act("A", flowstate.ActionResolve)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, def := newWorld(t), define(reserveStep, flow.Ask(charge, itemOf))
+			w.Handle(def.Subscription(w.Pool))
+			w.start(def, "A", "book")
+			key := w.row("A").ID + "/2"
+			if name == "it came before the request" { // as after a failover
+				w.deliver(answer("A", flowstate.TypeReplied, key, `"R"`))
+			}
+			w.answer("A", 0, flowstate.TypeReplied, `{}`)
+			history(w, key)
+			if r := w.row("A"); !r.Flagged() {
+				t.Errorf("the flow is %s after %s, want it flagged", r.State, kinds(r.History))
+			}
+		})
+	}
+}
+
+func TestFailoverUndoesAHoldWhoseRefusalIsLost(t *testing.T) {
+	w := newWorld(t)
+	w.check(w.answerLater(w.holding(define(chargeStep), "A"), flow.Refused("no")))
+	w.await("A", "undone")
+	w.exec(`delete from mesh.barrier where op <> 'forward'`)
+	report, _ := json.Marshal(flowstate.Failover{From: time.Now().Add(-time.Hour), To: time.Now()})
+	w.deliver(answer("flow-order", flowstate.TypeFailover, "x", string(report)))
+	w.wantCount("mesh.outbox where event_type = 'refund'", 1)
+	w.awaitRows("effect where what = 'refund'", 1)
+}
+
+func TestAnswerToAnExpiredRequestIsTooLate(t *testing.T) {
+	w := newWorld(t)
+	c := w.holding(define(chargeStep), "A")
+	c.Expires = c.Expires.Add(-29 * 24 * time.Hour)
+	if err := w.answerLater(c, flow.Refused("no")); !errors.Is(err, flow.ErrTooLate) {
+		t.Errorf("got %v, want ErrTooLate", err)
+	}
 }

@@ -26,18 +26,21 @@ func dataShape[S any]() shape.Shape {
 // read is flowstate.Definition.Read.
 func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMessage, _ []string, err error) {
 	defer catch(&err)
-	renamed := shape.DriftOf(dataShape[S](), data).Renamed(blank)
+	drift := shape.DriftOf(dataShape[S](), data)
+	renamed := drift.Renamed(blank)
+	s, unreadable := decodeData[S](data)
 	switch {
-	case d.Convert == nil && renamed != "":
+	case d.Convert != nil && (renamed != "" || unreadable != nil):
+		if s, err = d.Convert(data); err == nil {
+			data, err = json.Marshal(&s)
+		}
+	case renamed != "":
 		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
-	case d.Convert == nil:
+	case unreadable != nil || len(drift.Added(blank)) == 0:
 		return data, blank, nil
-	}
-	if _, err := decodeData[S](data); err == nil && renamed == "" {
-		return data, blank, nil
-	}
-	s, err := d.Convert(data)
-	if err == nil {
+	case drift.Surplus:
+		// A field may have been renamed while it was empty. Forget the other version's empty fields, here and in the blank
+		// ones, so that it misses its own once this version has filled in the other name.
 		data, err = json.Marshal(&s)
 	}
 	if err != nil {

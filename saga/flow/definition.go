@@ -92,8 +92,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named", i+1, s.Name)
 		require(s.Request == nil || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
 		noReturn = noReturn || s.Kind == flowstate.KindNoReturn
-		require(!noReturn || s.Undo.To.Type == "", "step %d: it follows NoReturn, so its undo would never run: remove it", i+1)
-		if undoable == "" && s.Undo.To.Type != "" {
+		if undoable == "" && s.Undo.To.Type != "" && !noReturn {
 			undoable = s.Name
 		}
 		if undoable != "" && err == nil && !noReturn {

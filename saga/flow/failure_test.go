@@ -232,7 +232,7 @@ func TestFlowWithAnUnknownStepWaitsAndIsThenDead(t *testing.T) {
 	w.Handle(append(w.participants(), lacks.Subscription(w.Pool))...)
 	w.ship("B")
 	w.await("B", "dead shipped unknown_step")
-	w.act("B", flowstate.ActionUndo) // needs none of the old steps
+	w.act("B", flowstate.ActionUndo)   // needs none of the old steps
 	w.await("B", "undone late_answer") // it was shipped
 	w.wantEffects("B", "charge refund undone(shipped: asked)")
 }

@@ -25,8 +25,12 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	if err != nil {
 		return err
 	}
-	if d.Type == flowstate.TypeFailover {
+	switch original := d.Headers[keptType]; {
+	case d.Type == flowstate.TypeFailover:
 		return h.recheck(ctx, tx, d)
+	case d.Type == flowstate.TypeKept && (original == "" || original == flowstate.TypeKept || original == flowstate.TypeFailover):
+		d.Note("dropped: no flow's handler has kept this event")
+		return nil
 	}
 	meshNow := meshaccess.Private.Now(&d) // before the database's time, so that an event never seems older than it is
 	var row flowstore.Row
@@ -111,7 +115,7 @@ func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Del
 		}
 	}
 	if key, err := saga.ParseKey(m.Key); err == nil && m.Type == flowstate.TypeReplied && !m.Repeat {
-		if _, err := tx.Insert(ctx, flowstate.Lost(h.def, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, d.AggregateID, m)); err != nil {
+		if err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, d.AggregateID, m); err != nil {
 			return err
 		}
 	}
@@ -119,6 +123,21 @@ func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Del
 		d.Note("dropped: no flow of " + h.def.Name + " has this id")
 	}
 	return tx.Drop(ctx, h.def.Name, m.Type)
+}
+
+// recordLost adds a success to the record of a flow that does not exist.
+func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, aggregateID string, m flowstate.Message) error {
+	if first, err := tx.Insert(ctx, flowstate.Lost(h.def, f, aggregateID, m)); first || err != nil {
+		return err
+	}
+	switch row, err := tx.Lock(ctx, h.def.Name, f.ID); {
+	case errors.Is(err, flowstore.ErrNotFound): // the key is of a flow with another id
+		return nil
+	case err != nil:
+		return err
+	default:
+		return tx.Save(ctx, row, flowstate.Next(h.def, row.Flow, m))
+	}
 }
 
 // recheck handles a relay's report of a failover, one page of flows at a time.
@@ -161,7 +180,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		_ = json.Unmarshal(d.Data, &r)
 		m.Reason = r.Reason
 	case flowstate.TypeKept:
-		m.Type, m.PublishedID = cmp.Or(d.Headers[keptType], d.Type), d.Headers[keptID]
+		m.Type, m.PublishedID = d.Headers[keptType], d.Headers[keptID]
 		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[keptTime])
 	default:
 		m.PublishedID, m.CommittedBy = d.PublishedID(), now

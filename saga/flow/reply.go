@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/above/flows/flowstore"
@@ -24,6 +25,8 @@ type Caller struct {
 	AggregateType string `json:"aggregateType"`
 	AggregateID   string `json:"aggregateId"`
 	TraceID       string `json:"traceId"`
+	// Expires is when the barrier may forget the request. A later answer is too late.
+	Expires time.Time `json:"expires,omitzero"`
 
 	// Deprecated: [Answer] uses the schema of its client.
 	Schema outbox.Schema `json:"schema,omitempty"`
@@ -38,6 +41,7 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 		return Caller{}, mesh.Permanent(fmt.Errorf("flow: event %s was not sent by a flow: it needs the headers %s, %s and %s",
 			d.ID, flowstate.HeaderKey, flowstate.HeaderOp, flowstate.HeaderReplyTo))
 	}
+	c.Expires, _ = time.Parse(time.RFC3339, d.Headers[flowstate.HeaderExpires]) // without the header it never expires
 	return c, nil
 }
 
@@ -49,7 +53,7 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 // it as undone in the barrier, and its undo never runs. Refusing an undo makes the flow dead; do so in a transaction that
 // has not passed the barrier.
 //
-// Answer returns [ErrTooLate] if the request was undone or refused meanwhile, and for a refusal after a reply. Your
+// Answer returns [ErrTooLate] if the request was undone or refused meanwhile or has expired, and for a refusal after a reply. Your
 // transaction must then not commit.
 func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reply any) error {
 	err, _ := reply.(error)
@@ -127,6 +131,9 @@ func (c Caller) mayAnswer(ctx context.Context, tx flowstore.Tx, refuses bool) er
 	}
 	if c.Key == "" {
 		return errEmptyCaller
+	}
+	if !c.Expires.IsZero() && time.Now().After(c.Expires) {
+		return fmt.Errorf("%w: the request for %s %.80q has expired: roll the transaction back", ErrTooLate, c.AggregateType, c.AggregateID)
 	}
 	var ok bool
 	if err := anydriver.QueryRow(ctx, tx, tx.Schema.SQL(`select {{schema}}.flow_answer($1, $2)`), []any{c.Key, refuses}, &ok); err != nil || ok {

@@ -105,6 +105,8 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 //
 // It returns nil if the flow is being undone already, or is undone. It returns [ErrTooLate] if the flow is done, past its
 // [NoReturn], or was closed by an operator, and [ErrNotFound] if there is none. The transaction then stays usable.
+//
+// Cancel locks the flow. Call it before you change rows that Done, Undone or Late change, or the two can deadlock.
 func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) error {
 	t, err := open(r.Outbox, r.Definition.Schema, tx)
 	if err != nil {

@@ -134,6 +134,8 @@ func (s SleepStep[S]) define(*S) (flowstate.StepDefinition, error) {
 
 // NoReturn makes the point of no return. Once the steps before it are done, the flow cannot be cancelled or undone. If a
 // later step is refused or times out, the flow is dead, and waits for an operator or for the late answer.
+//
+// Flows that started before NoReturn was added do not have it. Keep the undos of the later steps until they have finished.
 func NoReturn[S any]() Step[S] { return noReturn[S]{} }
 
 type noReturn[S any] struct{}

@@ -14,6 +14,7 @@ const FlowData = "flow.data"
 type Drift struct {
 	Unknown []string // stored and not empty, but not in the type
 	Missing []string // in the type, but not stored
+	Surplus bool     // an empty field is stored, but not in the type
 	// optional has the missing fields that the type itself leaves out when they are empty.
 	optional []string
 }
@@ -61,11 +62,14 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 			present[name] = true
 			d.value(s, value, n.Properties[name], join(path, name))
 		}
-		if len(names) == 0 && !isEmpty(value) {
-			if !fieldName.MatchString(key) {
-				key = "*"
-			}
+		switch {
+		case len(names) > 0:
+		case isEmpty(value):
+			d.Surplus = true
+		case fieldName.MatchString(key):
 			add(&d.Unknown, key)
+		default:
+			add(&d.Unknown, "*")
 		}
 	}
 	for name := range n.Properties {
@@ -97,16 +101,21 @@ func isEmpty(v any) bool {
 	return v == nil || v == "" || v == false || v == "0001-01-01T00:00:00Z"
 }
 
-// Renamed describes the drift if a field may have been renamed: one is unknown, and another is missing. Otherwise it
-// returns "". blank lists the fields that the value's writers left out because they were empty. If it is nil, any
-// optional field may be such.
-func (d Drift) Renamed(blank []string) string {
+// Added returns the missing fields that the value's writers did not have. blank lists those that they left out because they
+// were empty. If it is nil, any optional field may be such.
+func (d Drift) Added(blank []string) []string {
 	if blank == nil {
 		blank = d.optional
 	}
-	missing := slices.DeleteFunc(slices.Clone(d.Missing), func(path string) bool {
+	return slices.DeleteFunc(slices.Clone(d.Missing), func(path string) bool {
 		return slices.ContainsFunc(blank, func(other string) bool { return strings.EqualFold(path, other) })
 	})
+}
+
+// Renamed describes the drift if a field may have been renamed: one is unknown, and another is [Drift.Added]. Otherwise it
+// returns "".
+func (d Drift) Renamed(blank []string) string {
+	missing := d.Added(blank)
 	if len(d.Unknown) == 0 || len(missing) == 0 {
 		return ""
 	}

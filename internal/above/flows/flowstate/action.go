@@ -78,12 +78,14 @@ func (t *transition) askAnew(s *Step) {
 	t.ask(s)
 }
 
+// resolve clears a flag, or closes a dead flow. That is then flagged for its loose ends, which nobody has been shown.
 func (t *transition) resolve() {
-	if !t.State.Finished() {
+	if t.State.Finished() {
+		t.LooseEnds = nil
+	} else {
 		t.State = cmp.Or(t.Ended, Resolved)
 		t.log(Entry{Kind: string(t.State)})
 	}
-	t.LooseEnds = nil
 	t.rest()
 }
 

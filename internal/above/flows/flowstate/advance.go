@@ -41,7 +41,7 @@ func (t *transition) readData() bool {
 		t.stall(DataChanged, err.Error())
 		return false
 	}
-	if string(data) != string(t.Data) {
+	if t.def.Converts && string(data) != string(t.Data) {
 		t.Format = 1
 	}
 	t.Data, t.Blank, t.read = data, blank, true

@@ -44,7 +44,7 @@ func (t *transition) reply() {
 	switch s := t.asked(); {
 	case s != nil && t.listens(s):
 		t.take(s, EntryReplied)
-	case t.m.Repeat:
+	case t.m.Repeat && (s == nil || s.Status != StepUnknown || s.Undo != Undo{}): // else it may be the only word of the effect
 	case s == nil:
 		if t.ignore(EntryForeign, ""); t.m.Key != "" {
 			t.found(LooseEnd{Key: clean(t.m.Key), Mismatch: "a participant has carried out request " + clean(t.m.Key) + ", of which the flow has no record"})
@@ -108,7 +108,7 @@ func (t *transition) undoReply() {
 		t.ignore(EntryForeign, "")
 	case t.m.Type == TypeUndone && t.reliesOn(s):
 		t.withdrawn(s)
-	case t.m.Type == TypeUndoRefused && s.Status == StepUndone && s.Rechecked:
+	case t.m.Type == TypeUndoRefused && s.undoable() && s.Rechecked:
 		if t.ignore(EntryLate, s.Name); t.counts(s) {
 			t.found(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("consumer %s has lost the undo of step %s, and now refuses it", s.To.Consumer, s.Name)})
 		}

@@ -94,7 +94,8 @@ func (t *transition) end() {
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
 		case l.Mismatch != "":
-			return t.stepWith(l.Key) != nil // the flow has caught up with the request
+			s := t.stepWith(l.Key)
+			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has caught up with the request
 		case t.agrees(l):
 			return true
 		case t.def.HasLate:

@@ -24,7 +24,7 @@ func Recheck(f Flow, over Failover, now time.Time) Result {
 		case s.Key == "" || t.Erased || t.State == Resolved || t.tooOld(s):
 		case t.reliesOn(s):
 			t.sendFor(s, false)
-		case s.Status == StepUndone || s.Status == StepUndoing && t.State == Undoing:
+		case t.Cause != nil && s.undoable(), s.Status == StepUndoing && t.State == Undoing: // a lost refusal may bring back a hold
 			s.Rechecked = true
 			t.sendFor(s, true)
 		}

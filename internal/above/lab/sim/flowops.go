@@ -128,6 +128,17 @@ func restorePayments(w *world, l line) bool {
 	return refill(w, line{"refill", collect.Consumer})
 }
 
+// rebuildFlows sends the flows' consumer its awaited events again.
+func (w *world) rebuildFlows() bool {
+	answer, err := w.admin(w.databases[0]).RebuildSubscriber(call(), "flow-ship", client.TopicRebuildAction{From: "oldest", Force: true})
+	if r := w.readerOrStandIn("flow-ship"); !refused(err) {
+		r.stopped, stateOf[flowState](w).rebuilding = "paused", !answer.Done
+		w.disturb(anyMark)
+		w.resume(r)
+	}
+	return answer.Done
+}
+
 func onFlow(act func(*client.Client, string) (client.FlowDetail, error)) func(*world, line) bool {
 	return func(w *world, l line) bool {
 		api := w.admin(w.databases[0])

@@ -9,10 +9,11 @@ import (
 )
 
 type flowState struct {
-	flows     []*flowRecord
-	parcels   []*parcel
-	callers   sync.Map             // of the payments that wait for a person, by mark
-	disturbed map[string]time.Time // when an operator last held up the events of a mark, or of anyMark
+	flows      []*flowRecord
+	parcels    []*parcel
+	callers    sync.Map             // of the payments that wait for a person, by mark
+	disturbed  map[string]time.Time // when an operator last held up the events of a mark, or of anyMark
+	rebuilding bool                 // the command has not finished, and must be run again
 }
 
 type flowRecord struct {

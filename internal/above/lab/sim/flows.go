@@ -37,21 +37,16 @@ var flows = feature{
 		{"undo-flow {mark}", 1, onFlow(func(api *client.Client, id string) (client.FlowDetail, error) {
 			return api.UndoFlow(call(), id, client.FlowDecision{Reason: "the history says so"})
 		})},
-		{"rebuild-flow", 1, func(w *world, _ line) bool {
-			answer, err := w.admin(w.databases[0]).RebuildSubscriber(call(), "flow-ship", client.TopicRebuildAction{From: "oldest", Force: true})
-			if r := w.readerOrStandIn("flow-ship"); !refused(err) {
-				r.stopped = "paused"
-				w.disturb(anyMark)
-				w.resume(r)
-			}
-			return answer.Done
-		}},
+		{"rebuild-flow", 1, func(w *world, _ line) bool { return w.rebuildFlows() }},
 		{"restore-payments {mark}", 1, restorePayments},
 		{"rename-field", 1, func(w *world, _ line) bool { return w.deploy("field", "amount") }},
 		{"convert-field", 1, func(w *world, _ line) bool { return w.deploy("field", "converted") }},
 	},
 	subscriptions: flowSubscriptions,
 	repair: func(w *world) {
+		if stateOf[flowState](w).rebuilding {
+			w.rebuildFlows()
+		}
 		pauses.repair(w) // of a rebuild
 		if w.settings["field"] == "amount" {
 			w.deploy("field", "converted")
