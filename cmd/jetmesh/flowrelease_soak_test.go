@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -22,9 +24,10 @@ import (
 // the new steps. A new handler then finishes both.
 func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 	third := buildRelease(t, "third", checkOut(t, thirdReleaseCommit, "flows"), "flows")
-	env, d := meshtest.New(t), &deployment{t: t}
+	nats, nc := natstest.Start(t)
+	env, d := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), &deployment{t: t}
 	box := outbox.New(env.Pool)
-	urls := []string{"JETMESH_DATABASE_URL=" + env.Pool.Config().ConnString(), "JETMESH_NATS_URL=" + env.NC.ConnectedUrl()}
+	urls := []string{"JETMESH_DATABASE_URL=" + env.Pool.Config().ConnString(), "JETMESH_NATS_URL=" + nats.URL()}
 	inTx := func(fn func(pgx.Tx) error) {
 		t.Helper()
 		if err := outbox.InTx(t.Context(), env.Pool, fn); err != nil {
@@ -60,7 +63,7 @@ func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 	address := free.Addr().String()
 	_ = free.Close()
 	jetmesh := filepath.Join(third.dir, "jetmesh")
-	token := execute(t, "", "sh", "-c", `"$0" token create --name test --permission '*' --nats-url "$1" 2>/dev/null`, jetmesh, env.NC.ConnectedUrl())
+	token := execute(t, "", "sh", "-c", `"$0" token create --name test --permission '*' --nats-url "$1" 2>/dev/null`, jetmesh, nats.URL())
 	server := d.start(third, "jetmesh", urls, "serve", "--roles", "relay,admin", "--listen", "127.0.0.1:0", "--admin-listen", address)
 	meshtest.Await(t, "the server to be ready", func() bool { return strings.Contains(server.log.String(), "serve: ready") })
 
@@ -82,15 +85,15 @@ func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 		return err
 	})
 	await("undone", state, "timed-out")
-	meshtest.Await(t, "the handler to put off the new flow's deadline", func() bool { return strings.Contains(handler.log.String(), "needs a newer release") })
+	const triedAgain = `select attempt > 1 and status <> 'dispatched' from mesh.outbox where id = $1::uuid`
+	await("true", triedAgain, value(`select timer_id from mesh.flow where aggregate_id = 'new'`))
 
 	for _, e := range []mesh.Event{
 		{Type: "flow.kept", AggregateID: "kept", Headers: map[string]string{"flow-event-type": "shipped"}},
 		{Type: "flow.failover", AggregateID: "flow-order"},
 	} {
 		e.Consumer, e.AggregateType, e.Payload = "flow-order", "order", []byte(`{}`)
-		id := env.Write(e)[0].Row.ID
-		meshtest.Await(t, "the handler to put off "+e.Type, func() bool { return strings.Contains(handler.log.String(), id) })
+		await("true", triedAgain, env.Write(e)[0].Row.ID)
 	}
 
 	undo := exec.Command(jetmesh, "sagas", "undo", value(`select id from mesh.flow where aggregate_id = 'new'`), "--reason", "test")
