@@ -80,6 +80,16 @@ func (s *Shop) Failing(id string) string { return s.start(id, "fails", "running"
 // Dead returns a flow whose payment was refused, and then its undo. Call it before Mend.
 func (s *Shop) Dead(id string) string { return s.start(id, "declined", "dead", reserve.Type) }
 
+// Flagged returns a done flow that has then got the reply to a request of which it has no record.
+func (s *Shop) Flagged(id string) string {
+	s.tb.Helper()
+	uuid := s.Done(id)
+	reply := s.env.Write(mesh.Event{Consumer: "flow-" + shipOrder.Name, Type: "flow.replied", AggregateType: "order", AggregateID: id,
+		Payload: []byte("{}"), Headers: map[string]string{"flow-key": uuid + "/3"}})
+	s.env.AwaitStatus(reply[0].Row.ID, outbox.StatusDispatched)
+	return uuid
+}
+
 func (s *Shop) start(id, payment, state, step string) (uuid string) {
 	s.tb.Helper()
 	ctx := s.tb.Context()

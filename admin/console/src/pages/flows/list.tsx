@@ -87,7 +87,7 @@ function StepCounts({ steps }: { steps: readonly Schemas['FlowStepCount'][] }): 
       {steps.map((s) => (
         <li key={`${s.name} ${s.state} ${s.step ?? ''}`}>
           <span><b>{count(s.count, 'flow', 'flows')}</b> of {s.name} {s.state === 'running' ? 'at' : `${s.state} at`} {s.step ?? 'the end'}</span>
-          <span class="dim">the first since <Ago at={s.since} /></span>
+          <span class="dim">longest wait <Ago at={s.since} /></span>
         </li>
       ))}
     </ul>
