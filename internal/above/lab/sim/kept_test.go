@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 )
 
@@ -18,14 +19,25 @@ func TestKeptHistoriesAndSeedsBreakNoRule(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 4} {
 		histories[fmt.Sprint("seed ", seed)] = Generate(seed)
 	}
-	p, known := newPlayer(t), knownFaults(t)
-	for name, h := range histories {
-		for _, v := range p.judge(h).Violations {
-			if !slices.ContainsFunc(known, func(k KnownFault) bool { return k.Explains(h, v) }) {
-				t.Errorf("%s: %s\n%s", name, v, h)
-			}
-		}
+	names, known := make(chan string, len(histories)), knownFaults(t)
+	for name := range histories {
+		names <- name
 	}
+	close(names)
+	var workers sync.WaitGroup
+	for _, p := range []*player{newPlayer(t), newPlayer(t)} {
+		workers.Go(func() {
+			for name := range names {
+				h := histories[name]
+				for _, v := range p.judge(h).Violations {
+					if !slices.ContainsFunc(known, func(k KnownFault) bool { return k.Explains(h, v) }) {
+						t.Errorf("%s: %s\n%s", name, v, h)
+					}
+				}
+			}
+		})
+	}
+	workers.Wait()
 }
 
 // A fault that no longer shows must leave the list, where it would hide others.
