@@ -62,8 +62,12 @@ func (s *search) try(p *player, began time.Time) {
 	s.mu.Lock()
 	seed := s.seed
 	s.seed++
+	wanted := strings.FieldsFunc(*with, func(r rune) bool { return r == ',' })
+	if missing := s.missing(); seed%2 == 0 && s.histories > 200 && len(missing) > 0 { // chance alone leaves rare pairs out
+		wanted = append(wanted, strings.Split(missing[seed/2%uint64(len(missing))], "+")...)
+	}
 	s.mu.Unlock()
-	h := Generate(seed, strings.FieldsFunc(*with, func(r rune) bool { return r == ',' })...)
+	h := Generate(seed, wanted...)
 	r := p.judge(h)
 	if rest := s.withoutKnown(h, r.Violations); len(rest) < len(h) { // a known fault may hide another
 		other := p.judge(rest)
@@ -156,18 +160,20 @@ func (s *search) save(h History, v Violation, seed uint64) string {
 	return file
 }
 
-func (s *search) report(took time.Duration) {
-	var missing []string
-	pairs := 0
+// missing returns the pairs of features that have not met.
+func (s *search) missing() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {
-			if a.name < b.name {
-				if pairs++; !s.met[[2]string{a.name, b.name}] {
-					missing = append(missing, a.name+"+"+b.name)
-				}
+			if a.name < b.name && !s.met[[2]string{a.name, b.name}] {
+				pairs = append(pairs, a.name+"+"+b.name)
 			}
 		}
 	}
+	return pairs
+}
+
+func (s *search) report(took time.Duration) {
+	missing, pairs := s.missing(), len(features)*(len(features)-1)/2
 	fmt.Printf("%d histories in %s (%.0f an hour), %.1f fake hours, %d of %d pairs of features met\n",
 		s.histories, took.Round(time.Second), float64(s.histories)/took.Hours(), s.lasted.Hours(), pairs-len(missing), pairs)
 	if len(missing) > 0 && len(missing) <= 30 {
