@@ -19,25 +19,23 @@ func TestKeptHistoriesAndSeedsBreakNoRule(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 4} {
 		histories[fmt.Sprint("seed ", seed)] = Generate(seed)
 	}
-	names, known := make(chan string, len(histories)), knownFaults(t)
-	for name := range histories {
-		names <- name
+	players, known := make(chan *player, 2), knownFaults(t)
+	for range cap(players) {
+		players <- newPlayer(t)
 	}
-	close(names)
-	var workers sync.WaitGroup
-	for _, p := range []*player{newPlayer(t), newPlayer(t)} {
-		workers.Go(func() {
-			for name := range names {
-				h := histories[name]
-				for _, v := range p.judge(h).Violations {
-					if !slices.ContainsFunc(known, func(k KnownFault) bool { return k.Explains(h, v) }) {
-						t.Errorf("%s: %s\n%s", name, v, h)
-					}
+	var playing sync.WaitGroup
+	for name, h := range histories {
+		p := <-players
+		playing.Go(func() {
+			defer func() { players <- p }()
+			for _, v := range p.judge(h).Violations {
+				if !slices.ContainsFunc(known, func(k KnownFault) bool { return k.Explains(h, v) }) {
+					t.Errorf("%s: %s\n%s", name, v, h)
 				}
 			}
 		})
 	}
-	workers.Wait()
+	playing.Wait()
 }
 
 // A fault that no longer shows must leave the list, where it would hide others.
