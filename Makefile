@@ -1,6 +1,6 @@
 # Development targets. They need Go; the tests need Node as well.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: dev demo build console reference recipes pictures publish check test race unmarked newer-go soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 # build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
@@ -41,7 +41,7 @@ publish: ## a release for others to import: make publish MODULE=github.com/acme/
 check:
 	@$(MAKE) --no-print-directory -j 3 lint setup
 	@$(MAKE) --no-print-directory unmarked
-	@$(MAKE) --no-print-directory -j 2 race tools release-changes
+	@$(MAKE) --no-print-directory -j 2 race tools newer-go release-changes
 
 # tools/dev and examples/recipes are modules of their own, so that users of jetmesh do not depend on chromedp or GORM. A workspace lets
 # one go command run on all three modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
@@ -168,6 +168,10 @@ release-test: setup ## builds this machine's archive, image and deb, installs an
 release-changes:
 	@inputs=$$(scripts/release-inputs.sh $(DIST_GO)) && test "$$inputs" = "$$(cat tools/release.sum)" || \
 		{ $(MAKE) --no-print-directory release-test && echo "$$inputs" >tools/release.sum && echo "Commit tools/release.sum."; }
+
+# Shapes follow encoding/json, which differs between the oldest Go that users may have and the one that builds releases.
+newer-go:
+	GOTOOLCHAIN=$(DIST_GO) CGO_ENABLED=0 go test -trimpath -vet=off -count 1 ./internal/jsonx/...
 
 dist-test: setup ## the same with what is in dist/
 	JETMESH_TEST_DIST=$(CURDIR)/dist $(GOTEST) -v ./deploy

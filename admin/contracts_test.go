@@ -106,7 +106,6 @@ func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
 		inCents
 		inAmount
 	}]("order.placed")), "safe")
-	s.awaitCheck(client.ContractCheckRequest{File: renamed.File, Base: renamed.File}, "safe")
 	stopOld()
 	s.awaitCheck(renamed, "breaks", cents)
 
@@ -159,7 +158,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 	upcast := readerOf[inCents]("upcast", "order.placed")
 	upcast.Payloads.Upcast = func(_ string, payload []byte) ([]byte, error) { return payload, nil }
-	codec := mesh.Topic[inCents]{Type: "order.placed", Codec: mesh.NewCodec("application/x-test", json.Marshal, json.Unmarshal)}
+	codec := mesh.Topic[inCents]{Type: "order.placed", Codec: mesh.NewCodec("application/x-test+json", json.Marshal, json.Unmarshal)}
 	env.Handle(upcast, mesh.Handle(mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("raw", mesh.FromNow), raw), readerOf[inCents]("typed", "order.placed"),
 		mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw)), mesh.Handle(mesh.RawRoute("elsewhere", mesh.AnyType), raw),
 		mesh.Handle(codec.For("codec"), func(context.Context, mesh.Delivery[inCents]) error { return nil }))
@@ -228,15 +227,14 @@ func TestChangedReadersAreTriedOnStoredPayloadsOfEachOutbox(t *testing.T) {
 	next := readerOf[changed]("loyalty", "order.placed")
 	next.Payloads.RefuseUnknown = true
 	check := s.awaitCheck(reading(next), "breaks",
-		`order.placed: loyalty reads "amount" (integer), which is stored as string [1 in shop]`,
 		`order.placed: loyalty reads "amount" (integer), which the payload lacks [1 in depot]`,
 		`order.placed: loyalty reads "card", a hidden field, whose values are not tried [1 in depot]`)
 	var id string
 	if err := shop.Pool.QueryRow(t.Context(), `select id from mesh.topic_event where aggregate_id = 'O-1'`).Scan(&id); err != nil {
 		t.Fatal(err)
 	}
-	if text := fmt.Sprint(check); strings.Contains(text, "s3cret") || !slices.Equal(check.Findings[0].EventIds, []string{id}) || check.Payloads != 122 {
-		t.Errorf("got %s, want the id %s, 122 payloads and no value", text, id)
+	if text := fmt.Sprint(check); strings.Contains(text, "s3cret") || len(check.History) != 1 || !slices.Equal(check.History[0].EventIds, []string{id}) || check.Payloads != 122 {
+		t.Errorf("got %s, want the id %s as history, 122 payloads and no value", text, id)
 	}
 
 	body, _ := json.Marshal(reading(next))

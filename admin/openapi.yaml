@@ -1383,8 +1383,8 @@ paths:
       tags: [topics]
       summary: "Check a service's contracts file against the mesh's readers and stored payloads"
       description: >-
-        The file's writers are compared with the readers of the mesh. Its new and changed readers are tried on stored payloads of
-        each outbox, which needs outbox:event:view too. Nothing is changed.
+        The file's writers are compared with the readers of the mesh. Its new and changed readers are compared with the known writers,
+        and tried on the payloads of each outbox, which needs outbox:event:view too. Nothing is changed.
       x-permission: outbox:subscription:view
       x-read-only: true
       requestBody:
@@ -1404,7 +1404,7 @@ paths:
     post:
       operationId: tryContracts
       tags: [topics]
-      summary: "Try all readers of a contracts file on stored payloads of one outbox"
+      summary: "Try all readers of a contracts file on the waiting payloads of one outbox, and on a sample of the handled ones"
       description: "The answer has ids and field names, but no values. Nothing is changed."
       x-permission: outbox:event:view
       x-read-only: true
@@ -1419,6 +1419,61 @@ paths:
         '403': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/evidence:
+    get:
+      operationId: getContractEvidence
+      tags: [topics]
+      summary: "What one outbox knows for a check: the pushed contracts files, and who has handled its events"
+      x-permission: outbox:subscription:view
+      responses:
+        '200':
+          description: "The files and the processes"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ContractEvidence'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/contracts/services/{id}:
+    put:
+      operationId: pushContracts
+      tags: [topics]
+      summary: "Store the contracts file of the deployed service of that name, in the outbox that it writes to"
+      x-permission: outbox:contract:push
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: true
+        content: {application/json: {schema: {$ref: '#/components/schemas/ContractPush'}}}
+      responses:
+        '200':
+          description: "The service, without its file"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ContractService'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+    delete:
+      operationId: removeContracts
+      tags: [topics]
+      summary: "Remove the contracts file of a service that no longer exists"
+      x-permission: outbox:contract:push
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      responses:
+        '200':
+          description: "What it was, without its file"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ContractService'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/traffic:
@@ -3561,13 +3616,42 @@ components:
       required: [file]
       properties:
         file: {x-go-type: json.RawMessage, description: 'the contracts file of the version to deploy'}
-        base: {x-go-type: json.RawMessage, description: 'that of the deployed version; breaks that its writers cause too are left out'}
+        base: {x-go-type: json.RawMessage, description: 'that of the deployed version; breaks that its writers cause too are reported as existing'}
     ContractTrialRequest:
       type: object
       additionalProperties: false
       required: [file]
       properties:
         file: {x-go-type: json.RawMessage, description: 'a contracts file'}
+        base: {x-go-type: json.RawMessage, description: 'a file with the deployed versions of its readers, to find renamed fields'}
+    ContractPush:
+      type: object
+      additionalProperties: false
+      required: [file]
+      properties:
+        file: {x-go-type: json.RawMessage, description: 'the contracts file of the version that now runs'}
+    ContractService:
+      type: object
+      required: [name, pushedAt]
+      properties:
+        name: {type: string}
+        pushedAt: {type: string, format: date-time}
+        file: {x-go-type: json.RawMessage, description: 'its contracts file'}
+        retired: {x-go-type: json.RawMessage, description: 'the writers of its earlier files that this one lacks, without their shapes'}
+    ContractEvidence:
+      type: object
+      required: [services, processes]
+      properties:
+        services: {type: array, items: {$ref: '#/components/schemas/ContractService'}}
+        processes: {type: array, description: 'those that have handled the newest 5,000 events', items: {$ref: '#/components/schemas/ContractProcess'}}
+        firstPublishedAt: {type: string, format: date-time, description: 'when NATS got one of the oldest events; a younger stream shows that NATS has lost its store'}
+    ContractProcess:
+      type: object
+      required: [instance, consumer, lastAt]
+      properties:
+        instance: {type: string}
+        consumer: {type: string}
+        lastAt: {type: string, format: date-time}
     ContractVerdict:
       type: string
       enum: [safe, breaks, cannot_tell]
@@ -3582,12 +3666,28 @@ components:
         readers: {type: integer, description: 'the readers of the mesh that they reach'}
         changedReaders: {type: integer, description: "the file's readers that the mesh does not have"}
         payloads: {type: integer, description: 'the stored payloads that were tried'}
+        waiting: {type: integer, description: 'those of them that still wait; the others are a sample of the handled ones'}
+        knownWriters: {type: integer, description: 'the writers that were compared with the changed readers'}
+        history: {type: array, description: 'handled events that would fail if they were delivered again; no part of the verdict', items: {$ref: '#/components/schemas/ContractFinding'}}
+        existing: {type: array, description: 'breaks that the base causes too; no part of the verdict', items: {$ref: '#/components/schemas/ContractFinding'}}
+        leftOut: {type: array, description: 'what was not compared or tried, as sentences', items: {type: string}}
     ContractTrial:
       type: object
       required: [findings, payloads]
       properties:
         findings: {type: array, items: {$ref: '#/components/schemas/ContractFinding'}}
         payloads: {type: integer, description: 'the stored payloads that were tried'}
+        history: {type: array, description: 'of handled events whose writer has changed since', items: {$ref: '#/components/schemas/ContractFinding'}}
+        readers: {type: array, description: "in the order of the file's readers", items: {$ref: '#/components/schemas/ContractReaderTrial'}}
+        waiting: {type: integer, description: 'the payloads that still wait'}
+    ContractReaderTrial:
+      type: object
+      required: [payloads, waiting]
+      properties:
+        payloads: {type: integer}
+        waiting: {type: integer}
+        writtenLately: {type: boolean, description: 'an event was written in the last day'}
+        seen: {type: array, description: "the reader's new fields that some payload has", items: {type: string}}
     ContractFinding:
       type: object
       required: [verdict, detail]
@@ -3601,6 +3701,7 @@ components:
         outbox: {type: string, description: 'the outbox that stores the payloads, or did not answer'}
         events: {type: integer, description: 'how many of the tried payloads it concerns'}
         eventIds: {type: array, description: 'up to three of them', items: {type: string}}
+        handled: {type: boolean, description: 'the events were handled; unless the finding is history, they stand for what their writer writes today'}
     Traffic:
       type: object
       required: [windowSeconds, routes, topics]

@@ -13,11 +13,18 @@ import (
 func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) {
 	for route := range s.routes {
 		r := shape.Reader{Type: route.EventType, Consumer: route.Consumer}
+		if from, subscribes := s.topics[route]; subscribes || s.tap {
+			if r.From = shape.FromEarlier; subscribes && from.Now || !subscribes && s.Start.New {
+				r.From = shape.FromNow
+			}
+		}
 		switch {
 		case s.reads == nil:
 			r.Unknown = shape.Raw
-		case s.codec:
-			r.Unknown = shape.Codec
+		case s.codec != nil:
+			if r.Unknown = shape.Codec; s.Payloads.Upcast == nil {
+				r.ContentType = s.codec.contentType
+			}
 		default:
 			r.Shape, r.RefuseUnknown, r.RequireFields = shape.OfReader(s.reads), s.Payloads.RefuseUnknown, s.Payloads.RequireFields
 			if s.Payloads.Upcast != nil {

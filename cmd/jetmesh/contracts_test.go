@@ -43,7 +43,8 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 		t.Errorf("got %+v, want one finding for cents", got)
 	}
 	o.expect(exitOK, "Safe. Compared 1 writer with 1 reader", "", "contracts check", writes("order.placed", order{}))
-	o.expect(exitOK, "Safe.", "", "contracts check", renamed, "--base", renamed)
+	o.expect(exitFailure, "Left out: the base, which is the file itself", "", "contracts check", renamed, "--base", renamed)
+	o.expect(exitOK, "No new breaks.", "", "contracts check", renamed, "--base", writes("order.placed", struct{}{}))
 	o.await("mail has a raw handler", "contracts check "+unknown)
 	o.expect(exitOK, "Cannot tell:", "", "contracts check", unknown)
 	o.expect(exitFailure, "Cannot tell:", "--strict", "contracts check --strict", unknown)
@@ -57,6 +58,23 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	if t.Log(out); strings.Contains(out, "s3cret") {
 		t.Errorf("got %s, want no value", out)
 	}
+
+	shop := shape.File{Service: "shop", Writers: []shape.Writer{{Type: "order.made", Shape: shape.OfWriter(reflect.TypeFor[order]())}}}
+	utf16 := []byte{0xff, 0xfe} // as PowerShell redirects
+	for _, b := range shop.Encode() {
+		utf16 = append(utf16, b, 0)
+	}
+	path := contractsFile(t, shop)
+	if err := os.WriteFile(path, utf16, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	readers[0].Type = "order.made"
+	changed := contractsFile(t, shape.File{Readers: readers})
+	o.expect(exitOK, "Pushed 1 writer and 0 readers of service shop.", "", "contracts push", path)
+	o.expect(exitOK, "Their evidence: 1 known writer, 0 waiting payloads", "", "contracts check --strict", changed)
+	o.expect(exitOK, "service shop was removed", "", "contracts rm shop")
+	o.expect(exitFailure, "has no known writer", "--strict", "contracts check --strict", changed)
+	o.expect(exitUsage, "", "no writers or readers", "contracts check", contractsFile(t, shape.File{Service: "shop"}))
 }
 
 // The test logs how long the checks take.

@@ -74,10 +74,13 @@ func writerChanges(old, now shape.Writer) []string {
 // readerChanges assumes a writer of exactly the committed fields. A new field passes, unless another field disappears:
 // that is a rename.
 func readerChanges(old, now shape.Reader) []string {
-	if old.Unknown != "" && old.Unknown == now.Unknown { // what stands between the payload and the type may have changed too
+	if now.Ignores || old.Unknown != "" && old.Unknown == now.Unknown { // what stands between the payload and the type may have changed too
 		return nil
 	}
-	writer := shape.Writer{Shape: old.Shape, Unknown: old.Unknown}
+	if old.Ignores { // it tells nothing about the writer
+		return nil
+	}
+	writer := shape.Writer{Shape: old.Shape, Unknown: old.Unknown, ContentType: old.ContentType}
 	found := without(shape.Compare(writer, now), shape.Compare(writer, old))
 	isMissing := func(f shape.Finding) bool { return f.Kind == shape.Missing }
 	if !slices.ContainsFunc(shape.Compare(shape.Writer{Shape: now.Shape}, old), isMissing) {

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/input"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/mesh"
 )
@@ -74,11 +75,11 @@ func Check(t testing.TB, path string, s Service) {
 	} else if problems != "" {
 		t.Fatalf("contracttest: this change may break the version in %s:\n  %s\n"+
 			"To keep it, run the test with JETMESH_CONTRACTS=accept.\n"+
-			"Then jetmesh contracts check %s, with the deployed file as --base, shows whom it breaks.", path, problems, path)
+			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
-		if now.Flows = nil; len(committed.Flows) == 0 && bytes.Equal(committed.Encode(), now.Encode()) { // as release 0.3 wrote it
-			t.Logf("%s lacks the data of flows. Run the test without the variable CI, and commit the file.", path)
+		if bytes.Equal(committed.Encode(), now.AsOfThirdRelease().Encode()) {
+			t.Logf("%s lacks what this release adds. Run the test without the variable CI, and commit the file.", path)
 			return
 		}
 		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)
@@ -125,6 +126,9 @@ func (s Service) file() (shape.File, error) {
 
 func read(path string) (shape.File, error) {
 	data, err := os.ReadFile(path)
+	if err == nil {
+		data, err = input.JSON(data)
+	}
 	if err != nil {
 		return shape.File{}, err
 	}

@@ -153,8 +153,13 @@ func TestFileIsComparedByItsMeaning(t *testing.T) {
 	put(strings.ReplaceAll(string(content(t, path)), "\n", "\r\n"))
 	t.Setenv("CI", "true")
 	contracttest.Check(t, path, writes(b, a, b))
+	plain := string(content(t, path))
+	for _, saved := range []string{"\ufeff" + plain, "\xff\xfe" + strings.Join(strings.Split(plain, ""), "\x00") + "\x00"} { // the latter is UTF-16
+		put(saved)
+		contracttest.Check(t, path, writes(a, b))
+	}
 
-	for want, text := range map[string]string{"not a contracts file": "<<<<<<< HEAD", `no "version"`: "{}", "upgrade jetmesh": `{"version":2}`} {
+	for want, text := range map[string]string{"line 1": "<<<<<<< HEAD", "no writers or readers": `{"version":1}`, `no "version"`: "{}", "upgrade jetmesh": `{"version":2}`} {
 		put(text)
 		catch.Fails(want, func() { contracttest.Check(catch, path, writes(a)) })
 	}

@@ -14,9 +14,6 @@ import (
 	"jetmesh/saga"
 )
 
-// The headers in which an event of type flowstate.TypeKept remembers its original.
-const keptType, keptID, keptTime = "flow-event-type", "flow-event-id", "flow-event-time"
-
 // clockError is how far two processes may disagree about the mesh's clock.
 const clockError = time.Second
 
@@ -25,7 +22,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	if err != nil {
 		return err
 	}
-	switch original := d.Headers[keptType]; {
+	switch original := d.Headers[flowstate.HeaderKeptType]; {
 	case d.Type == flowstate.TypeFailover:
 		return h.recheck(ctx, tx, d)
 	case d.Type == flowstate.TypeKept && (original == "" || original == flowstate.TypeKept || original == flowstate.TypeFailover):
@@ -107,7 +104,7 @@ func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Del
 		err := tx.Keep(ctx, h.def.Name, mesh.Event{
 			Consumer: d.Consumer, Type: flowstate.TypeKept, AggregateType: d.AggregateType, AggregateID: d.AggregateID, TraceID: d.TraceID,
 			ContentType: d.ContentType, Payload: d.Data, NotBefore: now.Add(flowstate.KeepEvents),
-			Headers: map[string]string{keptType: m.Type, keptID: m.PublishedID, keptTime: m.CommittedBy.Format(time.RFC3339Nano)},
+			Headers: map[string]string{flowstate.HeaderKeptType: m.Type, flowstate.HeaderKeptID: m.PublishedID, flowstate.HeaderKeptTime: m.CommittedBy.Format(time.RFC3339Nano)},
 		})
 		if !errors.As(err, new(*mesh.FieldError)) { // an event of the largest size has no room for the headers
 			d.Note("no flow has this id yet: the event is kept for a minute, as " + flowstate.TypeKept)
@@ -180,8 +177,8 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		_ = json.Unmarshal(d.Data, &r)
 		m.Reason = r.Reason
 	case flowstate.TypeKept:
-		m.Type, m.PublishedID = d.Headers[keptType], d.Headers[keptID]
-		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[keptTime])
+		m.Type, m.PublishedID = d.Headers[flowstate.HeaderKeptType], d.Headers[flowstate.HeaderKeptID]
+		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])
 	default:
 		m.PublishedID, m.CommittedBy = d.PublishedID(), now
 		if stored := cmp.Or(d.LoggedAt, d.PublishedAt()); !stored.IsZero() {

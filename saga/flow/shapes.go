@@ -4,6 +4,7 @@ import (
 	"reflect"
 
 	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/jsonx/shape"
 )
 
@@ -35,14 +36,15 @@ func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shap
 	return readers, writers
 }
 
-// shapes reports no fields for a step without Apply and Check, which never decodes its event.
+// shapes reports that a step without Apply and Check never decodes its event.
 func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer) {
-	r := shape.Reader{Type: s.topic.Type, Consumer: consumer}
+	r := shape.Reader{Type: s.topic.Type, Consumer: consumer, From: shape.FromNow}
 	switch {
 	case s.event.Apply == nil && s.event.Refuses == nil:
-		r.Shape = shape.OfReader(reflect.TypeFor[None]())
+		r.Ignores, r.Shape = true, shape.OfReader(reflect.TypeFor[None]()) // the shape is for release 0.3
 	case s.topic.Codec != nil:
-		r.Unknown = shape.Codec
+		w, _ := meshaccess.Private.TopicShape(s.topic)
+		r.Unknown, r.ContentType = shape.Codec, w.ContentType
 	default:
 		r.Shape = shape.OfReader(reflect.TypeFor[T]())
 	}

@@ -1,6 +1,6 @@
-// Package contracts answers whom a deploy would break. It joins the shapes that processes have stored with the
-// subscriptions and webhook endpoints of the mesh, compares a service's writers with those readers, and tries its
-// changed readers on stored payloads.
+// Package contracts answers whom a deploy would break. It joins the shapes that processes have stored, and the files
+// that services have pushed, with the subscriptions and webhook endpoints of the mesh. It compares a service's writers
+// with those readers, and its changed readers with those writers and with stored payloads.
 //
-// A reader without a known shape is listed with the reason, so that a check says "cannot tell" and never "safe".
+// "Safe" needs evidence. Whatever is unknown is listed with the reason, so that a check says "cannot tell".
 package contracts

@@ -1,6 +1,7 @@
 package contracts
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,8 +16,8 @@ import (
 // maxFlows bounds the open flows of a definition whose data is tried.
 const maxFlows = 100_000
 
-// tryFlows tries the type of a definition's data on its open flows.
-func (h *Handlers) tryFlows(ctx context.Context, data shape.Reader, result *client.ContractTrial) error {
+// tryFlowData tries the type of a definition's data on its open flows.
+func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *client.ContractTrial) error {
 	actor := access.ActorOf(ctx)
 	if needs := actor.MissingPermission(access.ViewEvents, data.Consumer); needs != "" {
 		return access.Denied(needs)
@@ -24,7 +25,7 @@ func (h *Handlers) tryFlows(ctx context.Context, data shape.Reader, result *clie
 	if ok, err := h.Flows().Readable(ctx); !ok {
 		return err
 	}
-	t := trial{reader: data, hidden: h.HiddenFrom(actor), index: map[shape.Finding]int{}}
+	t := trial{reader: data, hidden: h.HiddenFrom(actor)}
 	converts := data.Unknown == shape.Upcast
 	data.Unknown = ""
 	tried := 0
@@ -38,11 +39,68 @@ func (h *Handlers) tryFlows(ctx context.Context, data shape.Reader, result *clie
 		for i := 0; converts && i < len(found); i++ {
 			found[i].Verdict, found[i].Reason = shape.CannotTell, found[i].Reason+", and leaves that to its Convert"
 		}
-		t.add(f.ID, found)
+		t.findings.add(t.reader, f.ID, found, false)
 	})
 	if tried == maxFlows {
-		t.findings = append(t.findings, findingOf(data, shape.Finding{Verdict: shape.CannotTell, Reason: fmt.Sprintf("has more open flows than the %d that were tried", tried)}))
+		t.findings.list = append(t.findings.list, findingOf(data, shape.Finding{Verdict: shape.CannotTell, Reason: fmt.Sprintf("has more open flows than the %d that were tried", tried)}))
 	}
-	result.Payloads, result.Findings = result.Payloads+tried, append(result.Findings, t.findings...)
+	result.Payloads, result.Waiting, result.Findings = result.Payloads+tried, result.Waiting+tried, append(result.Findings, t.findings.list...)
 	return err
+}
+
+// countOldReplies counts replies that an earlier version of their participant may have written.
+const countOldReplies = `
+select count(*) from {{schema}}.outbox
+where consumer = $1 and event_type = '` + flowstate.TypeReplied + `' and status in ('pending', 'dispatching', 'failed') and created_at < now() - interval '1 minute'
+	and (seq >= (select relay_low from {{schema}}.meta) or tracked_status is not null)`
+
+// tryInFlows tries the payloads that open flows hold: requests that they may send again or undo, and answers that they
+// have not applied yet.
+func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
+	byRoute, replies := map[route][]*trial{}, map[route][]*trial{}
+	for _, t := range ts.all {
+		r := route{t.reader.Consumer, t.reader.Type}
+		if !t.reader.Reply {
+			byRoute[r] = append(byRoute[r], t)
+			continue
+		}
+		replies[r] = append(replies[r], t)
+		var waiting int
+		if err := h.DB.QueryRow(ctx, h.Schema.SQL(countOldReplies), t.reader.Subscription).Scan(&waiting); err != nil {
+			return err
+		}
+		if waiting > 0 { // only the flow's row knows which step a reply answers
+			t.findings.list = append(t.findings.list, findingOf(t.reader, shape.Finding{Verdict: shape.CannotTell,
+				Reason: fmt.Sprintf("has replies that have waited over a minute, and were not tried: %d", waiting)}))
+		}
+	}
+	if ok, err := h.Flows().Readable(ctx); !ok {
+		return err
+	}
+	var types []string
+	for _, t := range ts.all {
+		types = append(types, t.reader.Type)
+	}
+	return h.Flows().OpenWith(ctx, types, maxWaiting, func(f *flowstate.Flow) {
+		ts.waiting++ // so that the result tells if some flows were left out
+		try := func(all []*trial, payload []byte) {
+			for _, t := range all {
+				delete(t.waited, f.ID) // a flow may hold several
+				ts.tryWaiting(t, f.ID, payload)
+			}
+		}
+		for _, s := range f.Steps {
+			request := route{s.To.Consumer, s.To.Type}
+			if s.Status == flowstate.StepWaiting && s.Request != nil {
+				try(byRoute[request], s.Request)
+			}
+			if s.Request != nil && !slices.Contains([]flowstate.Status{flowstate.StepRefused, flowstate.StepUndone, flowstate.StepSkipped}, s.Status) {
+				try(byRoute[route{s.Undo.To.Consumer, s.Undo.To.Type}], s.Request)
+			}
+			if s.Answer != nil {
+				try(replies[request], s.Answer.Payload)
+				try(byRoute[route{flowstate.Consumer(f.Definition), cmp.Or(s.Answer.Type, s.Awaits)}], s.Answer.Payload)
+			}
+		}
+	})
 }

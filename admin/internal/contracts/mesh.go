@@ -26,6 +26,7 @@ import (
 const (
 	released  = "runs in a process of an earlier release, which stores no shapes"
 	notStored = "runs in a process that has not stored its shapes"
+	unlisted = "has just run in a process that is not listed, as those of release 0.1 are not"
 	stopped   = "has no running process, and no stored shapes"
 	moved     = "has taken over a consumer, and has stored no shapes for it"
 	absent    = "gets this type, but has no subscription: NATS may have lost it"
@@ -41,12 +42,14 @@ type reader struct {
 	shape.Reader
 	hash    string // of the shape
 	running bool
+	pushed bool // only a service's file tells of it
 	takes   func(eventType string) bool // limits a reader of all types; may be nil
 }
 
 type writer struct {
 	shape.Writer
-	subscription, hash string
+	subscription, hash string // of a flow or its participant
+	service string // of a pushed file
 }
 
 type route struct{ consumer, eventType string }
@@ -64,6 +67,14 @@ type state struct {
 	accounted  map[string]bool   // the consumers that have or had a subscription
 	blindFlows map[string]string // by subscription: why it is unknown which replies a flow reads
 	truncated  []string          // the outboxes that listed only some of their types
+
+	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
+	owners map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
+	documents map[string]*readers.Document
+	instances map[string]bool // the listed processes
+	subscribed map[route]bool // false once an operator has unsubscribed the consumer
+	stored map[string]bool // the types of which an outbox has events
+	services []service
 }
 
 // readState reads NATS anew for each request: a cached reader could be one deploy behind.
@@ -103,9 +114,12 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
 		accounted: map[string]bool{endpoints.TopicsConsumer: true}, blindFlows: map[string]string{},
+		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
+		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{},
 	}
 	infos, running := map[string][]roster.SubscriptionInfo{}, readers.Running(processes)
 	for _, p := range processes {
+		s.instances[p.Instance] = true
 		for _, info := range p.Subscriptions {
 			infos[info.Name] = append(infos[info.Name], info)
 		}
@@ -113,11 +127,17 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	ofEndpoints := s.addEndpoints(hooks)
 	for i := range subs {
 		sub := &subs[i]
+		s.subscriptions[sub.Name] = sub
 		for _, consumer := range sub.Consumers {
 			s.accounted[consumer] = true
 		}
 		if !standing(sub) || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
 			continue
+		}
+		for _, consumer := range sub.Consumers {
+			if sub.Kind == mesh.KindOwner {
+				s.owners[consumer] = sub
+			}
 		}
 		doc := documents[sub.Name]
 		if doc == nil {
@@ -139,6 +159,9 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		}
 	}
 	for _, sub := range subscribed {
+		for eventType, topic := range sub.Topics {
+			s.subscribed[route{sub.Consumer, eventType}] = !topic.Removed
+		}
 		for _, eventType := range sub.Active() {
 			s.addReceiver(sub.Consumer, eventType)
 		}
@@ -167,7 +190,7 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 		s.add(r)
 	}
 	for _, stored := range v.Writers {
-		w := writer{stored.Writer, sub.Name, stored.ShapeHash}
+		w := writer{Writer: stored.Writer, subscription: sub.Name, hash: stored.ShapeHash}
 		w.Shape = s.shape(doc, w.hash)
 		if !slices.ContainsFunc(s.writers[w.Type], func(o writer) bool {
 			return o.subscription == w.subscription && o.Consumer == w.Consumer && o.Reply == w.Reply && o.hash == w.hash
@@ -284,6 +307,10 @@ func (s *state) addTraffic(a peers.Answer) {
 	s.outboxes = append(s.outboxes, o)
 	for _, r := range t.Routes {
 		s.addReceiver(r.Consumer, r.EventType)
+		s.stored[r.EventType] = true
+	}
+	for _, topic := range t.Topics {
+		s.stored[topic.EventType] = true
 	}
 	if t.Truncated {
 		s.truncated = append(s.truncated, o.Name)
@@ -353,4 +380,11 @@ type identity struct {
 func (r reader) identity() identity {
 	r.Shape = shape.Shape{}
 	return identity{r.Reader, r.hash}
+}
+
+func hashOf(r shape.Reader) string {
+	if r.Shape.IsZero() {
+		return ""
+	}
+	return r.Shape.Hash()
 }

@@ -1,93 +1,129 @@
 package contracts
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
-	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
 
-const (
-	// A reader gets the newest maxNewest payloads of each table, and a fifth as many of the oldest. Many readers share
-	// sharedNewest, but each gets minNewest.
-	maxNewest, minNewest, sharedNewest = 100, 10, 5000
-	// sharedBytes bounds the payloads of all readers together, except for each reader's newest.
-	sharedBytes = 64 << 20
-	maxEventIDs = 3
-	// maxTrialFindings bounds a reader's findings, because a payload's keys can be data.
-	maxTrialFindings = 50
-)
-
 const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`
 
-// selectPayloads reads both ends of the log and of the index outbox_kind, for up to 20 aggregate types. A copy has the
-// id of its published event, so that they count once. The arrays keep the planner from choosing outbox_created.
-const selectPayloads = `
-select w.n, p.id, p.payload
-from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n), lateral (
-	with recursive kinds (aggregate_type) as (
-		(select aggregate_type from {{schema}}.outbox where consumer = w.consumer and event_type = w.event_type order by 1 limit 1)
-		union all
-		select o.aggregate_type from kinds k, lateral (
-			select aggregate_type from {{schema}}.outbox
-			where consumer = w.consumer and event_type = w.event_type and aggregate_type > k.aggregate_type order by 1 limit 1) o
-	), found as (
-		select coalesce(e.headers ->> '` + mesh.PublishedIDHeader + `', e.id::text) as id, e.created_at, e.content_type, e.payload
-		from (select * from kinds limit 20) k, lateral (
-			(select id, headers, created_at, content_type, payload from {{schema}}.outbox
-			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
-			order by consumer desc, created_at desc limit $3)
-			union all
-			(select id, headers, created_at, content_type, payload from {{schema}}.outbox
-			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
-			order by consumer, created_at limit $3 / 5)) e
-		union all
-		(select id::text, created_at, content_type, payload from {{schema}}.topic_event
-		where event_type = any(array[w.event_type]) and position is not null order by event_type desc, position desc limit $3)
-		union all
-		(select id::text, created_at, content_type, payload from {{schema}}.topic_event
-		where event_type = any(array[w.event_type]) and position is not null order by event_type, position limit $3 / 5)
-	)
-	select id, payload, sum(octet_length(payload)) over (order by created_at desc, id) - octet_length(payload) as newer_bytes
-	from (select distinct on (id) * from found where content_type <> '` + mesh.ErasedContentType + `') f
-) p where p.newer_bytes < $4`
+// wanted has a column for each property of the readers. The event type of a reply's reader is empty, so that it matches no row.
+type wanted struct {
+	consumers, types, starts []string
+	taps                     []bool
+}
 
-// TryContracts tries a file's readers on this outbox's stored payloads.
+// selectWaiting finds the payloads of an outbox that its readers will get: unsettled rows, which are above the relay's
+// watermark or tracked; rows that only taps have had; scheduled and kept events; and those of the log that are not copied yet.
+// A tap has its published rows in NATS.
+const selectWaiting = `
+with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::boolean[]) with ordinality w (consumer, event_type, start, tap, n)),
+subscriber as (
+	select w.n, w.event_type, s.start_at, coalesce(s.place, case w.start when '` + shape.FromEarlier + `' then 0 end) as place
+	from w left join {{schema}}.topic_subscriber s using (consumer, event_type)
+	where coalesce(not s.removed, w.start <> '' and not w.tap)
+), unsettled as not materialized (
+	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+	where consumer = any($1) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
+	union all
+	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+	where tracked_status is not null and consumer = any($1) and status in ('pending', 'dispatching', 'failed')
+	union all
+	select o.* from {{schema}}.meta, jsonb_each_text(unowned_from) u, lateral (
+		select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+		where consumer = u.key and seq >= u.value::bigint and unowned offset 0) o
+	where u.key = any($1)
+)
+select n, id, payload from (
+	select w.n, coalesce(o.headers ->> '` + mesh.PublishedIDHeader + `', o.id::text) as id, o.content_type, o.payload
+	from unsettled o join w using (consumer, event_type) where not w.tap or o.status = 'pending'
+	union all
+	select w.n, e.id::text, e.content_type, e.payload from {{schema}}.scheduled e join w on w.consumer = e.consumer
+		and w.event_type = case e.event_type when '` + flowstate.TypeKept + `' then e.headers ->> '` + flowstate.HeaderKeptType + `' else e.event_type end
+	union all
+	select s.n, e.id::text, e.content_type, e.payload from {{schema}}.topic_scheduled e join subscriber s using (event_type)
+	union all
+	select s.n, e.id::text, e.content_type, e.payload from {{schema}}.topic_event e join subscriber s using (event_type) where e.position is null
+	union all
+	select s.n, e.id::text, e.content_type, e.payload from subscriber s, lateral (
+		select id, content_type, payload from {{schema}}.topic_event
+		where event_type = s.event_type and position > s.place and numbered_at >= coalesce(s.start_at, '-infinity') offset 0) e
+) waiting where content_type <> '` + mesh.ErasedContentType + `'`
+
+var errFull = errors.New("too many payloads wait")
+
+// TryContracts tries a file's readers on this outbox's waiting payloads, and on a sample of the handled ones.
 func (h *Handlers) TryContracts(ctx context.Context, r handler.In[handler.None, client.ContractTrialRequest]) (handler.Out, error) {
 	file, err := parseFile("file", r.Body.File)
 	if err != nil {
 		return handler.Out{}, err
 	}
-	actor := access.ActorOf(ctx)
-	var trials []*trial
-	var consumers, types []string
-	for _, r := range file.Readers {
-		if needs := actor.MissingPermission(access.ViewEvents, r.Consumer); needs != "" {
-			return handler.Out{}, access.Denied(needs)
-		}
-		if strings.ContainsRune(r.Consumer+r.Type, 0) {
-			return handler.Out{}, &mesh.FieldError{Field: "file", Reason: "has a name that holds NUL"}
-		}
-		if !r.Reply {
-			trials = append(trials, &trial{reader: r, hidden: h.HiddenFrom(actor), index: map[shape.Finding]int{}})
-			consumers, types = append(consumers, r.Consumer), append(types, r.Type)
+	base, err := parseBase(r.Body.Base)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	ts, err := h.newTrials(ctx, file, base)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	if err := h.tryTables(ctx, ts); err != nil {
+		return handler.Out{}, fmt.Errorf("contracts: read stored payloads: %w", err)
+	}
+	result := ts.result()
+	for _, data := range file.Flows {
+		if err := h.tryFlowData(ctx, data, &result); err != nil {
+			return handler.Out{}, err
 		}
 	}
-	result := client.ContractTrial{Findings: []client.ContractFinding{}}
-	err = pgx.BeginTxFunc(ctx, h.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
+	return handler.Out{Body: result}, nil
+}
+
+func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
+	if len(ts.all) == 0 {
+		return nil
+	}
+	var w wanted
+	for _, t := range ts.all {
+		r := t.reader
+		if r.Reply {
+			r.Type = ""
+		}
+		w = wanted{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.taps, r.Tap)}
+	}
+	pushed, err := h.ownServices(ctx)
+	if err != nil {
+		return err
+	}
+	var services []service
+	for _, s := range pushed {
+		if s, err := serviceOf(s, ""); err == nil { // the check reports a file that cannot be read
+			services = append(services, s)
+		}
+	}
+	if err := h.tryInFlows(ctx, ts); err != nil {
+		return err
+	}
+	if err := h.read(ctx, func(tx pgx.Tx) error { return h.tryWaiting(ctx, tx, ts, w) }); err != nil && !errors.Is(err, errFull) {
+		return err
+	}
+	return h.read(ctx, func(tx pgx.Tx) error { return h.trySample(ctx, tx, ts, w, services) })
+}
+
+func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {
+	return pgx.BeginTxFunc(ctx, h.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		missing, err := h.Schema.MissingIndexes(ctx, tx)
 		if err != nil {
 			return err
@@ -98,110 +134,25 @@ func (h *Handlers) TryContracts(ctx context.Context, r handler.In[handler.None, 
 		if _, err := tx.Exec(ctx, useIndexes); err != nil {
 			return err
 		}
-		var (
-			n       int
-			id      string
-			payload []byte
-		)
-		share := max(len(trials), 1)
-		newest := min(max(sharedNewest/share, minNewest), maxNewest)
-		rows, _ := tx.Query(ctx, h.Schema.SQL(selectPayloads), consumers, types, newest, sharedBytes/share) // ForEachRow returns the error
-		_, err = pgx.ForEachRow(rows, []any{&n, &id, &payload}, func() error {
-			trials[n-1].try(id, payload)
-			result.Payloads++
-			return ctx.Err()
-		})
-		return err
+		return fn(tx)
 	})
-	if err != nil {
-		return handler.Out{}, fmt.Errorf("contracts: read stored payloads: %w", err)
-	}
-	for _, t := range trials {
-		result.Findings = append(result.Findings, t.findings...)
-	}
-	for _, data := range file.Flows {
-		if err := h.tryFlows(ctx, data, &result); err != nil {
-			return handler.Out{}, err
-		}
-	}
-	return handler.Out{Body: result}, nil
 }
 
-// A trial collects the findings of one reader.
-type trial struct {
-	reader   shape.Reader
-	hidden   []string
-	findings []client.ContractFinding
-	index    map[shape.Finding]int
-}
-
-// try gives the reader null in place of each hidden value, so that no choice of shapes can reveal anything about it.
-func (t *trial) try(id string, payload []byte) {
-	payload, hid := t.hide(payload)
-	found := shape.Try(t.reader, payload)
-	if len(hid) > 0 {
-		for _, field := range t.reader.Shape.Fields() {
-			if !hid[strings.ToLower(field.Path[strings.LastIndex(field.Path, ".")+1:])] {
-				continue
-			}
-			found = slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Field == field.Path })
-			found = append(found, shape.Finding{
-				Verdict: shape.CannotTell, Field: field.Path, Reason: fmt.Sprintf("reads %q, a hidden field, whose values are not tried", field.Path),
-			})
+func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w wanted) error {
+	var (
+		n       int
+		id      string
+		payload []byte
+	)
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	rows, _ := tx.Query(reading, h.Schema.SQL(selectWaiting), w.consumers, w.types, w.starts, w.taps) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, []any{&n, &id, &payload}, func() error {
+		if !ts.tryWaiting(ts.all[n-1], id, payload) {
+			stop() // or closing the rows would read the rest
+			return errFull
 		}
-	}
-	t.add(id, found)
-}
-
-func (t *trial) add(id string, found shape.Result) {
-	for _, f := range found {
-		i, known := t.index[f]
-		if !known {
-			if len(t.findings) >= maxTrialFindings && t.has(f.Verdict) {
-				continue
-			}
-			i, t.findings = len(t.findings), append(t.findings, findingOf(t.reader, f))
-			t.index[f] = i
-		}
-		if t.findings[i].Events++; t.findings[i].Events <= maxEventIDs {
-			t.findings[i].EventIds = append(t.findings[i].EventIds, id)
-		}
-	}
-}
-
-func (t *trial) has(v shape.Verdict) bool {
-	return slices.ContainsFunc(t.findings, func(f client.ContractFinding) bool { return string(f.Verdict) == string(v) })
-}
-
-// hide sets a payload's hidden fields to null, and returns their names in lower case.
-func (t *trial) hide(payload []byte) (_ []byte, hid map[string]bool) {
-	if len(t.hidden) == 0 || !json.Valid(payload) {
-		return payload, nil
-	}
-	var root any
-	decoder := json.NewDecoder(bytes.NewReader(payload))
-	decoder.UseNumber()
-	_ = decoder.Decode(&root) // the payload is valid
-	hid = map[string]bool{}
-	var visit func(any)
-	visit = func(v any) {
-		switch v := v.(type) {
-		case []any:
-			for _, item := range v {
-				visit(item)
-			}
-		case map[string]any:
-			for key, value := range v {
-				if slices.ContainsFunc(t.hidden, func(name string) bool { return strings.EqualFold(name, key) }) {
-					v[key], hid[strings.ToLower(key)] = nil, true
-				} else {
-					visit(value)
-				}
-			}
-		}
-	}
-	if visit(root); len(hid) > 0 {
-		payload, _ = json.Marshal(root) // root was decoded from JSON
-	}
-	return payload, hid
+		return ctx.Err()
+	})
+	return err
 }

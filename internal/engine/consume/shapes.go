@@ -19,6 +19,9 @@ func (s *Subscription) readersHash() string {
 // storeShapesInterval is how soon a process restores shapes that NATS has lost. While they are there, it only reads.
 const storeShapesInterval = 10 * time.Minute
 
+// endTimeout is how long a process that stops tries to note that.
+const endTimeout = 500 * time.Millisecond
+
 // storeShapes keeps a subscription's shapes in NATS until ctx ends. Handlers never wait for it.
 func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
 	for starting, pause := true, time.Second; s.Build != nil; pause = min(2*pause, storeShapesInterval) {
@@ -32,6 +35,11 @@ func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
 			pool.bus.Log.Debug().Err(err).Str("subscription", s.Name).Msg("cannot store the handlers' shapes; checks cannot tell what they read")
 		}
 		if retry.Sleep(ctx, pause) != nil {
+			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+			defer cancel()
+			if pool.bus.Conn.IsConnected() {
+				_ = s.Build.End(ending, pool.registry.Checkpoints.Bucket, s.Name, pool.bus.Now()) // else the version counts for longer
+			}
 			return
 		}
 	}

@@ -6,5 +6,5 @@
 // version's hash in its record in the roster.
 //
 // A version counts while a process runs it. While no process runs the subscription, the version that started last
-// counts. Admin servers delete the others with [Tidy].
+// counts, and any that may have run longer. Admin servers delete the others with [Tidy].
 package readers

@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -27,6 +28,8 @@ type Document struct {
 type Version struct {
 	Hash      string    `json:"hash"`
 	StartedAt time.Time `json:"startedAt"`        // when it last followed another version
+	// EndedAt is when a process of it last stopped, unless another has run since. Release 0.3 does not set it.
+	EndedAt time.Time `json:"endedAt,omitzero"`
 	NoRoom    bool      `json:"noRoom,omitempty"` // the readers and writers were left out
 	Readers   []Reader  `json:"readers,omitempty"`
 	Writers   []Writer  `json:"writers,omitempty"` // a flow's requests, or a participant's replies
@@ -90,11 +93,14 @@ func (d *Document) Version(hash string) *Version {
 
 // Counting returns the versions that may handle the subscription's next event. running has an entry for each of its
 // processes, see [Running]. The latest version also counts for a few minutes after it started, because its process may
-// not be listed yet, or may be restarting.
+// not be listed yet, or may be restarting. While no process runs, so does each version that may have outlived the latest,
+// as after a rollback.
 func (d *Document) Counting(running []string, now time.Time) (versions []Version) {
 	for i, v := range d.Versions {
+		last := d.Versions[len(d.Versions)-1]
 		latest := i == len(d.Versions)-1
-		if slices.Contains(running, v.Hash) || latest && (len(running) == 0 || now.Sub(v.StartedAt) < roster.StaleAfter) {
+		outlived := v.EndedAt.IsZero() || v.EndedAt.After(cmp.Or(last.EndedAt, last.StartedAt))
+		if slices.Contains(running, v.Hash) || latest && now.Sub(v.StartedAt) < roster.StaleAfter || len(running) == 0 && (latest || outlived) {
 			versions = append(versions, v)
 		}
 	}

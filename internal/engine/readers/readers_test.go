@@ -99,7 +99,7 @@ func TestVersionWithoutRoomStillReplacesTheOlder(t *testing.T) {
 			}
 			err := next.Store(t.Context(), b.Bucket, "mail", true, time.Now())
 			d, _ := b.read("mail")
-			if got := d.Counting(nil, time.Now()); !errors.Is(err, ErrNoRoom) || len(got) != 1 || !got[0].NoRoom {
+			if got := d.Counting([]string{d.Versions[1].Hash}, time.Now()); !errors.Is(err, ErrNoRoom) || len(got) != 1 || !got[0].NoRoom {
 				t.Errorf("got %+v and %v, want only a version without room", got, err)
 			}
 		})
@@ -113,6 +113,7 @@ func TestTidyKeepsTheVersionsThatCount(t *testing.T) {
 		"deploying":   {[]string{old.Hash, next.Hash}, []string{old.Hash, next.Hash}},
 		"deployed":    {[]string{next.Hash}, []string{next.Hash}},
 		"stopped":     {nil, []string{next.Hash}},
+		"killed":     {nil, []string{old.Hash, next.Hash}}, // the older version may have run for longer
 		"starting":    {[]string{old.Hash}, []string{old.Hash, next.Hash}},
 		"rolled-back": {[]string{old.Hash}, []string{old.Hash}},
 		"released":    {[]string{""}, nil},
@@ -121,6 +122,11 @@ func TestTidyKeepsTheVersionsThatCount(t *testing.T) {
 	p := roster.Process{SeenAt: now}
 	for name, c := range cases {
 		b.start(name, old, now.Add(-3*time.Hour))
+		if name == "stopped" {
+			if err := old.End(t.Context(), b.Bucket, name, now.Add(-150*time.Minute)); err != nil {
+				t.Fatal(err)
+			}
+		}
 		if name == "starting" {
 			b.start(name, next, now)
 		} else {

@@ -1,6 +1,7 @@
 package readers
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -36,7 +37,12 @@ func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription strin
 		isLatest := have != nil && have == &d.Versions[len(d.Versions)-1]
 		placed := isLatest || have != nil && !starting
 		if placed && !have.NoRoom {
-			return false
+			ended := have.EndedAt
+			for i := 0; starting && i < len(d.Versions); i++ { // it starts again, so no other version has taken its place
+				d.Versions[i].EndedAt = cmp.Or(d.Versions[i].EndedAt, ended)
+			}
+			have.EndedAt = time.Time{}
+			return !ended.IsZero()
 		}
 		v.StartedAt = now.UTC()
 		limit := min(maxBytes, int(bucket.JS.Conn().MaxPayload())-headerRoom)
@@ -47,6 +53,18 @@ func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription strin
 		return found && !placed && d.put(v, nil, starting, limit)
 	})
 	return errors.Join(err, refused)
+}
+
+// End notes that a process of the build stops.
+func (b *Build) End(ctx context.Context, bucket *kv.Bucket, subscription string, now time.Time) error {
+	_, err := kv.Change(ctx, bucket, floors.Readers.Key(subscription), func(d *Document, _ bool) bool {
+		v := d.Version(b.Hash)
+		if v != nil {
+			v.EndedAt = now.UTC()
+		}
+		return v != nil
+	})
+	return err
 }
 
 // hasRoom keeps three quarters of the bucket for checkpoints and process records.

@@ -1,7 +1,6 @@
 package jsonfields
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -17,6 +16,7 @@ type field struct {
 	index    []int // the field's path, as for reflect.Type.FieldByIndex
 	tagged   bool
 	optional bool
+	otherKeys bool // see Field
 }
 
 var fieldCache sync.Map // caches the []field of each reflect.Type
@@ -79,13 +79,18 @@ func declaredFields(t reflect.Type) (all []field) {
 				options := strings.Split(tag, ",")
 				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), tagged: validName(options[0])}
 				unsettable := s.unsettable || !sf.IsExported() && inner != sf.Type
-				if f.tagged {
+				inlined := !f.tagged && slices.ContainsFunc(options[1:], func(o string) bool { return slices.Contains(embedOptions, o) })
+				switch {
+				case f.tagged:
 					f.name = options[0]
-				} else if embeds {
+				case embeds || inlined && inner.Kind() == reflect.Struct:
 					next = append(next, embedded{inner, f.index, unsettable})
 					continue
+				case inlined && (inner.Kind() == reflect.Map || inner == reflect.TypeFor[json.RawMessage]()):
+					f.name, f.otherKeys = "\x00"+sf.Name, true // no key has this name
 				}
-				f.optional = unsettable || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
+				f.otherKeys = f.otherKeys || isSecondVersion() && slices.ContainsFunc(options[1:], func(o string) bool { return strings.HasPrefix(o, "case:") })
+				f.optional = unsettable || f.otherKeys || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
 				if all = append(all, f); twice {
 					all = append(all, f) // a struct embedded twice at one level: the duplicates hide each other
 				}
@@ -123,6 +128,4 @@ func isOpaque(t reflect.Type) bool {
 	return true
 }
 
-func decodesItself(pointer reflect.Type) bool {
-	return pointer.Implements(reflect.TypeFor[json.Unmarshaler]()) || pointer.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
-}
+func decodesItself(pointer reflect.Type) bool { return Unmarshals(pointer) || UnmarshalsText(pointer) }

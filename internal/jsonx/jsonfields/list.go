@@ -14,12 +14,13 @@ type Field struct {
 	Quoted              bool // the tag has the option ",string", and it applies to the type
 	Indirect            bool // behind an embedded pointer, so it is not written while that is nil
 	Unsettable          bool // behind an unexported embedded pointer, so decoding it fails
+	OtherKeys bool // Name does not tell which keys it takes: it is an embedded map, or has the tag option "case"
 }
 
 // Of lists a struct's fields in declaration order.
 func Of(t reflect.Type) (fields []Field) {
 	for _, f := range fieldsOf(t) {
-		out := Field{Name: f.name, Type: f.typ}
+		out := Field{Name: f.name, Type: f.typ, OtherKeys: f.otherKeys}
 		for i := range f.index {
 			sf := t.FieldByIndex(f.index[:i+1])
 			if sf.Type.Kind() == reflect.Pointer {

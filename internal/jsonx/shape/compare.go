@@ -34,7 +34,10 @@ type comparison struct {
 
 func compare(w Writer, r Reader, absent string) *comparison {
 	c := &comparison{writer: w.Shape, reader: r, absent: absent, seen: map[[2]*node]bool{}}
-	switch {
+	switch reads, written := r.encoding(), w.encoding(); {
+	case r.Ignores:
+	case reads != "" && written != "" && reads != written:
+		c.found.add(Mismatch, "", "reads %s, but %s is written", reads, written)
 	case r.unknown() != "":
 		c.found.add(Opaque, "", "%s", r.unknown())
 	case w.Unknown != "" || w.Shape.IsZero():
@@ -43,6 +46,22 @@ func compare(w Writer, r Reader, absent string) *comparison {
 		c.value(w.Shape.root, r.Shape.root, "", false)
 	}
 	return c
+}
+
+// encoding returns "JSON", another media type, or "" if that is unknown.
+func (r Reader) encoding() string { return encodingOf(r.ContentType, r.Unknown == "" && !r.Shape.IsZero()) }
+
+func (w Writer) encoding() string { return encodingOf(w.ContentType, !w.Shape.IsZero()) }
+
+func encodingOf(contentType string, shaped bool) string {
+	media, _, _ := strings.Cut(strings.ToLower(contentType), ";")
+	switch media = strings.TrimSpace(media); {
+	case shaped || media == "application/json" || strings.HasSuffix(media, "+json"):
+		return "JSON"
+	case media == "application/octet-stream": // of mesh.Raw, whose events may say otherwise
+		return ""
+	}
+	return media
 }
 
 // value compares two nodes. optional says that the reader's field may be null, even with RequireFields.

@@ -1,7 +1,6 @@
 package shape
 
 import (
-	"encoding"
 	"encoding/json"
 	"reflect"
 	"slices"
@@ -103,23 +102,23 @@ func (d *deriver) inline(t reflect.Type) *node {
 
 // special returns the node of a type that does not follow its kind, or nil.
 func (d *deriver) special(t reflect.Type) *node {
-	own, asText := reflect.TypeFor[json.Unmarshaler](), reflect.TypeFor[encoding.TextUnmarshaler]()
+	own, asText := jsonfields.Unmarshals, jsonfields.UnmarshalsText
 	if d.writes {
-		own, asText = reflect.TypeFor[json.Marshaler](), reflect.TypeFor[encoding.TextMarshaler]()
+		own, asText = jsonfields.Marshals, jsonfields.MarshalsText
 	}
 	switch p := reflect.PointerTo(t); {
 	case t == reflect.TypeFor[time.Time]():
 		return &node{Type: types{name: text}, Format: "date-time"}
 	case t == reflect.TypeFor[json.Number]():
 		return &node{Type: types{name: number}}
-	case t.PkgPath() == "github.com/google/uuid" && t.Name() == "UUID":
+	case (t.PkgPath() == "github.com/google/uuid" || t.PkgPath() == "uuid") && t.Name() == "UUID":
 		return &node{Type: types{name: text}, Format: "uuid"}
-	case p.Implements(own):
+	case own(p):
 		return opaque(t)
-	case p.Implements(asText):
+	case asText(p):
 		n := opaque(t)
 		// Whether encoding/json finds the method of a pointer or of an unnamed struct depends on where the value is.
-		if t.Name() != "" && (!d.writes || t.Implements(asText)) {
+		if t.Name() != "" && (!d.writes || asText(t)) {
 			n.Type.name = text
 		}
 		return n
@@ -171,6 +170,9 @@ func (d *deriver) keys(t reflect.Type) *node {
 func (d *deriver) object(t reflect.Type) *node {
 	n := &node{Type: types{name: object}, Properties: map[string]*node{}}
 	fields := jsonfields.Of(t)
+	if slices.ContainsFunc(fields, func(f jsonfields.Field) bool { return f.OtherKeys }) {
+		return opaque(t)
+	}
 	slices.SortFunc(fields, func(a, b jsonfields.Field) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range fields {
 		field, optional := d.node(f.Type), f.OmitEmpty || f.OmitZero || f.Unsettable

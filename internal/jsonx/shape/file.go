@@ -40,9 +40,18 @@ type Reader struct {
 	Reply         bool   `json:"reply,omitempty"` // the payload is the reply to a flow's request of this type
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
 	RequireFields bool   `json:"requireFields,omitempty"`
+	Ignores bool `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
+	ContentType string `json:"contentType,omitempty"` // of a codec that reads only this
+	From string `json:"from,omitempty"` // FromNow or FromEarlier, for a subscriber or a tap
 	Unknown       string `json:"unknown,omitempty"` // why the shape is unknown, or does not decide
 	Shape         Shape  `json:"schema,omitzero"`
 }
+
+// Where a new subscriber or tap starts.
+const (
+	FromNow = "now"
+	FromEarlier = "earlier"
+)
 
 // Hash returns 32 hex digits that identify the writer with its shape.
 func (w Writer) Hash() string { return hash(w) }
@@ -91,6 +100,16 @@ func (f File) Encode() []byte {
 	return append(data, '\n')
 }
 
+// AsOfThirdRelease returns the file without what release 0.3 did not write.
+func (f File) AsOfThirdRelease() File {
+	f.Flows, f.Readers = nil, slices.Clone(f.Readers)
+	for i := range f.Readers {
+		r := &f.Readers[i]
+		r.Ignores, r.ContentType, r.From = false, "", ""
+	}
+	return f
+}
+
 func sorted[T any](entries []T, key func(T) []string) []T {
 	type keyed struct {
 		key   []string
@@ -118,6 +137,9 @@ func ParseFile(data []byte) (File, error) {
 		return File{}, fmt.Errorf("not a contracts file: %w", err)
 	case f.Version < 1:
 		return File{}, errors.New(`not a contracts file: it has no "version"; write one with contracttest.Check`)
+	}
+	if len(f.Writers)+len(f.Readers)+len(f.Flows) == 0 {
+		return File{}, errors.New("the contracts file has no writers or readers: write it with contracttest.Check")
 	}
 	for i, w := range f.Writers {
 		if w.Type == "" {

@@ -18,7 +18,9 @@ import (
 // or omitzero. Findings name fields, but no value and no key of the reader's maps.
 func Try(r Reader, payload []byte) Result {
 	t := trial{reader: r}
-	if r.unknown() != "" {
+	if r.Ignores {
+		return nil
+	} else if r.unknown() != "" {
 		t.found.add(Opaque, "", "%s", r.unknown())
 	} else if v, ok := parse(payload); ok {
 		t.value(v, r.Shape.root, "", false)

@@ -21,6 +21,7 @@ const verbs: Record<string, string> = {
   replayToWebhookEndpoint: 'asked to replay events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
   moveScheduledEvent: 'rescheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
+  pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',
 };
 

@@ -18,19 +18,20 @@ import (
 )
 
 func newContracts(s *settings.Settings) *cobra.Command {
-	return newGroup(s, "contracts", "Check the shapes of payloads against their readers", newContractsCheck(s), newContractsExport(s))
+	return newGroup(s, "contracts", "Check the shapes of payloads against their readers", newContractsCheck(s), newContractsPush(s), newContractsRemove(s), newContractsExport(s))
 }
 
 func newContractsCheck(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "check FILE", Short: "Show whom a deploy would break", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Check a service's contracts file, which contracttest.Check writes, against the mesh. Its writers
 are compared with all readers, also those of services that do not run now. Its new and changed
-readers are tried on stored payloads of each outbox. Nothing is changed, and no value is printed.
+readers are compared with the writers of pushed files, and tried on every payload that still waits.
+Nothing is changed, and no value is printed.
 
-The command fails if a reader would break. Readers with unknown shapes are listed as "cannot tell",
-and fail it only with --strict.`,
-		Example: "  jetmesh contracts check contracts.json\n  jetmesh contracts check contracts.json --base <(git show main:contracts.json)"}
-	base := cmd.Flags().String("base", "", "contracts `file` of the deployed version; leaves out breaks that its writers cause too")
+The command fails if a reader would break. Whatever lacks evidence is listed as "cannot tell",
+and fails it only with --strict.`,
+		Example: "  jetmesh contracts check contracts.json   # before the deploy\n  jetmesh contracts push contracts.json    # after it"}
+	base := cmd.Flags().String("base", "", "contracts `file` of the deployed version; breaks that its writers cause too do not fail the check")
 	strict := cmd.Flags().Bool("strict", false, `fail on "cannot tell" too`)
 	settings.CommandLineOnly(cmd, "base", "strict")
 	return withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
@@ -67,8 +68,10 @@ func readContractsFile(path string) ([]byte, error) {
 	if err != nil {
 		return nil, settings.NewUsageError(err)
 	}
-	data = bytes.TrimPrefix(data, []byte(input.BOM))
-	if _, err := shape.ParseFile(data); err != nil {
+	if data, err = input.JSON(data); err == nil {
+		_, err = shape.ParseFile(data)
+	}
+	if err != nil {
 		return nil, settings.NewUsageError(fmt.Errorf("%s: %w", path, err))
 	}
 	var compact bytes.Buffer
@@ -80,24 +83,82 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 	line := func(indent, text string) {
 		fmt.Fprintln(c.out, operate.Wrap(indent+operate.Printable(text), len(indent)+2, operate.Width(c.out)))
 	}
-	var last client.ContractVerdict
-	for _, f := range check.Findings {
-		if f.Verdict != last {
-			last = f.Verdict
-			line("", map[bool]string{true: "Breaks:", false: "Cannot tell:"}[f.Verdict == client.ContractBreaks])
-		}
-		line("  ", f.Detail)
-		if f.Events > 0 {
-			line("    ", fmt.Sprintf("in %s of outbox %s, such as %s", operate.Count(f.Events, "event", "events"), f.Outbox, strings.Join(f.EventIds, ", ")))
+	section := func(title string, findings []client.ContractFinding) {
+		for i, f := range findings {
+			if i == 0 {
+				line("", title)
+			}
+			if line("  ", f.Detail); f.Events > 0 {
+				events, place := operate.Count(f.Events, "waiting event", "waiting events"), "in NATS"
+				if f.Handled {
+					events = operate.Count(f.Events, "handled event", "handled events")
+				}
+				if f.Outbox != "" {
+					place = "of outbox " + f.Outbox
+				}
+				line("    ", fmt.Sprintf("in %s %s, such as %s", events, place, strings.Join(f.EventIds, ", ")))
+			}
 		}
 	}
+	breaks := 0
+	for breaks < len(check.Findings) && check.Findings[breaks].Verdict == client.ContractBreaks {
+		breaks++
+	}
+	section("Breaks:", check.Findings[:breaks])
+	section("Cannot tell:", check.Findings[breaks:])
+	section("Broken already by the base:", check.Existing)
+	section("History, which matters only to a replay or a rebuild:", check.History)
 	summary := fmt.Sprintf("Compared %s with %s, and tried %s on %s.", operate.Count(check.Writers, "writer", "writers"),
 		operate.Count(check.Readers, "reader", "readers"), operate.Count(check.ChangedReaders, "changed reader", "changed readers"),
 		operate.Count(check.Payloads, "stored payload", "stored payloads"))
-	if check.Verdict == client.ContractSafe {
+	switch {
+	case check.Verdict != client.ContractSafe:
+	case len(check.Existing) > 0:
+		summary = "No new breaks. " + summary
+	default:
 		summary = "Safe. " + summary
 	}
 	line("", summary)
+	if check.ChangedReaders > 0 {
+		line("", fmt.Sprintf("Their evidence: %s, %s, and a sample of %s.", operate.Count(check.KnownWriters, "known writer", "known writers"),
+			operate.Count(check.Waiting, "waiting payload", "waiting payloads"), operate.Count(check.Payloads-check.Waiting, "handled one", "handled ones")))
+	}
+	for _, what := range check.LeftOut {
+		line("", "Left out: "+what+".")
+	}
+}
+
+func newContractsPush(s *settings.Settings) *cobra.Command {
+	cmd := &cobra.Command{Use: "push FILE", Short: "Tell the mesh what a deployed service writes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Store a service's contracts file in the outbox that the service writes to. Run it after each deploy
+and each rollback. Checks of other services then know its writers without a stored event, and its
+own next check sees the types that it drops.`,
+		Example: "  jetmesh contracts push contracts.json --outbox shop"}
+	return withAPI(s, cmd, func(c *adminCall, args []string) error {
+		data, err := readContractsFile(args[0])
+		if err != nil {
+			return err
+		}
+		file, _ := shape.ParseFile(data) // it has just been parsed
+		if file.Service == "" {
+			return settings.NewUsageError(fmt.Errorf(`%s has no "service": write it with contracttest.Check`, args[0]))
+		}
+		push := func(ctx context.Context) (client.ContractService, error) {
+			return c.PushContracts(ctx, file.Service, client.ContractPush{File: data})
+		}
+		return printOne(c, push, func(*operate.Table, operate.Answer[client.ContractService]) {
+			fmt.Fprintf(c.out, "Pushed %s and %s of service %s.\n", operate.Count(len(file.Writers), "writer", "writers"),
+				operate.Count(len(file.Readers), "reader", "readers"), operate.Printable(file.Service))
+		})
+	})
+}
+
+func newContractsRemove(s *settings.Settings) *cobra.Command {
+	return newAction(s, resource{noun: "service", command: "contracts", id: "SERVICE"}, action{name: "rm", short: "Remove the pushed files of services that no longer exist",
+		describe: func(any) string { return "was removed" },
+		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
+			return c.RemoveContracts(ctx, name, client.RemoveContractsParams{IdempotencyKey: a.idempotencyKey(name)})
+		}})
 }
 
 func newContractsExport(s *settings.Settings) *cobra.Command {

@@ -23,6 +23,11 @@ const (
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks an answer that tells of no new effect
+
+	// The headers in which an event of type TypeKept remembers its original.
+	HeaderKeptType = "flow-event-type"
+	HeaderKeptID = "flow-event-id"
+	HeaderKeptTime = "flow-event-time"
 )
 
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.

@@ -82,3 +82,22 @@ func (s Store) OpenData(ctx context.Context, definition string, limit int, do fu
 		return err
 	}))
 }
+
+// OpenWith calls do for up to limit unfinished flows that are not erased, and whose steps may use one of the event types.
+// They have no Data or History.
+func (s Store) OpenWith(ctx context.Context, eventTypes []string, limit int, do func(*flowstate.Flow)) error {
+	var patterns []string
+	for _, t := range eventTypes {
+		patterns = append(patterns, regexp.QuoteMeta(t))
+	}
+	const statement = `select ` + listColumns + `'null', 'null' from {{schema}}.flow
+		where state in ('running', 'undoing', 'dead') and progress::text ~ $1 limit $2`
+	args := []any{`"(` + strings.Join(patterns, "|") + `)"`, limit}
+	return Explain("read the steps of open flows", s.db().Query(ctx, s.schema().SQL(statement), args, func(scan anydriver.Scanner) error {
+		r, err := scanRow(scan)
+		if err == nil && !r.Erased {
+			do(&r.Flow)
+		}
+		return err
+	}))
+}

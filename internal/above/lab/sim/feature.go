@@ -53,7 +53,7 @@ var features []*feature
 func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
-		&outboxes, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas,
+		&outboxes, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks, &lasting,
 	}
 }

@@ -1,0 +1,284 @@
+package admin_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/jsx/kv"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/flow"
+)
+
+type (
+	inBoth struct {
+		inCents
+		inAmount
+	}
+	maybeAmount struct {
+		Amount int `json:"amount,omitempty"`
+	}
+)
+
+// A contractWorld is one outbox named shop, without a relay.
+type contractWorld struct {
+	*server
+	env  *meshtest.Env
+	mesh *mesh.Mesh
+}
+
+func newContractWorld(t *testing.T) contractWorld {
+	t.Parallel()
+	env := meshtest.New(t)
+	return contractWorld{serve(t, env, outboxNamed("shop")), env, operatorMesh(t, env)}
+}
+
+func (w contractWorld) must(err error) {
+	w.t.Helper()
+	if err != nil {
+		w.t.Fatal(err)
+	}
+}
+
+func (w contractWorld) exec(sql string, args ...any) {
+	w.t.Helper()
+	_, err := w.env.Pool.Exec(w.t.Context(), sql, args...)
+	w.must(err)
+}
+
+// deploy leaves what a process leaves that has run the handlers of one subscription, and has stopped.
+func (w contractWorld) deploy(subs ...mesh.Subscription) {
+	w.t.Helper()
+	w.must(w.mesh.Place(w.t.Context(), subs...))
+	build, bucket := readers.NewBuild(fileOf("", subs).Readers, nil), kv.Open(w.mesh.JetStream(), w.mesh.Names.FloorsBucket())
+	w.must(errors.Join(build.Store(w.t.Context(), bucket, subs[0].Name, true, time.Now()), build.End(w.t.Context(), bucket, subs[0].Name, time.Now())))
+}
+
+func (w contractWorld) push(f shape.File) {
+	w.t.Helper()
+	answer[client.ContractService](w.t, w.ask("PUT", base+"/contracts/services/"+f.Service, `{"file":`+string(f.Encode())+`}`))
+}
+
+// handled stores an event for loyalty that was handled some days ago.
+func (w contractWorld) handled(days int, payload string) {
+	w.t.Helper()
+	w.exec(`select mesh.write('loyalty', 'order.placed', 'order', 'handled', $1::text)`, payload)
+	w.exec(`update mesh.outbox set status = 'dispatched', created_at = created_at - $1 * interval '1 day' where status = 'pending' and aggregate_id = 'handled'`, days)
+}
+
+func fileOf(service string, subs []mesh.Subscription, writers ...shape.Writer) shape.File {
+	f := shape.File{Service: service, Writers: writers}
+	for _, sub := range subs {
+		r, w := meshaccess.Private.Shapes(sub)
+		f.Readers, f.Writers = append(f.Readers, r...), append(f.Writers, w...)
+	}
+	return f
+}
+
+func checking(f shape.File) client.ContractCheckRequest { return client.ContractCheckRequest{File: f.Encode()} }
+
+func handlerOf[T any](consumer, eventType string) mesh.Subscription {
+	return mesh.Handle(mesh.Topic[T]{Type: eventType}.For(consumer), func(context.Context, mesh.Delivery[T]) error { return nil })
+}
+
+func writtenFor[T any](consumer, eventType string) shape.Writer {
+	w := writerOf[T](eventType)
+	w.Consumer = consumer
+	return w
+}
+
+const pushRemedy = ": push the writer's file with `jetmesh contracts push`"
+
+func TestChangedReaderNeedsAWriterOrAPayload(t *testing.T) {
+	w := newContractWorld(t)
+	w.deploy(handlerOf[inCents]("loyalty", "order.placed"))
+	renamed, optional := reading(handlerOf[inAmount]("loyalty", "order.placed")), reading(handlerOf[maybeAmount]("loyalty", "order.placed"))
+	w.awaitCheck(renamed, "cannot_tell", "order.placed: loyalty has no known writer, and no stored payload to try"+pushRemedy)
+
+	w.handled(30, `{"cents":1}`)
+	w.awaitCheck(optional, "breaks", `order.placed: loyalty reads "amount" in place of "cents", but the payload has only the old field [1 in shop]`)
+	w.awaitCheck(reading(handlerOf[struct {
+		inCents
+		maybeAmount
+	}]("loyalty", "order.placed")), "cannot_tell", `order.placed: loyalty reads "amount", which no tried payload has`+pushRemedy)
+
+	w.push(fileOf("shop", nil, writerOf[inCents]("order.placed")))
+	for _, r := range []client.ContractCheckRequest{renamed, optional} {
+		w.awaitCheck(r, "breaks", `order.placed: loyalty reads "amount" (integer), which is not written by service shop`)
+	}
+	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
+	if check := w.awaitCheck(renamed, "safe"); len(check.History) != 1 || check.KnownWriters != 1 || check.Payloads != 1 || check.Waiting != 0 {
+		t.Errorf("got %+v, want one writer, and the old event as history", check)
+	}
+
+	w.handled(0, `{"cents":1}`) // the writer was rolled back without a push
+	const lacks = `order.placed: loyalty reads "amount" (integer), which the payload lacks [1 in shop]`
+	w.awaitCheck(renamed, "breaks", lacks)
+	answer[client.ContractService](t, w.ask("DELETE", base+"/contracts/services/shop", ""))
+	w.handled(0, `{"amount":1}`)
+	w.awaitCheck(renamed, "safe")
+	w.handled(0, `{"cents":1}`) // by a second writer
+	w.handled(0, `{"amount":1}`)
+	w.awaitCheck(renamed, "cannot_tell", lacks)
+}
+
+func TestEveryWaitingPayloadIsTried(t *testing.T) {
+	const good, bad = `'order.placed', 'order', 'O', '{"amount":1}'`, `'order.placed', 'order', 'bad', '{"cents":1}'`
+	subscriber := func(from mesh.From) mesh.Subscription {
+		return mesh.Handle(mesh.Topic[inAmount]{Type: "order.placed"}.Subscriber("loyalty", from), func(context.Context, mesh.Delivery[inAmount]) error { return nil })
+	}
+	const write, number = `select mesh.write('loyalty', ` + bad + `);`, `update mesh.topic_event set position = seq, numbered_at = now();`
+	for name, c := range map[string]struct {
+		sql  string
+		from mesh.From
+		want int
+	}{
+		"between good ones": {`select mesh.write('loyalty', ` + good + `) from generate_series(1, 30); select mesh.write('loyalty', ` + bad + `) from generate_series(1, 500);
+			select mesh.write('loyalty', ` + good + `) from generate_series(1, 110)`, mesh.FromNow, 500},
+		"failed long ago":    {write + `update mesh.outbox set status = 'failed', tracked_status = 'failed'; update mesh.meta set relay_low = 9`, mesh.FromNow, 1},
+		"had only by taps":   {write + `update mesh.outbox set status = 'dispatched', unowned = true; update mesh.meta set unowned_from = '{"loyalty":1}'`, mesh.FromNow, 1},
+		"scheduled":          {`select mesh.schedule(now() + '1 day', 'loyalty', ` + bad + `)`, mesh.FromNow, 1},
+		"scheduled publish":  {`select mesh.publish(` + bad + `, not_before => now() + '1 day')`, mesh.FromNow, 1},
+		"not yet in the log": {`select mesh.publish(` + bad + `)`, mesh.FromNow, 1},
+		"before a new start": {`select mesh.publish(` + bad + `);` + number, mesh.FromOldest, 1},
+		"after its place": {`select mesh.publish(` + bad + `) from generate_series(1, 3);` + number +
+			`insert into mesh.topic_subscriber (consumer, event_type, place) values ('loyalty', 'order.placed', 1)`, mesh.FromNow, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newContractWorld(t)
+			w.exec(c.sql)
+			w.push(fileOf("shop", nil, writerOf[inAmount]("order.placed")))
+			w.awaitCheck(reading(subscriber(c.from)), "breaks", fmt.Sprintf(`order.placed: loyalty reads "amount" (integer), which the payload lacks [%d in shop]`, c.want))
+		})
+	}
+}
+
+func TestPayloadsThatOnlyNATSOrAFlowHoldsAreTried(t *testing.T) {
+	w := newContractWorld(t)
+	w.env.Relay(outbox.RelayConfig{})
+	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"))
+	w.deploy(mesh.Tap("audit", handlerOf[inCents]("loyalty", "order.placed")))
+	e := meshtest.Event("loyalty")
+	e.Type, e.Payload = "order.placed", []byte(`{"cents":1}`)
+	w.env.AwaitStatus(w.env.Write(e)[0].Row.ID, outbox.StatusDispatched)
+	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed"), writtenFor[inBoth]("bank", "refund")))
+	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed"))), "breaks",
+		`order.placed: audit reads "amount" (integer), which the payload lacks [1 in ]`)
+
+	orders := flow.New(outbox.New(w.env.Pool), flow.Definition[inCents]{Name: "order", Steps: []flow.Step[inCents]{
+		flow.Ask(flow.Request[inCents, flow.None]{Consumer: "bank", Type: "charge"}, func(o inCents) inCents { return o }).
+			Undo(flow.Undo[inCents]{Consumer: "bank", Type: "refund"}),
+	}})
+	w.must(outbox.InTx(t.Context(), w.env.Pool, func(tx pgx.Tx) error { return orders.Start(t.Context(), tx, "O-1", inCents{1}) }))
+	w.awaitCheck(reading(handlerOf[inAmount]("bank", "refund")), "breaks", `refund: bank reads "amount" (integer), which the payload lacks [1 in shop]`)
+}
+
+func TestBaseExcusesOnlyWhatIsDeployed(t *testing.T) {
+	w := newContractWorld(t)
+	w.deploy(handlerOf[inCents]("loyalty", "order.placed"))
+	old, next := fileOf("shop", nil, writerOf[inAmount]("order.placed")), fileOf("shop", nil, writerOf[maybeAmount]("order.placed"))
+	against := func(base shape.File) client.ContractCheckRequest {
+		return client.ContractCheckRequest{File: next.Encode(), Base: base.Encode()}
+	}
+	const cents = `order.placed: loyalty reads "cents" (integer), which would no longer be written`
+	if check := w.awaitCheck(against(old), "safe"); len(check.Existing) != 1 {
+		t.Errorf("got %+v, want the break as an existing one", check)
+	}
+	w.awaitCheck(against(next), "breaks", cents)
+	w.push(fileOf("shop", nil, writerOf[inCents]("order.placed")))
+	w.awaitCheck(against(old), "breaks", cents)
+	w.push(next)
+	w.awaitCheck(checking(next), "breaks", cents)
+	w.awaitCheck(against(next), "safe")
+
+	old.Service = "depot"
+	for field, r := range map[string]client.ContractCheckRequest{"base": against(old), "file": {File: []byte(`{"version":1}`)}} {
+		if body, _ := json.Marshal(r); !w.ask("POST", base+"/contracts/check", string(body)).names(field) {
+			t.Errorf("%s was not refused for its %s", body, field)
+		}
+	}
+}
+
+func TestTypeWithoutAHandlerOrAWriterIsNeverSafe(t *testing.T) {
+	w := newContractWorld(t)
+	paid := handlerOf[inCents]("loyalty", "order.paid")
+	w.deploy(paid, handlerOf[inCents]("loyalty", "order.placed"))
+	w.awaitCheck(writing(writerOf[inCents]("order.made")), "cannot_tell", "order.made may be the new name of a type such as order.paid, "+
+		"which loyalty reads and no known service writes: push the deployed file, or give it as the base")
+
+	const drops = "order.placed: loyalty would no longer handle this type, "
+	w.awaitCheck(reading(paid), "cannot_tell", drops+"and no pushed file shows that its writer has stopped")
+	w.handled(0, `{}`)
+	w.awaitCheck(reading(paid), "breaks", drops+"which was written in the last day")
+	both := []shape.Writer{writtenFor[inCents]("loyalty", "order.paid"), writtenFor[inCents]("loyalty", "order.placed")}
+	w.push(fileOf("shop", nil, both...))
+	w.awaitCheck(reading(paid), "breaks", drops+"which is still written")
+	w.awaitCheck(checking(fileOf("shop", nil, both[0], writtenFor[inCents]("loyalty", "order.made"), writtenFor[inCents]("nobody", "order.made"))), "breaks",
+		"order.made: loyalty has no handler for this type, which would be written for its consumer loyalty",
+		"order.placed: loyalty handles this type, which would no longer be written",
+		"order.made: consumer nobody has no subscription that handles this type")
+
+	w.push(fileOf("shop", nil, both[0]))
+	w.awaitCheck(reading(paid), "safe")
+	w.exec(`select mesh.schedule(now() + '1 day', 'loyalty', 'order.placed', 'order', 'O-1', '{}')`)
+	w.awaitCheck(reading(paid), "breaks", drops+"of which events still wait: 1")
+}
+
+func TestCodecsAndStepsThatReadNothing(t *testing.T) {
+	w := newContractWorld(t)
+	placed := mesh.Topic[inCents]{Type: "order.placed"}
+	orders := flow.New(outbox.New(w.env.Pool), flow.Definition[inCents]{Name: "order", Steps: []flow.Step[inCents]{flow.Await[inCents](placed)}})
+	w.env.Handle(orders.Subscription())
+	placed.Codec = mesh.NewCodec("application/protobuf", json.Marshal, json.Unmarshal)
+	binary, _ := meshaccess.Private.TopicShape(placed)
+	for _, writer := range []shape.Writer{binary, writerOf[[]int]("order.placed")} {
+		meshtest.Await(t, "the flow to be the reader of a safe change", func() bool {
+			check := w.awaitCheck(writing(writer), "safe")
+			return check.Readers == 1
+		})
+	}
+	w.deploy(handlerOf[inCents]("loyalty", "order.placed"))
+	w.awaitCheck(writing(binary), "breaks", "order.placed: loyalty reads JSON, but application/protobuf is written")
+}
+
+func TestReaderThatOutlivedARollbackCounts(t *testing.T) {
+	w := newContractWorld(t)
+	const reads = `order.placed: loyalty reads "%s" (integer), which would no longer be written`
+	empty, withdrawn := writing(writerOf[struct{}]("order.placed")), handlerOf[inAmount]("loyalty", "order.placed")
+	_, stop := w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"))
+	w.awaitCheck(empty, "breaks", fmt.Sprintf(reads, "cents"))
+	w.deploy(withdrawn)
+	w.awaitCheck(reading(withdrawn), "cannot_tell", "order.placed: loyalty has no known writer, and no stored payload to try"+pushRemedy)
+	stop()
+	w.awaitCheck(empty, "breaks", fmt.Sprintf(reads, "amount"), fmt.Sprintf(reads, "cents"))
+}
+
+func TestReadersThatNATSDoesNotKnowAreNotOverlooked(t *testing.T) {
+	w := newContractWorld(t)
+	w.deploy(handlerOf[inCents]("loyalty", "order.placed"))
+	w.push(fileOf("audit", []mesh.Subscription{mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed"))}))
+	w.awaitCheck(writing(writerOf[inCents]("order.placed")), "breaks", `order.placed: audit reads "amount" (integer), which would no longer be written`)
+
+	both := writing(writerOf[inBoth]("order.placed"))
+	w.handled(0, `{}`)
+	w.exec(`update mesh.outbox set locked_by = 'unlisted', started_at = now()`)
+	w.awaitCheck(both, "cannot_tell", "order.placed: loyalty has just run in a process that is not listed, as those of release 0.1 are not")
+
+	w.exec(`update mesh.outbox set started_at = now() - interval '1 hour', published_at = now() - interval '1 hour'`) // before the streams were made
+	body, _ := json.Marshal(both)
+	if check := decoded[client.ContractCheck](w.server, "POST", "/contracts/check", string(body)); len(check.Findings) != 1 || !strings.Contains(check.Findings[0].Detail, "lost its store") {
+		t.Errorf("got %+v, want only a doubt about the lost store", check.Findings)
+	}
+}

@@ -1,0 +1,222 @@
+package contracts
+
+import (
+	"context"
+	"encoding/json"
+	"maps"
+	"net/http"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/peers"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+)
+
+// A change is a reader that the deploy adds, changes or drops.
+type change struct {
+	shape.Reader
+	deployed []shape.Reader // its versions in the mesh
+	dropped  bool
+	writers  []writer
+	tried    client.ContractReaderTrial // in all places together
+}
+
+// checkReaders judges the file's new and changed readers, and those that it drops.
+func (c *check) checkReaders(ctx context.Context) error {
+	changes := append(c.compareReaders(), c.droppedReaders()...)
+	if len(changes)+len(c.file.Flows) == 0 {
+		return nil
+	}
+	complete, err := c.tryEverywhere(ctx, changes)
+	if err != nil {
+		return err
+	}
+	for _, ch := range changes {
+		if ch.dropped {
+			c.judgeDropped(ch)
+		} else if len(ch.writers) == 0 && complete {
+			c.judgeWithoutWriter(ch)
+		}
+	}
+	if c.out.Payloads > c.out.Waiting {
+		c.leaveOut("the handled events between the newest and the oldest few of each type")
+	}
+	return nil
+}
+
+// deployedVersions returns the readers of the mesh that a reader of the file replaces.
+func (c *check) deployedVersions(r shape.Reader) []reader {
+	stored := c.state.readers[r.Type]
+	if r.Type == mesh.AnyType {
+		stored = c.state.anyType[r.Consumer]
+	}
+	return slices.DeleteFunc(slices.Clone(stored), func(o reader) bool { return o.pushed || !sameHandler(o.Reader, r) })
+}
+
+// compareReaders compares the file's new and changed readers with their known writers, and returns those to try on payloads.
+func (c *check) compareReaders() (try []*change) {
+	for _, r := range c.file.Readers {
+		ch, unchanged := &change{Reader: r}, true
+		for _, old := range c.deployedVersions(r) { // one that differs may be all that runs after a rollback
+			ch.deployed = append(ch.deployed, old.Reader)
+			old.Reader.From = r.From // it applies only to the first start
+			unchanged = unchanged && old.identity() == reader{Reader: r, hash: hashOf(r)}.identity()
+		}
+		if unchanged && len(ch.deployed) > 0 {
+			continue
+		}
+		c.out.ChangedReaders++
+		ch.writers = c.writersOf(r)
+		c.out.KnownWriters += len(ch.writers)
+		for _, w := range ch.writers {
+			found := slices.DeleteFunc(shape.Compare(w.Writer, r), func(f shape.Finding) bool { return f.Reason == r.Unknown })
+			switch {
+			case w.service != "":
+				c.add(r, found, " by service "+w.service)
+			case w.subscription != "":
+				c.add(r, found, " by "+w.subscription)
+			default:
+				c.add(r, found, "")
+			}
+		}
+		switch {
+		case r.Ignores:
+		case r.Unknown != "" || r.Shape.IsZero():
+			c.add(r, shape.Try(r, nil), "")
+		case r.Type == mesh.AnyType:
+			c.say(r, shape.CannotTell, "handles all types, so no stored payloads were tried")
+		default:
+			try = append(try, ch)
+		}
+	}
+	return try
+}
+
+// droppedReaders returns the handlers of the service's owning subscriptions that the file lacks.
+func (c *check) droppedReaders() (dropped []*change) {
+	own := map[string]bool{}
+	for _, r := range slices.Concat(c.file.Readers, c.base.Readers, c.pushed.Readers) {
+		own[r.Subscription] = !r.Tap
+	}
+	for _, eventType := range slices.Sorted(maps.Keys(c.state.readers)) {
+		for _, r := range c.state.readers[eventType] {
+			if !own[r.Subscription] || r.Reply || r.pushed || isFlow(r.Consumer) { // a flow's handler takes any type
+				continue
+			}
+			handles := func(o shape.Reader) bool {
+				return !o.Tap && !o.Reply && o.Consumer == r.Consumer && (o.Type == r.Type || o.Type == mesh.AnyType)
+			}
+			shared := slices.ContainsFunc(c.state.services, func(s service) bool { return s.Service != c.file.Service && slices.ContainsFunc(s.Readers, handles) })
+			if !shared && !slices.ContainsFunc(c.file.Readers, handles) && !slices.ContainsFunc(dropped, func(o *change) bool { return handles(o.Reader) }) {
+				counted := shape.Reader{Type: r.Type, Consumer: r.Consumer, Subscription: r.Subscription, Ignores: true}
+				dropped = append(dropped, &change{Reader: counted, dropped: true, writers: c.writersOf(counted)})
+			}
+		}
+	}
+	return dropped
+}
+
+func (c *check) judgeDropped(ch *change) {
+	const drops = "would no longer handle this type, "
+	reaches := func(w shape.Writer) bool { return w.Reaches(ch.Reader) }
+	subscribed, once := c.state.subscribed[route{ch.Consumer, ch.Type}]
+	retired := slices.ContainsFunc(slices.Concat(c.base.Writers, c.pushed.Writers), reaches) ||
+		slices.ContainsFunc(c.state.services, func(s service) bool { return slices.ContainsFunc(s.retired, reaches) })
+	switch {
+	case subscribed:
+		c.say(ch.Reader, shape.Breaks, drops+"to which it subscribes: first run `jetmesh topics unsubscribe %s %s`", ch.Consumer, ch.Type)
+	case ch.tried.Waiting > 0:
+		c.say(ch.Reader, shape.Breaks, drops+"of which events still wait: %d", ch.tried.Waiting)
+	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !once }):
+		c.say(ch.Reader, shape.Breaks, drops+"which is still written")
+	case once || retired:
+	case ch.tried.WrittenLately:
+		c.say(ch.Reader, shape.Breaks, drops+"which was written in the last day")
+	default:
+		c.say(ch.Reader, shape.CannotTell, drops+"and no pushed file shows that its writer has stopped")
+	}
+}
+
+// judgeWithoutWriter says what the payloads leave open about a reader whose writer has not declared its shape.
+func (c *check) judgeWithoutWriter(ch *change) {
+	const remedy = ": push the writer's file with `jetmesh contracts push`"
+	if ch.tried.Payloads == 0 {
+		c.say(ch.Reader, shape.CannotTell, "has no known writer, and no stored payload to try"+remedy)
+		return
+	}
+	for _, field := range addedFields(ch.Reader, ch.deployed) {
+		said := slices.ContainsFunc(c.out.Findings, func(f client.ContractFinding) bool { return ch.has(f) && f.Field != "" && within(field, f.Field) })
+		if !said && !slices.Contains(ch.tried.Seen, field) {
+			c.add(ch.Reader, shape.Result{{Verdict: shape.CannotTell, Field: field, Reason: "reads " + quote(field) + ", which no tried payload has" + remedy}}, "")
+		}
+	}
+}
+
+func (ch *change) has(f client.ContractFinding) bool {
+	return f.Subscription == ch.Subscription && f.Consumer == ch.Consumer && f.EventType == ch.Type
+}
+
+// tryEverywhere has each outbox try the readers on its own payloads, so that no payload travels. It then tries those that
+// only NATS has. It reports whether every outbox has answered.
+func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete bool, err error) {
+	file, base := shape.File{Version: shape.FileVersion, Flows: c.file.Flows}, shape.File{Version: shape.FileVersion}
+	for _, ch := range changes {
+		file.Readers, base.Readers = append(file.Readers, ch.Reader), append(base.Readers, ch.deployed...)
+	}
+	request := map[string]*shape.File{"file": &file, "base": nil} // a server that tries only a sample refuses the field base
+	if len(base.Readers) > 0 {
+		request["base"] = &base
+	}
+	body, err := json.Marshal(request)
+	if err != nil {
+		return false, err
+	}
+	answers, err := c.Peers.CallAllWithin(ctx, peers.Request{
+		Method: http.MethodPost, Path: "/contracts/try", Header: http.Header{"Content-Type": {"application/json"}}, Body: body, ReadOnly: true,
+	}, handler.TimeLeft(ctx)*3/4)
+	if err != nil {
+		return false, err
+	}
+	complete = true
+	for _, a := range answers {
+		var trial client.ContractTrial
+		if o := summary(a, &trial); !o.Answered {
+			c.addSilent(o, "its stored payloads were not tried")
+			complete = false
+		}
+		c.addTrial(changes, trial, a.Outbox.Name)
+	}
+	trial, err := c.tryStreams(ctx, file, base)
+	c.addTrial(changes, trial, "")
+	return complete, err
+}
+
+func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox string) {
+	c.out.Payloads, c.out.Waiting = c.out.Payloads+trial.Payloads, c.out.Waiting+trial.Waiting
+	for i, r := range trial.Readers[:min(len(trial.Readers), len(changes))] {
+		sum := &changes[i].tried
+		sum.Payloads, sum.Waiting, sum.Seen = sum.Payloads+r.Payloads, sum.Waiting+r.Waiting, append(sum.Seen, r.Seen...)
+		sum.WrittenLately = sum.WrittenLately || r.WrittenLately
+	}
+	for _, f := range trial.History {
+		f.Outbox = outbox
+		c.out.History = append(c.out.History, f)
+	}
+	for _, f := range trial.Findings {
+		f.Outbox = outbox
+		var writers []writer
+		if i := slices.IndexFunc(changes, func(ch *change) bool { return ch.has(f) }); i >= 0 && f.Handled {
+			writers = changes[i].writers
+		}
+		switch {
+		case slices.ContainsFunc(writers, func(w writer) bool { return w.subscription != "" }): // a flow's shape is always the current one
+			c.out.History = append(c.out.History, f)
+			continue
+		case slices.ContainsFunc(writers, func(w writer) bool { return w.service == "" }): // this deploy may replace the event's writer
+			f.Verdict = client.ContractCannotTell
+		}
+		c.out.Findings = append(c.out.Findings, f)
+	}
+}

@@ -1,0 +1,112 @@
+package contracts
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+)
+
+const (
+	// A reader gets the newest maxNewest payloads of each table, and a fifth as many of the oldest. Many readers share
+	// sharedNewest, but each gets minNewest.
+	maxNewest, minNewest, sharedNewest = 100, 10, 5000
+	// sharedBytes bounds the payloads of all readers together, except for each reader's newest.
+	sharedBytes = 64 << 20
+)
+
+// selectSample reads both ends of the log and of the index outbox_kind, for up to 20 aggregate types. A copy has the
+// id of its published event, so that they count once. The arrays keep the planner from choosing outbox_created.
+const selectSample = `
+select w.n, p.id, p.kind, p.skipped, p.created_at, now() - p.created_at < interval '1 day', p.payload
+from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n), lateral (
+	with recursive kinds (aggregate_type) as (
+		(select aggregate_type from {{schema}}.outbox where consumer = w.consumer and event_type = w.event_type order by 1 limit 1)
+		union all
+		select o.aggregate_type from kinds k, lateral (
+			select aggregate_type from {{schema}}.outbox
+			where consumer = w.consumer and event_type = w.event_type and aggregate_type > k.aggregate_type order by 1 limit 1) o
+	), found as (
+		select coalesce(e.headers ->> '` + mesh.PublishedIDHeader + `', e.id::text) as id, k.aggregate_type as kind,
+			e.status = 'skipped' as skipped, e.created_at, e.content_type, e.payload
+		from (select * from kinds limit 20) k, lateral (
+			(select id, headers, status, created_at, content_type, payload from {{schema}}.outbox
+			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
+			order by consumer desc, created_at desc limit $3)
+			union all
+			(select id, headers, status, created_at, content_type, payload from {{schema}}.outbox
+			where consumer = any(array[w.consumer]) and event_type = w.event_type and aggregate_type = k.aggregate_type
+			order by consumer, created_at limit $3 / 5)) e
+		union all
+		(select id::text, aggregate_type, false, created_at, content_type, payload from {{schema}}.topic_event
+		where event_type = any(array[w.event_type]) and position is not null order by event_type desc, position desc limit $3)
+		union all
+		(select id::text, aggregate_type, false, created_at, content_type, payload from {{schema}}.topic_event
+		where event_type = any(array[w.event_type]) and position is not null order by event_type, position limit $3 / 5)
+	)
+	select id, kind, skipped, created_at, payload, sum(octet_length(payload)) over (order by created_at desc, id) - octet_length(payload) as newer_bytes
+	from (select distinct on (id) * from found where content_type <> '` + mesh.ErasedContentType + `' order by id, skipped desc, created_at) f
+) p where p.newer_bytes < $4 order by w.n, p.created_at desc, p.id desc`
+
+type sampled struct {
+	id, kind        string // the latter is its aggregate type
+	skipped, lately bool
+	createdAt       time.Time
+	found           shape.Result
+}
+
+// trySample tries the readers on handled events.
+func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w wanted, services []service) error {
+	var (
+		n       int
+		s       sampled
+		payload []byte
+	)
+	samples, share := make([][]sampled, len(ts.all)), max(len(ts.all), 1)
+	newest := min(max(sharedNewest/share, minNewest), maxNewest)
+	rows, _ := tx.Query(ctx, h.Schema.SQL(selectSample), w.consumers, w.types, newest, sharedBytes/share) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, []any{&n, &s.id, &s.kind, &s.skipped, &s.createdAt, &s.lately, &payload}, func() error {
+		t := ts.all[n-1]
+		if s.found, t.WrittenLately = nil, t.WrittenLately || s.lately; !t.waited[s.id] {
+			s.found = t.try(payload)
+		}
+		samples[n-1] = append(samples[n-1], s)
+		return ctx.Err()
+	})
+	for i, t := range ts.all {
+		var pushedAt time.Time
+		for _, s := range services {
+			if s.pushedAt.After(pushedAt) && slices.ContainsFunc(s.Writers, func(w shape.Writer) bool { return w.Reaches(t.reader) }) {
+				pushedAt = s.pushedAt
+			}
+		}
+		t.judgeSample(samples[i], pushedAt)
+	}
+	return err
+}
+
+// judgeSample tells a writer's present from its history. The newest event of an aggregate type shows what is written today,
+// unless a writer has pushed its file since. So may a recent one that follows a good one: there may be two writers.
+func (t *trial) judgeSample(newestFirst []sampled, pushedAt time.Time) {
+	newer := map[string]bool{}
+	for i, s := range newestFirst {
+		current, newest := !s.skipped && s.createdAt.After(pushedAt), !newer[s.kind]
+		newer[s.kind] = newer[s.kind] || !s.skipped
+		switch {
+		case len(s.found) == 0:
+		case current && newest:
+			t.findings.add(t.reader, s.id, s.found, true)
+		case current && s.lately && slices.ContainsFunc(newestFirst[i:], func(o sampled) bool { return o.kind == s.kind && len(o.found) == 0 }):
+			for j := range s.found {
+				s.found[j].Verdict = shape.CannotTell
+			}
+			t.findings.add(t.reader, s.id, s.found, true)
+		default:
+			t.history.add(t.reader, s.id, s.found, true)
+		}
+	}
+}

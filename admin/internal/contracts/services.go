@@ -1,0 +1,162 @@
+package contracts
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
+)
+
+const (
+	maxRetired = 1000
+	// maxPushedBytes bounds the files of an outbox, which each check reads.
+	maxPushedBytes = 32 << 20
+)
+
+// A service is a deployed service whose contracts file was pushed to an outbox.
+type service struct {
+	shape.File
+	outbox   string
+	pushedAt time.Time
+	retired  []shape.Writer
+}
+
+func serviceOf(s client.ContractService, outbox string) (pushed service, err error) {
+	pushed.outbox, pushed.pushedAt = outbox, s.PushedAt
+	if pushed.File, err = shape.ParseFile(s.File); err == nil {
+		err = json.Unmarshal(s.Retired, &pushed.retired)
+	}
+	return pushed, err
+}
+
+// PushContracts stores the file of a deployed service in Postgres, where it outlives a lost NATS store.
+func (h *Handlers) PushContracts(ctx context.Context, r handler.In[client.PushContractsParams, client.ContractPush]) (handler.Out, error) {
+	file, err := parseFile("file", r.Body.File)
+	switch {
+	case err != nil:
+		return handler.Out{}, err
+	case file.Service != r.Id || bounds.HasControl(r.Id):
+		return handler.Out{}, &mesh.FieldError{Field: "file", Reason: fmt.Sprintf("belongs to the service %.80q, not %.80q", file.Service, r.Id)}
+	}
+	pushed := client.ContractService{Name: r.Id}
+	err = pgx.BeginFunc(ctx, readcommitted.DB{Pool: h.DB}, func(tx pgx.Tx) error {
+		all, err := h.services(ctx, tx)
+		if err != nil {
+			return err
+		}
+		retired, size := []shape.Writer{}, len(r.Body.File)
+		for _, s := range all {
+			if s.Name != r.Id {
+				size += len(s.File)
+			} else if old, err := serviceOf(s, ""); err == nil { // a file that cannot be read is replaced
+				retired = retiredBy(file, append(old.retired, old.Writers...))
+			}
+		}
+		if size > maxPushedBytes {
+			return problem.New(http.StatusConflict, problem.CodeConflict,
+				fmt.Sprintf("the outbox would have over %d MiB of contracts files: remove those of old services with `jetmesh contracts rm`", maxPushedBytes>>20))
+		}
+		return tx.QueryRow(ctx, h.Schema.SQL(`insert into {{schema}}.contract (service, file, retired) values ($1, $2, $3)
+			on conflict (service) do update set file = $2, retired = $3, pushed_at = now() returning pushed_at`), r.Id, string(r.Body.File), retired).Scan(&pushed.PushedAt)
+	})
+	if anydriver.SQLState(err) == undefinedTable {
+		err = problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the table contract is missing: run `jetmesh migrate up`")
+	}
+	pushed.PushedAt = pushed.PushedAt.UTC()
+	return handler.Out{Body: pushed}, err
+}
+
+// retiredBy returns the earlier writers that a file lacks, without their shapes.
+func retiredBy(file shape.File, earlier []shape.Writer) []shape.Writer {
+	retired := []shape.Writer{}
+	for _, old := range earlier {
+		if !slices.ContainsFunc(file.Writers, func(w shape.Writer) bool { return sameRoute(w, old) }) {
+			retired = append(retired, shape.Writer{Type: old.Type, Consumer: old.Consumer, Reply: old.Reply})
+		}
+	}
+	return retired[max(len(retired)-maxRetired, 0):]
+}
+
+func sameRoute(a, b shape.Writer) bool {
+	return a.Type == b.Type && a.Consumer == b.Consumer && a.Reply == b.Reply
+}
+
+// RemoveContracts removes the file of a service.
+func (h *Handlers) RemoveContracts(ctx context.Context, r handler.In[client.RemoveContractsParams, handler.None]) (handler.Out, error) {
+	removed, err := client.ContractService{Name: r.Id}, pgx.ErrNoRows
+	if !bounds.HasControl(r.Id) {
+		err = h.DB.QueryRow(ctx, h.Schema.SQL(`delete from {{schema}}.contract where service = $1 returning pushed_at`), r.Id).Scan(&removed.PushedAt)
+	}
+	if errors.Is(err, pgx.ErrNoRows) || anydriver.SQLState(err) == undefinedTable {
+		err = problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("this outbox has no contracts file of the service %.80q", r.Id))
+	}
+	removed.PushedAt = removed.PushedAt.UTC()
+	return handler.Out{Body: removed}, err
+}
+
+const undefinedTable = "42P01"
+
+type querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+}
+
+func (h *Handlers) services(ctx context.Context, db querier) ([]client.ContractService, error) {
+	rows, _ := db.Query(ctx, h.Schema.SQL(`select service, pushed_at, file, retired from {{schema}}.contract order by service`)) // CollectRows returns the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (s client.ContractService, err error) {
+		err = row.Scan(&s.Name, &s.PushedAt, (*[]byte)(&s.File), (*[]byte)(&s.Retired))
+		s.PushedAt = s.PushedAt.UTC()
+		return s, err
+	})
+}
+
+// ownServices returns none if the schema is older than their table.
+func (h *Handlers) ownServices(ctx context.Context) ([]client.ContractService, error) {
+	all, err := h.services(ctx, h.DB)
+	if anydriver.SQLState(err) == undefinedTable {
+		return []client.ContractService{}, nil
+	}
+	return all, err
+}
+
+const (
+	selectProcesses = `
+select locked_by, consumer, max(started_at) from (select locked_by, consumer, started_at, status from {{schema}}.outbox order by seq desc limit 5000) o
+where status = 'dispatched' and locked_by is not null and started_at is not null group by 1, 2`
+	selectFirstPublished = `select min(published_at) from (select published_at from {{schema}}.outbox order by seq limit 1000) o`
+)
+
+// GetContractEvidence returns what this outbox knows for a check.
+func (h *Handlers) GetContractEvidence(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	var e client.ContractEvidence
+	var first *time.Time
+	var err error
+	if e.Services, err = h.ownServices(ctx); err != nil {
+		return handler.Out{}, err
+	}
+	if err := h.DB.QueryRow(ctx, h.Schema.SQL(selectFirstPublished)).Scan(&first); err != nil {
+		return handler.Out{}, err
+	} else if first != nil {
+		e.FirstPublishedAt = first.UTC()
+	}
+	rows, _ := h.DB.Query(ctx, h.Schema.SQL(selectProcesses)) // CollectRows returns the error
+	e.Processes, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (p client.ContractProcess, err error) {
+		err = row.Scan(&p.Instance, &p.Consumer, &p.LastAt)
+		p.LastAt = p.LastAt.UTC()
+		return p, err
+	})
+	return handler.Out{Body: e}, err
+}

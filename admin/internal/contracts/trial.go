@@ -1,0 +1,216 @@
+package contracts
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/mesh"
+)
+
+const (
+	maxEventIDs = 3
+	// maxTrialFindings bounds a reader's findings, because a payload's keys can be data.
+	maxTrialFindings = 50
+	// maxWaiting and maxWaitingBytes bound the waiting payloads that one server tries for one check.
+	maxWaiting, maxWaitingBytes = 200_000, 256 << 20
+)
+
+// A trial collects what one reader makes of payloads.
+type trial struct {
+	client.ContractReaderTrial
+	reader         shape.Reader
+	added, removed []string // fields, against the deployed versions
+	hidden         []string
+	waited         map[string]bool // by id
+	findings       findings
+	history        findings
+}
+
+// trials has a trial for each reader of a file.
+type trials struct {
+	all            []*trial
+	waiting, bytes int
+}
+
+func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trials, error) {
+	actor, ts := access.ActorOf(ctx), new(trials)
+	for _, r := range file.Readers {
+		if needs := actor.MissingPermission(access.ViewEvents, r.Consumer); needs != "" {
+			return nil, access.Denied(needs)
+		}
+		if strings.ContainsRune(r.Consumer+r.Type, 0) {
+			return nil, &mesh.FieldError{Field: "file", Reason: "has a name that holds NUL"}
+		}
+		deployed := slices.DeleteFunc(slices.Clone(base.Readers), func(old shape.Reader) bool { return !sameHandler(old, r) })
+		t := &trial{reader: r, added: addedFields(r, deployed), hidden: h.HiddenFrom(actor), waited: map[string]bool{}}
+		for _, old := range deployed {
+			t.removed = append(t.removed, addedFields(old, []shape.Reader{r})...)
+		}
+		ts.all = append(ts.all, t)
+	}
+	return ts, nil
+}
+
+// addedFields returns the reader's fields that some deployed version lacks. Without one, that is all.
+func addedFields(r shape.Reader, deployed []shape.Reader) (paths []string) {
+	for _, f := range r.Shape.Fields() {
+		if len(deployed) == 0 || slices.ContainsFunc(deployed, func(old shape.Reader) bool {
+			return !slices.ContainsFunc(old.Shape.Fields(), func(o shape.Field) bool { return strings.EqualFold(o.Path, f.Path) })
+		}) {
+			paths = append(paths, f.Path)
+		}
+	}
+	return paths
+}
+
+// within reports whether a field is another one, or a part of it.
+func within(field, outer string) bool {
+	rest, ok := strings.CutPrefix(field, outer)
+	return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
+}
+
+func quote(field string) string { return fmt.Sprintf("%.200q", field) }
+
+// tryWaiting tries a payload that is still to be delivered, and reports whether there is room for more.
+func (ts *trials) tryWaiting(t *trial, id string, payload []byte) (more bool) {
+	if ts.full() {
+		return false
+	}
+	if ts.waiting, ts.bytes = ts.waiting+1, ts.bytes+len(payload); !t.waited[id] {
+		t.waited[id] = true
+		t.Waiting++
+		t.findings.add(t.reader, id, t.try(payload), false)
+	}
+	return true
+}
+
+func (ts *trials) full() bool { return ts.waiting >= maxWaiting || ts.bytes >= maxWaitingBytes }
+
+func (ts *trials) result() client.ContractTrial {
+	out := client.ContractTrial{Findings: []client.ContractFinding{}}
+	for _, t := range ts.all {
+		out.Findings, out.History = append(out.Findings, t.findings.list...), append(out.History, t.history.list...)
+		if out.Readers = append(out.Readers, t.ContractReaderTrial); !t.reader.Ignores {
+			out.Payloads, out.Waiting = out.Payloads+t.Payloads, out.Waiting+t.Waiting
+		}
+	}
+	if ts.full() {
+		out.Findings = append(out.Findings, client.ContractFinding{Verdict: client.ContractCannotTell,
+			Detail: fmt.Sprintf("more payloads wait than the %d that were tried: check again once the backlog is smaller", ts.waiting)})
+	}
+	return out
+}
+
+// try gives the reader null in place of each hidden value, so that no choice of shapes can reveal anything about it.
+func (t *trial) try(payload []byte) shape.Result {
+	t.Payloads++
+	payload, hid := t.hide(payload)
+	found := shape.Try(t.reader, payload)
+	if len(t.Seen) < len(t.added) || len(t.added) > 0 && len(t.removed) > 0 {
+		found = append(found, t.compareFields(payload, found)...)
+	}
+	if len(hid) > 0 {
+		for _, field := range t.reader.Shape.Fields() {
+			if !hid[strings.ToLower(field.Path[strings.LastIndex(field.Path, ".")+1:])] {
+				continue
+			}
+			found = slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Field == field.Path })
+			found = append(found, shape.Finding{
+				Verdict: shape.CannotTell, Field: field.Path, Reason: fmt.Sprintf("reads %q, a hidden field, whose values are not tried", field.Path),
+			})
+		}
+	}
+	return found
+}
+
+// compareFields notes the new fields that a payload has. It returns a finding if an optional one has taken the place of a
+// field that the payload has, because that value would silently be lost.
+func (t *trial) compareFields(payload []byte, found shape.Result) shape.Result {
+	d := shape.DriftOf(t.reader.Shape, payload)
+	for _, field := range d.Present {
+		if slices.Contains(t.added, field) && !slices.Contains(t.Seen, field) {
+			t.Seen = append(t.Seen, field)
+		}
+	}
+	old := slices.IndexFunc(t.removed, func(field string) bool {
+		return slices.ContainsFunc(d.Unknown, func(key string) bool { return strings.EqualFold(key, field) })
+	})
+	i := slices.IndexFunc(d.Missing, func(field string) bool { return slices.Contains(t.added, field) })
+	if old < 0 || i < 0 || found.Verdict() == shape.Breaks {
+		return nil
+	}
+	return shape.Result{{Verdict: shape.Breaks, Kind: shape.Missing, Field: d.Missing[i],
+		Reason: "reads " + quote(d.Missing[i]) + " in place of " + quote(t.removed[old]) + ", but the payload has only the old field"}}
+}
+
+// findings counts the events of each finding.
+type findings struct {
+	list  []client.ContractFinding
+	index map[findingKey]int
+}
+
+type findingKey struct {
+	shape.Finding
+	handled bool
+}
+
+func (fs *findings) add(r shape.Reader, id string, found shape.Result, handled bool) {
+	for _, f := range found {
+		i, known := fs.index[findingKey{f, handled}]
+		if !known {
+			if len(fs.list) >= maxTrialFindings && slices.ContainsFunc(fs.list, func(o client.ContractFinding) bool {
+				return string(o.Verdict) == string(f.Verdict) && o.Handled == handled
+			}) {
+				continue
+			}
+			if fs.index == nil {
+				fs.index = map[findingKey]int{}
+			}
+			i, fs.list = len(fs.list), append(fs.list, findingOf(r, f))
+			fs.index[findingKey{f, handled}], fs.list[i].Handled = i, handled
+		}
+		if fs.list[i].Events++; fs.list[i].Events <= maxEventIDs {
+			fs.list[i].EventIds = append(fs.list[i].EventIds, id)
+		}
+	}
+}
+
+// hide sets a payload's hidden fields to null, and returns their names in lower case.
+func (t *trial) hide(payload []byte) (_ []byte, hid map[string]bool) {
+	if len(t.hidden) == 0 || !json.Valid(payload) {
+		return payload, nil
+	}
+	var root any
+	decoder := json.NewDecoder(bytes.NewReader(payload))
+	decoder.UseNumber()
+	_ = decoder.Decode(&root) // the payload is valid
+	hid = map[string]bool{}
+	var visit func(any)
+	visit = func(v any) {
+		switch v := v.(type) {
+		case []any:
+			for _, item := range v {
+				visit(item)
+			}
+		case map[string]any:
+			for key, value := range v {
+				if slices.ContainsFunc(t.hidden, func(name string) bool { return strings.EqualFold(name, key) }) {
+					v[key], hid[strings.ToLower(key)] = nil, true
+				} else {
+					visit(value)
+				}
+			}
+		}
+	}
+	if visit(root); len(hid) > 0 {
+		payload, _ = json.Marshal(root) // root was decoded from JSON
+	}
+	return payload, hid
+}

@@ -1,0 +1,148 @@
+package contracts
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/jsonx/shape"
+)
+
+// checkWriters compares the file's writers with the readers of the mesh.
+func (c *check) checkWriters() {
+	c.out.Writers = len(c.file.Writers)
+	anyConsumer := false
+	for _, w := range c.file.Writers {
+		if anyConsumer = anyConsumer || w.Consumer == ""; w.Consumer != "" {
+			c.state.addRoute(w.Consumer, w.Type)
+		}
+		c.checkWriter(w)
+	}
+	for _, o := range c.state.outboxes {
+		if slices.Contains(c.state.truncated, o.Name) {
+			o.Answered, o.Detail = false, "it has too many kinds of events to list them"
+		}
+		if anyConsumer && !o.Answered {
+			c.addSilent(o, "the consumers that it writes for are unknown")
+		}
+	}
+	if len(c.file.Writers) > 0 && !c.lostAt.IsZero() {
+		c.doubt("NATS has lost its store at %s: for a day, readers that have neither started since nor pushed their file may be unknown",
+			c.lostAt.UTC().Format(time.RFC3339))
+	}
+	c.checkDroppedTypes(c.base)
+	c.checkDroppedTypes(c.pushed)
+	if c.base.Version+c.pushed.Version == 0 && len(c.file.Writers) > 0 {
+		c.leaveOut("types that the service no longer writes, because its deployed file is unknown: push that with `jetmesh contracts push`")
+		c.suspectRenames()
+	}
+}
+
+func (c *check) checkWriter(w shape.Writer) {
+	var reached []shape.Reader
+	for _, r := range c.state.readersOf(w.Type) {
+		if w.Reaches(r.Reader) {
+			reached = append(reached, r.Reader)
+			c.addUnlessOld(w, r.Reader, func(w shape.Writer) shape.Result { return shape.CompareChange(shape.Writer{}, w, r.Reader) })
+		}
+	}
+	c.out.Readers += len(reached)
+	if w.Reply {
+		for subscription, reason := range c.state.blindFlows {
+			r := shape.Reader{Type: w.Type, Consumer: w.Consumer, Reply: true, Subscription: subscription, Unknown: reason}
+			c.add(r, shape.Compare(w, r), "")
+		}
+	}
+	if w.Consumer == "" || w.Reply || isFlow(w.Consumer) {
+		return
+	}
+	reached = append(reached, slices.DeleteFunc(slices.Clone(c.file.Readers), func(r shape.Reader) bool { return !w.Reaches(r) })...)
+	nobody := shape.Reader{Type: w.Type, Consumer: w.Consumer, Subscription: "consumer " + w.Consumer}
+	switch owner := c.state.owners[w.Consumer]; {
+	case owner != nil && !slices.ContainsFunc(reached, func(r shape.Reader) bool { return !r.Tap }):
+		nobody.Subscription = owner.Name
+		c.addUnlessOld(w, nobody, func(shape.Writer) shape.Result {
+			return shape.Result{{Verdict: shape.Breaks, Reason: "has no handler for this type, which would be written for its consumer " + w.Consumer}}
+		})
+	case len(reached) == 0:
+		c.say(nobody, shape.CannotTell, "has no subscription that handles this type")
+	}
+}
+
+// addUnlessOld adds what judge finds for a writer. A break that the base causes too is reported apart. The pushed file
+// can contradict the base, but not replace it: a pipeline may push before it checks.
+func (c *check) addUnlessOld(w shape.Writer, r shape.Reader, judge func(shape.Writer) shape.Result) {
+	for _, f := range judge(w) {
+		causes := func(deployed shape.File) bool {
+			return slices.ContainsFunc(deployed.Writers, func(old shape.Writer) bool { return sameRoute(old, w) && slices.Contains(judge(old), f) })
+		}
+		if f.Verdict == shape.Breaks && causes(c.base) && (c.pushed.Version == 0 || causes(c.pushed)) {
+			c.out.Existing = append(c.out.Existing, findingOf(r, f))
+		} else {
+			c.add(r, shape.Result{f}, "")
+		}
+	}
+}
+
+// checkDroppedTypes reports the readers of types that a deployed version writes, and the new one does not.
+func (c *check) checkDroppedTypes(deployed shape.File) {
+	for _, old := range deployed.Writers {
+		for _, r := range c.state.readersOf(old.Type) {
+			same := func(o shape.Reader) bool { return sameHandler(o, r.Reader) }
+			switch {
+			case !old.Reaches(r.Reader) || slices.ContainsFunc(c.file.Writers, func(w shape.Writer) bool { return w.Reaches(r.Reader) }):
+			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // it leaves with its writer
+			case r.Unknown != "":
+				c.say(r.Reader, shape.CannotTell, "%s", r.Unknown)
+			default:
+				c.say(r.Reader, shape.Breaks, "handles this type, which would no longer be written")
+			}
+		}
+	}
+}
+
+func sameHandler(a, b shape.Reader) bool {
+	return a.Subscription == b.Subscription && a.Type == b.Type && a.Consumer == b.Consumer && a.Reply == b.Reply
+}
+
+// suspectRenames looks for the old name of each type that no outbox has events of. That is a type without a known writer.
+// If the new type has readers, it must also have a reader that the writer suits.
+func (c *check) suspectRenames() {
+	var orphans []shape.Reader
+	for _, eventType := range slices.Sorted(maps.Keys(c.state.readers)) {
+		for _, r := range c.state.readers[eventType] {
+			if !r.Reply && len(c.writersOf(r.Reader)) == 0 {
+				orphans = append(orphans, r.Reader)
+			}
+		}
+	}
+	for _, w := range c.file.Writers {
+		if w.Reply || c.state.stored[w.Type] || len(orphans) == 0 {
+			continue
+		}
+		unread := len(c.state.readers[w.Type]) == 0
+		if i := slices.IndexFunc(orphans, func(r shape.Reader) bool {
+			return (w.Consumer == "" || w.Consumer == r.Consumer) && (unread || len(shape.Compare(w, r)) == 0)
+		}); i >= 0 {
+			c.doubt("%s may be the new name of a type such as %s, which %s reads and no known service writes: push the deployed file, or give it as the base",
+				w.Type, orphans[i].Type, orphans[i].Subscription)
+		}
+	}
+}
+
+// writersOf returns the known writers that reach a reader once the file is deployed.
+func (c *check) writersOf(r shape.Reader) (all []writer) {
+	for _, w := range c.file.Writers {
+		if w.Reaches(r) {
+			all = append(all, writer{Writer: w})
+		}
+	}
+	for _, w := range c.state.writers[r.Type] {
+		replaced := w.service != "" && w.service == c.file.Service ||
+			slices.ContainsFunc(c.file.Readers, func(own shape.Reader) bool { return own.Subscription == w.subscription })
+		if !replaced && w.Reaches(r) {
+			all = append(all, w)
+		}
+	}
+	return all
+}
