@@ -87,7 +87,9 @@ func fileOf(service string, subs []mesh.Subscription, writers ...shape.Writer) s
 	return f
 }
 
-func checking(f shape.File) client.ContractCheckRequest { return client.ContractCheckRequest{File: f.Encode()} }
+func checking(f shape.File) client.ContractCheckRequest {
+	return client.ContractCheckRequest{File: f.Encode()}
+}
 
 func handlerOf[T any](consumer, eventType string) mesh.Subscription {
 	return mesh.Handle(mesh.Topic[T]{Type: eventType}.For(consumer), func(context.Context, mesh.Delivery[T]) error { return nil })

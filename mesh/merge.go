@@ -83,7 +83,7 @@ func (s *merged) add(other Subscription) error {
 	if other.reads == nil && !other.Payloads.isZero() {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s are for typed handlers: a raw handler decodes by itself", s.Name))
 	}
-	if other.codec && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
+	if other.codec != nil && (other.Payloads.RefuseUnknown || other.Payloads.RequireFields) {
 		errs = append(errs, check.Errorf("payloads", "of subscription %s set RefuseUnknown or RequireFields, which apply only to JSON: "+
 			"check the fields in the topic's codec", s.Name))
 	}

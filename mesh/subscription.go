@@ -66,7 +66,7 @@ type Subscription struct {
 	tap    bool
 	until  time.Time
 	budget *sibling.Budget // memory limit for buffered messages; nil limits only their number
-	codec *Codec // with which the handler decodes its payload; nil for JSON
+	codec  *Codec          // with which the handler decodes its payload; nil for JSON
 	routes map[consume.Route]Handler
 	errs   []error
 	atEnd  []func()

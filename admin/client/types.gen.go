@@ -1486,8 +1486,20 @@ type ContractCheck struct {
 	// ChangedReaders the file's readers that the mesh does not have
 	ChangedReaders int `json:"changedReaders"`
 
+	// Existing breaks that the base causes too; no part of the verdict
+	Existing []ContractFinding `json:"existing,omitempty,omitzero"`
+
 	// Findings breaks first, then by type
 	Findings []ContractFinding `json:"findings"`
+
+	// History handled events that would fail if they were delivered again; no part of the verdict
+	History []ContractFinding `json:"history,omitempty,omitzero"`
+
+	// KnownWriters the writers that were compared with the changed readers
+	KnownWriters int `json:"knownWriters,omitempty,omitzero"`
+
+	// LeftOut what was not compared or tried, as sentences
+	LeftOut []string `json:"leftOut,omitempty,omitzero"`
 
 	// Payloads the stored payloads that were tried
 	Payloads int `json:"payloads"`
@@ -1496,17 +1508,30 @@ type ContractCheck struct {
 	Readers int             `json:"readers"`
 	Verdict ContractVerdict `json:"verdict"`
 
+	// Waiting those of them that still wait; the others are a sample of the handled ones
+	Waiting int `json:"waiting,omitempty,omitzero"`
+
 	// Writers the file's writers
 	Writers int `json:"writers"`
 }
 
 // ContractCheckRequest defines model for ContractCheckRequest.
 type ContractCheckRequest struct {
-	// Base that of the deployed version; breaks that its writers cause too are left out
+	// Base that of the deployed version; breaks that its writers cause too are reported as existing
 	Base json.RawMessage `json:"base,omitempty,omitzero"`
 
 	// File the contracts file of the version to deploy
 	File json.RawMessage `json:"file"`
+}
+
+// ContractEvidence defines model for ContractEvidence.
+type ContractEvidence struct {
+	// FirstPublishedAt when NATS got one of the oldest events; a younger stream shows that NATS has lost its store
+	FirstPublishedAt time.Time `json:"firstPublishedAt,omitempty,omitzero"`
+
+	// Processes those that have handled the newest 5,000 events
+	Processes []ContractProcess `json:"processes"`
+	Services  []ContractService `json:"services"`
 }
 
 // ContractExportRequest defines model for ContractExportRequest.
@@ -1535,12 +1560,28 @@ type ContractFinding struct {
 	// Field a path such as lines[].sku
 	Field string `json:"field,omitempty,omitzero"`
 
+	// Handled the events were handled; unless the finding is history, they stand for what their writer writes today
+	Handled bool `json:"handled,omitempty,omitzero"`
+
 	// Outbox the outbox that stores the payloads, or did not answer
 	Outbox string `json:"outbox,omitempty,omitzero"`
 
 	// Subscription of the reader
 	Subscription string          `json:"subscription,omitempty,omitzero"`
 	Verdict      ContractVerdict `json:"verdict"`
+}
+
+// ContractProcess defines model for ContractProcess.
+type ContractProcess struct {
+	Consumer string    `json:"consumer"`
+	Instance string    `json:"instance"`
+	LastAt   time.Time `json:"lastAt"`
+}
+
+// ContractPush defines model for ContractPush.
+type ContractPush struct {
+	// File the contracts file of the version that now runs
+	File json.RawMessage `json:"file"`
 }
 
 // ContractReader defines model for ContractReader.
@@ -1565,16 +1606,51 @@ type ContractReader struct {
 	Tap          bool   `json:"tap,omitempty,omitzero"`
 }
 
+// ContractReaderTrial defines model for ContractReaderTrial.
+type ContractReaderTrial struct {
+	Payloads int `json:"payloads"`
+
+	// Seen the reader's new fields that some payload has
+	Seen    []string `json:"seen,omitempty,omitzero"`
+	Waiting int      `json:"waiting"`
+
+	// WrittenLately an event was written in the last day
+	WrittenLately bool `json:"writtenLately,omitempty,omitzero"`
+}
+
+// ContractService defines model for ContractService.
+type ContractService struct {
+	// File its contracts file
+	File     json.RawMessage `json:"file,omitempty,omitzero"`
+	Name     string          `json:"name"`
+	PushedAt time.Time       `json:"pushedAt"`
+
+	// Retired the writers of its earlier files that this one lacks, without their shapes
+	Retired json.RawMessage `json:"retired,omitempty,omitzero"`
+}
+
 // ContractTrial defines model for ContractTrial.
 type ContractTrial struct {
 	Findings []ContractFinding `json:"findings"`
 
+	// History of handled events whose writer has changed since
+	History []ContractFinding `json:"history,omitempty,omitzero"`
+
 	// Payloads the stored payloads that were tried
 	Payloads int `json:"payloads"`
+
+	// Readers in the order of the file's readers
+	Readers []ContractReaderTrial `json:"readers,omitempty,omitzero"`
+
+	// Waiting the payloads that still wait
+	Waiting int `json:"waiting,omitempty,omitzero"`
 }
 
 // ContractTrialRequest defines model for ContractTrialRequest.
 type ContractTrialRequest struct {
+	// Base a file with the deployed versions of its readers, to find renamed fields
+	Base json.RawMessage `json:"base,omitempty,omitzero"`
+
 	// File a contracts file
 	File json.RawMessage `json:"file"`
 }
@@ -4351,6 +4427,18 @@ type GetTypeFieldsParams struct {
 	EventType FieldsOfType `form:"eventType" json:"eventType"`
 }
 
+// RemoveContractsParams defines parameters for RemoveContracts.
+type RemoveContractsParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// PushContractsParams defines parameters for PushContracts.
+type PushContractsParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
 // ListDeadLettersParams defines parameters for ListDeadLetters.
 type ListDeadLettersParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -5047,6 +5135,9 @@ type ExportContractsJSONRequestBody = ContractExportRequest
 
 // CheckContractsJSONRequestBody defines body for CheckContracts for application/json ContentType.
 type CheckContractsJSONRequestBody = ContractCheckRequest
+
+// PushContractsJSONRequestBody defines body for PushContracts for application/json ContentType.
+type PushContractsJSONRequestBody = ContractPush
 
 // TryContractsJSONRequestBody defines body for TryContracts for application/json ContentType.
 type TryContractsJSONRequestBody = ContractTrialRequest

@@ -26,7 +26,7 @@ import (
 const (
 	released  = "runs in a process of an earlier release, which stores no shapes"
 	notStored = "runs in a process that has not stored its shapes"
-	unlisted = "has just run in a process that is not listed, as those of release 0.1 are not"
+	unlisted  = "has just run in a process that is not listed, as those of release 0.1 are not"
 	stopped   = "has no running process, and no stored shapes"
 	moved     = "has taken over a consumer, and has stored no shapes for it"
 	absent    = "gets this type, but has no subscription: NATS may have lost it"
@@ -42,14 +42,14 @@ type reader struct {
 	shape.Reader
 	hash    string // of the shape
 	running bool
-	pushed bool // only a service's file tells of it
+	pushed  bool                        // only a service's file tells of it
 	takes   func(eventType string) bool // limits a reader of all types; may be nil
 }
 
 type writer struct {
 	shape.Writer
 	subscription, hash string // of a flow or its participant
-	service string // of a pushed file
+	service            string // of a pushed file
 }
 
 type route struct{ consumer, eventType string }
@@ -69,12 +69,12 @@ type state struct {
 	truncated  []string          // the outboxes that listed only some of their types
 
 	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
-	owners map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
-	documents map[string]*readers.Document
-	instances map[string]bool // the listed processes
-	subscribed map[route]bool // false once an operator has unsubscribed the consumer
-	stored map[string]bool // the types of which an outbox has events
-	services []service
+	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
+	documents     map[string]*readers.Document
+	instances     map[string]bool // the listed processes
+	subscribed    map[route]bool  // false once an operator has unsubscribed the consumer
+	stored        map[string]bool // the types of which an outbox has events
+	services      []service
 }
 
 // readState reads NATS anew for each request: a cached reader could be one deploy behind.

@@ -27,12 +27,12 @@ type Document struct {
 // A Version lists what one build of a subscription reads and writes.
 type Version struct {
 	Hash      string    `json:"hash"`
-	StartedAt time.Time `json:"startedAt"`        // when it last followed another version
+	StartedAt time.Time `json:"startedAt"` // when it last followed another version
 	// EndedAt is when a process of it last stopped, unless another has run since. Release 0.3 does not set it.
 	EndedAt time.Time `json:"endedAt,omitzero"`
-	NoRoom    bool      `json:"noRoom,omitempty"` // the readers and writers were left out
-	Readers   []Reader  `json:"readers,omitempty"`
-	Writers   []Writer  `json:"writers,omitempty"` // a flow's requests, or a participant's replies
+	NoRoom  bool      `json:"noRoom,omitempty"` // the readers and writers were left out
+	Readers []Reader  `json:"readers,omitempty"`
+	Writers []Writer  `json:"writers,omitempty"` // a flow's requests, or a participant's replies
 }
 
 // A Reader is stored without its subscription's name, which can change, and without its shape.

@@ -113,7 +113,7 @@ func TestTidyKeepsTheVersionsThatCount(t *testing.T) {
 		"deploying":   {[]string{old.Hash, next.Hash}, []string{old.Hash, next.Hash}},
 		"deployed":    {[]string{next.Hash}, []string{next.Hash}},
 		"stopped":     {nil, []string{next.Hash}},
-		"killed":     {nil, []string{old.Hash, next.Hash}}, // the older version may have run for longer
+		"killed":      {nil, []string{old.Hash, next.Hash}}, // the older version may have run for longer
 		"starting":    {[]string{old.Hash}, []string{old.Hash, next.Hash}},
 		"rolled-back": {[]string{old.Hash}, []string{old.Hash}},
 		"released":    {[]string{""}, nil},

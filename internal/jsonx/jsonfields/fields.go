@@ -11,11 +11,11 @@ import (
 
 // A field is a struct field that encoding/json knows, possibly promoted from an embedded struct.
 type field struct {
-	name     string
-	typ      reflect.Type
-	index    []int // the field's path, as for reflect.Type.FieldByIndex
-	tagged   bool
-	optional bool
+	name      string
+	typ       reflect.Type
+	index     []int // the field's path, as for reflect.Type.FieldByIndex
+	tagged    bool
+	optional  bool
 	otherKeys bool // see Field
 }
 

@@ -14,7 +14,7 @@ type Field struct {
 	Quoted              bool // the tag has the option ",string", and it applies to the type
 	Indirect            bool // behind an embedded pointer, so it is not written while that is nil
 	Unsettable          bool // behind an unexported embedded pointer, so decoding it fails
-	OtherKeys bool // Name does not tell which keys it takes: it is an embedded map, or has the tag option "case"
+	OtherKeys           bool // Name does not tell which keys it takes: it is an embedded map, or has the tag option "case"
 }
 
 // Of lists a struct's fields in declaration order.

@@ -9,4 +9,6 @@ import (
 
 func marshalsTo(t reflect.Type) bool { return t.Implements(reflect.TypeFor[json.MarshalerTo]()) }
 
-func unmarshalsFrom(t reflect.Type) bool { return t.Implements(reflect.TypeFor[json.UnmarshalerFrom]()) }
+func unmarshalsFrom(t reflect.Type) bool {
+	return t.Implements(reflect.TypeFor[json.UnmarshalerFrom]())
+}

@@ -49,7 +49,9 @@ func compare(w Writer, r Reader, absent string) *comparison {
 }
 
 // encoding returns "JSON", another media type, or "" if that is unknown.
-func (r Reader) encoding() string { return encodingOf(r.ContentType, r.Unknown == "" && !r.Shape.IsZero()) }
+func (r Reader) encoding() string {
+	return encodingOf(r.ContentType, r.Unknown == "" && !r.Shape.IsZero())
+}
 
 func (w Writer) encoding() string { return encodingOf(w.ContentType, !w.Shape.IsZero()) }
 

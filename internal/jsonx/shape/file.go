@@ -40,16 +40,16 @@ type Reader struct {
 	Reply         bool   `json:"reply,omitempty"` // the payload is the reply to a flow's request of this type
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
 	RequireFields bool   `json:"requireFields,omitempty"`
-	Ignores bool `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
-	ContentType string `json:"contentType,omitempty"` // of a codec that reads only this
-	From string `json:"from,omitempty"` // FromNow or FromEarlier, for a subscriber or a tap
-	Unknown       string `json:"unknown,omitempty"` // why the shape is unknown, or does not decide
+	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
+	ContentType   string `json:"contentType,omitempty"`    // of a codec that reads only this
+	From          string `json:"from,omitempty"`           // FromNow or FromEarlier, for a subscriber or a tap
+	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or does not decide
 	Shape         Shape  `json:"schema,omitzero"`
 }
 
 // Where a new subscriber or tap starts.
 const (
-	FromNow = "now"
+	FromNow     = "now"
 	FromEarlier = "earlier"
 )
 

@@ -15,7 +15,9 @@ import (
 // streamed is a struct in Go, and a number in JSON.
 type streamed struct{ Cents int64 }
 
-func (s streamed) MarshalJSONTo(e *jsontext.Encoder) error { return e.WriteToken(jsontext.Int(s.Cents)) }
+func (s streamed) MarshalJSONTo(e *jsontext.Encoder) error {
+	return e.WriteToken(jsontext.Int(s.Cents))
+}
 
 func (s *streamed) UnmarshalJSONFrom(d *jsontext.Decoder) error { return d.SkipValue() }
 

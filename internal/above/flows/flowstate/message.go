@@ -26,7 +26,7 @@ const (
 
 	// The headers in which an event of type TypeKept remembers its original.
 	HeaderKeptType = "flow-event-type"
-	HeaderKeptID = "flow-event-id"
+	HeaderKeptID   = "flow-event-id"
 	HeaderKeptTime = "flow-event-time"
 )
 
