@@ -307,7 +307,7 @@ func TestCheckSeesDroppedTypesOwnReadersAndEndpointsWithoutEvents(t *testing.T) 
 	if _, err := endpoints.NewRegistry(operatorMesh(t, env)).Create(t.Context(), e, "test"); err != nil {
 		t.Fatal(err)
 	}
-	s.awaitCheck(writing(writerOf[inCents]("parcel.lost"), writerOf[inCents]("order.made")), "cannot_tell",
+	s.awaitCheck(writing(writerOf[inCents]("parcel.lost"), writerOf[inCents]("order.placed")), "cannot_tell",
 		"parcel.lost: webhook endpoints pass payloads on to receivers with unknown shapes")
 }
 

@@ -111,7 +111,7 @@ func (c *check) suspectRenames() {
 	var orphans []shape.Reader
 	for _, eventType := range slices.Sorted(maps.Keys(c.state.readers)) {
 		for _, r := range c.state.readers[eventType] {
-			if !r.Reply && len(c.writersOf(r.Reader)) == 0 {
+			if !r.Reply && r.Unknown != absent && len(c.writersOf(r.Reader)) == 0 {
 				orphans = append(orphans, r.Reader)
 			}
 		}
@@ -120,7 +120,7 @@ func (c *check) suspectRenames() {
 		if w.Reply || c.state.stored[w.Type] || len(orphans) == 0 {
 			continue
 		}
-		unread := len(c.state.readers[w.Type]) == 0
+		unread := len(c.state.readersOf(w.Type)) == 0 && !slices.ContainsFunc(c.file.Readers, w.Reaches)
 		if i := slices.IndexFunc(orphans, func(r shape.Reader) bool {
 			return (w.Consumer == "" || w.Consumer == r.Consumer) && (unread || len(shape.Compare(w, r)) == 0)
 		}); i >= 0 {
