@@ -11,9 +11,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/jsx/kv"
@@ -283,4 +285,71 @@ func TestReadersThatNATSDoesNotKnowAreNotOverlooked(t *testing.T) {
 	if check := decoded[client.ContractCheck](w.server, "POST", "/contracts/check", string(body)); len(check.Findings) != 1 || !strings.Contains(check.Findings[0].Detail, "lost its store") {
 		t.Errorf("got %+v, want only a doubt about the lost store", check.Findings)
 	}
+}
+
+func TestEveryWayToDropAHandlerIsSeen(t *testing.T) {
+	w := newContractWorld(t)
+	raw := mesh.Handle(mesh.RawRoute("loyalty", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	paid, placed := handlerOf[inCents]("loyalty", "order.paid"), handlerOf[inCents]("loyalty", "order.placed")
+	both := []shape.Writer{writtenFor[inCents]("loyalty", "order.paid"), writtenFor[inCents]("loyalty", "order.placed")}
+	w.deploy(raw)
+	w.deploy(mesh.Tap("audit", paid), mesh.Tap("audit", placed))
+	w.push(fileOf("shop", nil, both...))
+	const drops = "order.placed: %s would no longer handle this type, which is still written"
+	w.awaitCheck(reading(paid), "breaks", fmt.Sprintf(drops, "loyalty"))
+	w.awaitCheck(reading(mesh.Tap("audit", paid)), "breaks", fmt.Sprintf(drops, "audit"))
+
+	// The writer must be able to stop first.
+	w.deploy(paid, placed)
+	const stops = "order.placed: %s handles this type, which would no longer be written: make sure that it can do without"
+	w.awaitCheck(checking(fileOf("shop", nil, both[0])), "cannot_tell", fmt.Sprintf(stops, "audit"), fmt.Sprintf(stops, "loyalty"))
+	w.push(fileOf("shop", nil, both[0]))
+	w.handled(0, `{}`) // by somebody else
+	w.push(fileOf("shop", nil, both[0]))
+	w.awaitCheck(reading(paid), "breaks", "order.placed: loyalty would no longer handle this type, which was written in the last day")
+}
+
+func TestSmallChangesOfAReaderNeedEvidenceToo(t *testing.T) {
+	type during struct {
+		inCents
+		maybeAmount
+	}
+	w := newContractWorld(t)
+	w.deploy(handlerOf[during]("loyalty", "order.placed"))
+	w.handled(2, `{"cents":5}`)
+	w.awaitCheck(reading(handlerOf[maybeAmount]("loyalty", "order.placed")), "cannot_tell",
+		`order.placed: loyalty would no longer read "cents", which the payload has, while it lacks "amount" [1 in shop]`)
+	w.awaitCheck(reading(handlerOf[struct {
+		inCents
+		Amount string `json:"amount,omitempty"`
+	}]("loyalty", "order.placed")), "cannot_tell", `order.placed: loyalty reads "amount", which no tried payload has`+pushRemedy)
+	binary := mesh.Topic[during]{Type: "order.placed", Codec: mesh.NewCodec("application/protobuf", json.Marshal, json.Unmarshal)}
+	ignore := func(context.Context, mesh.Delivery[during]) error { return nil }
+	w.awaitCheck(reading(mesh.Handle(binary.For("loyalty"), ignore)), "breaks",
+		"order.placed: loyalty reads application/protobuf, but JSON is written [1 in shop]", "order.placed: loyalty uses a codec other than JSON")
+
+	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', '{}'); update mesh.topic_event set position = 1, numbered_at = now()`)
+	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
+	const lacks = `order.placed: loyalty reads "cents" (integer), which the payload lacks`
+	placed := mesh.Topic[during]{Type: "order.placed"}
+	w.awaitCheck(reading(mesh.Handle(placed.Subscriber("loyalty", mesh.FromOldest), ignore)), "breaks", lacks+" [1 in shop]")
+	w.awaitCheck(reading(mesh.Handle(placed.Subscriber("loyalty", mesh.FromTime(time.Now())), ignore)), "cannot_tell",
+		lacks+", and the file does not tell whether it starts before these events [1 in shop]")
+
+	w.push(fileOf("loyalty", []mesh.Subscription{handlerOf[struct{ Old int }]("loyalty", "order.placed")})) // a rollback that has not run yet
+	w.awaitCheck(writing(writerOf[inBoth]("order.placed")), "breaks", `order.placed: loyalty reads "Old" (integer), which would no longer be written`)
+}
+
+func TestPayloadsInNATSKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
+	w := newContractWorld(t)
+	depot := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.env.NC)
+	serve(t, depot, outboxNamed("depot"), func(cfg *admin.Config) { cfg.HiddenFields = []string{"amount"} })
+	depot.Relay(outbox.RelayConfig{})
+	depot.Handle(handlerOf[inCents]("loyalty", "order.placed"))
+	w.deploy(mesh.Tap("audit", handlerOf[inCents]("loyalty", "order.placed")))
+	e := meshtest.Event("loyalty")
+	e.Type, e.Payload = "order.placed", []byte(`{"cents":1,"amount":"s3cret"}`)
+	depot.AwaitStatus(depot.Write(e)[0].Row.ID, outbox.StatusDispatched)
+	const hidden = `order.placed: audit reads "amount", a hidden field, whose values are not tried [1 in `
+	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inBoth]("loyalty", "order.placed"))), "cannot_tell", hidden+"]", hidden+"depot]")
 }

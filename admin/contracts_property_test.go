@@ -84,7 +84,7 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 		common := form{fields: map[string]any{"A": 1, "B": 1, "C": 1}}
 		readerOf := func(i int, f form) shape.Reader {
 			name := fmt.Sprint("reader", seed, "-", i)
-			return shape.Reader{Type: eventType, Consumer: name, Subscription: name, Shape: shape.OfReader(f.goType())}
+			return shape.Reader{Type: eventType, Consumer: name, Subscription: name, From: shape.FromWritten, Shape: shape.OfReader(f.goType())}
 		}
 		writerOf := func(i int, f form) shape.File {
 			return shape.File{Service: fmt.Sprint("writer", seed, "-", i), Writers: []shape.Writer{{Type: eventType, Shape: shape.OfWriter(f.goType())}}}

@@ -3638,6 +3638,7 @@ components:
         pushedAt: {type: string, format: date-time}
         file: {x-go-type: json.RawMessage, description: 'its contracts file'}
         retired: {x-go-type: json.RawMessage, description: 'the writers of its earlier files that this one lacks, without their shapes'}
+        since: {x-go-type: json.RawMessage, description: 'when each writer was first pushed or was retired, by its hash'}
     ContractEvidence:
       type: object
       required: [services, processes]
@@ -3686,7 +3687,7 @@ components:
       properties:
         payloads: {type: integer}
         waiting: {type: integer}
-        writtenLately: {type: boolean, description: 'an event was written in the last day'}
+        writtenAt: {type: string, format: date-time, description: 'of the newest event, if that is of the last day'}
         seen: {type: array, description: "the reader's new fields that some payload has", items: {type: string}}
     ContractFinding:
       type: object

@@ -12,12 +12,7 @@ import (
 // shapes derives what the handlers of s read, and what a flow or its participant writes.
 func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) {
 	for route := range s.routes {
-		r := shape.Reader{Type: route.EventType, Consumer: route.Consumer}
-		if from, subscribes := s.topics[route]; subscribes || s.tap {
-			if r.From = shape.FromEarlier; subscribes && from.Now || !subscribes && s.Start.New {
-				r.From = shape.FromNow
-			}
-		}
+		r := shape.Reader{Type: route.EventType, Consumer: route.Consumer, From: s.startOf(route)}
 		switch {
 		case s.reads == nil:
 			r.Unknown = shape.Raw
@@ -40,6 +35,22 @@ func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) 
 		readers[i].Subscription, readers[i].Tap = s.Name, s.tap
 	}
 	return readers, writers
+}
+
+func (s Subscription) startOf(route consume.Route) string {
+	from, subscribes := s.topics[route]
+	if s.tap {
+		from = consume.From{Now: s.Start.New, Time: s.Start.Since}
+	}
+	switch {
+	case !subscribes && !s.tap:
+		return shape.FromWritten
+	case from.Now:
+		return shape.FromNow
+	case from.Time.IsZero():
+		return shape.FromOldest
+	}
+	return shape.FromTime
 }
 
 // shape derives what the topic writes.

@@ -1614,8 +1614,8 @@ type ContractReaderTrial struct {
 	Seen    []string `json:"seen,omitempty,omitzero"`
 	Waiting int      `json:"waiting"`
 
-	// WrittenLately an event was written in the last day
-	WrittenLately bool `json:"writtenLately,omitempty,omitzero"`
+	// WrittenAt of the newest event, if that is of the last day
+	WrittenAt time.Time `json:"writtenAt,omitempty,omitzero"`
 }
 
 // ContractService defines model for ContractService.
@@ -1627,6 +1627,9 @@ type ContractService struct {
 
 	// Retired the writers of its earlier files that this one lacks, without their shapes
 	Retired json.RawMessage `json:"retired,omitempty,omitzero"`
+
+	// Since when each writer was first pushed or was retired, by its hash
+	Since json.RawMessage `json:"since,omitempty,omitzero"`
 }
 
 // ContractTrial defines model for ContractTrial.

@@ -3,6 +3,7 @@ create table if not exists {{schema}}.contract (
     service   text primary key,
     file      json not null,
     retired   json not null default '[]', -- the writers of its earlier files that this one lacks
+    since     json not null default '{}', -- when each writer was first pushed or was retired, by its hash
     pushed_at timestamptz not null default now()
 );
 

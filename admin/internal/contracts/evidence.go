@@ -54,14 +54,18 @@ func (c *check) doubt(format string, args ...any) {
 	c.out.Findings = append(c.out.Findings, client.ContractFinding{Verdict: client.ContractCannotTell, Detail: fmt.Sprintf(format, args...)})
 }
 
-// addService adds a pushed file's writers. It adds its readers if NATS has lost their subscription, or never had it.
+// addService adds a pushed file's writers. It adds its readers if NATS lacks their subscription, or if that has not run since the push.
 func (s *state) addService(pushed service) {
 	s.services = append(s.services, pushed)
 	for _, w := range pushed.Writers {
 		s.writers[w.Type] = append(s.writers[w.Type], writer{Writer: w, service: pushed.Service})
 	}
 	for _, r := range pushed.Readers {
-		if s.subscriptions[r.Subscription] == nil {
+		doc := s.documents[r.Subscription]
+		resting := doc != nil && len(s.running[r.Subscription]) == 0 && !slices.ContainsFunc(doc.Versions, func(v readers.Version) bool {
+			return v.StartedAt.After(pushed.pushedAt) || v.EndedAt.After(pushed.pushedAt)
+		})
+		if s.subscriptions[r.Subscription] == nil || resting {
 			s.add(reader{Reader: r, hash: hashOf(r), pushed: true})
 		}
 	}

@@ -50,9 +50,11 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 
 // countOldReplies counts replies that an earlier version of their participant may have written.
 const countOldReplies = `
-select count(*) from {{schema}}.outbox
-where consumer = $1 and event_type = '` + flowstate.TypeReplied + `' and status in ('pending', 'dispatching', 'failed') and created_at < now() - interval '1 minute'
-	and (seq >= (select relay_low from {{schema}}.meta) or tracked_status is not null)`
+select count(*) from (
+	select event_type, status, created_at from {{schema}}.outbox where consumer = $1 and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null
+	union all
+	select event_type, status, created_at from {{schema}}.outbox where consumer = $1 and tracked_status is not null offset 0) o
+where event_type = '` + flowstate.TypeReplied + `' and status in ('pending', 'dispatching', 'failed') and created_at < now() - interval '1 minute'`
 
 // tryInFlows tries the payloads that open flows hold: requests that they may send again or undo, and answers that they
 // have not applied yet.
@@ -83,23 +85,23 @@ func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
 	}
 	return h.Flows().OpenWith(ctx, types, maxWaiting, func(f *flowstate.Flow) {
 		ts.waiting++ // so that the result tells if some flows were left out
-		try := func(all []*trial, payload []byte) {
+		try := func(all []*trial, contentType string, payload []byte) {
 			for _, t := range all {
 				delete(t.waited, f.ID) // a flow may hold several
-				ts.tryWaiting(t, f.ID, payload)
+				ts.tryWaiting(t, f.ID, contentType, payload)
 			}
 		}
 		for _, s := range f.Steps {
 			request := route{s.To.Consumer, s.To.Type}
 			if s.Status == flowstate.StepWaiting && s.Request != nil {
-				try(byRoute[request], s.Request)
+				try(byRoute[request], "", s.Request)
 			}
 			if s.Request != nil && !slices.Contains([]flowstate.Status{flowstate.StepRefused, flowstate.StepUndone, flowstate.StepSkipped}, s.Status) {
-				try(byRoute[route{s.Undo.To.Consumer, s.Undo.To.Type}], s.Request)
+				try(byRoute[route{s.Undo.To.Consumer, s.Undo.To.Type}], "", s.Request)
 			}
 			if s.Answer != nil {
-				try(replies[request], s.Answer.Payload)
-				try(byRoute[route{flowstate.Consumer(f.Definition), cmp.Or(s.Answer.Type, s.Awaits)}], s.Answer.Payload)
+				try(replies[request], s.Answer.ContentType, s.Answer.Payload)
+				try(byRoute[route{flowstate.Consumer(f.Definition), cmp.Or(s.Answer.Type, s.Awaits)}], s.Answer.ContentType, s.Answer.Payload)
 			}
 		}
 	})

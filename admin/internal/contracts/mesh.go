@@ -71,9 +71,10 @@ type state struct {
 	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
 	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
 	documents     map[string]*readers.Document
-	instances     map[string]bool // the listed processes
-	subscribed    map[route]bool  // false once an operator has unsubscribed the consumer
-	stored        map[string]bool // the types of which an outbox has events
+	running       map[string][]string // see readers.Running
+	instances     map[string]bool     // the listed processes
+	subscribed    map[route]bool      // false once an operator has unsubscribed the consumer
+	stored        map[string]bool     // the types of which an outbox has events
 	services      []service
 }
 
@@ -118,6 +119,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{},
 	}
 	infos, running := map[string][]roster.SubscriptionInfo{}, readers.Running(processes)
+	s.running = running
 	for _, p := range processes {
 		s.instances[p.Instance] = true
 		for _, info := range p.Subscriptions {

@@ -32,9 +32,9 @@ type wanted struct {
 const selectWaiting = `
 with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::boolean[]) with ordinality w (consumer, event_type, start, tap, n)),
 subscriber as (
-	select w.n, w.event_type, s.start_at, coalesce(s.place, case w.start when '` + shape.FromEarlier + `' then 0 end) as place
+	select w.n, w.event_type, s.start_at, coalesce(s.place, case w.start when '` + shape.FromOldest + `' then 0 end) as place
 	from w left join {{schema}}.topic_subscriber s using (consumer, event_type)
-	where coalesce(not s.removed, w.start <> '' and not w.tap)
+	where coalesce(not s.removed, w.start not in ('', '` + shape.FromWritten + `') and not w.tap)
 ), unsettled as not materialized (
 	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
 	where consumer = any($1) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
@@ -47,7 +47,7 @@ subscriber as (
 		where consumer = u.key and seq >= u.value::bigint and unowned offset 0) o
 	where u.key = any($1)
 )
-select n, id, payload from (
+select n, id, content_type, payload from (
 	select w.n, coalesce(o.headers ->> '` + mesh.PublishedIDHeader + `', o.id::text) as id, o.content_type, o.payload
 	from unsettled o join w using (consumer, event_type) where not w.tap or o.status = 'pending'
 	union all
@@ -140,15 +140,15 @@ func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {
 
 func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w wanted) error {
 	var (
-		n       int
-		id      string
-		payload []byte
+		n               int
+		id, contentType string
+		payload         []byte
 	)
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	rows, _ := tx.Query(reading, h.Schema.SQL(selectWaiting), w.consumers, w.types, w.starts, w.taps) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&n, &id, &payload}, func() error {
-		if !ts.tryWaiting(ts.all[n-1], id, payload) {
+	_, err := pgx.ForEachRow(rows, []any{&n, &id, &contentType, &payload}, func() error {
+		if !ts.tryWaiting(ts.all[n-1], id, contentType, payload) {
 			stop() // or closing the rows would read the rest
 			return errFull
 		}

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/mesh"
 )
@@ -17,10 +18,11 @@ import (
 // A change is a reader that the deploy adds, changes or drops.
 type change struct {
 	shape.Reader
-	deployed []shape.Reader // its versions in the mesh
-	dropped  bool
-	writers  []writer
-	tried    client.ContractReaderTrial // in all places together
+	deployed      []shape.Reader // its versions in the mesh
+	dropped       bool
+	mayGetHistory bool // it is new, and starts at a time that the file does not tell
+	writers       []writer
+	tried         client.ContractReaderTrial // in all places together
 }
 
 // checkReaders judges the file's new and changed readers, and those that it drops.
@@ -36,7 +38,7 @@ func (c *check) checkReaders(ctx context.Context) error {
 	for _, ch := range changes {
 		if ch.dropped {
 			c.judgeDropped(ch)
-		} else if len(ch.writers) == 0 && complete {
+		} else if len(ch.writers) == 0 && complete && ch.Unknown == "" {
 			c.judgeWithoutWriter(ch)
 		}
 	}
@@ -58,20 +60,38 @@ func (c *check) deployedVersions(r shape.Reader) []reader {
 // compareReaders compares the file's new and changed readers with their known writers, and returns those to try on payloads.
 func (c *check) compareReaders() (try []*change) {
 	for _, r := range c.file.Readers {
-		ch, unchanged := &change{Reader: r}, true
+		ch := &change{Reader: r}
+		subscribes := r.From != "" && r.From != shape.FromWritten && !r.Tap
+		_, subscribed := c.state.subscribed[route{r.Consumer, r.Type}]
+		unchanged := true
 		for _, old := range c.deployedVersions(r) { // one that differs may be all that runs after a rollback
 			ch.deployed = append(ch.deployed, old.Reader)
-			old.Reader.From = r.From // it applies only to the first start
+			if subscribed || !subscribes { // the start applies only once
+				old.From = r.From
+			}
 			unchanged = unchanged && old.identity() == reader{Reader: r, hash: hashOf(r)}.identity()
 		}
 		if unchanged && len(ch.deployed) > 0 {
 			continue
 		}
 		c.out.ChangedReaders++
+		ch.mayGetHistory = r.From == "" && len(ch.deployed) == 0 && !r.Reply || r.From == shape.FromTime && !subscribed && (!r.Tap || len(ch.deployed) == 0)
+		if len(ch.deployed) == 0 {
+			ch.deployed = slices.DeleteFunc(slices.Concat(c.base.Readers, c.pushed.Readers), func(old shape.Reader) bool { return !sameHandler(old, r) })
+		}
 		ch.writers = c.writersOf(r)
 		c.out.KnownWriters += len(ch.writers)
 		for _, w := range ch.writers {
 			found := slices.DeleteFunc(shape.Compare(w.Writer, r), func(f shape.Finding) bool { return f.Reason == r.Unknown })
+			found = slices.DeleteFunc(found, func(f shape.Finding) bool {
+				lacks := func(old shape.Reader) bool { return !slices.Contains(shape.Compare(w.Writer, old), f) }
+				ofBase := slices.ContainsFunc(c.base.Readers, func(old shape.Reader) bool { return sameHandler(old, r) && !lacks(old) })
+				old := f.Verdict == shape.Breaks && w.service+w.subscription != "" && ofBase && !slices.ContainsFunc(ch.deployed, lacks)
+				if old {
+					c.out.Existing = append(c.out.Existing, findingOf(r, f))
+				}
+				return old
+			})
 			switch {
 			case w.service != "":
 				c.add(r, found, " by service "+w.service)
@@ -84,7 +104,9 @@ func (c *check) compareReaders() (try []*change) {
 		switch {
 		case r.Ignores:
 		case r.Unknown != "" || r.Shape.IsZero():
-			c.add(r, shape.Try(r, nil), "")
+			if c.add(r, shape.Try(r, nil), ""); r.ContentType != "" {
+				try = append(try, ch)
+			}
 		case r.Type == mesh.AnyType:
 			c.say(r, shape.CannotTell, "handles all types, so no stored payloads were tried")
 		default:
@@ -94,23 +116,27 @@ func (c *check) compareReaders() (try []*change) {
 	return try
 }
 
-// droppedReaders returns the handlers of the service's owning subscriptions that the file lacks.
+// droppedReaders returns the routes that the service's subscriptions handle today, and that the file has no handler for.
 func (c *check) droppedReaders() (dropped []*change) {
 	own := map[string]bool{}
 	for _, r := range slices.Concat(c.file.Readers, c.base.Readers, c.pushed.Readers) {
-		own[r.Subscription] = !r.Tap
+		own[r.Subscription] = true
 	}
-	for _, eventType := range slices.Sorted(maps.Keys(c.state.readers)) {
-		for _, r := range c.state.readers[eventType] {
-			if !own[r.Subscription] || r.Reply || r.pushed || isFlow(r.Consumer) { // a flow's handler takes any type
+	for _, eventType := range slices.Sorted(maps.Keys(c.state.consumers)) {
+		for _, r := range c.state.readersOf(eventType) {
+			if !own[r.Subscription] || r.Reply || isFlow(r.Consumer) { // a flow's handler takes any type
 				continue
 			}
 			handles := func(o shape.Reader) bool {
-				return !o.Tap && !o.Reply && o.Consumer == r.Consumer && (o.Type == r.Type || o.Type == mesh.AnyType)
+				return o.Tap == r.Tap && (!r.Tap || o.Subscription == r.Subscription) && !o.Reply && o.Consumer == r.Consumer && (o.Type == r.Type || o.Type == mesh.AnyType)
 			}
 			shared := slices.ContainsFunc(c.state.services, func(s service) bool { return s.Service != c.file.Service && slices.ContainsFunc(s.Readers, handles) })
-			if !shared && !slices.ContainsFunc(c.file.Readers, handles) && !slices.ContainsFunc(dropped, func(o *change) bool { return handles(o.Reader) }) {
-				counted := shape.Reader{Type: r.Type, Consumer: r.Consumer, Subscription: r.Subscription, Ignores: true}
+			switch {
+			case shared || slices.ContainsFunc(c.file.Readers, handles) || slices.ContainsFunc(dropped, func(o *change) bool { return handles(o.Reader) }):
+			case r.Tap && !slices.ContainsFunc(c.file.Readers, func(o shape.Reader) bool { return o.Subscription == r.Subscription }): // nobody depends on a tap
+			case r.Tap && r.takes == nil && r.Unknown != "": // it may have passed over the type
+			default:
+				counted := shape.Reader{Type: r.Type, Consumer: r.Consumer, Subscription: r.Subscription, Tap: r.Tap, Ignores: true}
 				dropped = append(dropped, &change{Reader: counted, dropped: true, writers: c.writersOf(counted)})
 			}
 		}
@@ -123,7 +149,9 @@ func (c *check) judgeDropped(ch *change) {
 	reaches := func(w shape.Writer) bool { return w.Reaches(ch.Reader) }
 	subscribed, once := c.state.subscribed[route{ch.Consumer, ch.Type}]
 	retired := slices.ContainsFunc(slices.Concat(c.base.Writers, c.pushed.Writers), reaches) ||
-		slices.ContainsFunc(c.state.services, func(s service) bool { return slices.ContainsFunc(s.retired, reaches) })
+		slices.ContainsFunc(c.state.services, func(s service) bool {
+			return slices.ContainsFunc(s.retired, func(w shape.Writer) bool { return reaches(w) && s.since[w.Hash()].After(ch.tried.WrittenAt) })
+		})
 	switch {
 	case subscribed:
 		c.say(ch.Reader, shape.Breaks, drops+"to which it subscribes: first run `jetmesh topics unsubscribe %s %s`", ch.Consumer, ch.Type)
@@ -132,7 +160,7 @@ func (c *check) judgeDropped(ch *change) {
 	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !once }):
 		c.say(ch.Reader, shape.Breaks, drops+"which is still written")
 	case once || retired:
-	case ch.tried.WrittenLately:
+	case !ch.tried.WrittenAt.IsZero():
 		c.say(ch.Reader, shape.Breaks, drops+"which was written in the last day")
 	default:
 		c.say(ch.Reader, shape.CannotTell, drops+"and no pushed file shows that its writer has stopped")
@@ -146,7 +174,8 @@ func (c *check) judgeWithoutWriter(ch *change) {
 		c.say(ch.Reader, shape.CannotTell, "has no known writer, and no stored payload to try"+remedy)
 		return
 	}
-	for _, field := range addedFields(ch.Reader, ch.deployed) {
+	for _, added := range addedFields(ch.Reader, ch.deployed) {
+		field := added.Path
 		said := slices.ContainsFunc(c.out.Findings, func(f client.ContractFinding) bool { return ch.has(f) && f.Field != "" && within(field, f.Field) })
 		if !said && !slices.Contains(ch.tried.Seen, field) {
 			c.add(ch.Reader, shape.Result{{Verdict: shape.CannotTell, Field: field, Reason: "reads " + quote(field) + ", which no tried payload has" + remedy}}, "")
@@ -189,8 +218,10 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete 
 		c.addTrial(changes, trial, a.Outbox.Name)
 	}
 	trial, err := c.tryStreams(ctx, file, base)
-	c.addTrial(changes, trial, "")
-	return complete, err
+	if c.addTrial(changes, trial, ""); err != nil {
+		c.doubt("not all payloads in NATS were tried: %s", problem.Message(err))
+	}
+	return complete, nil
 }
 
 func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox string) {
@@ -198,11 +229,18 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 	for i, r := range trial.Readers[:min(len(trial.Readers), len(changes))] {
 		sum := &changes[i].tried
 		sum.Payloads, sum.Waiting, sum.Seen = sum.Payloads+r.Payloads, sum.Waiting+r.Waiting, append(sum.Seen, r.Seen...)
-		sum.WrittenLately = sum.WrittenLately || r.WrittenLately
+		if r.WrittenAt.After(sum.WrittenAt) {
+			sum.WrittenAt = r.WrittenAt
+		}
 	}
 	for _, f := range trial.History {
 		f.Outbox = outbox
-		c.out.History = append(c.out.History, f)
+		if slices.ContainsFunc(changes, func(ch *change) bool { return ch.mayGetHistory && ch.has(f) }) {
+			f.Verdict, f.Detail = client.ContractCannotTell, f.Detail+", and the file does not tell whether it starts before these events"
+			c.out.Findings = append(c.out.Findings, f)
+		} else {
+			c.out.History = append(c.out.History, f)
+		}
 	}
 	for _, f := range trial.Findings {
 		f.Outbox = outbox

@@ -22,7 +22,7 @@ const (
 // selectSample reads both ends of the log and of the index outbox_kind, for up to 20 aggregate types. A copy has the
 // id of its published event, so that they count once. The arrays keep the planner from choosing outbox_created.
 const selectSample = `
-select w.n, p.id, p.kind, p.skipped, p.created_at, now() - p.created_at < interval '1 day', p.payload
+select w.n, p.id, p.kind, p.skipped, p.created_at, now() - p.created_at < interval '1 day', p.content_type, p.payload
 from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n), lateral (
 	with recursive kinds (aggregate_type) as (
 		(select aggregate_type from {{schema}}.outbox where consumer = w.consumer and event_type = w.event_type order by 1 limit 1)
@@ -48,7 +48,7 @@ from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n),
 		(select id::text, aggregate_type, false, created_at, content_type, payload from {{schema}}.topic_event
 		where event_type = any(array[w.event_type]) and position is not null order by event_type, position limit $3 / 5)
 	)
-	select id, kind, skipped, created_at, payload, sum(octet_length(payload)) over (order by created_at desc, id) - octet_length(payload) as newer_bytes
+	select id, kind, skipped, created_at, content_type, payload, sum(octet_length(payload)) over (order by created_at desc, id) - octet_length(payload) as newer_bytes
 	from (select distinct on (id) * from found where content_type <> '` + mesh.ErasedContentType + `' order by id, skipped desc, created_at) f
 ) p where p.newer_bytes < $4 order by w.n, p.created_at desc, p.id desc`
 
@@ -62,39 +62,46 @@ type sampled struct {
 // trySample tries the readers on handled events.
 func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w wanted, services []service) error {
 	var (
-		n       int
-		s       sampled
-		payload []byte
+		n           int
+		s           sampled
+		contentType string
+		payload     []byte
 	)
 	samples, share := make([][]sampled, len(ts.all)), max(len(ts.all), 1)
 	newest := min(max(sharedNewest/share, minNewest), maxNewest)
 	rows, _ := tx.Query(ctx, h.Schema.SQL(selectSample), w.consumers, w.types, newest, sharedBytes/share) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&n, &s.id, &s.kind, &s.skipped, &s.createdAt, &s.lately, &payload}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&n, &s.id, &s.kind, &s.skipped, &s.createdAt, &s.lately, &contentType, &payload}, func() error {
 		t := ts.all[n-1]
-		if s.found, t.WrittenLately = nil, t.WrittenLately || s.lately; !t.waited[s.id] {
-			s.found = t.try(payload)
+		if s.lately && t.WrittenAt.IsZero() {
+			t.WrittenAt = s.createdAt.UTC()
+		}
+		if s.found = nil; !t.waited[s.id] {
+			s.found = t.try(contentType, payload)
 		}
 		samples[n-1] = append(samples[n-1], s)
 		return ctx.Err()
 	})
 	for i, t := range ts.all {
-		var pushedAt time.Time
+		changedAt := map[string]time.Time{}
 		for _, s := range services {
-			if s.pushedAt.After(pushedAt) && slices.ContainsFunc(s.Writers, func(w shape.Writer) bool { return w.Reaches(t.reader) }) {
-				pushedAt = s.pushedAt
+			for _, w := range s.Writers {
+				if w.Reaches(t.reader) && s.since[w.Hash()].After(changedAt[w.AggregateType]) {
+					changedAt[w.AggregateType] = s.since[w.Hash()]
+				}
 			}
 		}
-		t.judgeSample(samples[i], pushedAt)
+		t.judgeSample(samples[i], changedAt)
 	}
 	return err
 }
 
 // judgeSample tells a writer's present from its history. The newest event of an aggregate type shows what is written today,
-// unless a writer has pushed its file since. So may a recent one that follows a good one: there may be two writers.
-func (t *trial) judgeSample(newestFirst []sampled, pushedAt time.Time) {
+// unless a writer has pushed a new shape since. So may a recent one that follows a good one: there may be two writers.
+// changedAt is by aggregate type, and "" stands for any.
+func (t *trial) judgeSample(newestFirst []sampled, changedAt map[string]time.Time) {
 	newer := map[string]bool{}
 	for i, s := range newestFirst {
-		current, newest := !s.skipped && s.createdAt.After(pushedAt), !newer[s.kind]
+		current, newest := !s.skipped && s.createdAt.After(changedAt[s.kind]) && s.createdAt.After(changedAt[""]), !newer[s.kind]
 		newer[s.kind] = newer[s.kind] || !s.skipped
 		switch {
 		case len(s.found) == 0:

@@ -1,6 +1,7 @@
 package contracts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,12 +33,13 @@ type service struct {
 	outbox   string
 	pushedAt time.Time
 	retired  []shape.Writer
+	since    map[string]time.Time // by the hash of a writer, retired or not
 }
 
 func serviceOf(s client.ContractService, outbox string) (pushed service, err error) {
 	pushed.outbox, pushed.pushedAt = outbox, s.PushedAt
 	if pushed.File, err = shape.ParseFile(s.File); err == nil {
-		err = json.Unmarshal(s.Retired, &pushed.retired)
+		err = errors.Join(json.Unmarshal(s.Retired, &pushed.retired), json.Unmarshal(s.Since, &pushed.since))
 	}
 	return pushed, err
 }
@@ -57,20 +59,29 @@ func (h *Handlers) PushContracts(ctx context.Context, r handler.In[client.PushCo
 		if err != nil {
 			return err
 		}
-		retired, size := []shape.Writer{}, len(r.Body.File)
+		var old service
+		size := len(r.Body.File)
 		for _, s := range all {
 			if s.Name != r.Id {
 				size += len(s.File)
-			} else if old, err := serviceOf(s, ""); err == nil { // a file that cannot be read is replaced
-				retired = retiredBy(file, append(old.retired, old.Writers...))
+			} else {
+				old, _ = serviceOf(s, "") // a file that cannot be read is replaced
 			}
 		}
 		if size > maxPushedBytes {
 			return problem.New(http.StatusConflict, problem.CodeConflict,
 				fmt.Sprintf("the outbox would have over %d MiB of contracts files: remove those of old services with `jetmesh contracts rm`", maxPushedBytes>>20))
 		}
-		return tx.QueryRow(ctx, h.Schema.SQL(`insert into {{schema}}.contract (service, file, retired) values ($1, $2, $3)
-			on conflict (service) do update set file = $2, retired = $3, pushed_at = now() returning pushed_at`), r.Id, string(r.Body.File), retired).Scan(&pushed.PushedAt)
+		if err := tx.QueryRow(ctx, `select now()`).Scan(&pushed.PushedAt); err != nil {
+			return err
+		}
+		retired, since := retiredBy(file, append(old.retired, old.Writers...)), map[string]time.Time{}
+		for _, w := range slices.Concat(file.Writers, retired) {
+			since[w.Hash()] = cmp.Or(old.since[w.Hash()], pushed.PushedAt)
+		}
+		_, err = tx.Exec(ctx, h.Schema.SQL(`insert into {{schema}}.contract (service, file, retired, since) values ($1, $2, $3, $4)
+			on conflict (service) do update set file = $2, retired = $3, since = $4, pushed_at = now()`), r.Id, string(r.Body.File), retired, since)
+		return err
 	})
 	if anydriver.SQLState(err) == undefinedTable {
 		err = problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the table contract is missing: run `jetmesh migrate up`")
@@ -114,9 +125,9 @@ type querier interface {
 }
 
 func (h *Handlers) services(ctx context.Context, db querier) ([]client.ContractService, error) {
-	rows, _ := db.Query(ctx, h.Schema.SQL(`select service, pushed_at, file, retired from {{schema}}.contract order by service`)) // CollectRows returns the error
+	rows, _ := db.Query(ctx, h.Schema.SQL(`select service, pushed_at, file, retired, since from {{schema}}.contract order by service`)) // CollectRows returns the error
 	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (s client.ContractService, err error) {
-		err = row.Scan(&s.Name, &s.PushedAt, (*[]byte)(&s.File), (*[]byte)(&s.Retired))
+		err = row.Scan(&s.Name, &s.PushedAt, (*[]byte)(&s.File), (*[]byte)(&s.Retired), (*[]byte)(&s.Since))
 		s.PushedAt = s.PushedAt.UTC()
 		return s, err
 	})

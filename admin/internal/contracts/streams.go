@@ -1,42 +1,60 @@
 package contracts
 
 import (
+	"cmp"
 	"context"
-	"fmt"
+	"errors"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/jsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/mesh/event"
 )
 
+var errHiddenUnknown = errors.New("it is unknown which fields their outbox hides")
+
 // tryStreams tries the waiting payloads that no outbox row stands for: a tap's backlog and dead letters, and an owner's
-// events that were published straight to NATS.
+// events that were published straight to NATS. With an error it returns what it has found until then.
 func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.ContractTrial, error) {
 	ts, err := c.newTrials(ctx, file, base)
-	if err != nil {
-		c.doubt("the payloads in NATS were not tried: %s", err)
-		return client.ContractTrial{}, nil
-	}
-	dead, err := c.Mesh.DeadLetterDepths(ctx)
-	if err != nil {
+	if err != nil || len(ts.all) == 0 {
 		return client.ContractTrial{}, err
 	}
-	names := c.Mesh.Names
+	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)*3/4)
+	defer cancel()
+	dead, err := c.Mesh.DeadLetterDepths(ctx)
+	names, hidden := c.Mesh.Names, sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
+	var leftOut error
 	for _, t := range ts.all {
-		r := t.reader
+		r, own := t.reader, t.hidden
 		read := func(stream, subject string, from uint64) {
 			if err != nil || ts.full() || r.Reply || strings.ContainsAny(subject, "*> \t\r\n") {
 				return
 			}
 			err = streamread.Source{JS: c.Mesh.JetStream(), Stream: stream, Subject: subject}.Between(ctx, from, 0, func(m *streamread.Message) bool {
 				e, invalid := event.ParseMessage(m.Header, m.Data)
-				hasRow := uuid.Validate(e.Source) == nil
-				return invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow && !r.Tap || ts.tryWaiting(t, e.ID, e.Payload)
+				if hasRow := uuid.Validate(e.Source) == nil; invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow && !r.Tap {
+					return ts.count(m.Data)
+				}
+				switch fields, named := hidden().Of(e.Source).Fields(); {
+				case stream == names.DeadStream() && !access.ActorOf(ctx).May(access.ViewDeadLetters):
+					leftOut = access.Denied(access.ViewDeadLetters)
+				case !named:
+					leftOut = errHiddenUnknown
+				default:
+					t.hidden = slices.Concat(own, fields)
+					return ts.tryWaiting(t, e.ID, e.ContentType, e.Payload)
+				}
+				return ts.count(m.Data)
 			})
 		}
 		switch sub := c.state.subscriptions[r.Subscription]; {
@@ -52,8 +70,5 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 			read(names.DeadStream(), names.DeadSubject(r.Subscription, r.Consumer, r.Type), 1)
 		}
 	}
-	if err != nil {
-		return client.ContractTrial{}, fmt.Errorf("contracts: read the payloads in NATS: %w", err)
-	}
-	return ts.result(), nil
+	return ts.result(), cmp.Or(err, leftOut)
 }

@@ -2,6 +2,7 @@ package contracts
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -26,7 +27,7 @@ const (
 type trial struct {
 	client.ContractReaderTrial
 	reader         shape.Reader
-	added, removed []string // fields, against the deployed versions
+	added, removed []shape.Field //, against the deployed versions
 	hidden         []string
 	waited         map[string]bool // by id
 	findings       findings
@@ -58,16 +59,17 @@ func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trial
 	return ts, nil
 }
 
-// addedFields returns the reader's fields that some deployed version lacks. Without one, that is all.
-func addedFields(r shape.Reader, deployed []shape.Reader) (paths []string) {
-	for _, f := range r.Shape.Fields() {
-		if len(deployed) == 0 || slices.ContainsFunc(deployed, func(old shape.Reader) bool {
-			return !slices.ContainsFunc(old.Shape.Fields(), func(o shape.Field) bool { return strings.EqualFold(o.Path, f.Path) })
-		}) {
-			paths = append(paths, f.Path)
-		}
+// addedFields returns the reader's fields that some deployed version lacks, or has with another type. Without one, that is all.
+func addedFields(r shape.Reader, deployed []shape.Reader) []shape.Field {
+	var had [][]shape.Field
+	for _, old := range deployed {
+		had = append(had, old.Shape.Fields())
 	}
-	return paths
+	return slices.DeleteFunc(r.Shape.Fields(), func(f shape.Field) bool {
+		return len(had) > 0 && !slices.ContainsFunc(had, func(fields []shape.Field) bool {
+			return !slices.ContainsFunc(fields, func(o shape.Field) bool { return strings.EqualFold(o.Path, f.Path) && o.Type == f.Type })
+		})
+	})
 }
 
 // within reports whether a field is another one, or a part of it.
@@ -79,15 +81,24 @@ func within(field, outer string) bool {
 func quote(field string) string { return fmt.Sprintf("%.200q", field) }
 
 // tryWaiting tries a payload that is still to be delivered, and reports whether there is room for more.
-func (ts *trials) tryWaiting(t *trial, id string, payload []byte) (more bool) {
+func (ts *trials) tryWaiting(t *trial, id, contentType string, payload []byte) (more bool) {
+	if !ts.count(payload) {
+		return false
+	}
+	if !t.waited[id] {
+		t.waited[id] = true
+		t.Waiting++
+		t.findings.add(t.reader, id, t.try(contentType, payload), false)
+	}
+	return true
+}
+
+// count notes that a payload was read, and reports whether there was room for it.
+func (ts *trials) count(payload []byte) bool {
 	if ts.full() {
 		return false
 	}
-	if ts.waiting, ts.bytes = ts.waiting+1, ts.bytes+len(payload); !t.waited[id] {
-		t.waited[id] = true
-		t.Waiting++
-		t.findings.add(t.reader, id, t.try(payload), false)
-	}
+	ts.waiting, ts.bytes = ts.waiting+1, ts.bytes+len(payload)
 	return true
 }
 
@@ -109,11 +120,14 @@ func (ts *trials) result() client.ContractTrial {
 }
 
 // try gives the reader null in place of each hidden value, so that no choice of shapes can reveal anything about it.
-func (t *trial) try(payload []byte) shape.Result {
-	t.Payloads++
+func (t *trial) try(contentType string, payload []byte) shape.Result {
+	if t.Payloads++; t.reader.ContentType != "" && !t.reader.Ignores { // only its codec knows more
+		found := shape.Compare(shape.Writer{ContentType: cmp.Or(contentType, mesh.DefaultContentType)}, t.reader)
+		return slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Verdict != shape.Breaks })
+	}
 	payload, hid := t.hide(payload)
 	found := shape.Try(t.reader, payload)
-	if len(t.Seen) < len(t.added) || len(t.added) > 0 && len(t.removed) > 0 {
+	if len(t.Seen) < len(t.added) || len(t.removed) > 0 {
 		found = append(found, t.compareFields(payload, found)...)
 	}
 	if len(hid) > 0 {
@@ -130,24 +144,32 @@ func (t *trial) try(payload []byte) shape.Result {
 	return found
 }
 
-// compareFields notes the new fields that a payload has. It returns a finding if an optional one has taken the place of a
-// field that the payload has, because that value would silently be lost.
+// compareFields notes the new fields that a payload has. It returns a finding if the payload has a field that the reader
+// drops, and lacks an optional one that may have taken its place. That value would silently be lost.
 func (t *trial) compareFields(payload []byte, found shape.Result) shape.Result {
 	d := shape.DriftOf(t.reader.Shape, payload)
-	for _, field := range d.Present {
-		if slices.Contains(t.added, field) && !slices.Contains(t.Seen, field) {
-			t.Seen = append(t.Seen, field)
+	for _, f := range t.added {
+		if slices.Contains(d.Present, f.Path) && !slices.Contains(t.Seen, f.Path) {
+			t.Seen = append(t.Seen, f.Path)
 		}
 	}
-	old := slices.IndexFunc(t.removed, func(field string) bool {
-		return slices.ContainsFunc(d.Unknown, func(key string) bool { return strings.EqualFold(key, field) })
-	})
-	i := slices.IndexFunc(d.Missing, func(field string) bool { return slices.Contains(t.added, field) })
-	if old < 0 || i < 0 || found.Verdict() == shape.Breaks {
-		return nil
+	lacks := func(f shape.Field) bool { return slices.Contains(d.Missing, f.Path) }
+	for _, old := range t.removed {
+		if found.Verdict() == shape.Breaks || !slices.ContainsFunc(d.Unknown, func(key string) bool { return strings.EqualFold(key, old.Path) }) {
+			continue
+		}
+		if i := slices.IndexFunc(t.added, lacks); i >= 0 {
+			return shape.Result{{Verdict: shape.Breaks, Kind: shape.Missing, Field: t.added[i].Path,
+				Reason: "reads " + quote(t.added[i].Path) + " in place of " + quote(old.Path) + ", but the payload has only the old field"}}
+		}
+		for _, f := range t.reader.Shape.Fields() {
+			if f.Type == old.Type && lacks(f) {
+				return shape.Result{{Verdict: shape.CannotTell, Kind: shape.Missing, Field: f.Path,
+					Reason: "would no longer read " + quote(old.Path) + ", which the payload has, while it lacks " + quote(f.Path)}}
+			}
+		}
 	}
-	return shape.Result{{Verdict: shape.Breaks, Kind: shape.Missing, Field: d.Missing[i],
-		Reason: "reads " + quote(d.Missing[i]) + " in place of " + quote(t.removed[old]) + ", but the payload has only the old field"}}
+	return nil
 }
 
 // findings counts the events of each finding.

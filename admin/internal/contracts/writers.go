@@ -30,10 +30,13 @@ func (c *check) checkWriters() {
 		c.doubt("NATS has lost its store at %s: for a day, readers that have neither started since nor pushed their file may be unknown",
 			c.lostAt.UTC().Format(time.RFC3339))
 	}
-	c.checkDroppedTypes(c.base)
-	c.checkDroppedTypes(c.pushed)
-	if c.base.Version+c.pushed.Version == 0 && len(c.file.Writers) > 0 {
-		c.leaveOut("types that the service no longer writes, because its deployed file is unknown: push that with `jetmesh contracts push`")
+	c.checkDroppedTypes(c.base, true)
+	// A written type cannot lose its handler while it is written, so its writer must be able to stop first.
+	c.checkDroppedTypes(c.pushed, slices.ContainsFunc(c.file.Writers, func(w shape.Writer) bool {
+		return !slices.ContainsFunc(c.pushed.Writers, func(old shape.Writer) bool { return sameRoute(old, w) })
+	}))
+	if c.base.Version+c.pushed.Version == 0 {
+		c.leaveOut("the types and subscriptions that the service drops, because its deployed file is not pushed")
 		c.suspectRenames()
 	}
 }
@@ -85,7 +88,7 @@ func (c *check) addUnlessOld(w shape.Writer, r shape.Reader, judge func(shape.Wr
 }
 
 // checkDroppedTypes reports the readers of types that a deployed version writes, and the new one does not.
-func (c *check) checkDroppedTypes(deployed shape.File) {
+func (c *check) checkDroppedTypes(deployed shape.File, breaks bool) {
 	for _, old := range deployed.Writers {
 		for _, r := range c.state.readersOf(old.Type) {
 			same := func(o shape.Reader) bool { return sameHandler(o, r.Reader) }
@@ -94,8 +97,10 @@ func (c *check) checkDroppedTypes(deployed shape.File) {
 			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // it leaves with its writer
 			case r.Unknown != "":
 				c.say(r.Reader, shape.CannotTell, "%s", r.Unknown)
-			default:
+			case breaks:
 				c.say(r.Reader, shape.Breaks, "handles this type, which would no longer be written")
+			default:
+				c.say(r.Reader, shape.CannotTell, "handles this type, which would no longer be written: make sure that it can do without")
 			}
 		}
 	}

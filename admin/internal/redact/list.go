@@ -34,6 +34,14 @@ func NewList(fields []string) *List {
 	}
 }
 
+// Fields returns the names of the hidden fields. named is false if the list hides every field.
+func (l *List) Fields() (names []string, named bool) {
+	if l == nil {
+		return nil, true
+	}
+	return l.fields, !hidesAny(l.fields)
+}
+
 // Hide masks the values in a record's payloads, headers and texts. record is a pointer or a slice.
 func (l *List) Hide(record any) {
 	if l != nil {

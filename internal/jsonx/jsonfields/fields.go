@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"unicode"
@@ -77,12 +78,13 @@ func declaredFields(t reflect.Type) (all []field) {
 					continue
 				}
 				options := strings.Split(tag, ",")
-				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), tagged: validName(options[0])}
+				name := nameOf(options[0])
+				f := field{name: sf.Name, typ: sf.Type, index: slices.Concat(s.index, sf.Index), tagged: name != ""}
 				unsettable := s.unsettable || !sf.IsExported() && inner != sf.Type
 				inlined := !f.tagged && slices.ContainsFunc(options[1:], func(o string) bool { return slices.Contains(embedOptions, o) })
 				switch {
 				case f.tagged:
-					f.name = options[0]
+					f.name = name
 				case embeds || inlined && inner.Kind() == reflect.Struct:
 					next = append(next, embedded{inner, f.index, unsettable})
 					continue
@@ -101,20 +103,38 @@ func declaredFields(t reflect.Type) (all []field) {
 	return all
 }
 
-// validName reports whether encoding/json accepts the name in a tag.
-func validName(name string) bool {
-	return name != "" && !strings.ContainsFunc(name, func(r rune) bool {
-		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)
-	})
+// nameOf returns the key for the name in a tag, or "" if encoding/json ignores that name. Its releases differ in what they
+// make of unusual characters, so it is asked.
+func nameOf(tagged string) string {
+	if !strings.ContainsFunc(tagged, func(r rune) bool {
+		return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("_-.", r)
+	}) {
+		return tagged
+	}
+	probe := reflect.StructOf([]reflect.StructField{{Name: "Untagged", Type: reflect.TypeFor[int](), Tag: reflect.StructTag("json:" + strconv.Quote(tagged+","))}})
+	var keys map[string]int
+	if data, err := json.Marshal(reflect.New(probe).Interface()); err == nil && json.Unmarshal(data, &keys) == nil {
+		delete(keys, "Untagged")
+		for key := range keys {
+			return key
+		}
+	}
+	return ""
 }
 
 // fieldFor returns the index of the field that a key sets, or -1. An exact match wins over the first case-insensitive
-// match.
+// match. Since Go 1.27 that is the first of the least embedded ones.
 func fieldFor(fields []field, key string) int {
 	if i := slices.IndexFunc(fields, func(f field) bool { return f.name == key }); i >= 0 {
 		return i
 	}
-	return slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.name, key) })
+	found := -1
+	for i, f := range fields {
+		if strings.EqualFold(f.name, key) && (found < 0 || isSecondVersion() && len(f.index) < len(fields[found].index)) {
+			found = i
+		}
+	}
+	return found
 }
 
 // isOpaque reports whether a type has no fields to look for: it is a scalar or an interface, or it decodes itself.

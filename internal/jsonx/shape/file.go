@@ -42,15 +42,17 @@ type Reader struct {
 	RequireFields bool   `json:"requireFields,omitempty"`
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
 	ContentType   string `json:"contentType,omitempty"`    // of a codec that reads only this
-	From          string `json:"from,omitempty"`           // FromNow or FromEarlier, for a subscriber or a tap
+	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
 	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or does not decide
 	Shape         Shape  `json:"schema,omitzero"`
 }
 
-// Where a new subscriber or tap starts.
+// Where a new reader starts.
 const (
+	FromWritten = "written" // it is neither a subscriber nor a tap
 	FromNow     = "now"
-	FromEarlier = "earlier"
+	FromOldest  = "oldest"
+	FromTime    = "time" // the time is left out, because a program may compute it
 )
 
 // Hash returns 32 hex digits that identify the writer with its shape.

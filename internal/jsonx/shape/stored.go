@@ -14,7 +14,7 @@ const FlowData = "flow.data"
 type Drift struct {
 	Unknown []string // stored and not empty, but not in the type
 	Missing []string // in the type, but not stored
-	Present []string // in the type, and stored
+	Present []string // in the type, and stored with a value other than null
 	Surplus bool     // an empty field is stored, but not in the type
 	// optional has the missing fields that the type itself leaves out when they are empty.
 	optional []string
@@ -60,8 +60,9 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 		}
 		names := n.fieldsFor(key)
 		for _, name := range names {
-			present[name] = true
-			add(&d.Present, name)
+			if present[name] = true; value != nil {
+				add(&d.Present, name)
+			}
 			d.value(s, value, n.Properties[name], join(path, name))
 		}
 		switch {
