@@ -302,7 +302,7 @@ func TestEffectsThatARestoredDumpLacksAreHadAgain(t *testing.T) {
 }
 
 // A backup is older than an event's publish, and than the window in which the stream knows the message again. The event had failed before it
-// succeeded, so that a record says what became of it. Somebody holds another event's row.
+// succeeded, so that a record says what became of it. Somebody holds another event's row. A third event is still scheduled in the backup.
 func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 	t.Parallel()
 	env := effects(t)
@@ -320,10 +320,16 @@ func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 	id, held := env.Write(meshtest.Event("orders"))[0].Row.ID, env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	env.AwaitStatus(held, outbox.StatusDispatched)
+	scheduled := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
 	stop()
 	stopHandler()
+	if err := relayJetStream(t, env.NC).PurgeStream("MESH_EVENTS"); err != nil {
+		t.Fatal(err)
+	}
 
 	// As the backup has it.
+	exec(t, env, `with moved as (delete from mesh.outbox where id = '`+scheduled+`' returning *) insert into mesh.scheduled
+		select id, now(), consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id from moved`)
 	exec(t, env, `update mesh.outbox set status = 'pending', tracked_status = null, attempt = 0, retry_count = 0, stream_seq = null, published_at = null, settled_at = null`)
 	exec(t, env, `delete from mesh.inbox`)
 	exec(t, env, `delete from effect`)
@@ -333,6 +339,10 @@ func TestEffectOfAnEventThatWaitsInTheBackupIsHadAgain(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the effect", func() bool { return effectsOf(t, env, id) == 1 })
 	env.AwaitStatus(id, outbox.StatusDispatched)
+	env.AwaitStatus(scheduled, outbox.StatusDispatched)
+	if n := effectsOf(t, env, scheduled); n != 1 {
+		t.Errorf("the scheduled event has %d effects", n)
+	}
 	rollback(t, stranger)
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 )
 
@@ -132,6 +133,14 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		}
 	}
 	r.topics.log.Recover(ctx)
+	// An event that is scheduled again may have been handled. Only its row gets its record checked.
+	for moved := 1; moved > 0; {
+		due, err := r.moveDue(ctx, true)
+		if err != nil && anydriver.SQLState(err) != "42501" { // without the grant it has never moved one
+			return fmt.Errorf("move the scheduled events that are due: %w", err)
+		}
+		moved = due.moved
+	}
 	if err := r.distrustCommands(ctx); err != nil {
 		return err
 	}

@@ -108,12 +108,15 @@ func (l *Log) Run(ctx context.Context) {
 }
 
 // Recover restores what a database that lost transactions can derive again: registrations, the end of earlier runs,
-// positions and copies. Call it before Run, and before the relay publishes or applies outcomes. A lost copy's outcome
+// due events, positions and copies. Call it before Run, and before the relay publishes or applies outcomes. A lost copy's outcome
 // would otherwise find no row, and a copy of an earlier run could be published. Run finishes what fails here.
 func (l *Log) Recover(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	err := errors.Join(l.sync(ctx), l.endRuns(ctx))
+	for s, more := (scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}}), true; err == nil && more; {
+		more, err = s.step(ctx)
+	}
 	for more := err == nil; more; {
 		var numbered int
 		var worked bool

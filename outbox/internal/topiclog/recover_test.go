@@ -2,8 +2,10 @@ package topiclog_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -82,12 +84,17 @@ func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T)
 	stop := p.relay()
 	await(p.env, 5, copiesOf, "rebuilt")
 	stop()
-	p.publish("a", 1, 50)
+	p.publish("a", 1, 49)
+	p.exec(p.Pool, `select mesh.publish('a', 'number', '50', '50', not_before => now() + '1 day'); update mesh.topic_scheduled set not_before = now()`)
 	p.detach()
 
 	p.subscribe("once", oldest, "a")
 	p.rebuild("rebuilt")
+	var failed atomic.Bool
 	once := outbox.Once(p.Pool, "once", "a", func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+		if d.Data == 50 && !failed.Swap(true) { // so that a record holds its success
+			return errors.New("not yet")
+		}
 		_, err := tx.Exec(ctx, `insert into effect values ($1)`, d.Data)
 		return err
 	})
@@ -99,6 +106,9 @@ func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T)
 	before := scan[string](p.env, ids)
 	stop()
 	j := p.handle("rebuilt", "b")
+	if _, err := p.NC.Request("$JS.API.STREAM.PURGE.MESH_EVENTS", []byte(`{"filter":"mesh.events.once.a"}`), meshtest.Patience); err != nil {
+		t.Fatal(err)
+	}
 	p.failOver()
 
 	p.relay()
