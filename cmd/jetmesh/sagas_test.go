@@ -125,3 +125,17 @@ func TestFlowsAreOperated(t *testing.T) {
 		shop.Await(id, "undone")
 	}
 }
+
+func TestFlowsAreListedByWaitAndShowTheirRequest(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	shop := flowshop.Open(t, o.Env)
+	shop.Waiting("O-1")
+	failing, flagged := shop.Failing("O-2"), shop.Flagged("O-3")
+	o.await("dead letter: the bank is closed", "sagas show "+failing)
+	o.expect(exitOK, "consumer payments", "", "sagas flows --waiting 0s")
+	o.expect(exitOK, flagged, "", "sagas flows --state flagged")
+	o.expect(exitOK, "then retry the flow", "", "sagas show "+failing)
+	o.expect(exitOK, "is done", "", "sagas resolve "+flagged+" --reason checked")
+}
