@@ -3,8 +3,10 @@ package faketime
 import (
 	"errors"
 	"net"
+	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -17,6 +19,7 @@ type Server struct {
 	tb      testing.TB
 	cfg     natsd.Config
 	running atomic.Pointer[instance]
+	conns   sync.Map // by net.Conn
 }
 
 type instance struct {
@@ -55,6 +58,13 @@ func (s *Server) Start() {
 // Stop shuts the server down, if it runs.
 func (s *Server) Stop() {
 	if server := s.running.Swap(nil); server != nil {
+		// A server that shuts down keeps the subscriptions of its closed clients, and redelivers to them without a pause.
+		// That would stop the clock, so the clients leave first.
+		for conn := range s.conns.Range {
+			_ = conn.(net.Conn).Close()
+		}
+		s.conns.Clear()
+		time.Sleep(time.Millisecond)
 		if err := server.Stop(); err != nil {
 			s.tb.Errorf("faketime: %v", err)
 		}
@@ -78,5 +88,9 @@ func (s *Server) InProcessConn() (net.Conn, error) {
 	if server == nil {
 		return nil, errors.New("faketime: the NATS server is stopped")
 	}
-	return server.InProcessConn()
+	conn, err := server.InProcessConn()
+	if err == nil {
+		s.conns.Store(conn, nil)
+	}
+	return conn, err
 }

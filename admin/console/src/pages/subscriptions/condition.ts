@@ -37,7 +37,10 @@ function conditionOf(s: Subscription, counts: Counts, endpoint: Endpoint | undef
   if (!s.exists) return { shape: 'pending', word: 'removed', rank: -1 };
   if (endpoint && (!endpoint.enabled || endpoint.failingSince)) return endpointCondition(endpoint);
   if (s.awaitsEmptying) return { shape: 'running', word: 'rebuilding', rank: 2 };
-  if (s.paused) return { shape: 'skipped', word: `paused${s.pausedUntil ? ` until ${clock(s.pausedUntil).replace(/^(\d\d:\d\d):\d\d$/, '$1')}` : ''}`, rank: 1 };
+  if (s.paused) { // only a time of today fits the column
+    const until = s.pausedUntil && /^(\d\d:\d\d):\d\d$/.exec(clock(s.pausedUntil))?.[1];
+    return { shape: 'skipped', word: until ? `paused until ${until}` : 'paused', rank: 1 };
+  }
   // An endpoint that is disabled has none; without the right to see endpoints one cannot tell.
   if (!s.processes && s.lag > 0) return endpointOf(s.name) ? { shape: 'skipped', word: 'no process', rank: 1 } : { shape: 'dead', word: 'no process', rank: 4 };
   if (counts.exhausted > 0) return { shape: 'dead', word: 'failing', rank: 3 };
