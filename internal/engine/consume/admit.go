@@ -1,6 +1,10 @@
 package consume
 
-import "context"
+import (
+	"context"
+
+	"jetmesh/mesh/meshtype"
+)
 
 // admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
 // allow the start, a Once handler must have its connection, and the subscription must not be paused. The pause is
@@ -31,7 +35,23 @@ func (d *delivery) due(ctx context.Context) bool {
 	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.interruptions) {
 		return true
 	}
-	return d.loadRecord(ctx) && !d.applyRecord(ctx)
+	if !d.loadRecord(ctx) {
+		return false
+	}
+	d.replayInPlace()
+	return !d.applyRecord(ctx)
+}
+
+// replayInPlace lets an ordered message that blocks its aggregate stand for the event's replay, whose own message queues
+// behind the later events. That one then finds the result in the record. With HoldOnFailure the outbox keeps the order.
+func (d *delivery) replayInPlace() {
+	h, rec := d.ordered, d.record
+	if h == nil || rec == nil || d.r.sub.HoldOnFailure || rec.Generation <= d.event.Generation {
+		return
+	}
+	if rec.Status == meshtype.RecordReplaying || rec.Generation == h.replay {
+		d.event.Generation, d.event.Failures, d.event.LastAttempt, h.replay = rec.Generation, 0, 0, rec.Generation
+	}
 }
 
 // awaitLimit waits for a permit if the subscription has a [meshtype.Limit] and a handler for the event.

@@ -39,6 +39,7 @@ type orderedMsg struct {
 	loaded        bool
 	interruptions uint64    // the runner's count of disconnects and stalls at arrival or at the last attempt's end
 	tries         int       // earlier attempts in this process
+	replay        int       // the generation of the replay that it stands for, if any
 	due           time.Time // earliest time of the next attempt
 	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
 	delivery      *delivery // the delivery that is handling the message, if any
