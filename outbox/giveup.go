@@ -4,12 +4,16 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -98,12 +102,16 @@ from looked`
 // error it is safe to run again.
 //
 // Unless u.Before is set, it first unsubscribes the consumer from the selected published types, in the whole mesh.
+// It refuses to take the deadlines and replies of running flows.
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
 		return done, &mesh.FieldError{Field: "consumer", Reason: "is missing: name the consumer to give up"}
 	}
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
+		return done, err
+	}
+	if err := o.checkNoOpenFlow(ctx, u); err != nil {
 		return done, err
 	}
 	owner, err := o.ownerForDecision(ctx, OpSkip, u.Consumer)
@@ -192,4 +200,21 @@ func (o Operator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err
 		err = fmt.Errorf("outbox: unsubscribe %s: %w", u.Consumer, o.schema().explainMissing(err))
 	}
 	return int64(len(removed)), err
+}
+
+func (o Operator) checkNoOpenFlow(ctx context.Context, u Unwanted) error {
+	definition, ofFlows := strings.CutPrefix(u.Consumer, flowstate.Consumer(""))
+	if !ofFlows || len(u.Types) > 0 && !slices.ContainsFunc(u.Types, func(t string) bool { return strings.HasPrefix(t, "flow.") }) {
+		return nil
+	}
+	var open bool
+	err := o.db().QueryRow(ctx, o.schema().SQL(`select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'undoing'))`), definition).Scan(&open)
+	if err != nil && anydriver.SQLState(err) != "42P01" { // an older schema has no flows
+		return fmt.Errorf("outbox: look for flows of %s: %w", definition, err)
+	}
+	if open {
+		return &mesh.FieldError{Field: "consumer", Reason: "has flows that would never end without their deadlines: let them finish, or undo them. " +
+			"`jetmesh sagas flows --waiting 0s --name " + definition + "` lists them"}
+	}
+	return nil
 }

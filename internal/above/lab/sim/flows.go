@@ -47,6 +47,10 @@ var flows = feature{
 		if stateOf[flowState](w).rebuilding {
 			w.rebuildFlows()
 		}
+		// A lost store may forget a resume that no relay has seen. Then the operator is asked again.
+		if sub, err := w.admin(w.databases[0]).GetSubscription(call(), "flow-ship"); err == nil && len(sub.AwaitsEmptying) > 0 {
+			w.readerOrStandIn("flow-ship").stopped = "paused"
+		}
 		pauses.repair(w) // of a rebuild
 		if w.settings["field"] == "amount" {
 			w.deploy("field", "converted")
