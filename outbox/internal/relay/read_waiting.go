@@ -172,7 +172,7 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 				more = true
 			}
 		}
-		if err := r.send(ctx, due); err != nil {
+		if err := r.send(ctx, slices.DeleteFunc(due, r.redeliveredAlone)); err != nil {
 			return nil, false, err
 		}
 	}
@@ -184,6 +184,10 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 // the row after moving past it.
 func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	for i, it := range rows {
+		if r.redeliveredAlone(it) { // or postponed events would take the room of the later ones, again and again
+			r.waiting[it.event.Consumer] = it.seq
+			continue
+		}
 		if early = r.publisher.earlierInFlight(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
 			return i, early
 		}
@@ -202,13 +206,15 @@ func (r *reader) lacksOwner(it *item) bool {
 // wait, because the messages behind it were lost too.
 func (r *reader) waitsForRetry(it *item) bool { return !it.due && !r.republishesInOrder(it) }
 
-// republishesInOrder reports whether only readWaiting may publish a row again. A redelivery goes to the owner alone, so
-// an ordered tap does not count for it.
+// republishesInOrder reports whether only readWaiting may publish a row again.
 func (r *reader) republishesInOrder(it *item) bool {
-	if it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer) {
-		return false
-	}
-	return it.event.Republished && r.routes.inOrder(it.event.Consumer)
+	return !r.redeliveredAlone(it) && it.event.Republished && r.routes.inOrder(it.event.Consumer)
+}
+
+// redeliveredAlone reports whether readDecided publishes a row when it is due, although a tap is ordered. A redelivery goes
+// only to the owner.
+func (r *reader) redeliveredAlone(it *item) bool {
+	return it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer)
 }
 
 // trackPending sets tracked_status on pending rows, so that they are found even below the watermark.
