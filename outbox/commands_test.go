@@ -2,8 +2,11 @@ package outbox_test
 
 import (
 	"maps"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/sibling"
@@ -157,5 +160,42 @@ func TestEndOfACommandIsNoted(t *testing.T) {
 	}
 	if row, attempts := env.Row(id); row.Status != outbox.StatusDispatched || row.Attempt != 1 || len(attempts) != 0 {
 		t.Errorf("row %+v with attempts %+v; want it dispatched at attempt 1 without failures", row, attempts)
+	}
+}
+
+// NATS loses its store in the seconds before a relay first records the bucket.
+func TestCommandsComeBackWhenTheStoreIsLostBeforeTheirBucketIsKnown(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var bridge sink
+	env.Handle(bridge.on("jetmesh-commands"))
+	commandsOf(t, env, time.Hour, 1)
+	exec(t, env, `update mesh.meta set stream_created = now() - interval '1 day'`)
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the command", func() bool { return bridge.count() == 1 })
+}
+
+// The bridge's report is lost with the store, and its success reaches the new one.
+func TestCommandIsKeptWhenOnlyTheBridgesSuccessOutlivesTheStore(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	written := env.Write(meshtest.Event("jetmesh-commands"), meshtest.Event("orders"))
+	settle(t, env, "to await the relay")
+	var batch wire.OutcomeBatch
+	for _, w := range written {
+		batch.Outcomes = append(batch.Outcomes, wire.Outcome{EventID: w.Row.ID, Attempt: 1, StartedAt: time.Now(), PublishedAt: time.Now().Add(-24 * time.Hour)})
+	}
+	data, err := batch.Encode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	subject := "mesh.outcomes." + scan[string](t, env, `select source_id::text from mesh.meta`)
+	if _, err := relayJetStream(t, env.NC).PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{sibling.InboxHeader: {sibling.NoInbox}}, Data: data}); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitCount(outbox.StatusDispatched, 2)
+	if open := scan[[]string](t, env, `select array(select consumer from mesh.outbox where not command_ended)`); !slices.Equal(open, []string{"jetmesh-commands"}) {
+		t.Errorf("the rows of %v wait for a command's end", open)
 	}
 }

@@ -30,6 +30,12 @@ update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
 where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
 
+// assumeCommandsMade stands in for the bridge's reports, if NATS lost them with its store and then got the bridge's
+// successes. The events $1 may be of any consumer.
+const assumeCommandsMade = `
+update {{schema}}.outbox o set command_ended = false
+where o.id = any($1) and o.command_ended is null and (o.consumer = '` + store.CommandsConsumer + `') is true`
+
 // commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
 	ids   []string
@@ -116,7 +122,7 @@ func (k *commandRestorer) check(ctx context.Context) error {
 	if is == *k.known {
 		return nil
 	}
-	if k.target != "" || k.known.name != "" && (!k.known.continuedBy(info, k.sourceID) || is.last < k.known.last) {
+	if k.target != "" || is.last < k.known.last || k.known.name != "" && !k.known.continuedBy(info, k.sourceID) {
 		if k.target != is.name {
 			k.target, k.cursor, k.firstPassAt = is.name, 0, time.Time{}
 		}
@@ -140,9 +146,9 @@ func (k *commandRestorer) check(ctx context.Context) error {
 	return nil
 }
 
-// distrustCommands schedules a restore after the database has lost transactions, which may include reports that commands
-// have ended. The bridge then reports each unfinished command again. The bucket is recorded as being ahead of its real
-// position, so that the restore survives a crash.
+// distrustCommands schedules a restore that the bucket's recorded state may not call for. A database that has lost
+// transactions may lack reports that commands have ended, and NATS may lose its store before any relay has recorded the
+// bucket. The bucket is recorded as being ahead of its real position, so that the restore survives a crash.
 func (s *session) distrustCommands(ctx context.Context) error {
 	batch := s.lease.fenced(3 * time.Second)
 	batch.Queue(s.cfg.Schema.SQL(`update {{schema}}.meta set commands_last = $1`), int64(math.MaxInt64))

@@ -120,6 +120,9 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	gone = append(gone, trimmed...)
 	if renewed {
 		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: republishing unsettled events")
+		if err := r.distrustCommands(ctx); err != nil {
+			return err
+		}
 		rest, err := r.queryUnsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
 		if err != nil {
 			return err
