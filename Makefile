@@ -114,7 +114,7 @@ PEERS := internal/above/lab/bench/peers
 peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
 
-life: postgres ## writing, handling and purging at once, beside River, in about 30 minutes: make life FLAGS='-hold 1m'
+life: postgres ## what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
 	go -C $(PEERS) run ./life $(FLAGS)
 
 failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'

@@ -24,7 +24,18 @@ func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
 		return insertInvoices(ctx, tx, d.Data.Number)
 	})
 	sub.Concurrency = s.handlers
-	return newJetmesh(ctx, on, sub)
+	return newJetmesh(ctx, on, sub, writeOrder)
+}
+
+func newTopic(ctx context.Context, on *servers, s settings) (contender, error) {
+	placed := mesh.Topic[order]{Type: eventType, AggregateType: "order"}
+	sub := outbox.Subscribe(on.handlers, consumer, placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+		return insertInvoices(ctx, tx, d.Data.Number)
+	})
+	sub.Concurrency = s.handlers
+	return newJetmesh(ctx, on, sub, func(ctx context.Context, tx pgx.Tx, o order) error {
+		return outbox.Publish(ctx, tx, placed, strconv.Itoa(o.Number), o)
+	})
 }
 
 func newOnceBatch(ctx context.Context, on *servers, s settings) (contender, error) {
@@ -36,11 +47,22 @@ func newOnceBatch(ctx context.Context, on *servers, s settings) (contender, erro
 		return insertInvoices(ctx, tx, numbers...)
 	})
 	sub.BatchSize, sub.BatchWait = s.batchSize, s.batchWait
-	return newJetmesh(ctx, on, sub)
+	return newJetmesh(ctx, on, sub, writeOrder)
+}
+
+func writeOrder(ctx context.Context, tx pgx.Tx, o order) error {
+	payload, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	_, err = outbox.Write(ctx, tx, mesh.Event{
+		Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: strconv.Itoa(o.Number), Payload: payload,
+	})
+	return err
 }
 
 // newJetmesh makes a relay and the subscription's process, each with its own connection to NATS.
-func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription) (contender, error) {
+func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
 	err := on.library.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
 		return contender{}, fmt.Errorf("make the tables: %w", err)
@@ -54,6 +76,7 @@ func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription) (conten
 		if err != nil {
 			return contender{}, err
 		}
+		on.clients = append(on.clients, nc)
 		on.atStop(func() error { nc.Close(); return nil })
 		if *m, err = mesh.New(nc, mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)}); err != nil {
 			return contender{}, err
@@ -67,24 +90,17 @@ func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription) (conten
 	}
 	handling.Handle(sub)
 	relay, err := outbox.NewRelay(on.library, relaying, outbox.RelayConfig{
-		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second,
+		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second, TopicRetention: retention,
 	})
 	if err != nil {
 		return contender{}, err
 	}
 	commit := func(ctx context.Context, o order) error {
-		payload, err := json.Marshal(o)
-		if err != nil {
-			return err
-		}
 		return outbox.InTx(ctx, on.writers, func(tx pgx.Tx) error {
 			if err := insertOrder(ctx, tx, o); err != nil {
 				return err
 			}
-			_, err := outbox.Write(ctx, tx, mesh.Event{
-				Consumer: consumer, Type: eventType, AggregateType: "order", AggregateID: strconv.Itoa(o.Number), Payload: payload,
-			})
-			return err
+			return send(ctx, tx, o)
 		})
 	}
 	run := func(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -18,6 +19,10 @@ import (
 
 // settings holds the flags.
 type settings struct {
+	rate, runs              int
+	length                  time.Duration
+	only                    string
+	highest, statements     bool
 	rates, output, profiles string
 	trial, hold             time.Duration
 	attempts                int
@@ -32,7 +37,13 @@ type settings struct {
 func main() {
 	natsd.MaybeChildMain()
 	var s settings
-	flag.StringVar(&s.rates, "rates", "river=800,once=1000,batch=1500", "the contenders in order, each with its starting rate in events a second")
+	flag.IntVar(&s.rate, "rate", 400, "events a second at which the costs are compared")
+	flag.IntVar(&s.runs, "runs", 3, "how often the costs are compared")
+	flag.DurationVar(&s.length, "length", 15*time.Second, "how long each contender runs at -rate")
+	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's")
+	flag.BoolVar(&s.statements, "statements", false, "print each SQL statement's calls and time for one event; this adds to the CPU time")
+	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -hold and -attempts imply it")
+	flag.StringVar(&s.rates, "rates", "river=800,once=1000,topic=1000,batch=1500", "the contenders in order, each with its starting rate in events a second")
 	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials and holds the starting rate")
 	flag.DurationVar(&s.hold, "hold", 5*time.Minute, "how long a rate must hold")
 	flag.IntVar(&s.attempts, "attempts", 6, "how many rates may try to hold; the last runs to its end, whatever its p99")
@@ -46,6 +57,9 @@ func main() {
 	flag.StringVar(&s.profiles, "profiles", "", "folder for a CPU profile of this process while each contender holds its rate")
 	flag.StringVar(&s.output, "o", "table", "table or json")
 	flag.Parse()
+	flag.Visit(func(f *flag.Flag) {
+		s.highest = s.highest || slices.Contains([]string{"rates", "trial", "hold", "attempts"}, f.Name)
+	})
 	debug.SetGCPercent(400) // as in jetmesh bench
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -55,11 +69,26 @@ func main() {
 	}
 }
 
-// compare measures the contenders one after the other. If one fails, it still reports the others.
 func compare(ctx context.Context, s settings) error {
-	entries, err := parseRates(s.rates)
-	if err := errors.Join(err, s.check()); err != nil {
+	if err := s.check(); err != nil {
 		return err
+	}
+	measure := compareCost
+	if s.highest {
+		measure = compareHighest
+	}
+	results, err := measure(ctx, s)
+	if len(results) > 0 {
+		err = errors.Join(err, formats[s.output](results))
+	}
+	return err
+}
+
+// compareHighest finds each contender's highest rate. If one fails, it still returns the others.
+func compareHighest(ctx context.Context, s settings) ([]result, error) {
+	entries, err := parseRates(s.rates)
+	if err != nil {
+		return nil, err
 	}
 	var results []result
 	var errs []error
@@ -74,10 +103,7 @@ func compare(ctx context.Context, s settings) error {
 			break
 		}
 	}
-	if len(results) > 0 {
-		errs = append(errs, formats[s.output](results))
-	}
-	return errors.Join(errs...)
+	return results, errors.Join(errs...)
 }
 
 func (s settings) check() error {
@@ -89,6 +115,9 @@ func (s settings) check() error {
 	}
 	check(s.trial == 0 || s.trial >= time.Second && s.trial <= time.Minute, "trial", "0, or between 1s and 1m", s.trial)
 	check(s.hold >= time.Second && s.hold <= time.Hour, "hold", "between 1s and 1h", s.hold)
+	check(s.rate >= 1 && s.rate <= 100_000, "rate", "between 1 and 100000", s.rate)
+	check(s.length >= time.Second && s.length <= time.Hour, "length", "between 1s and 1h", s.length)
+	check(s.runs >= 1, "runs", "at least 1", s.runs)
 	check(s.attempts >= 1, "attempts", "at least 1", s.attempts)
 	check(s.writers >= 1 && s.writers <= 500, "writers", "between 1 and 500", s.writers)
 	check(s.handlers >= 1 && s.handlers <= 500, "handlers", "between 1 and 500", s.handlers)
@@ -111,7 +140,7 @@ func parseRates(list string) ([]entry, error) {
 		name, number, _ := strings.Cut(item, "=")
 		rate, err := strconv.Atoi(number)
 		if contenders[name] == nil || err != nil || rate < minRate || rate > 100_000 {
-			return nil, fmt.Errorf("-rates must list river, once or batch with a rate between %d and 100000, such as once=2000, not %q", minRate, item)
+			return nil, fmt.Errorf("-rates must list river, once, topic or batch with a rate between %d and 100000, such as once=2000, not %q", minRate, item)
 		}
 		entries = append(entries, entry{name, rate})
 	}

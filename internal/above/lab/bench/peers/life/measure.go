@@ -128,7 +128,7 @@ func (m *measurement) search(ctx context.Context, rate int) (int, error) {
 }
 
 // tryToHold runs the long stage, and puts its figures into the result.
-func (m *measurement) tryToHold(ctx context.Context, rate int, giveUp bool) error {
+func (m *measurement) tryToHold(ctx context.Context, rate int, giveUp bool) (err error) {
 	if m.profiles != "" {
 		file, err := os.Create(filepath.Join(m.profiles, m.result.Name+".pprof"))
 		if err != nil {
@@ -139,6 +139,12 @@ func (m *measurement) tryToHold(ctx context.Context, rate int, giveUp bool) erro
 			return err
 		}
 		defer pprof.StopCPUProfile()
+	}
+	report := func(int64) error { return nil }
+	if m.statements {
+		if report, err = m.on.countStatements(ctx); err != nil {
+			return fmt.Errorf("count statements: %w", err)
+		}
 	}
 	before, err := m.on.usage(ctx)
 	if err != nil {
@@ -158,7 +164,9 @@ func (m *measurement) tryToHold(ctx context.Context, rate int, giveUp bool) erro
 	r.NATSCPU = (after.nats - before.nats).Microseconds() / events
 	r.ProgramCPU = (after.program - before.program).Microseconds() / events
 	r.WAL = (after.wal - before.wal) / events
-	return nil
+	r.CPU = r.PostgresCPU + r.NATSCPU + r.ProgramCPU
+	r.Commits, r.Messages = float64(after.commits-before.commits)/float64(events), float64(after.messages-before.messages)/float64(events)
+	return report(events)
 }
 
 // stage runs and logs a stage. While nothing can have been purged, it also notes the disk space of an event.

@@ -10,22 +10,25 @@ import (
 
 // result holds one contender's figures. Costs are for one event. Scripts read the JSON keys.
 type result struct {
-	Name          string  `json:"name"`
-	Rate          int     `json:"per_s"`       // the last rate that tried to hold
-	Held          bool    `json:"held"`        // whether its p99 was under 100 ms
-	TrialRate     int     `json:"trial_per_s"` // the highest rate that held in a trial
-	P50           float64 `json:"p50_ms"`
-	P99           float64 `json:"p99_ms"`
-	PostgresCPU   int64   `json:"postgres_cpu_us"`
-	NATSCPU       int64   `json:"nats_cpu_us"`
-	ProgramCPU    int64   `json:"program_cpu_us"` // writers, handlers and the relay
-	WAL           int64   `json:"wal_bytes"`
-	Tables        int64   `json:"table_bytes"`
-	Streams       int64   `json:"stream_bytes"`
-	OldestSeconds int     `json:"oldest_row_s"` // at the end; shows whether purging kept up
+	Name          string    `json:"name"`
+	Rate          int       `json:"per_s"`       // the last rate that tried to hold
+	Held          bool      `json:"held"`        // whether its p99 was under 100 ms
+	TrialRate     int       `json:"trial_per_s"` // the highest rate that held in a trial
+	P50           float64   `json:"p50_ms"`
+	P99           float64   `json:"p99_ms"`
+	CPU           int64     `json:"cpu_us"`
+	Share         float64   `json:"share_over_river,omitempty"`  // of CPU time beyond the floor's
+	Shares        []float64 `json:"shares_over_river,omitempty"` // the same for each run
+	Commits       float64   `json:"commits"`
+	Messages      float64   `json:"nats_messages"`
+	PostgresCPU   int64     `json:"postgres_cpu_us"`
+	NATSCPU       int64     `json:"nats_cpu_us"`
+	ProgramCPU    int64     `json:"program_cpu_us"` // writers, handlers and the relay
+	WAL           int64     `json:"wal_bytes"`
+	Tables        int64     `json:"table_bytes"`
+	Streams       int64     `json:"stream_bytes"`
+	OldestSeconds int       `json:"oldest_row_s"` // at the end; shows whether purging kept up
 }
-
-func (r result) cpu() int64 { return r.PostgresCPU + r.NATSCPU + r.ProgramCPU }
 
 var formats = map[string]func([]result) error{"table": writeTable, "json": writeJSON}
 
@@ -46,13 +49,19 @@ func writeTable(results []result) error {
 		fmt.Fprintln(out)
 	}
 	row("", "%s", func(r result) any { return r.Name })
+	atOneRate := results[0].Shares != nil
+	if atOneRate {
+		row("the library's share over River's", "%.2f", func(r result) any { return r.Share })
+		row("  lowest", "%.2f", func(r result) any { return slices.Min(r.Shares) })
+		row("  highest", "%.2f", func(r result) any { return slices.Max(r.Shares) })
+	}
 	row("events/s", "%v", func(r result) any {
 		if !r.Held {
 			return fmt.Sprint(r.Rate, " (did not hold)")
 		}
 		return r.Rate
 	})
-	if i := slices.IndexFunc(results, func(r result) bool { return r.Name == "river" && r.Held }); i >= 0 {
+	if i := slices.IndexFunc(results, func(r result) bool { return r.Name == "river" && r.Held }); i >= 0 && !atOneRate {
 		row("  over River's", "%s", func(r result) any {
 			if !r.Held {
 				return ""
@@ -65,10 +74,12 @@ func writeTable(results []result) error {
 	}
 	row("p50, ms", "%.1f", func(r result) any { return r.P50 })
 	row("p99, ms", "%.1f", func(r result) any { return r.P99 })
-	row("CPU time of an event, µs", "%d", func(r result) any { return r.cpu() })
+	row("CPU time of an event, µs", "%d", func(r result) any { return r.CPU })
 	row("  Postgres", "%d", func(r result) any { return r.PostgresCPU })
 	row("  NATS", "%d", func(r result) any { return r.NATSCPU })
 	row("  writers, handlers and relay", "%d", func(r result) any { return r.ProgramCPU })
+	row("commits of an event", "%.2f", func(r result) any { return r.Commits })
+	row("NATS messages of an event", "%.2f", func(r result) any { return r.Messages })
 	row("WAL of an event, bytes", "%d", func(r result) any { return r.WAL })
 	row("disk of an event, bytes", "%d", func(r result) any { return r.Tables + r.Streams })
 	row("  Postgres", "%d", func(r result) any { return r.Tables })

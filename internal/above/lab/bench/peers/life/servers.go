@@ -13,6 +13,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/above/lab/bench/cputime"
 	"jetmesh/internal/above/lab/bench/disk"
@@ -25,6 +26,7 @@ type servers struct {
 	dir      string
 	postgres *postgres.Server
 	nats     *natsd.Child // nil for River
+	clients  []*nats.Conn
 
 	// The library has its own pool, so that its fetching and purging never wait for a handler's connection.
 	writers, handlers, library *pgxpool.Pool
@@ -38,13 +40,14 @@ func (on *servers) start(ctx context.Context, s settings, planCacheMode string, 
 		return err
 	}
 	on.atStop(func() error { return os.RemoveAll(on.dir) })
-	on.postgres, err = postgres.Start(ctx, postgres.Config{
-		Dir: filepath.Join(on.dir, "postgres"), Durable: true,
-		Settings: map[string]string{
-			"shared_buffers": "2GB", "max_wal_size": "4GB", "max_connections": strconv.Itoa(s.writers + s.handlers + 30),
-			"plan_cache_mode": planCacheMode,
-		},
-	})
+	server := map[string]string{
+		"shared_buffers": "2GB", "max_wal_size": "4GB", "max_connections": strconv.Itoa(s.writers + s.handlers + 30),
+		"plan_cache_mode": planCacheMode,
+	}
+	if s.statements {
+		server["shared_preload_libraries"], server["pg_stat_statements.track_planning"] = "pg_stat_statements", "on"
+	}
+	on.postgres, err = postgres.Start(ctx, postgres.Config{Dir: filepath.Join(on.dir, "postgres"), Durable: true, Settings: server})
 	if err != nil {
 		return err
 	}
@@ -96,6 +99,8 @@ func (on *servers) stop() (err error) {
 type usage struct {
 	postgres, nats, program time.Duration // CPU time
 	wal                     int64         // bytes
+	commits                 int64         // of transactions that wrote
+	messages                int64         // to and from NATS
 }
 
 func (on *servers) usage(ctx context.Context) (u usage, err error) {
@@ -108,11 +113,16 @@ func (on *servers) usage(ctx context.Context) (u usage, err error) {
 			return u, err
 		}
 	}
-	err = on.library.QueryRow(ctx, `select (pg_current_wal_insert_lsn() - '0/0')::bigint`).Scan(&u.wal)
+	for _, nc := range on.clients {
+		stats := nc.Stats()
+		u.messages += int64(stats.InMsgs + stats.OutMsgs)
+	}
+	const used = `select (pg_current_wal_insert_lsn() - '0/0')::bigint, pg_snapshot_xmax(pg_current_snapshot())::text::bigint`
+	err = on.library.QueryRow(ctx, used).Scan(&u.wal, &u.commits)
 	return u, err
 }
 
-const selectTableBytes = `select sum(pg_total_relation_size(relid))::bigint from pg_stat_user_tables where schemaname <> 'shop'`
+const selectTableBytes = `select coalesce(sum(pg_total_relation_size(relid)), 0)::bigint from pg_stat_user_tables where schemaname <> 'shop'`
 
 // stored returns the bytes of the contender's tables with their indexes, and of the files of NATS.
 func (on *servers) stored(ctx context.Context) (tables, streams int64, err error) {

@@ -25,7 +25,7 @@ type contender struct {
 }
 
 var contenders = map[string]func(context.Context, *servers, settings) (contender, error){
-	"river": newRiver, "once": newOnce, "batch": newOnceBatch,
+	"floor": newFloor, "river": newRiver, "once": newOnce, "topic": newTopic, "batch": newOnceBatch,
 }
 
 // order is the event, about 300 bytes of JSON.

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"golang.org/x/sync/errgroup"
+)
+
+// newFloor runs the two business transactions with only a channel between them.
+func newFloor(_ context.Context, on *servers, s settings) (contender, error) {
+	placed := make(chan int, 1<<20)
+	commit := func(ctx context.Context, o order) error {
+		if err := pgx.BeginFunc(ctx, on.writers, func(tx pgx.Tx) error { return insertOrder(ctx, tx, o) }); err != nil {
+			return err
+		}
+		placed <- o.Number
+		return nil
+	}
+	bill := func(ctx context.Context, number int) error {
+		return pgx.BeginFunc(ctx, on.handlers, func(tx pgx.Tx) error { return insertInvoices(ctx, tx, number) })
+	}
+	run := func(ctx context.Context) error {
+		group, ctx := errgroup.WithContext(ctx)
+		for range s.handlers {
+			group.Go(func() (err error) {
+				for err == nil {
+					select {
+					case <-ctx.Done():
+						return nil
+					case number := <-placed:
+						err = bill(context.WithoutCancel(ctx), number)
+					}
+				}
+				return err
+			})
+		}
+		return group.Wait()
+	}
+	return contender{commit, run, `select now()`}, nil
+}
