@@ -46,8 +46,8 @@ on conflict do nothing
 returning ` + insertedColumns
 
 // insertedColumns are returned for each new event. The id and the time come as text, which pgx scans into strings
-// fastest.
-const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex')`
+// fastest. The last is true if the insert has left a sleeping relay for [InTx] to wake.
+const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex'), (current_setting('jetmesh.wake', true) = 'on') is true`
 
 // fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
 // any row takes its seq. The relay relies on that order to decide when a gap in the seqs can no longer be filled.
@@ -95,10 +95,10 @@ select ` + insertedColumns + ` from (select id, seq, created_at from at_once uni
 
 func isScheduled(e mesh.Event) bool { return !e.NotBefore.IsZero() }
 
-// withWake completes a statement. If wake is set, {{wake}} becomes a condition that is always true and notifies a
-// sleeping relay; otherwise it is removed. Postgres merges identical notifications within a transaction.
+// withWake completes a statement. {{wake}} becomes a condition that is always true. If the relay sleeps, it notifies
+// the relay, or without wake only notes the fact.
 func (s Schema) withWake(to *insertTarget, statement string, wake bool) string {
-	condition := ""
+	condition := `and case when relay_asleep then set_config('jetmesh.wake', 'on', true) is not null else true end`
 	if wake {
 		condition = `and case when relay_asleep and current_setting('jetmesh.notify', true) is distinct from 'off'
 		then pg_notify('` + s.channel() + `', '` + to.notice + `') is not null else true end`
@@ -194,7 +194,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 	err = d.Query(ctx, statement, args, func(scan scanner) error {
 		var id, at string
 		var seq int64
-		if err := scan(&id, &seq, &at); err != nil {
+		if err := scan(&id, &seq, &at, &in.relayAsleep); err != nil {
 			return err
 		}
 		created, err := parseHexTime(at)

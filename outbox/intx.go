@@ -3,7 +3,7 @@ package outbox
 import (
 	"context"
 	"fmt"
-	"time"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -13,11 +13,7 @@ import (
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/store"
 )
-
-// wakeTimeout bounds the wake-up of the relay after a commit. wakeAfterCommit has the same limit.
-const wakeTimeout = time.Second
 
 // InTx runs fn in a transaction. It commits if fn returns nil, and rolls back otherwise or if ctx ends before COMMIT.
 // COMMIT itself ignores ctx, but times out after 30 s. Only then, or if the connection breaks, is it unknown whether
@@ -70,12 +66,12 @@ func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 
 // runTx is [InTx] for a transaction that was begun on db.
 func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error) error {
-	var wrote []wakeUp
+	var wakes wakeUps
 	own, wakesWithCommit := tx.(*lazytx.Tx)
 	err := lazytx.Func(ctx, tx, func() error {
-		err := fn(&ownedTx{Tx: tx, TxTrace: new(lineage.TxTrace), wrote: &wrote})
-		if len(wrote) > 0 && wakesWithCommit {
-			own.AfterCommit(wakeAfterCommit(wrote))
+		err := fn(&ownedTx{Tx: tx, TxTrace: new(lineage.TxTrace), wakeUps: &wakes})
+		if statements := wakes.statements(); len(statements) > 0 && wakesWithCommit {
+			own.AfterCommit(limitWakeUp + strings.Join(statements, "; "))
 		}
 		return err
 	})
@@ -85,11 +81,11 @@ func runTx(ctx context.Context, db Beginner, tx pgx.Tx, fn func(tx pgx.Tx) error
 		}
 		return pooler.Explain(err)
 	}
-	if len(wrote) > 0 && !wakesWithCommit {
+	if len(wakes) > 0 && !wakesWithCommit {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wakeTimeout)
 		defer cancel()
-		for _, w := range wrote {
-			db.Exec(ctx, w.sql())
+		for _, statement := range wakes.statements() {
+			db.Exec(ctx, statement)
 		}
 	}
 	return nil
@@ -109,31 +105,11 @@ func beginOn(ctx context.Context, db Beginner) (pgx.Tx, error) {
 	return db.Begin(ctx)
 }
 
-// A wakeUp is a notification to send to a schema's relay after the transaction commits.
-type wakeUp struct {
-	schema Schema
-	notice string
-}
-
-func (w wakeUp) sql() string {
-	return w.schema.SQL(`select pg_notify('` + w.schema.channel() + `', '` + w.notice + `') from ` + store.WriterState + ` where relay_asleep`)
-}
-
-// wakeAfterCommit returns the SQL that notifies sleeping relays. Its lock timeout is short, because a lock on meta,
-// such as a migration's, also delays the reply to COMMIT.
-func wakeAfterCommit(wrote []wakeUp) string {
-	sql := `set local lock_timeout = '1s'`
-	for _, w := range wrote {
-		sql += "; " + w.sql()
-	}
-	return sql
-}
-
 // ownedTx is a transaction that [InTx] opened.
 type ownedTx struct {
 	pgx.Tx
 	*lineage.TxTrace
-	wrote *[]wakeUp
+	wakeUps *wakeUps
 }
 
 // Begin opens a savepoint. Writes in it also leave the relay's wake-up to [InTx].
@@ -142,5 +118,5 @@ func (tx *ownedTx) Begin(ctx context.Context) (pgx.Tx, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &ownedTx{Tx: nested, TxTrace: tx.TxTrace, wrote: tx.wrote}, nil
+	return &ownedTx{Tx: nested, TxTrace: tx.TxTrace, wakeUps: tx.wakeUps}, nil
 }

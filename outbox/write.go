@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -65,10 +65,11 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 		return nil, err
 	}
 	owned, quiet := conn.identity.(*ownedTx) // InTx wakes the relay after the commit, so do not notify here
-	if w := (wakeUp{c.schema, to.notice}); quiet && !slices.Contains(*owned.wrote, w) {
-		*owned.wrote = append(*owned.wrote, w)
+	written, err := c.schema.write(ctx, conn.driver, in, !quiet)
+	if quiet {
+		owned.wakeUps.add(wakeUp{c.schema, to.notice, in.relayAsleep, time.Now()})
 	}
-	return c.schema.write(ctx, conn.driver, in, !quiet)
+	return written, err
 }
 
 // singleResult returns the result of a call with one event, or the zero value if the event was refused.

@@ -24,6 +24,8 @@ type writeInput struct {
 	indexByID map[string]int   // index into events; nil for a single event
 	spans     []trace.Span     // the events' spans; empty without tracing
 	shared    *lineage.TxTrace // nil until an event needs it
+
+	relayAsleep bool // the insert has found the relay asleep, and has not woken it
 }
 
 // indexOf finds an event by its id.

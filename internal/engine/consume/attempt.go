@@ -22,7 +22,8 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		o := d.outcome()
 		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack})
+		mayWait := d.ordered == nil && len(d.event.Payload) <= maxWaitingPayload
+		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, mayWait: mayWait})
 		return
 	case handlers.Err() != nil:
 		// The handler was cancelled at shutdown. Count no attempt and no start, and allow an immediate redelivery.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"sync"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 
 // Outcomes are stored in batches, limited by maxOutcomeBatch and max_payload. A batch waits outcomeWait for more
 // outcomes. As long as at least minOutcomesToKeepWaiting arrive in each such wait, it waits again, up to maxOutcomeWait
-// in all.
+// in all. Under steady load, a batch of plain successes always waits that long.
 const (
 	maxOutcomeBatch          = 500
 	outcomeWait              = 5 * time.Millisecond
@@ -26,6 +27,11 @@ const (
 	minOutcomesToKeepWaiting = 10
 	maxBatchesInFlight       = 8 // the most batches that may be published and not yet acked
 
+	// The load is steady if steadyOutcomes have arrived in about steadyTime.
+	steadyOutcomes = 20
+	steadyTime     = 250 * time.Millisecond
+	// A larger payload may keep its subscription from pulling, since its memory counts until the ack.
+	maxWaitingPayload = 16 << 10
 )
 
 // A settlement is a finished attempt. The outcome writer stores its outcome, and then acks or naks its message.
@@ -35,6 +41,7 @@ type settlement struct {
 	outcome  wire.Outcome
 	delivery *delivery           // nil if there is no message to ack
 	answer   func(message) error // acks, naks or terminates the message
+	mayWait  bool                // no other event waits for the outcome or the answer
 }
 
 // A batchKey is the outbox and inbox that all outcomes of a batch share.
@@ -115,8 +122,20 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 		return nil, false
 	}
 	gathered = map[batchKey]*batch{}
-	size, n := 0, 0
+	size, n, began := 0, 0, time.Now()
+	pool.recentOutcomes *= math.Exp(-float64(began.Sub(pool.lastBatch)) / float64(steadyTime))
+	defer func() { pool.recentOutcomes, pool.lastBatch = pool.recentOutcomes+float64(n), began }()
+	wait := outcomeWait
+	if pool.recentOutcomes >= steadyOutcomes {
+		wait = maxOutcomeWait
+	}
+	tick := time.NewTicker(wait)
+	defer tick.Stop()
 	add := func(s settlement) {
+		if !s.mayWait && wait != outcomeWait {
+			wait = outcomeWait
+			tick.Reset(wait)
+		}
 		key := batchKey{s.source, s.inbox}
 		b := gathered[key]
 		if b == nil {
@@ -127,9 +146,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 		size, n = size+s.outcome.MaxSize(), n+1
 	}
 	add(first)
-	began, before := time.Now(), 0
-	tick := time.NewTicker(outcomeWait)
-	defer tick.Stop()
+	before := 0
 	for n < maxOutcomeBatch && size < room {
 		if len(pool.outcomes) > 0 { // cheaper than a select with a timer
 			add(<-pool.outcomes)

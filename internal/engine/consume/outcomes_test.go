@@ -50,3 +50,39 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 		})
 	}
 }
+
+func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
+	for name, c := range map[string]struct {
+		every   time.Duration
+		mayWait func(i int) bool
+		least   int // batches for 400 outcomes
+		most    int
+	}{
+		"rare":             {30 * time.Millisecond, func(int) bool { return true }, 400, 400},
+		"steady":           {2600 * time.Microsecond, func(int) bool { return true }, 20, 35},
+		"failures in turn": {2600 * time.Microsecond, func(i int) bool { return i%4 > 0 }, 95, 200},
+		"ordered":          {2600 * time.Microsecond, func(int) bool { return false }, 200, 200},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				pool := &Pool{outcomes: make(chan settlement)}
+				go func() {
+					defer close(pool.outcomes)
+					for i := range 400 {
+						pool.outcomes <- settlement{source: "outbox", mayWait: c.mayWait(i)}
+						time.Sleep(c.every)
+					}
+				}()
+				batches := 0
+				for open := true; open; {
+					var gathered map[batchKey]*batch
+					gathered, open = pool.collect(1 << 20)
+					batches += len(gathered)
+				}
+				if batches < c.least || batches > c.most {
+					t.Errorf("%d batches, want %d to %d", batches, c.least, c.most)
+				}
+			})
+		})
+	}
+}

@@ -30,16 +30,19 @@ type Pool struct {
 	dead     *deadletter.Store
 	cfg      Config
 
-	flood        logging.FailureLimiter
-	decided      *ledger.DecisionWatcher
-	outcomes     chan settlement
-	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
-	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
-	recalls      *recall.Board
-	registrar    *subscriberRegistrar
-	meters       meters
-	handlers     handlerCache
-	notices      map[string]chan struct{} // by subscription: signalled when an operator may have changed it
+	flood    logging.FailureLimiter
+	decided  *ledger.DecisionWatcher
+	outcomes chan settlement
+	// Only the outcome writer uses these two: a decaying count of outcomes, and the time at which it holds.
+	recentOutcomes float64
+	lastBatch      time.Time
+	binding        *semaphore.Weighted // bounds concurrent binds to maxBinds
+	readingAhead   *semaphore.Weighted // bounds concurrent reads to maxReadAhead
+	recalls        *recall.Board
+	registrar      *subscriberRegistrar
+	meters         meters
+	handlers       handlerCache
+	notices        map[string]chan struct{} // by subscription: signalled when an operator may have changed it
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them

@@ -184,11 +184,11 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 }
 
 // The arrays are passed as text, which every driver can send.
-const insertNotes = withDurableCommit + `, noted as (
+const insertNotes = `with noted as (
 	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id)
 	select $1, $2, n.event_type, n.key, n.id
-	from me, unnest($3::text::text[], $4::text::text[], $5::text::uuid[]) with ordinality as n (event_type, key, id, place)
-	order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
+	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[]) with ordinality as n (event_type, key, id, place)
+	where (select ` + commitsDurably + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
 select (select count(*) from noted), ` + xidSQL + `, ` + fingerprintSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.

@@ -33,11 +33,11 @@ func (n Note) args() []any {
 }
 
 const (
-	withDurableCommit = `
-with me as materialized (select ` + readcommitted.DurableCommitSQL + `)`
+	// commitsDurably is a condition that is always true. Postgres sets it up faster than a WITH query.
+	commitsDurably = `(` + readcommitted.DurableCommitSQL + `) is distinct from ''`
 	// insertNote blocks while another open transaction has recorded the same action.
 	insertNote = `
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid from me
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid where ` + commitsDurably + `
 on conflict do nothing`
 	selectHome = `select {{schema}}.home()`
 )
@@ -45,7 +45,7 @@ on conflict do nothing`
 // InsertPgx inserts the note unless it exists, and returns the inbox's name, or "" if tx hides its connection. It asks
 // for the name once per connection, because a pool may outlive a move of its database.
 func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
-	tag, err := tx.Exec(ctx, n.Schema.SQL(withDurableCommit+insertNote), n.args()...)
+	tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args()...)
 	if err != nil {
 		return false, "", err
 	}
@@ -72,7 +72,7 @@ const fingerprintSQL = `concat_ws(' ', extract(epoch from pg_postmaster_start_ti
 // xidSQL is the id of the transaction that has inserted the rows of noted, or empty if there are none.
 const xidSQL = `coalesce((select xid::text from noted limit 1), '')`
 
-const insertNoteAndFingerprint = withDurableCommit + `, noted as (` + insertNote + ` returning pg_current_xact_id() as xid)
+const insertNoteAndFingerprint = `with noted as (` + insertNote + ` returning pg_current_xact_id() as xid)
 select ` + xidSQL + `, ` + fingerprintSQL
 
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.

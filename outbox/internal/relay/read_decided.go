@@ -41,7 +41,11 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 	return found, nil
 }
 
-const replayScanPause = 50 * time.Millisecond
+// Replays are looked for at every wake-up, but not more often than this. A relay that polls wakes all the time.
+const (
+	replayScanPause = 50 * time.Millisecond
+	busyScanPause   = 200 * time.Millisecond
+)
 
 // A statusScan pages through the rows of one tracked_status. Rows keep that status until they are marked, and very many
 // may not be due yet. So a scan reads one page per step, and restarts after a pause when it reaches the end. While it
@@ -79,10 +83,13 @@ type scanStep struct {
 
 // stepScans takes a step in each scan whose pause is over, in one round trip.
 func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
-	began := time.Now()
+	began, pause := time.Now(), replayScanPause
+	if r.wake.polls() {
+		pause = min(busyScanPause, max(r.cfg.PollInterval, pause))
+	}
 	for _, c := range []*scanStep{
-		{statusScan: &r.replays, state: store.TrackReplay, pause: replayScanPause},
-		{statusScan: &r.retries, state: store.TrackRetry, pause: replayScanPause},
+		{statusScan: &r.replays, state: store.TrackReplay, pause: pause},
+		{statusScan: &r.retries, state: store.TrackRetry, pause: pause},
 		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
 		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
 	} {

@@ -158,11 +158,17 @@ func (l *lease) release() {
 // fenced begins a transaction that checks the lease first. The statements queued after it change nothing if another
 // relay or database has taken over. They fail if they wait for a lock for longer than lockTimeout.
 func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
-	b, since := readcommitted.NewBatch(), l.position.Load()
+	b := readcommitted.NewBatch()
+	l.fence(b, lockTimeout)
+	return b
+}
+
+// fence adds the check of [lease.fenced] to a batch.
+func (l *lease) fence(b *pgx.Batch, lockTimeout time.Duration) {
+	since := l.position.Load()
 	b.Queue(l.relay.cfg.Schema.SQL(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
 		case when left(pg_walfile_name(pg_current_wal_lsn()), 8) <> $3 or pg_current_wal_lsn() < $4::text::pg_lsn then {{schema}}.fence(-1) end`),
 		l.epoch, fmt.Sprint(lockTimeout.Milliseconds()), since.Timeline, since.WAL)
-	return b
 }
 
 // commit runs and commits a batch begun by fenced.

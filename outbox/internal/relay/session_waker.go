@@ -132,8 +132,8 @@ func (w *waker) signal() {
 
 // recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
 func (w *waker) recordArrivals(ctx context.Context, written int) error {
-	n := written + int(w.published.Swap(0))
-	return w.record(ctx, func(t *traffic.Meter) { t.Arrived(time.Now(), n) })
+	published := int(w.published.Swap(0))
+	return w.record(ctx, func(t *traffic.Meter) { t.Arrived(time.Now(), written, published) })
 }
 
 // lapseLoop polls after a late renewal of the lease. Writers have taken the relay for dead, and sent no notification.
@@ -145,7 +145,7 @@ func (w *waker) lapseLoop(ctx context.Context) error {
 		case <-w.lease.lapsed:
 		}
 		w.mu.Lock()
-		w.nextPoll = traffic.MinPollPause
+		w.nextPoll = traffic.FirstPollPause
 		w.topics.SetNotifying(w.asleep)
 		w.mu.Unlock()
 		w.signal()
@@ -162,6 +162,13 @@ func (w *waker) record(ctx context.Context, change func(*traffic.Meter)) error {
 	}
 	defer w.signal() // the reader may be in a long pause
 	return w.setAsleep(ctx, false)
+}
+
+// polls reports whether the traffic is too heavy for writers to notify.
+func (w *waker) polls() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.asleep
 }
 
 // commitTime estimates how long a commit takes, from the lease's renewals.
@@ -197,7 +204,7 @@ func (w *waker) nextPause(ctx context.Context) (time.Duration, error) {
 		w.nextPoll = min(2*w.nextPoll, w.cfg.PollInterval)
 		return pause, nil
 	case w.meter.Light(now, w.commitTime()):
-		w.nextPoll = traffic.MinPollPause
+		w.nextPoll = traffic.FirstPollPause
 		return 0, w.setAsleep(ctx, true)
 	default:
 		return w.meter.PollPause(now), nil

@@ -21,6 +21,8 @@ type settler struct {
 	holds     *aggregateHolder
 	recovery  *recovery
 	reclaimer *reclaimer
+
+	gathered time.Time // when the latest outcomes were taken
 }
 
 // settleLoop applies outcomes and acks them after the commit, marks unsettled rows as dispatching, and runs the sweep.
@@ -112,8 +114,15 @@ const (
 	maxGatherWait  = 100 * time.Millisecond
 )
 
-// gather decodes the outcomes that have arrived. In a backlog it waits for more.
+// From steadyRate outcomes a second up, statements are at least settleSpacing apart, however many processes report.
+const (
+	steadyRate    = 80
+	settleSpacing = 40 * time.Millisecond
+)
+
+// gather decodes the outcomes that have arrived. In a backlog, and under steady load, it waits for more.
 func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []outcomeMsg) {
+	defer func() { s.gathered = time.Now() }()
 	for n, began := 0, time.Now(); ; {
 		batch, err := wire.ParseOutcomes(msg.Data())
 		if err != nil {
@@ -122,18 +131,24 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 		} else {
 			got, n = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
 		}
+		var wait time.Duration
 		switch {
-		case n >= maxSettleBatch*max(s.toPostgres.scale()/2, 1):
+		case n >= maxSettleBatch*max(s.toPostgres.scale()/2, 1) || len(got) >= maxUnackedOutcomes:
 			return got
 		case len(queue) > 0:
 			msg = <-queue
 			continue
-		case len(batch.Outcomes) < minGatherBatch || s.publisher.unsettledCount() < n+minGatherBatch:
+		case len(batch.Outcomes) >= minGatherBatch && s.publisher.unsettledCount() >= n+minGatherBatch:
+			wait = maxGatherWait - time.Since(began)
+		case s.publisher.unsettledCount() > n && s.publisher.outcomeRate() >= steadyRate:
+			wait = settleSpacing - time.Since(s.gathered)
+		}
+		if wait <= 0 {
 			return got
 		}
 		select {
 		case msg = <-queue:
-		case <-time.After(maxGatherWait - time.Since(began)):
+		case <-time.After(wait):
 			return got
 		}
 	}

@@ -15,7 +15,7 @@ const (
 	maxNumbered = 1000 // events per transaction
 
 	// While writers do not notify, the live loop polls. The pause doubles from minPoll while it finds nothing.
-	minPoll     = 4 * time.Millisecond
+	minPoll     = 8 * time.Millisecond
 	maxBusyPoll = 16 * time.Millisecond
 )
 
@@ -23,6 +23,7 @@ const (
 func (l *Log) liveLoop(ctx context.Context) {
 	pause, failures, expected, several := minPoll, 0, false, true
 	for ctx.Err() == nil {
+		began := time.Now()
 		found, err := l.published.Swap(false) || expected, error(nil)
 		if !found || l.floor.due() {
 			found, err = l.findUnnumbered(ctx)
@@ -56,7 +57,7 @@ func (l *Log) liveLoop(ctx context.Context) {
 		case notifies || !l.used.Load():
 			pause = retry.Next(pause, minPoll, l.PollInterval)
 		case numbered > 0:
-			pause = minPoll
+			pause = max(minPoll-time.Since(began)/2, minPoll/2) // the copies have waited for the step too
 		default:
 			pause = retry.Next(pause, minPoll, maxBusyPoll)
 		}

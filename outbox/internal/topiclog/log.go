@@ -3,6 +3,7 @@ package topiclog
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,8 +24,8 @@ import (
 
 // A Session is the relay's session, which runs the log.
 type Session interface {
-	// Begin starts a transaction that checks the lease first, and Commit runs it.
-	Begin(lockTimeout time.Duration) *pgx.Batch
+	// Fence adds the check of the lease to a transaction, and Commit runs it.
+	Fence(batch *pgx.Batch, lockTimeout time.Duration)
 	Commit(ctx context.Context, batch *pgx.Batch) error
 	// Arrived reports committed work, and wakes the reader.
 	Arrived(numbered int)
@@ -150,24 +151,25 @@ func (l *Log) SetNotifying(on bool) {
 const planning = `set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
 	set_config('jit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true), set_config('work_mem', '16MB', true)`
 
-// A loop's transactions hold its advisory lock, and check the fence again once they have it. The fence alone would let
-// a former relay's last transaction overlap with this relay's first.
+// A loop's transactions hold its advisory lock, and check the fence once they have it. The fence alone would let a
+// former relay's last transaction overlap with this relay's first.
 const (
 	liveLock    = 1
 	backlogLock = 2
 
-	takeLock = `select ` + planning + `, pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1), {{schema}}.fence($2)`
+	takeLock = `select ` + planning + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
 )
 
 // begin starts a fenced transaction that holds the given locks.
 func (l *Log) begin(lockTimeout time.Duration, locks ...int) *pgx.Batch {
-	batch := l.session.Begin(lockTimeout)
+	batch := readcommitted.NewBatch()
 	if len(locks) == 0 {
 		batch.Queue(`select ` + planning)
 	}
 	for _, lock := range locks {
-		batch.Queue(l.Schema.SQL(takeLock), lock, l.Epoch)
+		batch.Queue(l.Schema.SQL(takeLock), lock, strconv.FormatInt(lockTimeout.Milliseconds(), 10))
 	}
+	l.session.Fence(batch, lockTimeout)
 	return batch
 }
 

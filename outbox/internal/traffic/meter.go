@@ -12,6 +12,7 @@ import "time"
 //     server, the application's own NOTIFYs, and writers whose commits are slower than the relay's.
 type Meter struct {
 	rows          Rate
+	written       Rate      // the rows that only a poll finds; a subscriber's copy wakes the reader
 	notifications Rate      // a duplicate write notifies but adds no row
 	queuedAt      time.Time // when commits were last seen to queue
 	Deaf          bool      // no notification can arrive, so the relay sleeps only when it is idle
@@ -19,7 +20,7 @@ type Meter struct {
 
 const (
 	lockShare   = 0.25
-	maxNotified = 400 // events a second; above this, polls take fewer queries than wake-ups
+	maxNotified = 300 // events a second; above this, a poll gathers several events
 	loneRate    = 0.5 // events a second
 	// Polling ends at this part of the rate at which it starts. It is close to 1, because polling adds latency.
 	resumeShare = 0.75
@@ -28,12 +29,19 @@ const (
 	QueueCheckInterval = 500 * time.Millisecond
 	queueMemory        = 30 * time.Second
 
-	MinPollPause = 2 * time.Millisecond
+	// FirstPollPause begins the doubling pauses of a relay that has just fallen asleep.
+	FirstPollPause = 2 * time.Millisecond
+	// GatherPause is the shortest pause of a relay that polls. A round costs every stage about as much for one event as
+	// for five.
+	GatherPause  = 10 * time.Millisecond
 	maxPollPause = 20 * time.Millisecond
 )
 
-// Arrived counts new rows.
-func (t *Meter) Arrived(now time.Time, rows int) { countCapped(&t.rows, now, rows) }
+// Arrived counts new events.
+func (t *Meter) Arrived(now time.Time, written, published int) {
+	countCapped(&t.rows, now, written+published)
+	countCapped(&t.written, now, written)
+}
 
 // Notified counts a notification, and notes whether commits were seen to queue.
 func (t *Meter) Notified(now time.Time, queued bool) {
@@ -65,9 +73,9 @@ func (t *Meter) Light(now time.Time, commit time.Duration) bool {
 	return t.rate(now) < resumeShare*t.limit(now, commit)
 }
 
-// PollPause allows about two polls for each event.
+// PollPause allows about two polls for each written event.
 func (t *Meter) PollPause(now time.Time) time.Duration {
-	seconds := min(max(0.5/t.rate(now), MinPollPause.Seconds()), maxPollPause.Seconds())
+	seconds := min(max(0.5/t.written.PerSecond(now), GatherPause.Seconds()), maxPollPause.Seconds())
 	return time.Duration(seconds * float64(time.Second))
 }
 

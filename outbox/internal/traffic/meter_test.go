@@ -20,7 +20,7 @@ func TestWritersNotifyOnlyWhileTheyHoldTheLockBriefly(t *testing.T) {
 		perSecond int
 		heavy     bool
 	}{
-		{0, 350, false}, {0, 450, true},
+		{0, 250, false}, {0, 350, true},
 		{time.Millisecond, 200, false}, {time.Millisecond, 300, true},
 		{5 * time.Millisecond, 40, false}, {5 * time.Millisecond, 60, true},
 		{20 * time.Millisecond, 10, false}, {20 * time.Millisecond, 15, true},
@@ -37,7 +37,7 @@ func TestWritersNotifyOnlyWhileTheyHoldTheLockBriefly(t *testing.T) {
 func TestRelayStopsPollingWhenABacklogGivesWayToModerateTraffic(t *testing.T) {
 	for perSecond, polls := range map[int]bool{200: false, 350: true} {
 		var tr Meter
-		tr.Arrived(time.Now(), 1_000_000)
+		tr.Arrived(time.Now(), 1_000_000, 0)
 		if now := offer(&tr.rows, time.Now(), perSecond); tr.Light(now, 0) == polls {
 			t.Errorf("at %d events a second: polling %t, want %t", perSecond, !polls, polls)
 		}
@@ -57,9 +57,9 @@ func TestAfterAQueueOnlyAnIdleRelaySleepsForAWhile(t *testing.T) {
 }
 
 func TestPollsFollowTheRate(t *testing.T) {
-	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 100: 5 * time.Millisecond, 1000: MinPollPause} {
+	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 33: 15 * time.Millisecond, 1000: GatherPause} {
 		var tr Meter
-		if got := tr.PollPause(offer(&tr.rows, time.Now(), perSecond)).Round(time.Millisecond); got != want {
+		if got := tr.PollPause(offer(&tr.written, time.Now(), perSecond)).Round(time.Millisecond); got != want {
 			t.Errorf("pause at %d events a second: %s, want %s", perSecond, got, want)
 		}
 	}
