@@ -287,6 +287,26 @@ paths:
         '422': {$ref: '#/components/responses/Problem'}
         '503': {$ref: '#/components/responses/Problem'}
         '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/events/{id}/wait:
+    get:
+      operationId: waitForEvent
+      tags: [events]
+      summary: "Wait until a written, published or scheduled event is handled, exhausted or skipped"
+      description: "If the time runs out, the state is waiting: ask again. 404 if the id is unknown, cancelled or purged."
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/WaitSubscriber'}
+        - {$ref: '#/components/parameters/WaitSeconds'}
+      responses:
+        '200':
+          description: "What has become of the event"
+          content: {application/json: {schema: {$ref: '#/components/schemas/WaitResult'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/events/{id}/fail:
     post:
       operationId: failEvent
@@ -855,6 +875,136 @@ paths:
         '200':
           description: "The deleted event"
           content: {application/json: {schema: {$ref: '#/components/schemas/Event'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events:
+    get:
+      operationId: listRecurringEvents
+      tags: [events]
+      summary: "A page of the recurring events, by name"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Limit'}
+        - {$ref: '#/components/parameters/Cursor'}
+      responses:
+        '200':
+          description: "The page"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEventPage'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events/{id}:
+    get:
+      operationId: getRecurringEvent
+      tags: [events]
+      summary: "One recurring event; its id is its name"
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+      responses:
+        '200':
+          description: "The recurring event"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEvent'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events/{id}/pause:
+    post:
+      operationId: pauseRecurringEvent
+      tags: [events]
+      summary: "Stop its occurrences"
+      x-permission: outbox:event:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The recurring event afterwards"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEvent'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events/{id}/resume:
+    post:
+      operationId: resumeRecurringEvent
+      tags: [events]
+      summary: "Continue with its next time from now on"
+      x-permission: outbox:event:replay
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The recurring event afterwards"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEvent'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events/{id}/run:
+    post:
+      operationId: runRecurringEvent
+      tags: [events]
+      summary: "Make an extra event now"
+      x-permission: outbox:event:replay
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The recurring event afterwards"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEvent'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
+        '404': {$ref: '#/components/responses/Problem'}
+        '409': {$ref: '#/components/responses/Problem'}
+        '413': {$ref: '#/components/responses/Problem'}
+        '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/recurring-events/{id}/remove:
+    post:
+      operationId: removeRecurringEvent
+      tags: [events]
+      summary: "Delete it; 409 while a running process declares it"
+      x-permission: outbox:event:skip
+      parameters:
+        - {$ref: '#/components/parameters/Id'}
+        - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
+      requestBody:
+        required: false
+        content: {application/json: {schema: {$ref: '#/components/schemas/Action'}}}
+      responses:
+        '200':
+          description: "The recurring event afterwards"
+          content: {application/json: {schema: {$ref: '#/components/schemas/RecurringEvent'}}}
         '401': {$ref: '#/components/responses/Problem'}
         '403': {$ref: '#/components/responses/Problem'}
         '422': {$ref: '#/components/responses/Problem'}
@@ -2590,6 +2740,8 @@ components:
     DeliveryFrom: {name: from, in: query, description: 'started at this time or later', schema: {type: string, format: date-time}}
     DeliveryTo: {name: to, in: query, description: 'started before this time', schema: {type: string, format: date-time}}
     Id: {name: id, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 128}}
+    WaitSubscriber: {name: subscriber, in: query, description: 'of a published event; default: all that had subscribed when it entered the log', schema: {type: string, minLength: 1, maxLength: 64}}
+    WaitSeconds: {name: seconds, in: query, description: "how long to wait at most; the server's request timeout also applies", schema: {type: integer, minimum: 1, maximum: 25, default: 5}}
     ScheduledId: {name: id, in: query, description: of one event, schema: {type: string, minLength: 1, maxLength: 128}}
     Seq: {name: seq, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}}
     Name: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9_-]+$'}}
@@ -2790,6 +2942,52 @@ components:
         nextCursor: {type: string, description: 'absent: the last page'}
         freshness: {$ref: '#/components/schemas/Freshness'}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
+    WaitState:
+      type: string
+      description: 'waiting, exhausted, skipped, handled, taps-only or no-subscriber. An event is in the first of these that any of its consumers is in'
+    WaitResult:
+      type: object
+      required: [id, state, consumers]
+      properties:
+        id: {type: string}
+        state: {$ref: '#/components/schemas/WaitState'}
+        consumers: {type: array, items: {$ref: '#/components/schemas/ConsumerResult'}}
+    ConsumerResult:
+      type: object
+      required: [consumer, state]
+      properties:
+        consumer: {type: string}
+        state: {$ref: '#/components/schemas/WaitState'}
+        eventId: {type: string, description: "the event, or the subscriber's copy of it"}
+        errorCode: {type: string, description: of the last attempt}
+    RecurringEvent:
+      type: object
+      required: [id, schedule, missed, skipUnsettled, eventType, aggregateType, aggregateId, declaredBy, paused]
+      properties:
+        id: {type: string, description: its name}
+        schedule: {type: string, description: 'a cron expression with its zone, or an interval: 0 3 * * * Europe/Berlin, every 1h0m0s'}
+        missed: {type: string, description: 'the events after an outage: one, all or none'}
+        skipUnsettled: {type: boolean}
+        consumer: {type: string, description: 'absent: the event is published'}
+        eventType: {type: string}
+        aggregateType: {type: string}
+        aggregateId: {type: string}
+        declaredBy: {type: string, description: 'code, sql, or nobody if no process has declared it for 3 minutes'}
+        declaredAt: {type: string, format: date-time, description: when a process last declared it}
+        paused: {type: boolean}
+        nextAt: {type: string, format: date-time, description: absent while it is paused or wrong}
+        lastAt: {type: string, format: date-time}
+        lastEventId: {type: string}
+        skipped: {type: integer, description: occurrences since the last event}
+        trouble: {type: string, description: 'wrong, late, skipping, undeclared or contested'}
+        problem: {type: string, description: the trouble in a sentence}
+        advice: {type: string}
+    RecurringEventPage:
+      type: object
+      required: [items]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/RecurringEvent'}}
+        nextCursor: {type: string, description: 'absent: the last page'}
     PublishedEvent:
       type: object
       required: [id, eventType, aggregateType, aggregateId, createdAt, subscriberCount, states, subscribers]

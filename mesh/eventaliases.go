@@ -27,6 +27,9 @@ const (
 // Backoff is the delay between attempts: exponential with full jitter. See [event.Backoff].
 type Backoff = event.Backoff
 
+// Debounce merges a burst of events into one. See [event.Debounce].
+type Debounce = event.Debounce
+
 // FieldError says which field of an event or a setting cannot be accepted, and why. See [event.FieldError].
 type FieldError = event.FieldError
 

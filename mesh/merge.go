@@ -16,12 +16,15 @@ import (
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
 func merge(subs []Subscription) ([]*consume.Subscription, error) {
-	var errs []error
+	errs := []error{checkTasks(subs)}
 	var models []*readModel
 	byName := map[string]*merged{}
 	owner := map[string]string{}
 	for _, s := range subs {
 		errs = append(errs, s.errs...)
+		if s.task != nil {
+			continue
+		}
 		if s.readModel != nil {
 			models = append(models, s.readModel)
 			continue

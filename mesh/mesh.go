@@ -189,7 +189,7 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return err
 	}
 	addShapes(subs, m.subs)
-	return m.pool.Run(ctx, subs, m.startup.Started)
+	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
 }
 
 // WaitStarted waits until [Mesh.Run] has started every subscription. From then on each has its durable and is

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
@@ -54,6 +56,12 @@ func (private) InDatabase(s Subscription, db sibling.Database) Subscription {
 func (private) ReadModel(consumer string, model consume.ReadModel) Subscription {
 	return Subscription{Name: consumer, readModel: &readModel{consumer, model}}
 }
+
+func (private) Task(claims []string, run func(context.Context, *zerolog.Logger, func()) error) Subscription {
+	return Subscription{task: &task{claims, run}}
+}
+
+func (private) IsTask(s Subscription) bool { return s.task != nil }
 
 func (private) Within(s Subscription, b *sibling.Budget) Subscription {
 	s.budget = b

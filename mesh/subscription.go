@@ -74,6 +74,7 @@ type Subscription struct {
 	databases map[consume.Route]sibling.Database // databases of the handlers made with outbox.Handle
 	topics    map[consume.Route]consume.From     // where each subscriber starts in its topic
 	readModel *readModel                         // set instead of routes by outbox.OnReset
+	task      *task                              // set instead of routes by outbox.Client.Recur
 
 	reads      reflect.Type // the type of the handler's payload; nil if it is raw
 	takesBatch bool

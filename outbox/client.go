@@ -24,6 +24,7 @@ type Client[Tx any] struct {
 	begin  func(context.Context) (inbox.Transaction[Tx], error) // nil without a database
 	pool   any                                                  // the database as the user gave it; nil for an ORM
 	turn   chan struct{}                                        // the semaphore of a single connection; nil for a pool
+	self   *byte                                                // tells the client and its copies from others
 }
 
 // New returns a client for pgx. db is a pool or a wrapper of one. It may be nil if the client only writes in the
@@ -33,7 +34,7 @@ type Client[Tx any] struct {
 // and a warning is logged. Nothing else may use that connection meanwhile. Once it breaks, as it does when a statement
 // times out, every attempt fails.
 func New(db Beginner) Client[pgx.Tx] {
-	c := Client[pgx.Tx]{schema: DefaultSchema, open: openPgx, pool: db}
+	c := Client[pgx.Tx]{schema: DefaultSchema, open: openPgx, pool: db, self: new(byte)}
 	if isNil(db) {
 		return c
 	}
@@ -74,7 +75,7 @@ func NewSQL(db *sql.DB) Client[*sql.Tx] {
 // The client commits and rolls back with the methods of the SQLTx, so the hooks of ent and bun run. It sets savepoints
 // in SQL. docs/stack.md has the lines for other libraries. begin may be nil, like the db of [New].
 func NewORM[Tx any](begin func(context.Context) (Tx, error), sqlTx func(Tx) SQLTx) Client[Tx] {
-	c := Client[Tx]{schema: DefaultSchema}
+	c := Client[Tx]{schema: DefaultSchema, self: new(byte)}
 	if sqlTx == nil {
 		return c
 	}

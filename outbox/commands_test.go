@@ -2,7 +2,6 @@ package outbox_test
 
 import (
 	"maps"
-	"slices"
 	"testing"
 	"time"
 
@@ -170,13 +169,13 @@ func TestCommandsComeBackWhenTheStoreIsLostBeforeTheirBucketIsKnown(t *testing.T
 	var bridge sink
 	env.Handle(bridge.on("jetmesh-commands"))
 	commandsOf(t, env, time.Hour, 1)
-	exec(t, env, `update mesh.meta set stream_created = now() - interval '1 day'`)
+	exec(t, env, `update mesh.meta set home = mesh.home(), stream_created = now() - interval '1 day'`)
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the command", func() bool { return bridge.count() == 1 })
 }
 
 // The bridge's report is lost with the store, and its success reaches the new one.
-func TestCommandIsKeptWhenOnlyTheBridgesSuccessOutlivesTheStore(t *testing.T) {
+func TestCommandComesBackWhenOnlyTheBridgesSuccessOutlivesTheStore(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
@@ -194,8 +193,8 @@ func TestCommandIsKeptWhenOnlyTheBridgesSuccessOutlivesTheStore(t *testing.T) {
 	if _, err := relayJetStream(t, env.NC).PublishMsg(&nats.Msg{Subject: subject, Header: nats.Header{sibling.InboxHeader: {sibling.NoInbox}}, Data: data}); err != nil {
 		t.Fatal(err)
 	}
-	env.AwaitCount(outbox.StatusDispatched, 2)
-	if open := scan[[]string](t, env, `select array(select consumer from mesh.outbox where not command_ended)`); !slices.Equal(open, []string{"jetmesh-commands"}) {
-		t.Errorf("the rows of %v wait for a command's end", open)
+	env.AwaitStatus(written[1].Row.ID, outbox.StatusDispatched)
+	if row, _ := env.Row(written[0].Row.ID); row.Status != outbox.StatusPending || row.Generation != 1 {
+		t.Errorf("the command's row is %s in generation %d, want it replayed", row.Status, row.Generation)
 	}
 }

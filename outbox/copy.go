@@ -71,7 +71,7 @@ type Detached struct{ Events, Commands, Sagas int64 }
 var ErrRelayWorks = errors.New("outbox: a relay works in this database, so it may be the original: check the URL; if it is the clone, stop its relay and try again in 5 s")
 
 // Detach makes a clone independent of its original, in one transaction. It also works on a physical clone. It skips
-// unsettled events and ends compensation commands. It deletes scheduled events, the log of published events and its
+// unsettled events and ends compensation commands. It deletes scheduled and recurring events, the log of published events and its
 // subscribers, unfinished sagas, all flows, and the backup of tokens, rules and endpoints. The outbox gets a new
 // source id, and unowned events are never handed over to an owner. Never call it on the original.
 func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, err error) {
@@ -96,6 +96,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		done.Events = run(`update {{schema}}.outbox set ` + setSkipped + ` where ` + whereUnsettled)
 		done.Events += run(`delete from {{schema}}.scheduled`)
 		done.Events += run(`delete from {{schema}}.topic_scheduled`)
+		run(`delete from {{schema}}.recurring`)
 		run(`delete from {{schema}}.topic_event`) // a new subscriber must not get the original's events
 		run(`delete from {{schema}}.topic_subscriber`)
 		run(`update {{schema}}.topic set published = 0, last_position = 0, last_at = null, purged = 0, purged_until = null`)

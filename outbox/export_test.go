@@ -98,3 +98,5 @@ func AddMigrations(t *testing.T, files map[string]string) (undo func()) {
 	t.Cleanup(undo)
 	return undo
 }
+
+const AwakeFor = awakeFor

@@ -19,15 +19,15 @@ type insertTarget struct {
 	table               string
 	notice              string // NOTIFY payload that tells the relay which table has new events
 	rows, scheduledRows string // SQL for the target's events and scheduled events, with the outbox's columns
-	// The target's versions of the statements insertOne, insert and insertScheduled.
-	one, many, scheduled string
+	// The target's versions of the statements insertOne, insert, insertScheduled and debounceOne.
+	one, many, scheduled, debounced string
 	// delivered returns the largest form in which a handler can receive the event. Validation checks that form.
 	delivered func(*mesh.Event) (*mesh.Event, error)
 }
 
 var outboxTarget = &insertTarget{
 	table: "outbox", rows: "{{schema}}.outbox", scheduledRows: scheduledRows,
-	one: insertOne, many: insert, scheduled: insertScheduled,
+	one: insertOne, many: insert, scheduled: insertScheduled, debounced: debounceOne,
 	delivered: func(e *mesh.Event) (*mesh.Event, error) {
 		if e.Consumer == "" && e.Type != "" {
 			return e, errors.Join(e.Validate(), errors.New("an event without a consumer is for Publish; to write it, use the topic's For(consumer).New"))
@@ -46,7 +46,7 @@ on conflict do nothing
 returning ` + insertedColumns
 
 // insertedColumns are returned for each new event. The id and the time come as text, which pgx scans into strings
-// fastest. The last is true if the insert has left a sleeping relay for [InTx] to wake.
+// fastest. The last is true if an insert of the transaction has left a sleeping relay for [InTx] to wake.
 const insertedColumns = `id::text, seq, encode(timestamptz_send(created_at), 'hex'), (current_setting('jetmesh.wake', true) = 'on') is true`
 
 // fromStateIfSizeFits yields one row if the largest event, of size $1, fits. It also assigns the transaction id before
@@ -122,6 +122,9 @@ func (s Schema) write(ctx context.Context, d driver, in *writeInput, notify bool
 // writeNew inserts the new events, and reads the rows of those that already exist.
 func (s Schema) writeNew(ctx context.Context, d driver, in *writeInput, notify bool) (_ []Written, err error) {
 	defer func() { in.endSpans(err) }()
+	if in.debounces != nil {
+		return s.writeDebounced(ctx, d, in, notify)
+	}
 	written, err := s.insert(ctx, d, in, notify)
 	if err != nil {
 		return nil, err

@@ -42,7 +42,7 @@ var topicLogTarget = &insertTarget{
 	table: "topic_event", notice: store.PublishedNotice, rows: publishedRows, scheduledRows: scheduledPublishedRows,
 	// The extra condition lets Postgres infer the type of the consumer parameter, which the log does not use.
 	one:  strings.Replace(rewriteForTopicLog(insertOne), "{{wake}}", "and $3::text = '' {{wake}}", 1),
-	many: rewriteForTopicLog(insert), scheduled: rewriteForTopicLog(insertScheduled),
+	many: rewriteForTopicLog(insert), scheduled: rewriteForTopicLog(insertScheduled), debounced: debounceOnePublished,
 	delivered: subscribers.LargestCopy,
 }
 

@@ -22,7 +22,7 @@ type wakeUp struct {
 	schema Schema
 	notice string
 	asleep bool      // as the latest insert has found the relay
-	seen   time.Time // when it did
+	seen   time.Time // when that insert began
 }
 
 type wakeUps []wakeUp
@@ -33,11 +33,10 @@ func (list *wakeUps) add(w wakeUp) {
 		*list = append(*list, w)
 		return
 	}
-	w.asleep = w.asleep || (*list)[i].asleep // an insert of duplicates tells nothing
 	(*list)[i] = w
 }
 
-// statements returns the SQL that wakes the relays. Under load they are awake, and it is empty.
+// statements returns the SQL that wakes the relays. It is empty if each was seen awake just now, as under load.
 func (list wakeUps) statements() (statements []string) {
 	for _, w := range list {
 		switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -20,6 +21,8 @@ type Written struct {
 	Existed bool
 	// Differs reports that the existing event has a different payload, content type, consumer, type or aggregate.
 	Differs bool
+	// Replaced reports that a debounced event has replaced the one that waited under its key. Row has that event's id.
+	Replaced bool
 }
 
 // Write adds events to the outbox in the caller's transaction, each for its consumer. They are delivered if, and only
@@ -36,7 +39,7 @@ type Written struct {
 // long as its row exists. A settled row is purged after [RelayConfig].Retention, and its key then makes a new event.
 //
 // An event with a NotBefore waits outside the outbox until that time; see [ListScheduled], [Client.Reschedule] and
-// [Client.Cancel].
+// [Client.Cancel]. So does an event with a [mesh.Debounce], which takes a round trip of its own.
 //
 // An event without a trace id gets the context's, or else a new one that the transaction's events share. With a
 // handler's context, the event records the handled event as its cause; see [mesh.Event.Trace].
@@ -65,9 +68,10 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 		return nil, err
 	}
 	owned, quiet := conn.identity.(*ownedTx) // InTx wakes the relay after the commit, so do not notify here
+	began := time.Now()
 	written, err := c.schema.write(ctx, conn.driver, in, !quiet)
-	if quiet {
-		owned.wakeUps.add(wakeUp{c.schema, to.notice, in.relayAsleep, time.Now()})
+	if quiet && slices.ContainsFunc(written, func(w Written) bool { return !w.Existed && w.Row.Status == StatusPending }) {
+		owned.wakeUps.add(wakeUp{c.schema, to.notice, in.relayAsleep, began})
 	}
 	return written, err
 }

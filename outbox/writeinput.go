@@ -19,11 +19,12 @@ import (
 type writeInput struct {
 	to        *insertTarget
 	events    []mesh.Event
-	headers   []string         // each event's value for column headers
-	largest   int              // the max_payload that the largest event needs
-	indexByID map[string]int   // index into events; nil for a single event
-	spans     []trace.Span     // the events' spans; empty without tracing
-	shared    *lineage.TxTrace // nil until an event needs it
+	headers   []string              // each event's value for column headers
+	largest   int                   // the max_payload that the largest event needs
+	indexByID map[string]int        // index into events; nil for a single event
+	spans     []trace.Span          // the events' spans; empty without tracing
+	debounces map[int]mesh.Debounce // by index into events
+	shared    *lineage.TxTrace      // nil until an event needs it
 
 	relayAsleep bool // the insert has found the relay asleep, and has not woken it
 }
@@ -43,6 +44,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 	var errs []error
 	for i := range events {
 		e := &in.events[i]
+		in.takeDebounce(i)
 		if e.ID == "" {
 			id, err := uuid.NewV7()
 			if err != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -135,6 +136,7 @@ func TestInTxSucceedsWhileItsWakeUpIsBlocked(t *testing.T) {
 		meshtest.Await(t, "the migration to wait", func() bool {
 			return scan[bool](t, env, `select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')`)
 		})
+		time.Sleep(outbox.AwakeFor) // from then on the wake-up reads meta again
 		return err
 	})
 	if err := errors.Join(err, <-locked); err != nil || scan[int](t, env, `select count(*) from mesh.outbox`) != 1 {

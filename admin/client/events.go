@@ -102,3 +102,9 @@ func (c *Client) PreviewDispatchEvents(ctx context.Context, b EventBatch) (Batch
 	b.DryRun = true
 	return preview(ctx, c, b, eventsPath, "dispatch-batch")
 }
+
+// WaitForEvent waits until an event is handled, exhausted or skipped. After some seconds it returns the state "waiting":
+// call it again.
+func (c *Client) WaitForEvent(ctx context.Context, id string, p ...WaitForEventParams) (WaitResult, error) {
+	return get[WaitResult](ctx, c, p, "events", id, "wait")
+}

@@ -1481,6 +1481,20 @@ type CommandSummary struct {
 	} `json:"groups"`
 }
 
+// ConsumerResult defines model for ConsumerResult.
+type ConsumerResult struct {
+	Consumer string `json:"consumer"`
+
+	// ErrorCode of the last attempt
+	ErrorCode string `json:"errorCode,omitempty,omitzero"`
+
+	// EventId the event, or the subscriber's copy of it
+	EventId string `json:"eventId,omitempty,omitzero"`
+
+	// State waiting, exhausted, skipped, handled, taps-only or no-subscriber. An event is in the first of these that any of its consumers is in
+	State WaitState `json:"state"`
+}
+
 // ContractCheck defines model for ContractCheck.
 type ContractCheck struct {
 	// ChangedReaders the file's readers that the mesh does not have
@@ -3077,6 +3091,56 @@ type RateList struct {
 	Items []Rate `json:"items"`
 }
 
+// RecurringEvent defines model for RecurringEvent.
+type RecurringEvent struct {
+	Advice        string `json:"advice,omitempty,omitzero"`
+	AggregateId   string `json:"aggregateId"`
+	AggregateType string `json:"aggregateType"`
+
+	// Consumer absent: the event is published
+	Consumer string `json:"consumer,omitempty,omitzero"`
+
+	// DeclaredAt when a process last declared it
+	DeclaredAt time.Time `json:"declaredAt,omitempty,omitzero"`
+
+	// DeclaredBy code, sql, or nobody if no process has declared it for 3 minutes
+	DeclaredBy string `json:"declaredBy"`
+	EventType  string `json:"eventType"`
+
+	// Id its name
+	Id          string    `json:"id"`
+	LastAt      time.Time `json:"lastAt,omitempty,omitzero"`
+	LastEventId string    `json:"lastEventId,omitempty,omitzero"`
+
+	// Missed the events after an outage: one, all or none
+	Missed string `json:"missed"`
+
+	// NextAt absent while it is paused or wrong
+	NextAt time.Time `json:"nextAt,omitempty,omitzero"`
+	Paused bool      `json:"paused"`
+
+	// Problem the trouble in a sentence
+	Problem string `json:"problem,omitempty,omitzero"`
+
+	// Schedule a cron expression with its zone, or an interval: 0 3 * * * Europe/Berlin, every 1h0m0s
+	Schedule      string `json:"schedule"`
+	SkipUnsettled bool   `json:"skipUnsettled"`
+
+	// Skipped occurrences since the last event
+	Skipped int `json:"skipped,omitempty,omitzero"`
+
+	// Trouble wrong, late, skipping, undeclared or contested
+	Trouble string `json:"trouble,omitempty,omitzero"`
+}
+
+// RecurringEventPage defines model for RecurringEventPage.
+type RecurringEventPage struct {
+	Items []RecurringEvent `json:"items"`
+
+	// NextCursor absent: the last page
+	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+}
+
 // Refusal defines model for Refusal.
 type Refusal struct {
 	Code   string `json:"code"`
@@ -3753,6 +3817,18 @@ type UnknownReader struct {
 	Subscription string `json:"subscription"`
 }
 
+// WaitResult defines model for WaitResult.
+type WaitResult struct {
+	Consumers []ConsumerResult `json:"consumers"`
+	Id        string           `json:"id"`
+
+	// State waiting, exhausted, skipped, handled, taps-only or no-subscriber. An event is in the first of these that any of its consumers is in
+	State WaitState `json:"state"`
+}
+
+// WaitState waiting, exhausted, skipped, handled, taps-only or no-subscriber. An event is in the first of these that any of its consumers is in
+type WaitState = string
+
 // WebhookAttempt defines model for WebhookAttempt.
 type WebhookAttempt struct {
 	// Answer its beginning, without secrets
@@ -4265,6 +4341,12 @@ type TraceKey = string
 // Variants defines model for Variants.
 type Variants = []string
 
+// WaitSeconds defines model for WaitSeconds.
+type WaitSeconds = int
+
+// WaitSubscriber defines model for WaitSubscriber.
+type WaitSubscriber = string
+
 // WithPayloads defines model for WithPayloads.
 type WithPayloads = bool
 
@@ -4697,6 +4779,15 @@ type SkipEventParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// WaitForEventParams defines parameters for WaitForEvent.
+type WaitForEventParams struct {
+	// Subscriber of a published event; default: all that had subscribed when it entered the log
+	Subscriber WaitSubscriber `form:"subscriber,omitempty" json:"subscriber,omitempty,omitzero"`
+
+	// Seconds how long to wait at most; the server's request timeout also applies
+	Seconds WaitSeconds `form:"seconds,omitempty" json:"seconds,omitempty,omitzero"`
+}
+
 // ListFailureGroupsParams defines parameters for ListFailureGroups.
 type ListFailureGroupsParams struct {
 	Consumer      Consumer      `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
@@ -4877,6 +4968,38 @@ type ListRatesParams struct {
 	// Minutes how many of the last ones
 	Minutes      Minutes          `form:"minutes,omitempty" json:"minutes,omitempty,omitzero"`
 	Subscription SubscriptionName `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
+}
+
+// ListRecurringEventsParams defines parameters for ListRecurringEvents.
+type ListRecurringEventsParams struct {
+	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
+
+	// Cursor nextCursor of the page before
+	Cursor Cursor `form:"cursor,omitempty" json:"cursor,omitempty,omitzero"`
+}
+
+// PauseRecurringEventParams defines parameters for PauseRecurringEvent.
+type PauseRecurringEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// RemoveRecurringEventParams defines parameters for RemoveRecurringEvent.
+type RemoveRecurringEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// ResumeRecurringEventParams defines parameters for ResumeRecurringEvent.
+type ResumeRecurringEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
+}
+
+// RunRecurringEventParams defines parameters for RunRecurringEvent.
+type RunRecurringEventParams struct {
+	// IdempotencyKey A repeated request with the same key gets the first one's answer. Quotes around it are no part of it
+	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
 // ListSagasParams defines parameters for ListSagas.
@@ -5222,6 +5345,18 @@ type TestNotificationRuleJSONRequestBody = Action
 
 // RetireOutboxJSONRequestBody defines body for RetireOutbox for application/json ContentType.
 type RetireOutboxJSONRequestBody = Action
+
+// PauseRecurringEventJSONRequestBody defines body for PauseRecurringEvent for application/json ContentType.
+type PauseRecurringEventJSONRequestBody = Action
+
+// RemoveRecurringEventJSONRequestBody defines body for RemoveRecurringEvent for application/json ContentType.
+type RemoveRecurringEventJSONRequestBody = Action
+
+// ResumeRecurringEventJSONRequestBody defines body for ResumeRecurringEvent for application/json ContentType.
+type ResumeRecurringEventJSONRequestBody = Action
+
+// RunRecurringEventJSONRequestBody defines body for RunRecurringEvent for application/json ContentType.
+type RunRecurringEventJSONRequestBody = Action
 
 // ReplaySagaJSONRequestBody defines body for ReplaySaga for application/json ContentType.
 type ReplaySagaJSONRequestBody = Action

@@ -95,6 +95,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		dead = w[1].Row.ID
 		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 1d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
 		o.expect(exitOK, "", "", `events enqueue --consumer mail --type t --not-before 2d --aggregate-type customer --aggregate-id `+id+` --payload "private-`+id+`"`)
+		must(o.Pool.Exec(ctx, `select mesh.recur('remind-' || $1, 'mail', 'remind', 'customer', $1, '"private-' || $1 || '"', cron => '0 0 29 2 *')`, id))
 		must(o.Pool.Exec(ctx, `delete from mesh.scheduled where aggregate_id = $1 and not_before > now() + interval '36 hours'`, id)) // its stored answer stays
 		o.expect(exitOK, "", "", "subs resume mail --reason private-"+id)
 		must(o.Pool.Exec(ctx, `insert into mesh.saga_step (saga_id, seq, code, state, request) values (gen_random_uuid(), 1, 'c', 'EXECUTED', $1)`, string(w[0].Row.Payload)))

@@ -26,7 +26,7 @@ func Page(console string, filter url.Values, path ...string) string {
 var pageByAPIList = map[string]string{
 	"events": "events", "failure-groups": "failures", "compensation-commands": "commands", "sagas": "sagas", "subscriptions": "subscriptions", "webhook-endpoints": "webhooks",
 	"dead-letters": "dead-letters", "jobs": "jobs", "audit": "audit", "notification-rules": "notifications", "trace": "find", "overview": "", "relays": "",
-	"scheduled-events": "scheduled", "flows": "flows",
+	"scheduled-events": "scheduled", "recurring-events": "scheduled", "flows": "flows",
 }
 
 // ForAPIRequest returns the URL of the console page that shows the result of an admin API GET request, or "" if there
@@ -54,6 +54,11 @@ func ForAPIRequest(console string, asked *url.URL) string {
 	switch {
 	case page == "":
 		return Page(console, chosen)
+	case list == "recurring-events":
+		if chosen.Set("tab", "recurring"); one {
+			return Page(console, chosen, page, id)
+		}
+		return Page(console, chosen, page)
 	case page == "find":
 		return Page(console, url.Values{"id": {id}}, page)
 	case page == "notifications": // one page shows all rules

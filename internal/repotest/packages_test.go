@@ -71,6 +71,7 @@ var packages = []string{
 	"internal/above/hookqueue",
 	"internal/above/flows/flowstate",
 	"internal/above/upkeep",
+	"internal/above/recurring",
 
 	// The outbox
 	"outbox/internal/store",
@@ -79,6 +80,7 @@ var packages = []string{
 	"outbox/internal/inbox",
 	"outbox/internal/traffic",
 	"outbox/internal/topiclog",
+	"outbox/internal/progress",
 	"outbox/internal/hold",
 	"outbox/internal/failover",
 	"outbox/internal/relay",

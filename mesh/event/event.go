@@ -73,6 +73,8 @@ type Event struct {
 	// NotBefore schedules the event: it enters the outbox within a second after this time, by the database's clock, and
 	// counts as written then. Years 1970 to 2199. Handlers do not see it.
 	NotBefore time.Time
+	// Debounce makes the event wait until its key has been quiet. Handlers do not see it.
+	Debounce Debounce `json:"-"`
 
 	// The mesh sets the following fields; writers do not. Source identifies the event's outbox. Generation counts how
 	// often an operator replayed, skipped or marked the event. Failures is the row's retryCount at publication, and

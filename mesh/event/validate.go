@@ -49,6 +49,7 @@ func (e *Event) Validate() error {
 			add(fieldErrorf("notBefore", "is in the year %d, outside 1970 to 2199", year))
 		}
 	}
+	add(e.checkDebounce())
 	add(e.checkTraceContext())
 	add(checkHeaders(e.Headers))
 	if e.PayloadErr != nil {

@@ -3,16 +3,22 @@ package outboxtest
 import (
 	"context"
 	"time"
+
+	"jetmesh/internal/above/meshaccess"
 )
 
 // advanceScheduled moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.
 const (
-	setEarlierNotBefore = `set not_before = greatest(not_before - $1::bigint * interval '1 microsecond', 'epoch')`
-	advanceScheduled    = `with written as (update {{schema}}.scheduled ` + setEarlierNotBefore + `) update {{schema}}.topic_scheduled ` + setEarlierNotBefore
+	advance             = `$1::bigint * interval '1 microsecond'`
+	setEarlierNotBefore = `set not_before = greatest(not_before - ` + advance + `, 'epoch'), debounce_until = debounce_until - ` + advance
+	advanceScheduled    = `with written as (update {{schema}}.scheduled ` + setEarlierNotBefore + `),
+		recurring as (update {{schema}}.recurring set ahead = ahead + ` + advance + `, check_at = check_at - ` + advance + `)
+		update {{schema}}.topic_scheduled ` + setEarlierNotBefore
 )
 
 // Advance brings every scheduled event d closer to its time, so those that are scheduled within d become due, in their
-// order. Calls add up. Call [Env.Settle] to have the events handled.
+// order. That includes debounced events, and the occurrences of recurring ones; with SkipUnsettled, only the first. Calls
+// add up. Call [Env.Settle] to have the events handled.
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times.
 func (e *Env) Advance(d time.Duration) {
@@ -20,6 +26,7 @@ func (e *Env) Advance(d time.Duration) {
 	if d < 0 {
 		e.tb.Fatalf("outboxtest: Advance(%s): the duration must not be negative", d)
 	}
+	e.start(meshaccess.Private.IsTask) // declares the recurring events
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
 	_, err := e.Pool.Exec(ctx, e.Schema.SQL(advanceScheduled), d.Microseconds())

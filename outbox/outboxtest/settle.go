@@ -3,6 +3,7 @@ package outboxtest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/mesh"
@@ -17,7 +18,7 @@ import (
 // After Env.Timeout it fails the test and lists the events.
 func (e *Env) Settle() {
 	e.tb.Helper()
-	e.startHandlers()
+	e.start(func(mesh.Subscription) bool { return true })
 	if !e.relaying { // start the relay after the handlers, or a tap would miss the first events
 		relay, err := outbox.NewRelay(e.Pool, e.newMesh(e.Mesh.Conn()), outbox.RelayConfig{Schema: e.Schema, PollInterval: 20 * time.Millisecond, Logger: e.Logger})
 		e.check("make a relay", err)
@@ -28,10 +29,11 @@ func (e *Env) Settle() {
 	e.logTaken()
 }
 
-func (e *Env) startHandlers() {
+// start runs the chosen subscriptions that are not running yet.
+func (e *Env) start(chosen func(mesh.Subscription) bool) {
 	e.tb.Helper()
-	subs := e.unstarted
-	if e.unstarted = nil; len(subs) == 0 {
+	subs := slices.DeleteFunc(slices.Clone(e.unstarted), func(s mesh.Subscription) bool { return !chosen(s) })
+	if e.unstarted = slices.DeleteFunc(e.unstarted, chosen); len(subs) == 0 {
 		return
 	}
 	m := e.newMesh(e.Mesh.Conn())
@@ -51,7 +53,7 @@ func (e *Env) startHandlers() {
 const countEvents = `
 select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
 		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
-	(select count(*) from ` + dueEvents + ` where not taken), ` + countUncopied + `
+	(select count(*) from ` + dueEvents + ` where not taken) + (select count(*) from {{schema}}.recurring where check_at <= now()), ` + countUncopied + `
 from {{schema}}.outbox`
 
 // unsettled describes the work that is still in progress, or returns "". It reads the table before and after the

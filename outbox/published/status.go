@@ -71,22 +71,13 @@ func (e *Event) Counts() (counts []Count) {
 	return counts
 }
 
-// selectStatuses finds a copy by its id, or else by its key: an event that was written with that key, for the same
-// consumer and type, counts as the copy. The copy of an earlier event with that key does not.
 const selectStatuses = `
 select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
 	coalesce(o.id::text, ''),
 	case when o.status = 'pending' and o.tracked_status = 'held' then 'held' else coalesce(o.status, '') end,
 	coalesce(o.unowned, false), coalesce(o.retry_count, 0), o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''), o.updated_at
-from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join lateral (
-	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
-	union all
-	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key) e,
-	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + topiclog.CopyKey + ` offset 0) o
-	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + topiclog.IsCopyOfAnother + `
-	limit 1
-) o on true
+from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join ` + topiclog.CopyOf + ` o on true
 where e.id = any($1::uuid[]) and (not s.removed or o.id is not null)`
 
 // addStatuses sets the events' Subscribers.

@@ -21,6 +21,11 @@ export function isOverdue(c: Cause): boolean {
   return c.code === 'events-waiting' && (c.errorCode?.startsWith('scheduled_') ?? false);
 }
 
+/** Recurring events that are late, wrong, or need a look otherwise. */
+export function isRecurring(c: Cause): boolean {
+  return c.code === 'events-waiting' && (c.errorCode?.startsWith('recurring_') ?? false);
+}
+
 /** Aggregates of an ordered subscription that wait behind a retrying event. */
 export function isBlocked(c: Cause): boolean {
   return c.errorCode === 'aggregate_blocked' && c.kind === 'subscription';
@@ -34,6 +39,7 @@ export function isHeld(c: Cause): boolean {
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
   if (c.flowId) return root + 'docs/runbook.md#stuck-flows';
+  if (isRecurring(c)) return root + 'docs/recurring.md#what-can-go-wrong';
   if (isHeld(c)) return root + 'docs/runbook.md#held-events';
   return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -15,6 +15,7 @@ import (
 // A namedRecord has the fields that can identify a record of any kind to a person.
 type namedRecord struct {
 	Name, EventType, CommandType, AggregateType, AggregateID string
+	ID, Schedule                                             string // a recurring event has a schedule, and its id is its name
 	Kind, Selection                                          string // set only if the record is a job
 	Total                                                    *int
 	Record, Endpoint                                         json.RawMessage
@@ -36,6 +37,8 @@ func TargetName(response []byte) string {
 		if r.Selection != "" {
 			name += " (" + r.Selection + ")"
 		}
+	case r.Schedule != "":
+		name = r.ID
 	case kind != "" && r.AggregateID != "":
 		name = kind + " of " + strings.TrimSpace(r.AggregateType+" "+r.AggregateID)
 	case kind != "":

@@ -27,7 +27,7 @@ type wanted struct {
 }
 
 // selectWaiting finds the payloads of an outbox that its readers will get: unsettled rows, which are above the relay's
-// watermark or tracked; rows that only taps have had; scheduled and kept events; and those of the log that are not copied yet.
+// watermark or tracked; rows that only taps have had; scheduled, recurring and kept events; and those of the log that are not copied yet.
 // A tap has its published rows in NATS.
 const selectWaiting = `
 with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::boolean[]) with ordinality w (consumer, event_type, start, tap, n)),
@@ -53,6 +53,10 @@ select n, id, content_type, payload from (
 	union all
 	select w.n, e.id::text, e.content_type, e.payload from {{schema}}.scheduled e join w on w.consumer = e.consumer
 		and w.event_type = case e.event_type when '` + flowstate.TypeKept + `' then e.headers ->> '` + flowstate.HeaderKeptType + `' else e.event_type end
+	union all
+	select w.n, e.name, e.content_type, e.payload from {{schema}}.recurring e join w using (consumer, event_type)
+	union all
+	select s.n, e.name, e.content_type, e.payload from {{schema}}.recurring e join subscriber s using (event_type) where e.consumer = ''
 	union all
 	select s.n, e.id::text, e.content_type, e.payload from {{schema}}.topic_scheduled e join subscriber s using (event_type)
 	union all

@@ -102,16 +102,15 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return report, err
 	}
 	// Published events are erased first, because the relay copies them into the other tables and streams. So are
-	// flows, because they write requests.
-	inLog, logSteps, err := search(ctx, []place{{"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}, {"flows", x.flows}})
-	if err != nil {
-		return Report{}, err
-	}
+	// flows and recurring events, because they write more.
+	sources := []place{{"recurring events", x.recurring}, {"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}, {"flows", x.flows}}
 	byAggregate, byID := x.places()
-	others, steps, err := search(ctx, slices.Concat(byAggregate, byID))
+	places := slices.Concat(sources, byAggregate, byID)
+	found, allSteps, err := search(ctx, places)
 	if err != nil {
 		return Report{}, err
 	}
+	inLog, logSteps, others, steps := found[:len(sources)], allSteps[:len(sources)], found[len(sources):], allSteps[len(sources):]
 	report.Places = slices.Concat(others, inLog)
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
 	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), unerasableData...)
@@ -128,7 +127,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return Report{}, fmt.Errorf("admin: nothing was erased: %w", err)
 	}
 	entry.Outcome = audit.OutcomeOK
-	if err = erasePlaces(inLog, logSteps, 0, nil); err == nil {
+	if err = erasePlaces(inLog, logSteps, 0, stopRecurring(ctx, places, found, allSteps)); err == nil {
 		err = x.searchAgainIfCopied(ctx, others, steps)
 	}
 	// Places that are searched by id come next. Once a scheduled event or a message is deleted, a second run could no

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/above/doctor/overdue"
+	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -37,6 +38,7 @@ func (s *Handlers) relayCauses(_ context.Context, o *client.Overview, snap *snap
 // waiting for a webhook endpoint are left to webhookCauses.
 func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Causes = append(o.Causes, overdueCauses(snap.Overdue)...)
+	o.Causes = append(o.Causes, recurringCauses(snap.Recurring)...)
 	o.Causes = append(o.Causes, heldCauses(snap)...)
 	topicCauses(o, snap)
 	groups, _ := (&ops.Handlers{Deps: s.Deps, Snapshots: s.snapshots}).RecordGroups(ctx, mesh.RecordFilter{Status: mesh.RecordFailed}, snap.OwnSources)
@@ -283,4 +285,15 @@ func addLateQueues(o *client.Overview, snap *snapshot.Snapshot) {
 		}
 		o.Causes = append(o.Causes, c)
 	}
+}
+
+// recurringCauses returns a cause for each trouble of recurring events. Its code is that of [overdueCauses].
+func recurringCauses(groups []recurring.Group) (causes []client.Cause) {
+	for _, g := range groups {
+		what, _ := g.Explain()
+		causes = append(causes, client.Cause{Kind: "events", Code: client.EventsWaiting, NeedsPerson: true, Count: g.Count,
+			Text: "The " + g.Text() + ".", ErrorCode: "recurring_" + g.Trouble, Error: what,
+			Consumer: g.Consumer, EventType: g.EventType, SampleId: g.Name, Command: "recurring show " + g.Name})
+	}
+	return causes
 }

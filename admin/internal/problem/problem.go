@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -109,7 +110,7 @@ func Of(err error) *Problem {
 		return New(412, CodePrecondition, Message(err)+": read it again")
 	case errors.Is(err, ErrCursor):
 		return New(422, codeCursor, Message(err)+": start again without it").WithField("cursor", "was not returned by this list")
-	case errors.Is(err, ErrNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
+	case errors.Is(err, ErrNotFound), errors.Is(err, outbox.ErrNotFound), errors.Is(err, outbox.ErrNotScheduled), errors.Is(err, recurring.ErrNotFound), errors.Is(err, notify.ErrNotFound), errors.Is(err, endpoints.ErrNotFound), errors.Is(err, command.ErrNotFound), errors.Is(err, saga.ErrNotFound), errors.Is(err, mesh.ErrNoDeadLetter), errors.Is(err, mesh.ErrNoSubscription):
 		return New(404, CodeNotFound, Message(err))
 	case errors.Is(err, mesh.ErrConflict), errors.Is(err, command.ErrConflict), errors.Is(err, mesh.ErrInUse), errors.As(err, new(*mesh.ChangeError)):
 		return New(409, CodeConflict, Message(err))

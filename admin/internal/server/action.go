@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"slices"
 	"strings"
 
 	"github.com/gofiber/fiber/v2"
@@ -75,7 +76,7 @@ func (x *exchange) claimKey(ctx context.Context, key string) (earlier *idempoten
 // usesOutboxTables reports whether an operation acts on the tables of the server's outbox.
 func usesOutboxTables(op *spec.Operation) bool {
 	resource, _, _ := strings.Cut(strings.TrimPrefix(op.Path, "/api/v1/admin/outbox/"), "/")
-	return resource == "events" || resource == "scheduled-events" || resource == "sagas" || resource == "flows" || resource == "topics" || resource == "erasures" ||
+	return slices.Contains([]string{"events", "scheduled-events", "recurring-events", "sagas", "flows", "topics", "erasures"}, resource) ||
 		op.ID == "redeliverToWebhookEndpoint" || op.ID == "replayToWebhookEndpoint"
 }
 

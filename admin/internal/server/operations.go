@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
+	"jetmesh/internal/above/recurring"
 )
 
 // Handlers holds the handlers of all operations, by package.
@@ -171,6 +172,13 @@ func (h Handlers) operations() map[string]route {
 		"pushContracts":              routeTo(h.Contracts.PushContracts),
 		"removeContracts":            routeTo(h.Contracts.RemoveContracts),
 		"tryContracts":               routeTo(h.Contracts.TryContracts),
+		"waitForEvent":               routeTo(h.Ops.WaitForEvent),
+		"listRecurringEvents":        routeTo(h.Ops.ListRecurringEvents),
+		"getRecurringEvent":          routeTo(h.Ops.GetRecurringEvent),
+		"pauseRecurringEvent":        routeTo(h.Ops.ChangeRecurringEvent(recurring.Store.Pause)),
+		"resumeRecurringEvent":       routeTo(h.Ops.ChangeRecurringEvent(recurring.Store.Resume)),
+		"runRecurringEvent":          routeTo(h.Ops.ChangeRecurringEvent(recurring.Store.Run)),
+		"removeRecurringEvent":       routeTo(h.Ops.ChangeRecurringEvent(recurring.Store.Remove)),
 		"updateNotificationRule":     routeTo(h.Ops.UpdateNotificationRule),
 		"updateWebhookEndpoint":      routeTo(h.Webhooks.UpdateWebhookEndpoint),
 	})

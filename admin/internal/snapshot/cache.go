@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/above/doctor/topicwatch"
 	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -62,6 +63,7 @@ type Snapshot struct {
 	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
 	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
 	Overdue          []overdue.Group        // scheduled events that are past their time
+	Recurring        []recurring.Group      // recurring events in trouble
 	TopicLog         topicwatch.Log
 
 	Subscriptions []mesh.SubscriptionState
@@ -216,9 +218,7 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 		},
 		func(ctx context.Context) error { return c.readFailures(ctx, snap) },
 		func(ctx context.Context) error { return c.readHeld(ctx, snap) },
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.Overdue)(c.overdueEvents(ctx))
-		},
+		func(ctx context.Context) error { return c.readSchedules(ctx, snap) },
 		func(ctx context.Context) error { return storeOnSuccess(&snap.TopicLog)(c.readTopicLog(ctx)) },
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))

@@ -8,23 +8,28 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/above/doctor/overdue"
+	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/pg/readcommitted"
 )
 
 const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`
 
-// overdueEvents finds scheduled events that are past their time. If the database user may not read them, it returns
-// none instead of an error, because the rest of the snapshot does not need them.
-func (c *Cache) overdueEvents(ctx context.Context) (groups []overdue.Group, err error) {
-	err = pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, useIndexes); err != nil {
-			return err
+// readSchedules finds scheduled events that are past their time, and recurring ones in trouble. If the database user may
+// not read them, it finds none, because the rest of the snapshot does not need them.
+func (c *Cache) readSchedules(ctx context.Context, snap *Snapshot) error {
+	var late []overdue.Group
+	var troubled []recurring.Group
+	err := pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) (err error) {
+		if _, err = tx.Exec(ctx, useIndexes); err == nil {
+			late, err = overdue.Find(ctx, tx, c.deps.Schema)
 		}
-		groups, err = overdue.Find(ctx, tx, c.deps.Schema)
+		if err == nil {
+			troubled, err = recurring.Troubles(ctx, tx, c.deps.Schema)
+		}
 		return err
 	})
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
-		return nil, nil
+	if pg, ok := errors.AsType[*pgconn.PgError](err); err == nil || ok && pg.Code == "42501" { // insufficient_privilege
+		snap.Overdue, snap.Recurring, err = late, troubled, nil
 	}
-	return groups, err
+	return err
 }

@@ -119,7 +119,7 @@ func (d *Demo) Actions() int64 { return d.actions.Load() }
 // Handle runs the handlers of all events and commands until ctx ends.
 func (d *Demo) Handle(ctx context.Context) error {
 	quick := mesh.Backoff{Base: d.cfg.Beat, Cap: 4 * d.cfg.Beat}
-	for _, sub := range d.services() {
+	for _, sub := range append(d.services(), d.timetable()...) {
 		sub.Backoff = quick
 		d.cfg.Mesh.Handle(sub)
 	}

@@ -21,28 +21,9 @@ import (
 
 // clerks works through what customers left, some of each kind at a time.
 func (d *Demo) clerks(r *rand.Rand) func(context.Context) error {
-	round := 0
 	return func(ctx context.Context) error {
-		round++
-		errs := []error{d.afterSales(ctx, r), d.reviews(ctx), d.reports(ctx, r), d.latePayment(ctx, r)}
-		if round%8 == 0 {
-			errs = append(errs,
-				d.enqueue(ctx, "mall", "mall.order.release-expired-pending", mall.Release{}),
-				d.enqueue(ctx, "cashier-payment", "cashier.payment.compensate-pending-orders", cashier.Compensation{OlderThanMinutes: 1}))
-		}
-		return errors.Join(errs...)
+		return errors.Join(d.afterSales(ctx, r), d.reviews(ctx), d.reports(ctx, r), d.latePayment(ctx, r))
 	}
-}
-
-// enqueue writes a command as a timetable does: a repeat within the same second returns the same command.
-func (d *Demo) enqueue(ctx context.Context, consumer, commandType string, payload any) error {
-	body, err := json.Marshal(payload)
-	if err != nil {
-		return err
-	}
-	_, err = d.commands.Enqueue(ctx, command.Command{Consumer: consumer, Type: commandType, AggregateType: "timetable", AggregateID: commandType,
-		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxAttempts: 5})
-	return err
 }
 
 // each calls fn with what a query finds: an id and a status.
@@ -112,4 +93,15 @@ func (d *Demo) latePayment(ctx context.Context, r *rand.Rand) error {
 		return err
 	}
 	return d.payAndTell(ctx, late[0])
+}
+
+// enqueue writes a command. A repeat within the same second returns the same command.
+func (d *Demo) enqueue(ctx context.Context, consumer, commandType string, payload any) error {
+	body, err := json.Marshal(payload)
+	if err != nil {
+		return err
+	}
+	_, err = d.commands.Enqueue(ctx, command.Command{Consumer: consumer, Type: commandType, AggregateType: "timetable", AggregateID: commandType,
+		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxAttempts: 5})
+	return err
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/above/doctor/overdue"
+	"jetmesh/internal/above/recurring"
 )
 
 var overdueAdvice = map[string]string{
@@ -36,4 +37,17 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	}
 	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
 		level(Warning, "%s", strings.Join(advice, "; "))}, nil
+}}
+
+var checkRecurring = check{"outbox.recurring", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	var groups []recurring.Group
+	err = e.read(ctx, func(tx pgx.Tx) (err error) {
+		groups, err = recurring.Troubles(ctx, tx, e.Schema)
+		return err
+	})
+	for _, g := range groups {
+		_, advice := g.Explain()
+		findings = append(findings, ok("%s", g.Text()).fact("trouble", g.Trouble).fact("name", g.Name).fact("count", g.Count).level(Warning, "%s", advice))
+	}
+	return findings, err
 }}

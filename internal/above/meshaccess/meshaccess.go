@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
@@ -33,6 +35,9 @@ var Private = sibling.Mesh.(interface {
 	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
 	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
 	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
+	// Task returns a subscription without handlers, for work that Run does beside them. Two tasks cannot share a claim.
+	Task(claims []string, run func(ctx context.Context, log *zerolog.Logger, started func()) error) mesh.Subscription
+	IsTask(mesh.Subscription) bool
 	// Within makes s share a memory budget with other subscriptions.
 	Within(s mesh.Subscription, b *sibling.Budget) mesh.Subscription
 	// Until makes a tap ack, without handling them, the events published at or after t. The tap's queue delivers those.

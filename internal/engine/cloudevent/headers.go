@@ -59,6 +59,7 @@ type Event struct {
 	TraceID, TraceParent, TraceState  string
 	MaxAttempts, MaxRetries           int
 	Time, NotBefore                   time.Time
+	Debounce                          Debounce
 	Source                            string
 	Generation, Failures, LastAttempt int
 	Republished                       bool
@@ -126,4 +127,10 @@ func (e *Event) Each(fn func(key, value string)) {
 	for key, value := range e.Headers {
 		fn(key, value)
 	}
+}
+
+// Debounce is event.Debounce. It is not sent.
+type Debounce = struct {
+	Quiet, AtMost time.Duration
+	Key           string
 }

@@ -22,7 +22,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		o := d.outcome()
 		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
-		mayWait := d.ordered == nil && len(d.event.Payload) <= maxWaitingPayload
+		mayWait := d.ordered == nil && len(d.event.Payload) <= maxWaitingPayload && !d.r.fewAcksPending.Load() && d.r.sub.Budget == nil
 		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, mayWait: mayWait})
 		return
 	case handlers.Err() != nil:

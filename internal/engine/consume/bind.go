@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/jsx/natsconn"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -74,6 +75,7 @@ func (r *runner) bind(ctx context.Context) error {
 	defer cancel()
 	r.syncReadModels(syncing, false) // after a failure, events are postponed until a later sync
 	r.consumer = c
+	r.fewAcksPending.Store(c.CachedInfo().Config.MaxAckPending < natsconn.MaxAckPending)
 	r.streamCreated.Store(new(stream.CachedInfo().Created))
 	r.recall.Join(ctx, c.CachedInfo())
 	return nil

@@ -19,7 +19,7 @@ import (
 
 // Outcomes are stored in batches, limited by maxOutcomeBatch and max_payload. A batch waits outcomeWait for more
 // outcomes. As long as at least minOutcomesToKeepWaiting arrive in each such wait, it waits again, up to maxOutcomeWait
-// in all. Under steady load, a batch of plain successes always waits that long.
+// in all. Under steady load, a batch of plain successes waits that long unless it is full.
 const (
 	maxOutcomeBatch          = 500
 	outcomeWait              = 5 * time.Millisecond
@@ -122,7 +122,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 		return nil, false
 	}
 	gathered = map[batchKey]*batch{}
-	size, n, began := 0, 0, time.Now()
+	size, n, before, began := 0, 0, 0, time.Now()
 	pool.recentOutcomes *= math.Exp(-float64(began.Sub(pool.lastBatch)) / float64(steadyTime))
 	defer func() { pool.recentOutcomes, pool.lastBatch = pool.recentOutcomes+float64(n), began }()
 	wait := outcomeWait
@@ -133,7 +133,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	defer tick.Stop()
 	add := func(s settlement) {
 		if !s.mayWait && wait != outcomeWait {
-			wait = outcomeWait
+			wait, before = outcomeWait, n
 			tick.Reset(wait)
 		}
 		key := batchKey{s.source, s.inbox}
@@ -146,7 +146,6 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 		size, n = size+s.outcome.MaxSize(), n+1
 	}
 	add(first)
-	before := 0
 	for n < maxOutcomeBatch && size < room {
 		if len(pool.outcomes) > 0 { // cheaper than a select with a timer
 			add(<-pool.outcomes)

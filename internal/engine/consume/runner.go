@@ -55,7 +55,8 @@ type runner struct {
 	taken    atomic.Uint64   // messages received
 	stall    stallDetector   // detects a durable that stops delivering; used only by supervise
 
-	streamCreated atomic.Pointer[time.Time] // creation time of the stream in which the durable is bound
+	fewAcksPending atomic.Bool               // the server has lowered the durable's MaxAckPending, so late acks would slow it
+	streamCreated  atomic.Pointer[time.Time] // creation time of the stream in which the durable is bound
 
 	slots      slots
 	suspects   crashSuspects

@@ -12,20 +12,29 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// scheduleInterval is the pause between polls for due events. A poll reads the first entries of two indexes.
+// scheduleInterval is the pause between polls for due events. A poll reads the first entries of three indexes.
 const scheduleInterval = 500 * time.Millisecond
 
-// scheduleLoop moves due events into the outbox. It writes like any service, so it need not check the lease.
+// scheduleLoop moves due events into the outbox, and makes recurring ones. It writes like any service, so it need not check the lease.
 //
 // The queue is the scheduled events without a retry_at. An event whose idempotency key is in use is blocked: it leaves
 // the queue, so it keeps its time and delays no other event. Blocked events return in small batches: one batch per
 // scheduleInterval, or more while they succeed.
 func (s *session) scheduleLoop(ctx context.Context) error {
-	var nextRequeue time.Time
+	var nextRequeue, nextRecur time.Time
 	for {
 		pause := scheduleInterval
 		requeue := time.Now().After(nextRequeue)
-		switch m, err := s.moveDue(ctx, requeue); {
+		m, err := s.moveDue(ctx, requeue)
+		if m.recurring && time.Now().After(nextRecur) {
+			if n, err := s.recur(ctx); err != nil && ctx.Err() == nil {
+				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
+				nextRecur = time.Now().Add(2 * time.Second)
+			} else if n > 0 {
+				pause = time.Millisecond
+			}
+		}
+		switch {
 		case err != nil && ctx.Err() == nil:
 			s.logFault(zerolog.WarnLevel, err).Msg("scheduled events cannot be moved to the outbox, trying again")
 			pause = 2 * time.Second
@@ -44,10 +53,12 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	}
 }
 
-// selectAnyDue reports whether the queue has a due event, and whether a blocked event is due for another try.
+// selectAnyDue reports whether the queue has a due event, whether a blocked event is due for another try, and whether a
+// recurring event is due.
 const selectAnyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
 	exists (select from unnest(array['key', 'transaction']) reason
-		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now())`
+		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now()),
+	coalesce((select min(check_at) <= now() from {{schema}}.recurring), false)`
 
 // requeueBlocked returns up to 100 blocked events per reason to the queue. The limit is per reason so that many events
 // with taken keys cannot delay an event that only waited for a transaction.
@@ -131,12 +142,15 @@ select (select count(*) from deleted), (select count(*) from taken) + (select co
 from copied where blocked_by is distinct from 'key' and id in (select id from taken)`
 
 // A dueBatch counts the scheduled events that one batch moved to the outbox, and the ones it found blocked.
-type dueBatch struct{ moved, blocked int }
+type dueBatch struct {
+	moved, blocked int
+	recurring      bool // a recurring event is due
+}
 
 // moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked); err != nil {
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked, &m.recurring); err != nil {
 		return m, err
 	}
 	if requeue = requeue && blocked; !due && !requeue {
@@ -154,7 +168,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	batch.Queue(r.cfg.Schema.SQL(copyDueEvents))
 	batch.Queue(r.cfg.Schema.SQL(finishDueEvents)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
-		return dueBatch{}, err
+		return dueBatch{recurring: m.recurring}, err
 	}
 	if newlyTaken > 0 {
 		r.log.Warn().Int("events", newlyTaken).Str("event_id", example).Msg("scheduled events are blocked: other events have their keys")

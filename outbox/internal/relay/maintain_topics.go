@@ -64,7 +64,9 @@ func (t *topics) sampleIdle(ctx context.Context) {
 	}
 }
 
-func (t *topics) Fence(batch *pgx.Batch, lockTimeout time.Duration) { t.s.lease.fence(batch, lockTimeout) }
+func (t *topics) Fence(batch *pgx.Batch, lockTimeout time.Duration) {
+	t.s.lease.fence(batch, lockTimeout)
+}
 
 func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {
 	err := t.s.lease.commit(ctx, batch)

@@ -30,11 +30,13 @@ update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
 where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
 
-// assumeCommandsMade stands in for the bridge's reports, if NATS lost them with its store and then got the bridge's
-// successes. The events $1 may be of any consumer.
-const assumeCommandsMade = `
-update {{schema}}.outbox o set command_ended = false
-where o.id = any($1) and o.command_ended is null and (o.consumer = '` + store.CommandsConsumer + `') is true`
+// replayUnreported has the bridge store again the commands among the events $1 whose success has come without a report.
+// NATS has then lost the report, and probably the command.
+const replayUnreported = `
+update {{schema}}.outbox o set ` + setReplayed + `
+where o.id = any($1) and (o.consumer = '` + store.CommandsConsumer + `' and o.status = 'dispatched' and o.command_ended is null) is true`
+
+const setReplayed = `status = 'pending', tracked_status = '` + store.TrackReplay + `', generation = generation + 1, attempt = 0, updated_at = now(), settled_at = null`
 
 // commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
@@ -166,7 +168,7 @@ with looked as materialized (
 	where consumer between '` + store.CommandsConsumer + `' and '` + store.CommandsConsumer + `' and seq > $1 order by consumer, seq limit $2::int -- by the index outbox_consumer
 ),
 back as (
-	update {{schema}}.outbox o set status = 'pending', tracked_status = '` + store.TrackReplay + `', generation = generation + 1, attempt = 0, updated_at = now(), settled_at = null
+	update {{schema}}.outbox o set ` + setReplayed + `
 	where o.seq = any(array(select seq from looked where lost)) and o.status = 'dispatched' and o.command_ended is false
 	returning 1
 )

@@ -132,6 +132,18 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 			r.checkpoint.Unsure[consumer] = d.Delivered
 		}
 	}
+	for _, table := range []string{"scheduled", "topic_scheduled"} {
+		_, err := r.db.Exec(ctx, r.cfg.Schema.SQL(strings.ReplaceAll(releaseDebounced, "{{table}}", table)))
+		if err != nil && anydriver.SQLState(err) != "42501" {
+			return fmt.Errorf("release debounced events: %w", err)
+		}
+	}
+	// The outcome of an occurrence that was lost must find its row.
+	for due := 1; due > 0; {
+		if due, err = r.recur(ctx); err != nil && anydriver.SQLState(err) != "42501" { // without the grant it has never made one
+			return err
+		}
+	}
 	r.topics.log.Recover(ctx)
 	// An event that is scheduled again may have been handled. Only its row gets its record checked.
 	for moved := 1; moved > 0; {
@@ -159,6 +171,12 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		Int("events", again).Msg("the database lacks its latest transactions: events whose effect may be lost are delivered again")
 	return nil
 }
+
+// releaseDebounced makes all debounced events due. One may have been handled before the loss, and replaced since. Its
+// record would then answer for the new payload, unless the recovery finds its row.
+const releaseDebounced = `
+update {{schema}}.{{table}} set not_before = now(), debounce_key = null where id = any(array(
+	select id from {{schema}}.{{table}} where debounce_key is not null and not_before > now() for update skip locked))`
 
 // hasAllWrites reports whether the database still has every transaction that it had at the earlier checkpoint.
 func (r *recovery) hasAllWrites(earlier dbCheckpoint) bool {

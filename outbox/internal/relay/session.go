@@ -197,7 +197,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       s.wake.listen,
 		"lapses":       s.wake.lapseLoop,
-		"settle":       (&settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer}).settleLoop,
+		"settle":       (&settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}).settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,

@@ -155,7 +155,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	var unsureSeqs []int64
 	var commands commandColumns
 	var returned []*wire.Outcome
-	var outlived []string // successes of messages that were in an earlier events stream
+	var outlived []string // successes of messages from before this session, which NATS may have lost since
 	total := 0
 	for _, a := range got {
 		instance := store.CleanText(a.batch.Instance)
@@ -182,7 +182,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			if s.recovery.checkpoint.isSuspect(o) {
 				unsure, unsureGenerations, unsureSeqs = append(unsure, o.EventID), append(unsureGenerations, o.Generation), append(unsureSeqs, int64(o.StreamSeq))
 			}
-			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.recovery.checkpoint.Stream) { // a bridge of 0.1 reports no end
+			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.began) { // a bridge of 0.1 reports nothing
 				outlived = append(outlived, o.EventID)
 			}
 			for j := range o.Earlier {
@@ -231,7 +231,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 		batch.Queue(s.cfg.Schema.SQL(updateCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
 	}
 	if len(outlived) > 0 {
-		batch.Queue(s.cfg.Schema.SQL(assumeCommandsMade+strings.TrimPrefix(update, settleRows)), store.UUIDs(outlived))
+		batch.Queue(s.cfg.Schema.SQL(replayUnreported+strings.TrimPrefix(update, settleRows)), store.UUIDs(outlived))
 	}
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)

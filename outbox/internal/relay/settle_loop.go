@@ -22,6 +22,7 @@ type settler struct {
 	recovery  *recovery
 	reclaimer *reclaimer
 
+	began    time.Time // of the session, by the mesh's clock
 	gathered time.Time // when the latest outcomes were taken
 }
 
@@ -114,7 +115,7 @@ const (
 	maxGatherWait  = 100 * time.Millisecond
 )
 
-// From steadyRate outcomes a second up, statements are at least settleSpacing apart, however many processes report.
+// From steadyRate outcomes a second up, and while more are to come, statements are at least settleSpacing apart.
 const (
 	steadyRate    = 80
 	settleSpacing = 40 * time.Millisecond

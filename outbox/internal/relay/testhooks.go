@@ -122,3 +122,6 @@ func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
 	}
 	return err
 }
+
+// SelectAnyDue is the poll of an idle relay for scheduled and recurring events.
+const SelectAnyDue = selectAnyDue

@@ -45,6 +45,17 @@ const eventKey = keyPrefix + ` || '.event:' || e.id`
 const IsCopyOfAnother = `coalesce(left(o.id::text, 21) = left(o.headers ->> '` + mesh.PublishedIDHeader + `', 21)
 	and o.headers ->> '` + mesh.PublishedIDHeader + `' <> e.id::text, false)`
 
+// CopyOf is a lateral subquery for subscriber s's copy of the published event e. It finds the copy by its id, or else by
+// its key: an event that was written with that key, for the same consumer and type, counts as the copy. The copy of an
+// earlier event with that key does not.
+const CopyOf = `lateral (
+	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
+	union all
+	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key) e,
+	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + CopyKey + ` offset 0) o
+	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + IsCopyOfAnother + `
+	limit 1)`
+
 // holderOf is null if the key is free. Its holder is the 'same' action as event e if it has e's consumer and type, unless
 // it is the copy of a 'former' event.
 func holderOf(key string) string {

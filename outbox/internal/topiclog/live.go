@@ -14,8 +14,10 @@ import (
 const (
 	maxNumbered = 1000 // events per transaction
 
-	// While writers do not notify, the live loop polls. The pause doubles from minPoll while it finds nothing.
-	minPoll     = 8 * time.Millisecond
+	// While writers do not notify, the live loop polls. The pause doubles from minPoll while it finds nothing. After a
+	// step with several events it is about gatherPause, because a step costs little more for five.
+	minPoll     = 4 * time.Millisecond
+	gatherPause = 8 * time.Millisecond
 	maxBusyPoll = 16 * time.Millisecond
 )
 
@@ -56,8 +58,10 @@ func (l *Log) liveLoop(ctx context.Context) {
 			continue
 		case notifies || !l.used.Load():
 			pause = retry.Next(pause, minPoll, l.PollInterval)
+		case numbered > 1:
+			pause = max(gatherPause-time.Since(began)/2, minPoll) // the copies have waited for the step too
 		case numbered > 0:
-			pause = max(minPoll-time.Since(began)/2, minPoll/2) // the copies have waited for the step too
+			pause = minPoll
 		default:
 			pause = retry.Next(pause, minPoll, maxBusyPoll)
 		}

@@ -106,6 +106,8 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("move scheduled events to the log: %w", err)
+	case moved == 0 && len(ids) < s.batch: // they are locked, and delay nobody; a debounced one must not be overtaken by its successor
+		return false, nil
 	case moved == 0: // other transactions have locked the rows
 		for _, id := range ids {
 			s.blocked[id] = time.Now().Add(blockedPause)

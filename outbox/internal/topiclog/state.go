@@ -90,7 +90,7 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 		batch.Queue(l.Schema.SQL(restoreTopics))
 	}
 	if len(changes) > 0 {
-		batch.Queue(l.Schema.SQL(storeChanges), toJSON(changes))
+		batch.Queue(l.Schema.SQL(storeChanges), toJSON(changes), l.registrations.synced.Load())
 	}
 	if len(marked) > 0 {
 		batch.Queue(l.Schema.SQL(storeMarks), toJSON(marked))

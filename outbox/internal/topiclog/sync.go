@@ -29,6 +29,8 @@ type registrations struct {
 	revisions map[string]uint64 // by consumer: the revision that is applied
 	listed    []string          // the outboxes in the index
 	corrupt   []string          // the consumers whose registrations cannot be read; each sync tries them again
+	tapsOnly  []string          // the consumers that the table marks so; nil if unknown
+	synced    atomic.Bool       // a sync has succeeded
 	fullAt    time.Time         // when all registrations were last read
 	stale     atomic.Bool       // the next sync must read all of them
 }
@@ -61,7 +63,9 @@ func (l *Log) sync(ctx context.Context) error {
 	if err := l.ensureLoaded(ctx); err != nil {
 		return err
 	}
-	l.holdTapsOnly()
+	if err := l.holdTapsOnly(ctx); err != nil {
+		return err
+	}
 	lost := revision < r.index || !slices.Contains(index.Outboxes, l.Source)
 	if r.stale.Swap(false) || lost || time.Since(r.fullAt) >= fullSyncInterval {
 		r.revisions, r.fullAt = nil, time.Now()
@@ -108,6 +112,7 @@ func (l *Log) sync(ctx context.Context) error {
 		}
 	}
 	if len(changes)+len(marked) > 0 {
+		r.tapsOnly = nil // new rows lack the mark
 		if err := l.load(ctx, changes, marked); err != nil {
 			return err
 		}
@@ -125,6 +130,7 @@ func (l *Log) sync(ctx context.Context) error {
 		l.Logger.Warn().Int("subscribers", len(lacking)).Msg("NATS had lost subscribers: restored them from the database")
 	}
 	r.index, r.revisions = revision, map[string]uint64{}
+	r.synced.Store(true)
 	maps.Copy(r.revisions, index.Consumers)
 	return nil
 }
@@ -140,15 +146,32 @@ func (l *Log) registered() map[string]subscribers.Subscriber {
 	return all
 }
 
-// holdTapsOnly stops copying for live subscribers that have only taps.
-func (l *Log) holdTapsOnly() {
+// holdTapsOnly stops copying for live subscribers that have only taps. It marks them in the table, for those who wait.
+func (l *Log) holdTapsOnly(ctx context.Context) error {
+	consumers := []string{}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	for consumer, s := range l.all {
-		if len(s.places) > 0 && l.backlog[consumer] == nil && l.session.TapsOnly(consumer) {
-			l.loaded.Store(false) // the next load moves it between two steps
+		if len(s.places) > 0 && l.session.TapsOnly(consumer) {
+			if consumers = append(consumers, consumer); l.backlog[consumer] == nil {
+				l.loaded.Store(false) // the next load moves it between two steps
+			}
 		}
 	}
+	unused := len(l.all) == 0
+	l.mu.Unlock()
+	r := &l.registrations
+	if slices.Sort(consumers); unused || r.tapsOnly != nil && slices.Equal(consumers, r.tapsOnly) {
+		return nil
+	}
+	l.steps.Lock()
+	defer l.steps.Unlock()
+	batch := l.begin(time.Second)
+	batch.Queue(l.Schema.SQL(`update {{schema}}.topic_subscriber set taps_only = not taps_only where taps_only <> (consumer = any($1))`), consumers)
+	err := l.commit(ctx, batch)
+	if r.tapsOnly = consumers; err != nil {
+		r.tapsOnly = nil
+	}
+	return err
 }
 
 // A change is a new value for a row of table topic_subscriber.
@@ -185,9 +208,10 @@ func toJSON(v any) string {
 
 // storeChanges stores the changes in $1, and moves each place to its start. No index covers numbered_at, but it never
 // falls as position rises, so a binary search finds the last position before the start.
+// $2 is false in a session's first sync: those subscribers may have started long before.
 const storeChanges = `
-insert into {{schema}}.topic_subscriber (consumer, event_type, start_at, removed, changed_at, run, place)
-select c.*, case when c.start_at is null then 0 else (
+insert into {{schema}}.topic_subscriber (consumer, event_type, start_at, removed, changed_at, run, known_since, place)
+select c.*, case when $2::boolean then now() end, case when c.start_at is null then 0 else (
 	with recursive search (low, high) as (
 		select 0::bigint, coalesce((select last_position from {{schema}}.topic t where t.event_type = c.event_type), 0)
 		union all

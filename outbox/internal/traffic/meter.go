@@ -31,9 +31,10 @@ const (
 
 	// FirstPollPause begins the doubling pauses of a relay that has just fallen asleep.
 	FirstPollPause = 2 * time.Millisecond
-	// GatherPause is the shortest pause of a relay that polls. A round costs every stage about as much for one event as
-	// for five.
-	GatherPause  = 10 * time.Millisecond
+	// From gatherRate written events a second up, a relay that polls pauses for gatherPause. A round costs every stage
+	// about as much for one event as for five.
+	gatherRate   = 200
+	gatherPause  = 10 * time.Millisecond
 	maxPollPause = 20 * time.Millisecond
 )
 
@@ -73,10 +74,13 @@ func (t *Meter) Light(now time.Time, commit time.Duration) bool {
 	return t.rate(now) < resumeShare*t.limit(now, commit)
 }
 
-// PollPause allows about two polls for each written event.
+// PollPause allows about two polls for each written event, unless they come fast enough to be gathered.
 func (t *Meter) PollPause(now time.Time) time.Duration {
-	seconds := min(max(0.5/t.written.PerSecond(now), GatherPause.Seconds()), maxPollPause.Seconds())
-	return time.Duration(seconds * float64(time.Second))
+	rate := t.written.PerSecond(now)
+	if rate >= gatherRate {
+		return gatherPause
+	}
+	return time.Duration(min(0.5/rate, maxPollPause.Seconds()) * float64(time.Second))
 }
 
 // countCapped adds n events to a rate. The cap lets the relay sleep soon after a backlog.

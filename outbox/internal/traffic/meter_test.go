@@ -57,7 +57,7 @@ func TestAfterAQueueOnlyAnIdleRelaySleepsForAWhile(t *testing.T) {
 }
 
 func TestPollsFollowTheRate(t *testing.T) {
-	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 33: 15 * time.Millisecond, 1000: GatherPause} {
+	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 100: 5 * time.Millisecond, 1000: gatherPause} {
 		var tr Meter
 		if got := tr.PollPause(offer(&tr.written, time.Now(), perSecond)).Round(time.Millisecond); got != want {
 			t.Errorf("pause at %d events a second: %s, want %s", perSecond, got, want)

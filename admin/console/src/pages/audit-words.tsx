@@ -20,13 +20,14 @@ const verbs: Record<string, string> = {
   disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
   replayToWebhookEndpoint: 'asked to replay events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
   moveScheduledEvent: 'rescheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
+  pauseRecurringEvent: 'paused recurring event', resumeRecurringEvent: 'resumed recurring event', runRecurringEvent: 'ran recurring event', removeRecurringEvent: 'removed recurring event',
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
   pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',
 };
 
 const targets: [RegExp, string][] = [
-  [/(?<!Scheduled)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/Flow/, 'flows'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
+  [/(?<!Scheduled|Recurring)Event$/, 'events'], [/Command$/, 'commands'], [/Saga|SagaStep$/, 'sagas'], [/Flow/, 'flows'], [/DeadLetter$/, 'dead-letters'], [/Subscription$/, 'subscriptions'], [/Job$/, 'jobs'],
   [/Webhook(?!EventType)/, 'webhooks'], [/Events$|Commands$|DeadLetters$/, 'jobs'], [/NotificationRule$/, 'notifications'], [/TopicRetention$/, 'topics'],
 ];
 
@@ -34,7 +35,7 @@ const infinitives: Record<string, string> = {
   replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', started: 'start', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
   created: 'create', updated: 'update', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
   subscribed: 'subscribe', unsubscribed: 'unsubscribe', rebuilt: 'rebuild', set: 'set', described: 'describe', removed: 'remove', rescheduled: 'reschedule', erased: 'erase', logged: 'log', edited: 'edit',
-  retried: 'retry', undid: 'undo', resolved: 'resolve',
+  retried: 'retry', undid: 'undo', resolved: 'resolve', ran: 'run',
 };
 
 /** Only what happened is told in the past tense. */

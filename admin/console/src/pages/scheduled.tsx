@@ -19,6 +19,7 @@ import { At } from '../parts/when';
 import { link, place, refine } from '../router';
 import { isOverdue, runbookOf } from '../runbook';
 import { full, minute, now, span } from '../time';
+import { RecurringEvents, ScheduledTabs } from './recurring';
 
 type Event = Schemas['Event'];
 
@@ -38,15 +39,19 @@ const columns: readonly Column<Event>[] = [
   { head: 'Due', class: 'c2', width: 'w-cond', cell: (e) => <Due event={e} /> },
 ];
 
-/** Events that wait for their time, the earliest first. */
 export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
+  return place.value.query.get('tab') === 'recurring' ? <RecurringEvents id={id} /> : <Waiting id={id} />;
+}
+
+/** Events that wait for their time, the earliest first. */
+function Waiting({ id }: { id: string | undefined }): JSX.Element {
   const query = { ...asked(filters), cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
   const live = useLive(`scheduled ${JSON.stringify(query)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query }, signal })));
   const pane = id && <Details key={id} id={id} changed={live.again} />;
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first." live={live} />
+      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first." live={live}><ScheduledTabs recurring={false} /></Head>
       {overview.value?.value?.causes.filter(isOverdue).map((c) => (
         <Bar key={c.errorCode} kind="is-bad" shape="dead" end={<a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a>}>{c.text}</Bar>
       ))}
@@ -79,7 +84,7 @@ function Due({ event }: { event: Event }): JSX.Element {
 }
 
 function Empty(): JSX.Element {
-  if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written or published with a NotBefore time are listed here until they are due.</p></State>;
+  if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written or published with a NotBefore or a Debounce are listed here until they are due.</p></State>;
   return <State icon="search" title="No scheduled events match these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
 }
 

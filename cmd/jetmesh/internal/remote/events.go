@@ -19,6 +19,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 		newShow(s, eventResource, "Show events in full, with their attempts and failures", get, showEvent),
 		newEventsSummary(s),
 		newEventsEnqueue(s),
+		newEventsWait(s),
 		newEventsReplay(s),
 		newEventsReplace(s),
 		newEventsSkip(s),

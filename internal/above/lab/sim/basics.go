@@ -22,6 +22,7 @@ var basics = feature{
 	words: map[string]string{
 		"moment": "10ms 300ms 1s 2s 6s", "consumer": "orders orders mail", "subscription": "orders mail", "outbox": "_",
 		"process": "handler1 handler1 handler2 relay-alpha1 relay-alpha1 admin-alpha1", "script": "_ _",
+		"recipient": "orders orders mail",
 	},
 	ops: []op{
 		{"write {new} to={orders|orders|mail} " + eventArguments, 8, func(w *world, l line) bool { return w.write(l, cmp.Or(l.arg("to"), "orders")) }},

@@ -28,6 +28,7 @@ type feature struct {
 	booted        func(*world)                                                      // before the first line
 	subscriptions func(*world, *instance) []mesh.Subscription                       // of each handler process
 	workers       func(*world, *instance, *mesh.Mesh) []func(context.Context) error // likewise
+	afterLine     func(*world, line)                                                // after each line
 	heal          func(*world)                                                      // after the last line: ends faults, and finishes what was begun
 	repair        func(*world)                                                      // what the runbook tells an operator; called until the rules hold
 	safety        func(*world, *facts)                                              // rules that hold at all times
@@ -53,7 +54,7 @@ var features []*feature
 func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
-		&outboxes, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
+		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks, &lasting,
 	}
 }

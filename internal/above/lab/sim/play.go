@@ -40,6 +40,11 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 				w.acted(f.name)
 			}
 			time.Sleep(5 * time.Millisecond) // a few requests fit between two lines
+			for _, f := range w.features {
+				if f.afterLine != nil {
+					f.afterLine(w, l)
+				}
+			}
 		}
 	}
 

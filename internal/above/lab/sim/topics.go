@@ -18,7 +18,7 @@ var topics = feature{
 		"created": "oldest oldest now no", "renamed": "oldest now no no", // where report's code subscribes
 		"copies": "5000 5000 5000 2",
 	},
-	words: map[string]string{"subscription": "report report", "consumer": "report"},
+	words: map[string]string{"subscription": "report report", "consumer": "report", "recipient": "all all"},
 	ops: []op{
 		{"publish {new} " + eventArguments, 10, func(w *world, l line) bool { return w.write(l, "") }},
 		{"add-type {created|renamed} from={oldest|now}", 1, func(w *world, l line) bool {

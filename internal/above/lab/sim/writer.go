@@ -27,8 +27,9 @@ type event struct {
 	written   time.Time
 	committed time.Time // zero until then
 	notBefore time.Time
-	void      string // why nobody may get it
-	parent    *event // the handler of orders writes it when it handles the parent
+	void      string  // why nobody may get it
+	tx        *openTx // of a debounced event
+	parent    *event  // the handler of orders writes it when it handles the parent
 }
 
 // A payload tells handlers which event they have, and how to behave.
@@ -140,6 +141,7 @@ func (e *event) writeBySQL(ctx context.Context, tx pgx.Tx) (existed bool, err er
 type openTx struct {
 	pgx.Tx
 	committed []func()
+	ended     bool
 }
 
 type openTxs map[string]*openTx
@@ -157,7 +159,7 @@ func (w *world) transact(l line, statement func(context.Context, pgx.Tx) error, 
 	}
 	tx := (*open)[name]
 	tx.committed = append(tx.committed, committed)
-	err := statement(ctx, tx.Tx)
+	err := statement(ctx, tx)
 	if err != nil {
 		w.log.Info().Err(err).Msg("the writer rolls back")
 	}
@@ -174,6 +176,7 @@ func (w *world) endTx(name string, commit bool) bool {
 		return false
 	}
 	delete(open, name)
+	tx.ended = !commit
 	if !commit {
 		_ = tx.Rollback(call()) // its connection may be closed
 		return true
@@ -184,6 +187,7 @@ func (w *world) endTx(name string, commit bool) bool {
 
 func (tx *openTx) commit() {
 	check(tx.Commit(call()))
+	tx.ended = true
 	for _, committed := range tx.committed {
 		committed()
 	}

@@ -12,7 +12,7 @@ import { displayName } from '../../parts/names';
 import { OutboxTag } from '../../parts/outboxes';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
-import { isBlocked, isHeld, isOverdue, runbookOf } from '../../runbook';
+import { isBlocked, isHeld, isOverdue, isRecurring, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count } from '../../words';
@@ -58,6 +58,7 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
 
 export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
+  if (isRecurring(c)) return `Recurring event ${c.sampleId ?? ''} is ${c.errorCode?.replace('recurring_', '') ?? ''}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c) || isHeld(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting' && !c.flowId) return `Events for ${c.who} are waiting for a handler`;
@@ -105,6 +106,7 @@ function stateOf(c: Need): string {
 /** Where a cause is shown whole. An outbox that this console cannot reach may have a console of its own. */
 function pageOf(c: Cause): string {
   const outbox = other(c.outbox ?? c.source);
+  if (isRecurring(c)) return link('scheduled', c.sampleId ?? '', { outbox, tab: 'recurring' });
   if (isOverdue(c)) return link('scheduled', c.sampleId ?? '', { outbox });
   if (isHeld(c)) return link('events', c.sampleId ?? '', { outbox });
   if (c.flowId) return link('flows', c.flowId, { outbox, name: c.flowName, state: c.errorCode?.replace('flow_', '') });

@@ -1,0 +1,46 @@
+package erase
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
+)
+
+// recurring removes the aggregate's recurring events. One from code returns while a process declares it.
+func (x *erasure) recurring(ctx context.Context) (steps []func() error, err error) {
+	var names []string
+	rows, err := x.db().Query(ctx, x.Schema.SQL(`select name from {{schema}}.recurring`+whereAggregate), x.aggregateType, x.aggregateID)
+	if err == nil {
+		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
+	}
+	switch anydriver.SQLState(err) {
+	case "42P01": // undefined_table: the schema is not migrated yet
+		return nil, nil
+	case "42501": // insufficient_privilege
+		x.recipients["recurring events: the database user may not read them; erase again as the schema's owner"] = true
+		return nil, nil
+	}
+	for _, name := range names {
+		x.unfinished[name] = true
+		steps = append(steps, func() error {
+			_, err := x.db().Exec(ctx, x.Schema.SQL(`delete from {{schema}}.recurring where name = $1`), name)
+			return err
+		})
+	}
+	return steps, err
+}
+
+// stopRecurring erases the first of the places, the recurring events. If there were any, it repeats the search of all
+// others, because they may have made an event since.
+func stopRecurring(ctx context.Context, places []place, reports []placeReport, steps [][]func() error) error {
+	if err := erasePlaces(reports[:1], steps[:1], 0, nil); err != nil || len(steps[0]) == 0 {
+		return err
+	}
+	newReports, newSteps, err := search(ctx, places[1:])
+	steps[0] = nil
+	copy(reports[1:], newReports)
+	copy(steps[1:], newSteps)
+	return err
+}

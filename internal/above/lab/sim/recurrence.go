@@ -1,0 +1,251 @@
+package sim
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// recurrence declares recurring events in SQL and in the handlers' code. Each occurrence becomes an event of the oracle,
+// with a mark of its own, so the rules of all events apply to it.
+var recurrence = feature{
+	name:     "recurrence",
+	settings: map[string]string{"timer": "no no 20s 1m"},
+	ops: []op{
+		{"recur {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 3, recur},
+		{"retime timer={20s|1m}", 1, func(w *world, l line) bool { return w.deploy("timer", l.arg("timer")) }},
+		{"schedule-op {pause|resume|resume|run|remove} name={a|b|timer} at={outbox}", 3, changeRecurring},
+		{"linger {20s|70s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
+	},
+	start: func(w *world) {
+		for _, db := range w.databases {
+			must(db.pool.Exec(call(), watchOccurrences))
+		}
+	},
+	subscriptions: func(w *world, i *instance) []mesh.Subscription {
+		if i.settings["timer"] == "no" {
+			return nil
+		}
+		e := event{payload: newPayload("t"+i.settings["timer"], "3", ""), consumer: "orders", kind: eventTypes[0]}
+		r := outbox.Recurring{Name: "timer", Every: i.settings.duration("timer"), Event: e.message()}
+		if r.Event.TraceID = ""; r.Every == time.Minute {
+			r.Every, r.Cron, r.Zone = 0, "* * * * *", "UTC"
+		}
+		return []mesh.Subscription{outbox.New(i.pools[w.databases[0]]).Recur(r)}
+	},
+	afterLine: func(w *world, l line) {
+		quiet := []string{"wait", "idle", "linger", "write", "publish", "debounce", "await", "recur", "schedule-op", "retime"}
+		w.adoptOccurrences(!featureOf(l).fault && !slices.Contains(quiet, l.verb()))
+	},
+	heal:   endRecurrence,
+	safety: checkOccurrences,
+}
+
+// watchOccurrences logs each event that a schedule makes, and gives it a mark. The first has the mark of its schedule.
+const watchOccurrences = `
+create table occurrence (n serial, name text, template text, id uuid, consumer text, payload jsonb, at timestamptz, made timestamptz,
+	missed int, behind_unsettled bool);
+create function watch() returns trigger language plpgsql as $$
+declare
+	data jsonb := convert_from(new.payload, 'UTF8');
+	template_mark text := data ->> 'mark';
+	schedule text := new.headers ->> 'jetmesh-recurring';
+	earlier int := (select count(*) from occurrence where template = template_mark);
+	previous uuid := (select id from occurrence where name = schedule order by n desc limit 1);
+begin
+	new.trace_id := template_mark || case when earlier > 0 then 'x' || earlier else '' end;
+	data := data || jsonb_build_object('mark', new.trace_id);
+	new.payload := convert_to(data::text, 'UTF8');
+	insert into occurrence values (default, schedule, template_mark, new.id, coalesce(to_jsonb(new) ->> 'consumer', ''), data, new.occurred_at, now(),
+		coalesce(new.headers ->> 'jetmesh-missed', '0')::int,
+		exists (select from mesh.outbox where id = previous and status not in ('dispatched', 'skipped')));
+	return new;
+end $$;
+create trigger watch before insert on mesh.scheduled for each row when (new.headers ? 'jetmesh-recurring') execute function watch();
+create trigger watch before insert on mesh.topic_scheduled for each row when (new.headers ? 'jetmesh-recurring') execute function watch()`
+
+// An occurrence is a row of the table above.
+type occurrence struct {
+	N                            int
+	Name, Template, ID, Consumer string
+	Payload                      payload
+	At, Made                     time.Time // by the database's clock
+	Missed                       int
+	BehindUnsettled              bool
+}
+
+type recurrenceState struct {
+	occurrences map[*database][]occurrence
+	declared    map[string]line // by mark
+	changes     []scheduleChange
+}
+
+// A scheduleChange is a declaration or an operator's action. Its times are by the database's clock.
+type scheduleChange struct {
+	db         *database
+	name, what string
+	from, to   time.Time
+	certain    bool
+	madeID     string
+}
+
+func (w *world) databaseTime() time.Time { return time.Now().Add(w.settings.duration("skew")) }
+
+func recur(w *world, l line) bool {
+	state, db := stateOf[recurrenceState](w), w.database(l.arg("in"))
+	if state.declared == nil {
+		state.declared = map[string]line{}
+	}
+	state.declared[l.target()] = l
+	p := newPayload(l.target(), l.arg("agg"), l.arg("script"))
+	if p.Script == "write" {
+		p.Script = ""
+	}
+	every, cron, began := new(duration(l.arg("every"))), (*string)(nil), w.databaseTime()
+	if *every == time.Minute {
+		every, cron = nil, new("* * * * *")
+	}
+	_, err := db.pool.Exec(within(3*time.Second), `select mesh.recur($1, $2, $3, 'order', $4, $5::text, cron => $6, every => $7, missed => $8, skip_unsettled => $9)`,
+		l.arg("name"), recipient(l), eventTypes[0], p.Aggregate, string(must(json.Marshal(p))), cron, every, cmp.Or(l.arg("missed"), "one"), l.arg("skip") != "")
+	state.changes = append(state.changes, scheduleChange{db, l.arg("name"), "declare", began, w.databaseTime(), err == nil, ""})
+	return false
+}
+
+func changeRecurring(w *world, l line) bool {
+	state, api, name, began := stateOf[recurrenceState](w), w.adminAt(l), l.arg("name"), w.databaseTime()
+	var shown client.RecurringEvent
+	var err error
+	switch l.target() {
+	case "pause":
+		shown, err = api.PauseRecurringEvent(call(), name, client.Action{})
+	case "resume":
+		shown, err = api.ResumeRecurringEvent(call(), name, client.Action{})
+	case "run":
+		shown, err = api.RunRecurringEvent(call(), name, client.Action{})
+	default:
+		shown, err = api.RemoveRecurringEvent(call(), name, client.Action{})
+	}
+	if refused(err) {
+		return false
+	}
+	state.changes = append(state.changes, scheduleChange{w.database(l.arg("at")), name, l.target(), began, w.databaseTime(), err == nil, shown.LastEventId})
+	return err == nil
+}
+
+// adoptOccurrences makes the new occurrences events. If an operator was at work meanwhile, the oracle cannot know what
+// that has done to them.
+func (w *world) adoptOccurrences(amidOperator bool) {
+	state, skew := stateOf[recurrenceState](w), w.settings.duration("skew")
+	if state.occurrences == nil {
+		state.occurrences = map[*database][]occurrence{}
+	}
+	for _, db := range w.databases {
+		rows, _ := db.pool.Query(call(), `select * from occurrence order by n offset $1`, len(state.occurrences[db]))
+		for _, o := range must(pgx.CollectRows(rows, pgx.RowToStructByPos[occurrence])) {
+			state.occurrences[db] = append(state.occurrences[db], o)
+			w.events = append(w.events, &event{payload: o.Payload, outbox: db, consumer: o.Consumer, kind: eventTypes[0], id: o.ID,
+				written: o.Made.Add(-skew), committed: o.Made.Add(-skew), notBefore: o.At})
+			w.acted("recurrence")
+			for _, r := range w.readers {
+				if amidOperator {
+					r.excused[o.Payload.Mark], r.repeats[o.Payload.Mark] = "it was made during an operator's command", 2
+				}
+			}
+		}
+	}
+}
+
+// endRecurrence checks that no schedule is stuck once the faults have ended. It then pauses all, so that the mesh can
+// come to rest.
+func endRecurrence(w *world) {
+	w.adoptOccurrences(true)
+	for _, db := range w.databases {
+		var late string
+		for deadline := time.Now().Add(restWithin); !w.lacksRelay(db); time.Sleep(5 * time.Second) {
+			const selectLate = `select coalesce(min(name), '') from mesh.recurring where not paused and (next_at > now() - interval '2 s') is not true`
+			if check(db.pool.QueryRow(call(), selectLate).Scan(&late)); late == "" {
+				break
+			}
+			if time.Now().After(deadline) {
+				w.fail("stuck", "recurring", "schedule %s of %s does not go on", late, db.name)
+				break
+			}
+		}
+		must(db.pool.Exec(call(), pauseSchedules))
+	}
+	w.adoptOccurrences(false)
+}
+
+// pauseSchedules also pauses those that a process declares later.
+const pauseSchedules = `
+update mesh.recurring set paused = true, check_at = null;
+alter table mesh.recurring alter column paused set default true, alter column check_at set default null`
+
+// checkOccurrences: each time of a schedule makes one event, unless an outage, its rules or an operator explain a gap.
+func checkOccurrences(w *world, _ *facts) {
+	state := stateOf[recurrenceState](w)
+	for db, all := range state.occurrences {
+		last := map[string]occurrence{}
+		for _, o := range all {
+			changes := filter(state.changes, func(c scheduleChange) bool { return c.db == db && c.name == o.Name })
+			if slices.ContainsFunc(changes, func(c scheduleChange) bool {
+				return c.what == "run" && (c.certain && c.madeID == o.ID || !c.certain && !o.At.Before(c.from) && o.At.Equal(o.Made))
+			}) {
+				continue
+			}
+			before, repeated := last[o.Name]
+			if last[o.Name] = o; repeated && !o.At.After(before.At) || o.Made.Before(o.At) {
+				w.fail("occurrence", o.Name, "%s stands for %s and was made at %s, after one for %s", o.Payload.Mark, w.clock(o.At), w.clock(o.Made), w.clock(before.At))
+			}
+			w.checkNotPaused(o, changes)
+			changed := slices.ContainsFunc(changes, func(c scheduleChange) bool {
+				return c.what != "run" && (!c.certain || !c.to.Before(before.At)) && !c.from.After(o.Made)
+			})
+			if repeated && !changed && before.Template == o.Template && !w.history.has("retime") {
+				w.checkGap(before, o, state.declared[o.Template])
+			}
+		}
+	}
+}
+
+func (w *world) checkNotPaused(o occurrence, changes []scheduleChange) {
+	stopped := ""
+	for _, c := range changes {
+		switch {
+		case c.from.After(o.Made) || c.what == "run":
+		case c.certain && c.to.Before(o.Made) && (c.what == "pause" || c.what == "remove" && o.Name != "timer"):
+			stopped = c.what
+		case c.what != "declare" || stopped == "remove" || w.history.has("erase") || w.history.has("schedule-op+remove"):
+			stopped = ""
+		}
+	}
+	if stopped != "" && !slices.ContainsFunc(changes, func(c scheduleChange) bool { return !c.certain }) {
+		w.fail("occurrence", o.Name, "%s was made at %s, after the schedule's %s", o.Payload.Mark, w.clock(o.Made), stopped)
+	}
+}
+
+// checkGap checks two occurrences that follow each other. declaration is nil for the schedule from code.
+func (w *world) checkGap(a, b occurrence, declaration line) {
+	if declaration == nil {
+		declaration = line{"recur", "every=" + w.settings["timer"]}
+	}
+	every, missed, skips := duration(declaration.arg("every")), declaration.arg("missed"), declaration.arg("skip") != ""
+	gap := int(b.At.Sub(a.At)/every) - 1
+	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && !w.calmSince(w.began)
+	switch {
+	case b.At.UnixMilli()%every.Milliseconds() != 0:
+		w.fail("occurrence", b.Name, "%s stands for %s, which is none of its times", b.Payload.Mark, w.clock(b.At))
+	case skips && b.BehindUnsettled && w.timesMarked(a.Payload.Mark) == 0:
+		w.fail("occurrence", b.Name, "%s was made while %s was unsettled", b.Payload.Mark, a.Payload.Mark)
+	case skips, gap == 0 && b.Missed == 0, outage && missed == "none", outage && missed == "" && b.Missed == gap:
+	default:
+		w.fail("occurrence", b.Name, "%d times lie between %s and %s, which says that it stands for %d more", gap, a.Payload.Mark, b.Payload.Mark, b.Missed)
+	}
+}

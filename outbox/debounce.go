@@ -1,0 +1,113 @@
+package outbox
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/uuid"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// debounceOne writes a debounced event, or replaces the one that waits under its key. Its first parameters are those of
+// [insertOne]. The SQL function debounce does the same.
+//
+// Writers that follow each other without a pause would keep the row locked, and the relay could never move it. So the
+// first of them after the latest time takes the key off the row.
+const debounceOne = `
+insert into {{schema}}.scheduled as s (` + store.WrittenColumns + `, debounce_key, not_before, debounce_until)
+select $2::uuid, $3::text, $4::text, $5::text, $6::text, $7::text, {{payload}}, $9::text, $10::jsonb, $11::text, $12::int, $13::timestamptz,
+	$14::text, clock_timestamp() + $15::bigint * interval '1 us', clock_timestamp() + $16::bigint * interval '1 us'
+` + fromStateIfSizeFits + `
+on conflict (debounce_key, event_type, consumer) where debounce_key is not null do update set
+	aggregate_type = excluded.aggregate_type, aggregate_id = excluded.aggregate_id, idempotency_key = excluded.idempotency_key,
+	payload = excluded.payload, content_type = excluded.content_type, headers = excluded.headers, trace_id = excluded.trace_id,
+	max_retries = excluded.max_retries, occurred_at = excluded.occurred_at,
+	not_before = least(clock_timestamp() + $15::bigint * interval '1 us', s.debounce_until),
+	debounce_key = case when s.debounce_until > clock_timestamp() then s.debounce_key end
+returning id::text, encode(timestamptz_send(created_at), 'hex'), encode(timestamptz_send(not_before), 'hex')`
+
+// debounceOnePublished is debounceOne for the log of published events; see [topicLogTarget] for the extra condition.
+var debounceOnePublished = strings.NewReplacer(", event_type, consumer)", ", event_type)", "{{wake}}", "and $3::text = ''").Replace(rewriteForTopicLog(debounceOne))
+
+// takeDebounce moves a valid Debounce out of event i. An invalid one stays, for Validate to report.
+//
+// Each write gets a new idempotency key. If a failover brings back an event that was already handled, and a write then
+// replaces it, neither the stream nor an inbox takes it for a duplicate.
+func (in *writeInput) takeDebounce(i int) {
+	e := &in.events[i]
+	d := e.Debounce
+	if d == (mesh.Debounce{}) {
+		return
+	}
+	if probe := (mesh.Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("1"),
+		ID: e.ID, IdempotencyKey: e.IdempotencyKey, NotBefore: e.NotBefore, Debounce: d}); probe.Validate() != nil {
+		return
+	}
+	if in.debounces == nil {
+		in.debounces = map[int]mesh.Debounce{}
+	}
+	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, e.AggregateID)}
+	e.Debounce, e.IdempotencyKey = mesh.Debounce{}, "debounce:"+uuid.NewString()
+}
+
+// writeDebounced is [Schema.writeNew] for events of which some are debounced. Each of those takes a statement. They run
+// in the order of their keys, so that two calls cannot deadlock.
+func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, notify bool) ([]Written, error) {
+	plain := &writeInput{to: in.to, largest: in.largest, indexByID: map[string]int{}}
+	var plainAt, debouncedAt []int
+	for i, e := range in.events {
+		if _, debounced := in.debounces[i]; debounced {
+			debouncedAt = append(debouncedAt, i)
+			continue
+		}
+		plain.indexByID[e.ID] = len(plainAt)
+		plain.events, plain.headers, plainAt = append(plain.events, e), append(plain.headers, in.headers[i]), append(plainAt, i)
+	}
+	slices.SortStableFunc(debouncedAt, func(i, j int) int {
+		a, b := &in.events[i], &in.events[j]
+		return cmp.Or(cmp.Compare(in.debounces[i].Key, in.debounces[j].Key), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Consumer, b.Consumer))
+	})
+	written := make([]Written, len(in.events))
+	for _, i := range debouncedAt {
+		var err error
+		if written[i], err = s.debounce(ctx, d, in, i); err != nil {
+			return nil, err
+		}
+	}
+	if len(plainAt) > 0 {
+		others, err := s.writeNew(ctx, d, plain, notify)
+		if in.relayAsleep = plain.relayAsleep; err != nil {
+			return nil, err
+		}
+		for n, i := range plainAt {
+			written[i] = others[n]
+		}
+	}
+	return written, nil
+}
+
+func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (Written, error) {
+	e, by := in.events[i], in.debounces[i]
+	expression, payload := d.payload(e.Payload)
+	statement := s.SQL(strings.NewReplacer("{{payload}}", expression, "{{wake}}", "").Replace(in.to.debounced))
+	args := []any{in.largest, e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey, payload, e.ContentType, in.headers[i],
+		e.TraceID, store.MaxRetriesColumn(&e), timeText(e.Time), by.Key, by.Quiet.Microseconds(), by.AtMost.Microseconds()}
+	w := Written{Row: Row{Event: e}}
+	err := d.Query(ctx, statement, args, func(scan scanner) error {
+		w.Row.Status = StatusScheduled
+		return withHexTimes(scan)(&w.Row.ID, &w.Row.CreatedAt, &w.Row.NotBefore)
+	})
+	if err != nil {
+		return Written{}, fmt.Errorf("outbox: write a debounced event: %w", s.explainMissing(err))
+	}
+	if w.Row.Status == "" {
+		return Written{}, cmp.Or(s.checkFit(ctx, d, in), fmt.Errorf("outbox: a trigger or rule has dropped the debounced event %s", e.ID))
+	}
+	w.Replaced, w.Row.UpdatedAt = w.Row.ID != e.ID, w.Row.CreatedAt
+	return w, nil
+}

@@ -1,0 +1,140 @@
+package outbox_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// sendWith writes events that have a consumer, and publishes others.
+func sendWith[Tx any](ctx context.Context, box outbox.Client[Tx], events ...mesh.Event) (written []outbox.Written, err error) {
+	send := box.Write
+	if events[0].Consumer == "" {
+		send = box.Publish
+	}
+	err = box.InTx(ctx, func(ctx context.Context, tx Tx) (err error) {
+		written, err = send(ctx, tx, events...)
+		return err
+	})
+	return written, err
+}
+
+func debounced(consumer, aggregate string, n int, d mesh.Debounce) mesh.Event {
+	e := tick.New(aggregate, n)
+	e.Consumer, e.Debounce = consumer, d
+	return e
+}
+
+func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
+	t.Parallel()
+	for _, consumer := range []string{"orders", ""} {
+		t.Run("for "+consumer, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			sub, got := ticks(tick.Subscriber("orders", mesh.FromOldest))
+			env.Handle(sub)
+			env.Relay(outbox.RelayConfig{})
+			hour, now := mesh.Debounce{Quiet: time.Hour}, mesh.Debounce{Quiet: time.Millisecond}
+			first, err := sendWith(t.Context(), outbox.New(env.Pool), debounced(consumer, "1", 1, hour), debounced(consumer, "2", 20, hour), debounced(consumer, "1", 2, hour))
+			if err != nil || first[0].Replaced || first[1].Replaced || !first[2].Replaced || first[2].Row.ID != first[0].Row.ID {
+				t.Fatalf("%+v, %v", first, err)
+			}
+			id := first[0].Row.ID
+			if got := scan[string](t, env, `select r->>'id' || (r->>'replaced') from mesh.debounce('1 h', '`+consumer+`', 'clock.ticked', 'clock', '1', '3') r`); got != id+"true" {
+				t.Errorf("SQL returns %s, want %s replaced", got, id)
+			}
+			box := outbox.NewSQL(sqlOn(t, env))
+			for n := 4; n <= 5; n++ { // the key is free again at once
+				written, err := sendWith(t.Context(), box, debounced(consumer, "1", n, now))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if d := take(t, got); d.Data != n || written[0].Replaced != (n == 4) || (written[0].Row.ID == id) != (n == 4) {
+					t.Errorf("write %d: got %d, %+v", n, d.Data, written)
+				}
+			}
+			mixed, err := sendWith(t.Context(), box, debounced(consumer, "2", 21, hour), debounced(consumer, "2", 22, mesh.Debounce{}))
+			if err != nil || !mixed[0].Replaced || take(t, got).Data != 22 || mixed[1].Row.Status != outbox.StatusPending {
+				t.Errorf("%+v, %v", mixed, err)
+			}
+		})
+	}
+}
+
+// Each writer already waits for the row when the one before it commits, so the relay never finds it unlocked.
+func TestKeyThatIsAlwaysLockedStillFires(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	sub, got := ticks(tick.For("orders"))
+	env.Handle(sub)
+	write := func(n int) (tx pgx.Tx, done chan error) {
+		tx, err := env.Pool.Begin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = tx.Rollback(context.Background()) })
+		done = make(chan error, 1)
+		go func() {
+			_, err := outbox.Write(t.Context(), tx, debounced("orders", "1", n, mesh.Debounce{Quiet: time.Hour}))
+			done <- err
+		}()
+		return tx, done
+	}
+	if _, err := sendWith(t.Context(), outbox.New(env.Pool), debounced("orders", "1", 1, mesh.Debounce{Quiet: time.Hour})); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, env, `update mesh.scheduled set not_before = now(), debounce_until = now()`)
+	second, secondDone := write(2)
+	if err := take(t, secondDone); err != nil {
+		t.Fatal(err)
+	}
+	_, thirdDone := write(3)
+	meshtest.Await(t, "the third writer to wait", func() bool {
+		return scan[bool](t, env, `select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')`)
+	})
+	if err := second.Commit(t.Context()); err != nil || take(t, thirdDone) != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	if d := take(t, got); d.Data != 2 {
+		t.Errorf("got %d while the third writer is open, want 2", d.Data)
+	}
+}
+
+func TestWrongDebounceWritesNothing(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	good := mesh.Debounce{Quiet: time.Second}
+	for want, change := range map[string]func(*mesh.Event){
+		"debounce.quiet":    func(e *mesh.Event) { e.Debounce = mesh.Debounce{Key: "k"} },
+		"debounce.atMost":   func(e *mesh.Event) { e.Debounce.AtMost = time.Millisecond },
+		"debounce.key":      func(e *mesh.Event) { e.Debounce.Key = "\x00" },
+		"debounce excludes": func(e *mesh.Event) { e.IdempotencyKey = "k" },
+		"payload takes":     func(e *mesh.Event) { e.Payload = []byte(strings.Repeat("1", 2<<20)) },
+	} {
+		e := debounced("orders", "2", 1, good)
+		change(&e)
+		err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+			if _, err := outbox.New(nil).Write(t.Context(), tx, debounced("orders", "1", 1, good), e); !strings.Contains(fmt.Sprint(err), want) {
+				t.Errorf("got %.200v, want %s", err, want)
+			}
+			return nil
+		})
+		if n := scan[int](t, env, `select count(*) from mesh.scheduled`); n != 0 || err != nil {
+			t.Errorf("%s: %d events were written, %v", want, n, err)
+		}
+	}
+	for _, args := range []string{`'0', 'orders', 'a', 'a', '1', '1'`, `'1 s', 'orders', 'a', 'a', '1', '{'`, `'1 h', null, 'a', 'a', '1', '1', at_most => '1 s'`} {
+		if _, err := env.Pool.Exec(t.Context(), `select mesh.debounce(`+args+`)`); !strings.Contains(fmt.Sprint(err), "22023") {
+			t.Errorf("%s: %v", args, err)
+		}
+	}
+}
