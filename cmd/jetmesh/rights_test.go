@@ -180,7 +180,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			}
 			d.exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
 			for _, grant := range grants {
-				if !upgraded || !strings.Contains(grant[2], "topic") && !strings.Contains(grant[2], "flow") && !strings.Contains(grant[2], "read_model") {
+				if !upgraded || !strings.Contains(grant[2], "topic") && !strings.Contains(grant[2], "flow") && !strings.Contains(grant[2], "read_model") && !strings.Contains(grant[2], "recurring") {
 					d.exec(strings.Replace(grant[0], "to operator", "to watcher", 1))
 				}
 			}
