@@ -119,7 +119,7 @@ func (a *Admin) newHandlers() server.Handlers {
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.Handlers{Deps: a.deps},
 		Webhooks: hooks,
-		Topics:   &topicops.Handlers{Deps: a.deps},
+		Topics:   &topicops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Flows:    &flowops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Map:      meshmap.New(a.deps, snapshots),

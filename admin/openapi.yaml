@@ -827,6 +827,7 @@ paths:
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/ScheduledId'}
+        - {$ref: '#/components/parameters/WithoutFlows'}
       responses:
         '200':
           description: "The page"
@@ -2731,6 +2732,7 @@ components:
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
     MapFocus: {name: focus, in: query, description: 'the exact name of a service, event type, subscription or consumer', schema: {type: string, minLength: 1, maxLength: 200}}
     MapSearch: {name: search, in: query, description: 'a part of such a name, in any letter case', schema: {type: string, minLength: 1, maxLength: 200}}
+    WithoutFlows: {name: withoutFlows, in: query, description: 'leave out the deadlines of flows, and the events that they keep', schema: {type: boolean}}
     MapFlagged: {name: flagged, in: query, description: 'only types that are unhandled, or that have an idle handler', schema: {type: boolean}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
@@ -3678,6 +3680,31 @@ components:
         eventTypes: {type: array, description: 'that its processes handle; * is all', items: {type: string}}
         versions: {type: array, description: 'of jetmesh in its processes', items: {type: string}}
         awaitsEmptying: {type: array, description: 'consumers whose rebuild goes on at the next resume: empty their read models first', items: {type: string}}
+        health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
+    SubscriptionHealth:
+      type: object
+      description: whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+      required: [state, level, waiting, retrying, exhausted]
+      properties:
+        state:
+          type: string
+          description: >-
+            The first that applies of removed, disabled (its endpoint), rebuilding, paused, no-process, hung, failing (events are exhausted),
+            no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown and healthy.
+            A subscriber may also be stopped (its events are not copied), no-owner or catching-up. More states may be added.
+        level: {type: string, description: 'ok; notice: it may end by itself, or is intended; attention: it needs a person'}
+        waiting: {type: integer, description: messages that are not acked yet}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+        oldestAt: {type: string, format: date-time, description: 'when the oldest waiting event reached NATS; absent while the subscription keeps up'}
+    HealthCounts:
+      type: object
+      description: subscriptions by the level of their health
+      required: [ok, notice, attention]
+      properties:
+        ok: {type: integer}
+        notice: {type: integer}
+        attention: {type: integer}
     SubscriptionList:
       type: object
       required: [items]
@@ -3751,6 +3778,7 @@ components:
         retrying: {type: integer}
         exhausted: {type: integer}
         from: {type: array, description: 'the same figures for each outbox', items: {$ref: '#/components/schemas/MapInput'}}
+        health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
     MapInput:
       type: object
       required: [service, perMinute, retrying, exhausted]
@@ -3969,6 +3997,7 @@ components:
         waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
         paused: {type: boolean}
         awaitsEmptying: {type: boolean, description: 'a rebuild waits for an operator to empty the read model, and to resume the subscription'}
+        health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
     TopicOutbox:
       type: object
       required: [source, name, reportedAt, stale]
@@ -4078,6 +4107,8 @@ components:
         outboxes: {type: array, description: 'all that have an admin server in this mesh', items: {$ref: '#/components/schemas/Outbox'}}
         counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
         causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
+        health: {$ref: '#/components/schemas/HealthCounts', x-go-type-skip-optional-pointer: false}
+        unused: {type: array, description: 'features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications', items: {type: string}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     Counts:
@@ -4171,6 +4202,7 @@ components:
             failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
             events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names.
+            events-waiting with the errorCode subscription_hung or subscription_behind: the state of a subscription's health.
             endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails.
             relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
@@ -4750,6 +4782,7 @@ components:
         tookMs: {type: number, description: 'of a handler: its last attempt. Of a request: from its first write to the end of its last step so far'}
         failures: {type: integer, description: 'of a handler: its failed attempts'}
         errorCode: {type: string, description: of a handler that is retrying or exhausted}
+        error: {type: string, description: 'its last error, up to 300 bytes'}
     Trace:
       type: object
       required: [id, items]

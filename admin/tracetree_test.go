@@ -130,8 +130,8 @@ func TestTreeShowsEveryKindOfStep(t *testing.T) {
 
 	viewer := "Authorization: Bearer " + s.newToken("viewer", "outbox:event:view")
 	if r := s.ask("GET", base+"/trace/O-1/tree", "", viewer); r.status != 200 || strings.Contains(string(r.body), "bank") ||
-		strings.Contains(string(r.body), "secret") || !strings.Contains(string(r.body), "commands: the token lacks") {
-		t.Errorf("with a token for events: got %s; want 200 without the command and error texts, naming the permission", r)
+		!strings.Contains(string(r.body), `"error":"secret text"`) || !strings.Contains(string(r.body), "commands: the token lacks") {
+		t.Errorf("with a token for events: got %s; want 200 with the event's error and without the command, naming the permission", r)
 	}
 	if r := s.ask("GET", base+"/trace/unknown/tree", ""); !r.is(404, "not_found") {
 		t.Errorf("got %s; want 404 not_found", r)
@@ -226,6 +226,10 @@ func TestTreeShowsAFlowsDeadlineButNotItsPurge(t *testing.T) {
 		if got := slices.ContainsFunc(tree.Nodes, func(n client.TraceNode) bool { return n.Name == "flow.timer" }); got != wantTimer {
 			t.Errorf("got %+v; want a timer: %v", tree.Nodes, wantTimer)
 		}
+	}
+	all, others := as[client.EventPage](s, s.token, "GET", "/scheduled-events", "", 200), as[client.EventPage](s, s.token, "GET", "/scheduled-events?withoutFlows=true", "", 200)
+	if len(all.Items) == 0 || len(others.Items) > 0 {
+		t.Errorf("%d events are scheduled, %d without those of flows; want some and none", len(all.Items), len(others.Items))
 	}
 }
 

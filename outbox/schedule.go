@@ -35,7 +35,11 @@ const defaultDeliveryColumns = `0::bigint as seq, 0 as generation, 0 as attempt,
 	null::timestamptz as published_at, null::timestamptz as settled_at`
 
 // A ScheduledFilter selects scheduled events; fields that are set must all match.
-type ScheduledFilter struct{ ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string }
+type ScheduledFilter struct {
+	ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string
+
+	WithoutFlows bool // leave out what flows schedule for themselves
+}
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit
 // and cursor are as for [List]. db may be a transaction. A scheduled publish has no consumer.
@@ -84,6 +88,9 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 			args = append(args, store.CleanText(c[1]))
 			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
 		}
+	}
+	if f.WithoutFlows {
+		where += ` and event_type not in ('flow.timer', 'flow.kept')`
 	}
 	conn := anydriver.PgxQuerier{DB: withOwnSettings(db)}
 	list := func(rows string) error {

@@ -3,7 +3,6 @@ package saga_test
 import (
 	"context"
 	"net/url"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -12,18 +11,15 @@ import (
 
 	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
 
-// With what the page for operators grants a service in its database, it writes events, handles them once, and runs sagas and their relay.
+// With a service's grants, it writes events, handles them once, and runs sagas and their relay.
 func TestDocumentedGrantsSuffice(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	w := newWorld(t)
 	address, err := url.Parse(w.url)
 	if err != nil {
@@ -40,15 +36,8 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 		}
 	})
 	w.exec(`grant all on orders, audit to ` + role) // the service's own
-	grants := 0
-	for line := range strings.Lines(string(page)) {
-		if grant, _, found := strings.Cut(line, " to app;"); found && strings.HasPrefix(grant, "grant ") {
-			w.exec(grant + ` to ` + role)
-			grants++
-		}
-	}
-	if grants == 0 {
-		t.Fatal("the page grants nothing")
+	for _, g := range pgrights.Grants(pgrights.Service) {
+		w.exec(g.SQL("mesh", role))
 	}
 	address.User = url.UserPassword(role, "x")
 	pool := w.connect(address.String())

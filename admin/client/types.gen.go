@@ -1157,7 +1157,7 @@ type BlockedAggregate struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_hung or subscription_behind: the state of a subscription's health. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -1223,7 +1223,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: a failure group, with the counts of GET failure-groups. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_hung or subscription_behind: the state of a subscription's health. endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, although no request fails. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
@@ -2526,6 +2526,13 @@ type Freshness struct {
 	Complete bool `json:"complete"`
 }
 
+// HealthCounts subscriptions by the level of their health
+type HealthCounts struct {
+	Attention int `json:"attention"`
+	Notice    int `json:"notice"`
+	Ok        int `json:"ok"`
+}
+
 // HungHandlers Handlers of one process that have ignored their timeout and still run
 type HungHandlers struct {
 	// EventId of the oldest
@@ -2608,6 +2615,9 @@ type MapHandler struct {
 
 	// From the same figures for each outbox
 	From []MapInput `json:"from"`
+
+	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+	Health *SubscriptionHealth `json:"health,omitempty"`
 
 	// Idle no outbox that answered keeps an event for it
 	Idle   bool           `json:"idle"`
@@ -2957,6 +2967,9 @@ type Overview struct {
 	// Counts all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
 	Counts *MeshCounts `json:"counts,omitempty"`
 
+	// Health subscriptions by the level of their health
+	Health *HealthCounts `json:"health,omitempty"`
+
 	// Outboxes all that have an admin server in this mesh
 	Outboxes []Outbox      `json:"outboxes"`
 	Relay    Relay         `json:"relay,omitempty,omitzero"`
@@ -2971,6 +2984,9 @@ type Overview struct {
 		// Unattended no process runs them, and messages wait
 		Unattended int `json:"unattended"`
 	} `json:"subscriptions,omitempty,omitzero"`
+
+	// Unused features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications
+	Unused []string `json:"unused,omitempty,omitzero"`
 
 	// Verdict in a sentence
 	Verdict string `json:"verdict"`
@@ -3386,6 +3402,9 @@ type Subscription struct {
 	Exists bool  `json:"exists"`
 	Floor  int64 `json:"floor,omitempty,omitzero"`
 
+	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+	Health *SubscriptionHealth `json:"health,omitempty"`
+
 	// HoldOnFailure an exhausted event holds its aggregate until it is replayed with success or skipped
 	HoldOnFailure bool `json:"holdOnFailure,omitempty,omitzero"`
 
@@ -3417,6 +3436,24 @@ type Subscription struct {
 
 // SubscriptionKind defines model for Subscription.Kind.
 type SubscriptionKind string
+
+// SubscriptionHealth whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+type SubscriptionHealth struct {
+	Exhausted int `json:"exhausted"`
+
+	// Level ok; notice: it may end by itself, or is intended; attention: it needs a person
+	Level string `json:"level"`
+
+	// OldestAt when the oldest waiting event reached NATS; absent while the subscription keeps up
+	OldestAt time.Time `json:"oldestAt,omitempty,omitzero"`
+	Retrying int       `json:"retrying"`
+
+	// State The first that applies of removed, disabled (its endpoint), rebuilding, paused, no-process, hung, failing (events are exhausted), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown and healthy. A subscriber may also be stopped (its events are not copied), no-owner or catching-up. More states may be added.
+	State string `json:"state"`
+
+	// Waiting messages that are not acked yet
+	Waiting int `json:"waiting"`
+}
 
 // SubscriptionList defines model for SubscriptionList.
 type SubscriptionList struct {
@@ -3602,6 +3639,9 @@ type TopicSubscriber struct {
 	AwaitsEmptying bool   `json:"awaitsEmptying,omitempty,omitzero"`
 	Consumer       string `json:"consumer"`
 
+	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+	Health *SubscriptionHealth `json:"health,omitempty"`
+
 	// Lag events of this type that are not copied yet, in all outboxes
 	Lag    int64 `json:"lag"`
 	Paused bool  `json:"paused"`
@@ -3677,6 +3717,9 @@ type TraceNode struct {
 
 	// Depth 0 for a request
 	Depth int `json:"depth"`
+
+	// Error its last error, up to 300 bytes
+	Error string `json:"error,omitempty,omitzero"`
 
 	// ErrorCode of a handler that is retrying or exhausted
 	ErrorCode string `json:"errorCode,omitempty,omitzero"`
@@ -4349,6 +4392,9 @@ type WaitSubscriber = string
 
 // WithPayloads defines model for WithPayloads.
 type WithPayloads = bool
+
+// WithoutFlows defines model for WithoutFlows.
+type WithoutFlows = bool
 
 // ListAuditParams defines parameters for ListAudit.
 type ListAuditParams struct {
@@ -5052,6 +5098,9 @@ type ListScheduledEventsParams struct {
 
 	// Id of one event
 	Id ScheduledId `form:"id,omitempty" json:"id,omitempty,omitzero"`
+
+	// WithoutFlows leave out the deadlines of flows, and the events that they keep
+	WithoutFlows WithoutFlows `form:"withoutFlows,omitempty" json:"withoutFlows,omitempty,omitzero"`
 }
 
 // CancelScheduledEventParams defines parameters for CancelScheduledEvent.

@@ -49,9 +49,7 @@ func newRoot(environ []string) *cobra.Command {
 		Short: "The event mesh for Go services on Postgres and NATS JetStream",
 		Long: `The event mesh for Go services on Postgres and NATS JetStream.
 
-Each flag may be given as a variable instead (JETMESH_MAX_LAG for --max-lag), or in the YAML file that --config names,
-under the flag's name (max-lag: 5000). Flags override variables, and variables override the file. jetmesh config
-shows the effective settings.
+Start with jetmesh dev, which runs a whole mesh on this machine. When something is wrong, start with jetmesh overview.
 
 Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong. Commands of the admin API also
 use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130 interrupted.`,
@@ -70,6 +68,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.AddCommand(direct.Commands(&s)...)
 	root.AddCommand(bench.Commands(&s)...)
 	settings.ReadAsTyped(root)
+	layOutHelp(root)
 	wrapHelp(root)
 	return root
 }

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/above/testkit/meshtest"
@@ -63,6 +65,14 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	}
 	if code, out, errs := o.run("y\n", "outbox", "adopt"); code != exitOK || !strings.Contains(out, "outbox "+source(env)+" has taken the place of "+source(original)) {
 		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
+	}
+	js, _ := jetstream.New(nc) // fails only for invalid options
+	audit, err := js.Stream(t.Context(), "MESH_AUDIT")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if last, err := audit.GetMsg(t.Context(), audit.CachedInfo().State.LastSeq); err != nil || !strings.Contains(string(last.Data), "adoptOutbox") {
+		t.Errorf("the audit log does not end with the adoption: %v", err)
 	}
 	o.expect(exitOK, "nothing to adopt", "", "outbox", "adopt", "--yes")
 	if _, out, _ := o.run("", "doctor"); strings.Contains(out, "outbox adopt") {

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -152,15 +153,11 @@ func TestReadyzNamesWhatIsDenied(t *testing.T) {
 	relay.await("/readyz", 200, "ready")
 }
 
-// Each user has either the manual's grants, or only those from before topics and what the migration adds.
+// Each user has either the command's grants, or only those from before topics and what the migration adds.
 func TestGrantsSufficeForTopics(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	grants := regexp.MustCompile(`(?m)^grant ([^;]+) on (mesh[^;]+|schema mesh|all tables in schema mesh) to (app|operator);`).FindAllStringSubmatch(string(page), -1)
-	for name, upgraded := range map[string]bool{"manual": false, "upgraded": true} {
+	users := map[string]string{pgrights.Service: "app", pgrights.Operator: "watcher"}
+	for name, upgraded := range map[string]bool{"current": false, "upgraded": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			d, ctx := newSecuredDatabase(t), t.Context()
@@ -179,20 +176,27 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 				must(outbox.DefaultSchema.MigrateDown(ctx, owner, 21, true))
 			}
 			d.exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
-			for _, grant := range grants {
-				if !upgraded || !strings.Contains(grant[2], "topic") && !strings.Contains(grant[2], "flow") && !strings.Contains(grant[2], "read_model") && !strings.Contains(grant[2], "recurring") {
-					d.exec(strings.Replace(grant[0], "to operator", "to watcher", 1))
+			later := regexp.MustCompile(`topic|flow|read_model|recurring|contract`)
+			for kind, user := range users {
+				for _, g := range pgrights.Grants(kind) {
+					if upgraded && g.On != "schema" && !strings.HasPrefix(g.On, "all ") {
+						g.On = strings.Join(slices.DeleteFunc(strings.Fields(g.On), later.MatchString), " ")
+					}
+					if g.On != "" {
+						d.exec(g.SQL("mesh", user+"_"+database))
+					}
 				}
 			}
 			must(outbox.DefaultSchema.Migrate(ctx, owner))
 
-			for _, grant := range grants {
-				user := strings.Replace(grant[3], "operator", "watcher", 1) + "_" + database
-				const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ', ') t, string_to_table($3, ', ') p
-					where case when t like 'mesh.topic%' or t like 'mesh.flow%' or t = 'mesh.read_model' then not has_table_privilege($1::text, t, p) end`
-				var lacks string
-				if must(owner.QueryRow(ctx, lacking, user, grant[2], grant[1]).Scan(&lacks)); lacks != "" {
-					t.Errorf("%s lacks %s, want all of %q", grant[3], lacks, grant[0])
+			for kind, user := range users {
+				for _, g := range pgrights.Grants(kind) {
+					const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ' ') t, string_to_table($3, ', ') p
+						where case when t ~ '^(topic|flow|read_model)' then not has_table_privilege($1::text, 'mesh.' || t, p) end`
+					var lacks string
+					if must(owner.QueryRow(ctx, lacking, user+"_"+database, g.On, g.Privileges).Scan(&lacks)); lacks != "" {
+						t.Errorf("the %s lacks %s", kind, lacks)
+					}
 				}
 			}
 			_, nc := natstest.Start(t)
@@ -216,7 +220,7 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 	}
 }
 
-func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
+func TestGrantsSufficeToMigrateReadAndOperate(t *testing.T) {
 	t.Parallel()
 	check := func(_ any, err error) {
 		t.Helper()
@@ -228,12 +232,24 @@ func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
 	name := d.pool.Config().ConnConfig.Database
 	d.exec(fmt.Sprintf(`revoke create on database %s from relay_%[1]s; create schema mesh authorization relay_%[1]s`, name))
 	check(nil, meshtest.Migrate(ctx, d.url("relay")))
-	page, err := os.ReadFile("../../docs/security.md")
-	check(nil, err)
-	for _, grant := range regexp.MustCompile(`(?m)^grant [^;]+ to (app|operator);`).FindAllString(string(page), -1) {
-		d.exec(strings.Replace(grant, "to operator", "to watcher", 1))
+	grant := func(wantCode int, wantErr, kind, user, as string) {
+		t.Helper()
+		if code, _, errs := runCommand(t, "migrate", "grants", kind, user+"_"+name, "--apply", "--database-url", as); code != wantCode || !strings.Contains(errs, wantErr) {
+			t.Fatalf("grants %s: exit code %d, %q; want %d, %q", kind, code, errs, wantCode, wantErr)
+		}
 	}
-	_, nc := natstest.Start(t)
+	_, printed, _ := runCommand(t, "migrate", "grants", "service", "app_"+name)
+	d.exec(printed)
+	grant(exitOK, "grant pg_monitor to", "operator", "watcher", d.url("relay"))
+	grant(exitFailure, "does not own", "operator", "app", d.url("watcher"))
+	grant(exitOK, "", "operator", "watcher", d.pool.Config().ConnString())
+	var unread string
+	check(nil, d.pool.QueryRow(ctx, `select coalesce(string_agg(tablename, ' '), '') from pg_tables
+		where schemaname = 'mesh' and not has_table_privilege($1::text, schemaname || '.' || tablename, 'select')`, "watcher_"+name).Scan(&unread))
+	if unread != "" {
+		t.Errorf("the grants lack the tables %s", unread)
+	}
+	server, nc := natstest.Start(t)
 	as := func(user string) *meshtest.Env {
 		return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) { c.User, c.Password = user+"_"+name, "x" }), nc)
 	}
@@ -250,4 +266,13 @@ func TestGrantsOfTheManualSufficeToMigrateReadAndOperate(t *testing.T) {
 	check(outbox.DefaultSchema.FailureSummary(ctx, op.DB, outbox.GroupFilter{}))
 	check(outbox.DefaultSchema.Backlog(ctx, op.DB))
 	check(saga.Operator{DB: op.DB, Schema: outbox.DefaultSchema}.Summary(ctx))
+	servers := []string{"--database-url", d.url("watcher"), "--nats-url", server.URL()}
+	e := meshtest.Event("orders")
+	app.AwaitStatus(operator.Write(e)[0].Row.ID, outbox.StatusFailed)
+	if code, out, errs := runCommand(t, append(servers, "erase", e.AggregateType, e.AggregateID, "--yes", "--skip-unfinished")...); code != exitOK {
+		t.Errorf("erase: exit code %d: %s%s", code, out, errs)
+	}
+	if _, out, errs := runCommand(t, append(servers, "doctor")...); regexp.MustCompile(`permission denied|grant `).MatchString(out + errs) {
+		t.Errorf("doctor lacks a grant: %s%s", out, errs)
+	}
 }

@@ -289,15 +289,6 @@ func TestReadyzNamesMissingStreams(t *testing.T) {
 func TestNobodyElseReadsTheBackup(t *testing.T) {
 	t.Parallel()
 	db := newSecuredDatabase(t)
-	page, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, grants, found := strings.Cut(string(page), "```sql\ngrant usage on schema mesh to app;")
-	grants, _, _ = strings.Cut(grants, "```")
-	if !found {
-		t.Fatal("the page names no grants")
-	}
 	readers := func() (roles []string) {
 		t.Helper()
 		err := db.pool.QueryRow(t.Context(), `select array_agg(split_part(rolname, '_', 1) order by rolname) from pg_roles
@@ -318,12 +309,12 @@ func TestNobodyElseReadsTheBackup(t *testing.T) {
 	if code, _, errs := runCommand(t, "migrate", "up", "--database-url", db.pool.Config().ConnString()); code != exitOK { // by a superuser
 		t.Fatalf("migrate up: exit code %d, want 0: %s", code, errs)
 	}
-	for grant := range strings.Lines("grant usage on schema mesh to app;" + grants) {
-		if !strings.Contains(grant, " to operator;") { // the admin server's user keeps the backup
-			db.exec(grant)
+	for kind, user := range map[string]string{"service": "app", "doctor": "watcher"} {
+		if code, _, errs := runCommand(t, "migrate", "grants", kind, user+"_"+db.pool.Config().ConnConfig.Database, "--apply", "--database-url", db.pool.Config().ConnString()); code != exitOK {
+			t.Fatalf("migrate grants: exit code %d, want 0: %s", code, errs)
 		}
 	}
 	if roles := readers(); !slices.Equal(roles, []string{"relay"}) {
-		t.Errorf("with the grants of the page %q read it", roles)
+		t.Errorf("with the grants of the command %q read it", roles)
 	}
 }

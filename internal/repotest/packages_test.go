@@ -102,6 +102,7 @@ var packages = []string{
 	"webhook/fiberhook",
 
 	// Operations
+	"internal/above/subhealth",
 	"internal/above/health",
 	"outbox/service",
 	"internal/above/doctor",

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/pg/pgrights"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 	"jetmesh/saga/flow"
@@ -115,9 +116,8 @@ func (w *world) as(statements string) *world {
 }
 
 func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
-	migration, err2 := os.ReadFile("../../outbox/migrations/0024_flow.up.sql")
-	if err := errors.Join(err, err2); err != nil {
+	migration, err := os.ReadFile("../../outbox/migrations/0024_flow.up.sql")
+	if err != nil {
 		t.Fatal(err)
 	}
 	for name, then := range map[string]string{
@@ -126,15 +126,13 @@ func TestGrantsSufficeAsDocumentedAndAsMigrated(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, def := newWorld(t), define(chargeStep, shippedStep)
-			grants := func(user string) (all string) {
-				for line := range strings.Lines(string(page)) {
-					if grant, _, found := strings.Cut(line, " to "+user+";"); found && strings.HasPrefix(grant, "grant ") {
-						all += grant + " to ROLE;"
-					}
+			grants := func(kind string) (all string) {
+				for _, g := range pgrights.Grants(kind) {
+					all += strings.Replace(g.SQL("mesh", "ROLE"), `"ROLE"`, "ROLE", 1)
 				}
 				return all + then
 			}
-			app, operator := w.as(grants("app")), w.as(grants("operator"))
+			app, operator := w.as(grants(pgrights.Service)), w.as(grants(pgrights.Operator))
 			w.Handle(append(app.participants(), def.Subscription(app.Pool))...)
 			app.start(def, "A", "book")
 			w.deliver(answer("B", flowstate.TypeReplied, "", `{}`))

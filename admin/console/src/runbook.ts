@@ -40,6 +40,7 @@ export function isHeld(c: Cause): boolean {
 export function runbookOf(c: Cause): string {
   if (c.flowId) return root + 'docs/runbook.md#stuck-flows';
   if (isRecurring(c)) return root + 'docs/recurring.md#what-can-go-wrong';
+  if (c.errorCode?.startsWith('subscription_') && c.kind === 'subscription') return root + sections['subscription-unattended'];
   if (isHeld(c)) return root + 'docs/runbook.md#held-events';
   return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -36,3 +36,11 @@ export function doing(button: string): string {
   const verb = button.split(' ')[0] ?? '';
   return `${capital(verb.replace(/e$/, '').replace(/ip$/, 'ipp'))}ing…`;
 }
+
+/** An error for one line. That of a webhook loses its address and timings, which would push out the partner's answer. */
+export function gist(error: string | undefined): string {
+  return (error ?? '')
+    .replace(/^\S+ \(https?:\/\/[^\s)]*\) (?=answered |gave no answer|got no OAuth)/, 'The endpoint ')
+    .replace(/^\S+ \(https?:\/\/[^\s)]*\) /, '')
+    .replace(/^(The endpoint answered \S+) in \S+ \(connected after [^)]*\)/, '$1');
+}

@@ -39,6 +39,9 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Asked[i].State = stateOf(p, causes)
 		merged.Causes = append(merged.Causes, causes...)
 	}
+	for _, p := range found[1:] {
+		merged.Unused = slices.DeleteFunc(slices.Clone(merged.Unused), func(feature string) bool { return !slices.Contains(p.body.Unused, feature) })
+	}
 	overview.ConcludeMerged(&merged)
 	var slow []string // the first answer's servers are in the verdict already
 	for _, p := range found[1:] {

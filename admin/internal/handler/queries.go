@@ -4,6 +4,7 @@ import (
 	"context"
 	"regexp"
 	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -64,20 +65,26 @@ func (s *Deps) ErrorFilter(ctx context.Context, fingerprints, variants []string,
 
 // Relay reads the state of this outbox's relay and its backlog.
 func (s *Deps) Relay(ctx context.Context) (client.Relay, error) {
+	relay, _, err := s.RelayAndLapse(ctx)
+	return relay, err
+}
+
+// RelayAndLapse also returns how long ago the lease ran out. That is 0 while it is held, and after a clean stop.
+func (s *Deps) RelayAndLapse(ctx context.Context) (relay client.Relay, lapsed time.Duration, err error) {
 	state, err := s.Schema.State(ctx, s.DB)
 	if err != nil {
-		return client.Relay{}, err
+		return relay, 0, err
 	}
 	b, err := s.Schema.Backlog(ctx, s.DB)
 	if err != nil {
-		return client.Relay{}, err
+		return relay, 0, err
 	}
-	relay := client.Relay{
+	relay = client.Relay{
 		Source: state.Source, LeaseEpoch: int(b.Lease.Epoch), Asleep: state.Asleep, Pending: int(b.Pending), PendingIsEstimated: b.Estimated,
 		OldestUnpublishedSeconds: float32(b.OldestPending.Seconds()), OldestUnsettledSeconds: float32(b.OldestUnsettled.Seconds()),
 	}
 	if b.Lease.Held() {
 		relay.LeaseHolder, relay.LeaseLeftSeconds = b.Lease.Holder, float32(b.Lease.Left.Seconds())
 	}
-	return relay, nil
+	return relay, max(-b.Lease.Left, 0), nil
 }

@@ -118,7 +118,7 @@ func handlerOf(t *client.MapType, consumer string, k *taker) *client.MapHandler 
 		}
 	}
 	t.Handlers = append(t.Handlers, client.MapHandler{
-		Service: k.service, Subscription: k.subscription, Consumer: consumer, Kind: k.kind, State: k.state, From: []client.MapInput{},
+		Service: k.service, Subscription: k.subscription, Consumer: consumer, Kind: k.kind, State: k.state, Health: k.health, From: []client.MapInput{},
 	})
 	return &t.Handlers[len(t.Handlers)-1]
 }

@@ -63,7 +63,8 @@ func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams,
 	if err != nil {
 		return handler.Out{}, err
 	}
-	f := facts{snap: &snap, failures: snap.Tally(s.Failures).ByType()}
+	t := snap.Tally(s.Failures)
+	f := facts{snap: &snap, failures: t.ByType(), health: snap.HealthFacts(t).All(snap.Subscriptions)}
 	if f.tapTypes, err = s.typesOfStoppedTaps(ctx, &snap); err != nil {
 		return handler.Out{}, err
 	}

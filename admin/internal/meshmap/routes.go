@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/internal/engine/taptypes"
 )
 
@@ -16,6 +17,7 @@ type facts struct {
 	outboxes []outboxTraffic
 	failures []snapshot.TypeFailures
 	tapTypes map[string]taptypes.Types
+	health   map[string]subhealth.Health
 }
 
 type outboxTraffic struct {

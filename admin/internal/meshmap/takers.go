@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -19,6 +20,7 @@ type taker struct {
 	service, subscription string
 	kind                  client.MapHandlerKind
 	state                 client.MapHandlerState
+	health                *client.SubscriptionHealth // nil for webhook endpoints
 	owner                 bool
 	types                 []string // event types; one that ends with * is a prefix
 }
@@ -53,7 +55,7 @@ func (f *facts) takers() map[string][]*taker {
 func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
 	t := &taker{
 		service: f.serviceOf(sub.Name), subscription: sub.Name, kind: client.MapHandlerKind(sub.Kind),
-		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner,
+		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner, health: snapshot.ToAPI(f.health[sub.Name]),
 	}
 	for _, p := range processes {
 		if p.Routes == nil {

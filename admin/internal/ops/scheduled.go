@@ -15,7 +15,7 @@ import (
 func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
 	p := r.Params
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
-		IdempotencyKey: p.IdempotencyKey}, p.Limit, p.Cursor)
+		IdempotencyKey: p.IdempotencyKey, WithoutFlows: p.WithoutFlows}, p.Limit, p.Cursor)
 	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
 		answer.Items[i] = eventOf(&page.Items[i])

@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/jsx/floors"
 	"jetmesh/internal/jsx/kv"
@@ -16,8 +17,7 @@ import (
 )
 
 // addDetails adds a subscription's counts, blocked aggregates, hung handlers and passed-over event types.
-func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process) (err error) {
-	t := s.currentTally(ctx)
+func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process, t *snapshot.Tally) (err error) {
 	blocked := t.Blocked[sub.Name]
 	if state.Durable != nil && state.Durable.Ordered {
 		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
@@ -106,11 +106,15 @@ func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregat
 	return list
 }
 
-// currentTally counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
-func (s *Handlers) currentTally(ctx context.Context) *snapshot.Tally {
+// currentFacts counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
+func (s *Handlers) currentFacts(ctx context.Context, processes []roster.Process) (*snapshot.Tally, *subhealth.Facts) {
 	var snap snapshot.Snapshot
 	if s.Snapshots != nil {
 		snap = s.Snapshots.Latest(ctx)
 	}
-	return snap.Tally(s.Failures)
+	t := snap.Tally(s.Failures)
+	facts := snap.HealthFacts(t)
+	facts.Now = s.Mesh.Now()
+	facts.SetProcesses(processes)
+	return t, facts
 }

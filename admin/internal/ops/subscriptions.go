@@ -28,7 +28,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		return handler.Out{}, err
 	}
 	parked, runs := s.Failures.Parked(), snapshot.ProcessesBySubscription(processes)
-	t := s.currentTally(ctx)
+	t, facts := s.currentFacts(ctx, processes)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
@@ -36,6 +36,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		}
 		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
 		sub.Counts, sub.BlockedKeys = new(t.Counts(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
+		sub.Health = snapshot.ToAPI(facts.Of(&list[i]))
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
@@ -63,7 +64,8 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	if state.Queue != nil {
 		sub.Lag = s.QueueBacklog(ctx, r.Name)[r.Name]
 	}
-	if err := s.addDetails(ctx, &sub, &state, processes); err != nil {
+	t, facts := s.currentFacts(ctx, processes)
+	if err := s.addDetails(ctx, &sub, &state, processes, t); err != nil {
 		return handler.Out{}, err
 	}
 	if state.Kind == mesh.KindOwner {
@@ -71,10 +73,13 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 		if err != nil {
 			return handler.Out{}, err
 		}
+		clear(facts.Emptying) // the snapshot's are older
 		for _, rebuilt := range waiting {
+			facts.Emptying[rebuilt.Consumer] = true
 			sub.AwaitsEmptying = append(sub.AwaitsEmptying, rebuilt.Consumer)
 		}
 	}
+	sub.Health = snapshot.ToAPI(facts.Of(&state))
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)
 	return handler.Out{Body: all[0]}, nil

@@ -23,15 +23,33 @@ import (
 
 func (s *Handlers) relayCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
 	o.Relay = snap.Relay
-	if r := snap.Relay; r.Pending > 0 && r.OldestUnpublishedSeconds > 30 && r.LeaseHolder == "" {
-		o.Causes = append(o.Causes, client.Cause{Kind: "relay", Code: client.RelayMissing, Text: fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event")), NeedsPerson: true, Count: r.Pending,
-			Since: snap.At.Add(-time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))), Command: "relays"})
-	}
+	o.Causes = append(o.Causes, missingRelay(snap)...)
 	owners := snap.Owners()
 	for _, w := range snap.WaitingConsumers {
 		o.Causes = append(o.Causes, client.Cause{Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, render.Count(int(w.Rows), "event")), Count: int(w.Rows),
 			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer})
 	}
+}
+
+// relayPatience is how long an outbox may be without a relay, as in a restart, before the overview says so.
+const relayPatience = 30 * time.Second
+
+// missingRelay returns a cause if the outbox's relay is gone, or if events wait for its first one.
+func missingRelay(snap *snapshot.Snapshot) []client.Cause {
+	r, since := snap.Relay, snap.NoRelaySince
+	waited := time.Duration(float64(r.OldestUnpublishedSeconds) * float64(time.Second))
+	gone := !snap.RelayMissedAt.IsZero() && snap.At.Sub(snap.RelayMissedAt) > relayPatience
+	if r.LeaseHolder != "" || !gone && (r.Pending == 0 || waited <= relayPatience) {
+		return nil
+	}
+	if r.LeaseEpoch == 0 { // otherwise an event may have waited for another reason, before the relay stopped
+		since = snap.At.Add(-waited)
+	}
+	text := "No active relay: new events will wait."
+	if r.Pending > 0 {
+		text = fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event"))
+	}
+	return []client.Cause{{Kind: "relay", Code: client.RelayMissing, Text: text, NeedsPerson: true, Count: r.Pending, Since: since.UTC(), Command: "relays"}}
 }
 
 // eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
@@ -161,62 +179,6 @@ func (s *Handlers) sagaCauses(_ context.Context, o *client.Overview, snap *snaps
 		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
-}
-
-func (s *Handlers) subscriptionCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {
-	o.Causes = append(o.Causes, blockedCauses(snap)...)
-	runs := snapshot.ProcessesBySubscription(snap.Processes)
-	sending := map[string]bool{} // webhookCauses reports the other endpoints
-	for i := range snap.Endpoints {
-		sending[snap.Endpoints[i].Subscription] = snap.Endpoints[i].Enabled && snap.Endpoints[i].PausedUntil.IsZero()
-	}
-	for i := range snap.Subscriptions {
-		sub := &snap.Subscriptions[i]
-		d := sub.Durable
-		if d == nil {
-			continue
-		}
-		o.Subscriptions.Total++
-		switch {
-		case d.Paused:
-			o.Subscriptions.Paused++
-			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionPaused, Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)), Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
-		case d.Pending > 0 && len(runs[sub.Name]) == 0 && d.Waiting == 0 && (!strings.HasPrefix(sub.Name, "hook_") || sending[sub.Name]):
-			o.Subscriptions.Unattended++
-			o.Causes = append(o.Causes, client.Cause{Kind: "subscription", Code: client.SubscriptionUnattended, Text: fmt.Sprintf("No process is running %s: %s pending.", sub.Name, render.Count(int(d.Pending), "event")), NeedsPerson: true, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name})
-		}
-	}
-}
-
-// aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because released clients
-// accept only the known codes.
-const aggregateBlocked = "aggregate_blocked"
-
-// blockedCauses returns a cause for each subscription with blocked aggregates, naming the oldest. It skips failing
-// endpoints, which webhookCauses reports.
-func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
-	failing := map[string]bool{}
-	for i := range snap.Endpoints {
-		e := &snap.Endpoints[i]
-		failing[e.Subscription] = !e.Enabled || !e.FailingSince.IsZero() || !e.PausedUntil.IsZero()
-	}
-	t, backlogs := snapshot.Tally{Blocked: snap.Blocked}, snap.Backlogs()
-	for _, name := range slices.Sorted(maps.Keys(snap.Blocked)) {
-		if failing[name] {
-			continue
-		}
-		keys := snap.Blocked[name]
-		first := &keys[0]
-		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
-		if len(keys) > 1 {
-			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, render.Count(len(keys)-1, "other aggregate"))
-		}
-		causes = append(causes, client.Cause{
-			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),
-			Subscription: name, Count: t.Counts(name, 0, backlogs[name].Unacked).Blocked, Since: first.Since.UTC(), SampleId: first.Head.EventID, Command: "subs show " + name,
-		})
-	}
-	return causes
 }
 
 func (s *Handlers) webhookCauses(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) {

@@ -11,6 +11,8 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/saga/command"
 )
 
 const maxCauses = 100
@@ -31,12 +33,14 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 			o.Causes = append(o.Causes, client.Cause{Kind: "server", Code: client.ServerAway, Text: name + " is unreachable.", NeedsPerson: true, Since: since, Command: "doctor"})
 		}
 	}
+	t := snap.Tally(s.Failures)
+	subscriptions := func(_ context.Context, o *client.Overview, snap *snapshot.Snapshot) { subscriptionCauses(o, snap, t) }
 	for _, part := range []struct {
 		permission string
 		add        func(context.Context, *client.Overview, *snapshot.Snapshot)
 	}{
 		{"outbox:relay:view", s.relayCauses}, {"outbox:event:view", s.eventCauses}, {"outbox:compensation-command:view", s.commandCauses},
-		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", s.subscriptionCauses}, {"outbox:webhook-endpoint:view", s.webhookCauses},
+		{"outbox:saga:view", s.sagaCauses}, {"outbox:subscription:view", subscriptions}, {"outbox:webhook-endpoint:view", s.webhookCauses},
 	} {
 		if access.ActorOf(ctx).May(part.permission) {
 			part.add(ctx, &o, &snap)
@@ -50,7 +54,10 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	warnIfSlow(&o)
 	sortCauses(o.Causes)
-	s.addTotals(ctx, &o, &snap)
+	addTotals(ctx, &o, &snap, t)
+	if len(o.Withheld) == 0 {
+		o.Unused = s.unusedFeatures(&snap)
+	}
 	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
@@ -80,15 +87,22 @@ func sortCauses(causes []client.Cause) {
 	})
 }
 
-// causePriority orders causes: unreachable servers, then causes that need an operator, then the rest.
+// causePriority orders causes by harm, and puts a cause above its consequences: unreachable servers, missing relays,
+// events that stand still, other problems that need an operator, and the rest.
 func causePriority(c client.Cause) int {
 	switch {
-	case c.Kind == "server":
+	case c.Kind == "server" || c.Code == client.ServerAway:
 		return 0
-	case c.NeedsPerson:
+	case !c.NeedsPerson:
+		return 5
+	case c.Code == client.RelayMissing || c.Code == client.RelaySilent:
 		return 1
+	case c.Kind == "subscription":
+		return 2
+	case c.Code == client.EventsWaiting && c.Kind == "events" && c.ErrorCode != aggregateHeld && !strings.HasPrefix(c.ErrorCode, "recurring_"):
+		return 3
 	}
-	return 2
+	return 4
 }
 
 func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
@@ -135,8 +149,7 @@ func warnIfSlow(o *client.Overview) {
 
 // addTotals adds the event counts and the totals for each kind of cause. Call it before the causes are cut to
 // maxCauses.
-func (s *Handlers) addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
-	t := snap.Tally(s.Failures)
+func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally) {
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(snap))
 	}
@@ -165,4 +178,24 @@ func causeTotals(causes []client.Cause) (totals []client.CauseTotal) {
 		}
 	}
 	return totals
+}
+
+// unusedFeatures lists the features that the console can fold away.
+func (s *Handlers) unusedFeatures(snap *snapshot.Snapshot) (unused []string) {
+	topics := snap.Topics.Mesh
+	commands, _, _, _ := s.CommandView.List(command.Filter{}, 1, "") // these arguments are valid
+	for feature, used := range map[string]bool{
+		"topics":        topics == nil || len(topics.Subscribers) > 0 || slices.ContainsFunc(topics.Reports, func(r subscribers.Report) bool { return len(r.Types) > 0 }),
+		"scheduled":     snap.Used.Scheduled,
+		"commands":      len(commands) > 0,
+		"sagas":         snap.Used.Sagas,
+		"webhooks":      len(snap.Endpoints) > 0,
+		"notifications": snap.Used.Rules,
+	} {
+		if !used {
+			unused = append(unused, feature)
+		}
+	}
+	slices.Sort(unused)
+	return unused
 }

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/above/flows/flowstore"
 	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/above/recurring"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/jsx/roster"
 	"jetmesh/mesh"
@@ -55,6 +56,8 @@ type Snapshot struct {
 	asOf        map[string]time.Time // when each server last answered all queries
 
 	Relay            client.Relay
+	NoRelaySince     time.Time                // zero while a relay is active, and if the time is unknown
+	RelayMissedAt    time.Time                // like NoRelaySince, but at the latest when this server first missed the relay
 	OwnSources       []string                 // source ids of this outbox
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
@@ -65,6 +68,7 @@ type Snapshot struct {
 	Overdue          []overdue.Group        // scheduled events that are past their time
 	Recurring        []recurring.Group      // recurring events in trouble
 	TopicLog         topicwatch.Log
+	Used             used
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
@@ -74,6 +78,9 @@ type Snapshot struct {
 	LateQueues    lateQueues
 	SharedGaps    []hookqueue.SharedGap
 	Topics        topics
+	oldest        subhealth.Oldest
+	noRelay       bool // no outbox of the mesh has an active relay
+	natsTime      time.Time
 }
 
 const (
@@ -172,6 +179,7 @@ func (c *Cache) refresh(ctx context.Context) {
 	wg.Wait()
 	if results[NATSServer] == nil {
 		c.readTopics(ctx, &snap)
+		c.readHealth(ctx, &snap)
 	}
 	if ctx.Err() != nil {
 		return
@@ -207,9 +215,7 @@ func runQueries(ctx context.Context, queries []query) error {
 
 func (c *Cache) postgresQueries(snap *Snapshot) []query {
 	return []query{
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.Relay)(c.deps.Relay(ctx))
-		},
+		func(ctx context.Context) error { return c.readRelay(ctx, snap) },
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.OwnSources)(c.deps.OwnSources(ctx))
 		},
@@ -218,6 +224,7 @@ func (c *Cache) postgresQueries(snap *Snapshot) []query {
 		},
 		func(ctx context.Context) error { return c.readFailures(ctx, snap) },
 		func(ctx context.Context) error { return c.readHeld(ctx, snap) },
+		func(ctx context.Context) error { return c.readUsed(ctx, snap) },
 		func(ctx context.Context) error { return c.readSchedules(ctx, snap) },
 		func(ctx context.Context) error { return storeOnSuccess(&snap.TopicLog)(c.readTopicLog(ctx)) },
 		func(ctx context.Context) error {

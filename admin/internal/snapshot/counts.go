@@ -18,6 +18,7 @@ type Tally struct {
 	rows     failureCounts            // totals of this outbox's rows
 	ofType   map[typeKey]client.TypeFailures
 	Blocked  map[string][]mesh.BlockedKey
+	stale    bool // the failure records may be out of date
 }
 
 type failureCounts struct {
@@ -47,7 +48,8 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 			t.ofType[key] = sum
 		}
 	}
-	records, _ := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
+	records, fresh := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
+	t.stale = fresh.Stale
 	for _, g := range records {
 		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, 0)
 	}

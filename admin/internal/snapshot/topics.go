@@ -43,6 +43,7 @@ func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 	defer cancel()
 	snap.Topics.readAt = time.Now()
+	defer c.readUsedRules(ctx, snap) // as seldom as the subscribers
 	if err := storeOnSuccess(&snap.Topics.Mesh)(topicwatch.ReadMesh(ctx, c.deps.Mesh)); err != nil {
 		c.deps.Mesh.Logger().Debug().Err(err).Msg("cannot read the subscribers")
 	}

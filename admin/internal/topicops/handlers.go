@@ -10,12 +10,17 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox/topics"
 )
 
 // Handlers has a method for each operation on topics.
-type Handlers struct{ *handler.Deps }
+type Handlers struct {
+	*handler.Deps
+	Snapshots *snapshot.Cache
+}
 
 func (s *Handlers) operator() topics.Operator {
 	return topics.Operator{Mesh: s.Mesh, DB: s.DB, Schema: s.Schema}
@@ -23,7 +28,21 @@ func (s *Handlers) operator() topics.Operator {
 
 // ListTopics returns the topics of the whole mesh.
 func (s *Handlers) ListTopics(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
-	return respond[client.TopicList](s.operator().List(ctx))
+	list, err := s.operator().List(ctx)
+	out, err := respond[client.TopicList](list, err)
+	if err != nil {
+		return out, err
+	}
+	snap := s.Snapshots.Latest(ctx)
+	facts := snap.HealthFacts(snap.Tally(s.Failures))
+	clear(facts.Emptying) // the list has newer news of rebuilds
+	health, body := facts.All(snap.Subscriptions), out.Body.(client.TopicList)
+	for i, t := range list.Topics {
+		for j := range t.Subscribers {
+			body.Items[i].Subscribers[j].Health = snapshot.ToAPI(subhealth.OfSubscriber(&t.Subscribers[j], &t, list.Outboxes, health))
+		}
+	}
+	return out, nil
 }
 
 // SubscribeToTopic subscribes a consumer to a type.

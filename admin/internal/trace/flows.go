@@ -74,6 +74,9 @@ func (t *tracer) flow(ctx context.Context, f *flowstate.Flow) {
 			it.Kind, it.Status, it.Summary = "saga", string(flowstate.Running), fmt.Sprintf("flow %s started for %s", f.Definition, f.AggregateID)
 			it.Details = map[string]any{"flow": true, "name": f.Definition, "outcome": string(f.State), "step": f.Step(), "traceId": f.TraceID,
 				"aggregateType": f.AggregateType, "aggregateId": f.AggregateID}
+			if f.Problem != "" && f.State.Finished() {
+				it.Details["flagged"] = true
+			}
 		}
 		items = append(items, orderedItem{traceItem: it, position: [3]int{i}})
 	}

@@ -67,6 +67,10 @@ func (t *tracer) findPublished(ctx context.Context) (events []published.Event, e
 func (t *tracer) addPublished(e *published.Event) (copies []string) {
 	var counts []string
 	for _, c := range e.Counts() {
+		if c.State == published.TapsOnly {
+			counts = append(counts, fmt.Sprint(c.Count, " sent to taps"))
+			continue
+		}
 		counts = append(counts, fmt.Sprint(c.Count, " ", c.State))
 	}
 	summary, state := cmp.Or(strings.Join(counts, ", "), "no subscribers"), "no subscribers"

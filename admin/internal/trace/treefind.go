@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -22,6 +23,7 @@ import (
 type collector struct {
 	*tracer
 	mayCommands bool
+	hidden      *redact.List      // for the errors of commands, which may be any outbox's
 	endpoints   map[string]string // the names of webhook endpoints by subscription, if the caller may see them
 
 	written  map[string]outbox.Row // with copies and scheduled events
@@ -35,7 +37,7 @@ type collector struct {
 func newCollector(ctx context.Context, s *Handlers) *collector {
 	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
 		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, tried: map[string]bool{}}
-	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
+	c.mayCommands, c.hidden = c.may(ctx, access.ViewCommands, "commands"), s.HiddenByOutbox(ctx).All
 	if s.Snapshots != nil && access.ActorOf(ctx).May(access.ViewEndpoints) {
 		c.endpoints = map[string]string{}
 		for _, e := range s.Snapshots.Peek().Endpoints {

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/trace/tree"
+	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh"
@@ -19,6 +20,9 @@ import (
 	"jetmesh/outbox/published"
 	"jetmesh/saga/command"
 )
+
+// maxErrorText bounds the error of a step.
+const maxErrorText = 300
 
 // nodes converts the records to steps. A published event's copies become its handlers.
 func (c *collector) nodes() (nodes []client.TraceNode) {
@@ -99,7 +103,7 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 		c.waits(&owner, event.At)
 	}
 	if r.Status == outbox.StatusFailed {
-		owner.ErrorCode = r.ErrorCode
+		owner.ErrorCode, owner.Error = r.ErrorCode, clip.Text(r.ErrorMessage, maxErrorText)
 	}
 	nodes = append(nodes, owner)
 	records, _ := c.s.Failures.Of(r.ID)
@@ -108,7 +112,7 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 			tap := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
 			tap.Id, tap.Tap, tap.Failures = tree.HandlerID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
 			if rec.Status == mesh.RecordFailed {
-				tap.ErrorCode = rec.ErrorCode
+				tap.ErrorCode, tap.Error = rec.ErrorCode, clip.Text(rec.ErrorMessage, maxErrorText)
 			}
 			if n := len(rec.Attempts); n > 0 {
 				ran(&tap, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
@@ -169,7 +173,7 @@ func (c *collector) commandNodes(cmd *command.Command) []client.TraceNode {
 	case command.StatusRunning:
 		handler.State = "in flight"
 	case command.StatusFailed:
-		handler.ErrorCode = cmd.ErrorCode
+		handler.ErrorCode, handler.Error = cmd.ErrorCode, clip.Text(c.hidden.Text(cmd.ErrorMessage), maxErrorText)
 	}
 	if n := len(cmd.Attempts); n > 0 {
 		ran(&handler, event.At, cmd.Attempts[n-1].StartedAt, cmd.Attempts[n-1].Duration)

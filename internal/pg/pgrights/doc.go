@@ -1,3 +1,3 @@
-// Package pgrights checks that a Postgres user has the grants needed by the roles of jetmesh serve, and describes
+// Package pgrights lists the grants of each kind of Postgres user, checks that a user has them, and describes
 // permission and login errors for health probes.
 package pgrights

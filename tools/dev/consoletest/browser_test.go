@@ -191,6 +191,9 @@ func eval[T any](b *tab, script string, args ...any) (value T) {
 		script = fmt.Sprintf(script, args...)
 	}
 	value, err := chromedp.Run(ctx, chromedp.Evaluate[T](script, chromedp.EvalAwaitPromise))
+	for err != nil && strings.Contains(err.Error(), "target navigated") && ctx.Err() == nil { // a click has led to another document
+		value, err = chromedp.Run(ctx, chromedp.Evaluate[T](script, chromedp.EvalAwaitPromise))
+	}
 	if err != nil {
 		b.t.Fatalf("the browser: %v", err)
 	}

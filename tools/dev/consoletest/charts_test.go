@@ -72,9 +72,12 @@ func TestDoctorPageAndEnvironmentName(t *testing.T) {
 
 	b := newTab(t, serve(t, env, func(c *admin.Config) { c.Environment = "staging-eu" }).base, phone)
 	b.open("/doctor")
-	for _, text := range []string{"staging-eu", "Doctor found", "outbox.failed", "Runbook", "Passed", "nats.connection"} {
+	for _, text := range []string{"staging-eu", "Doctor found", "outbox.failed", "Runbook", "checks passed"} {
 		b.sees(text)
 	}
+	b.gone("nats.connection")
+	eval[bool](b, `document.querySelector('.fold').open = true`)
+	b.sees("nats.connection")
 	b.await("the environment in the tab's title", func() bool { return strings.HasPrefix(eval[string](b, `document.title`), "staging-eu") })
 	if eval[bool](b, `document.documentElement.scrollWidth > %s`, phone.width) {
 		t.Error("the page is wider than the phone")

@@ -58,6 +58,8 @@ func TestConsoleWorksWhileNATSIsDown(t *testing.T) {
 	}
 	b.press("Run checks")
 	b.sees("not connected to NATS")
+	b.sees("checks passed")
+	eval[bool](b, `document.querySelector('.fold').open = true`)
 	b.sees("postgres.version")
 	b.press("Failures")
 	b.sees("Service unavailable")

@@ -75,6 +75,8 @@ func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	b.sees("2 subscribers: 1 exhausted, 1 handled")
 
 	b.open("/find?id=O-1")
+	b.sees("O-1 stopped at mail: no such mailbox")
+	b.press("All records")
 	b.sees("published for order O-1: 1 exhausted, 1 handled")
 	b.sees("published for order O-1: no subscribers")
 
@@ -131,7 +133,7 @@ func TestEndpointFormOffersTopics(t *testing.T) {
 		t.Errorf("got the types %v of %v, want both topics", e.Types, e.Consumers)
 	}
 	b.open("/topics/order.viewed")
-	b.sees("webhook-topics live")
+	b.sees("webhook-topics healthy")
 }
 
 func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import type { ComponentChildren, JSX, VNode } from 'preact';
-import { useEffect, useId, useRef } from 'preact/hooks';
+import { useId, useLayoutEffect, useRef } from 'preact/hooks';
 
 import { hold } from '../api/live';
 import { noteDialog } from '../history';
@@ -63,7 +63,7 @@ export function Dialog({ title, text, class: name, children, foot, firm, onSubmi
 
 export function Modal({ class: name, labelledBy, label, firm, children }: { class?: string | undefined; labelledBy?: string; label?: string; firm?: boolean | undefined; children: ComponentChildren }): JSX.Element {
   const ref = useRef<HTMLDialogElement>(null);
-  useEffect(() => {
+  useLayoutEffect(() => { // at once: the next key may come before the next picture
     const dialog = ref.current;
     const opener = document.activeElement;
     const release = hold();

@@ -22,6 +22,9 @@ const verbs: Record<string, string> = {
   moveScheduledEvent: 'rescheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   pauseRecurringEvent: 'paused recurring event', resumeRecurringEvent: 'resumed recurring event', runRecurringEvent: 'ran recurring event', removeRecurringEvent: 'removed recurring event',
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
+  removeSubscription: 'removed subscription', renameSubscription: 'renamed', filterSubscription: 'set the consumers of', moveSubscription: 'moved', setSubscription: 'changed',
+  refillSubscription: 'refilled', dismissRefillOfSubscription: 'dismissed a refill of', giveUpConsumer: 'skipped the events of consumer', adoptOutbox: 'adopted outbox', forgetOutbox: 'forgot outbox',
+  restoreTopology: 'restored tokens, rules and endpoints',
   pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',
 };
@@ -35,7 +38,8 @@ const infinitives: Record<string, string> = {
   replayed: 'replay', skipped: 'skip', marked: 'mark', wrote: 'write', started: 'start', discarded: 'discard', paused: 'pause', resumed: 'resume', cancelled: 'cancel',
   created: 'create', updated: 'update', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
   subscribed: 'subscribe', unsubscribed: 'unsubscribe', rebuilt: 'rebuild', set: 'set', described: 'describe', removed: 'remove', rescheduled: 'reschedule', erased: 'erase', logged: 'log', edited: 'edit',
-  retried: 'retry', undid: 'undo', resolved: 'resolve', ran: 'run',
+  retried: 'retry', undid: 'undo', resolved: 'resolve', ran: 'run', renamed: 'rename', moved: 'move', changed: 'change', refilled: 'refill', dismissed: 'dismiss',
+  adopted: 'adopt', forgot: 'forget', restored: 'restore',
 };
 
 /** Only what happened is told in the past tense. */

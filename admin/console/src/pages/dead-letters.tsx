@@ -17,7 +17,7 @@ import { useSubscriptions } from '../parts/subscriptions';
 import { type Column, type Selection, Table, useSelection } from '../parts/table';
 import { Ago } from '../parts/when';
 import { link, place, refine } from '../router';
-import { number } from '../words';
+import { gist, number } from '../words';
 
 type Letter = Schemas['DeadLetter'];
 
@@ -25,7 +25,7 @@ const columns: readonly Column<Letter>[] = [
   { head: 'Event', class: 'main-cell c1', width: 'w-event', cell: (d) => <a href={link('dead-letters', d.seq)}>{d.eventType}</a> },
   { head: 'Aggregate', class: 'dim c5', width: 'w-agg', cell: (d) => d.aggregateId },
   { head: 'Subscription', class: 'dim', width: 'w-agg', cell: (d) => displayName(d.subscription) },
-  { head: 'Error', class: 'dim c3', cell: (d) => <span title={d.errorMessage}>{d.errorMessage ?? d.errorCode}</span> },
+  { head: 'Error', class: 'dim c3', cell: (d) => <span title={d.errorMessage}>{gist(d.errorMessage ?? d.errorCode)}</span> },
   { head: 'Attempts', class: 'num dim', width: 'w-n', cell: (d) => d.retryCount },
   { head: 'Stored', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
 ];

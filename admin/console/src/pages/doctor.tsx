@@ -35,10 +35,12 @@ export function Doctor(): JSX.Element {
       <Unanswered of={report?.asked} brief />
       <Part live={live} what="the findings" rows={8}>{({ findings }) => !starting && levels.map(({ level, title, shape }) => {
         const found = findings.filter((f) => f.level === level);
+        const rows = <ul class="findings">{found.map((f, i) => <Row key={i} finding={f} shape={shape} />)}</ul>;
+        if (level === 'ok') return found.length > 0 && <details key={level} class="fold"><summary><h2 class="inline">{count(found.length, 'check')} passed</h2></summary>{rows}</details>;
         return found.length > 0 && (
           <section key={level} class="sec" aria-labelledby={level}>
             <div class="sec-head"><h2 id={level}>{title}</h2></div>
-            <ul class="findings">{found.map((f, i) => <Row key={i} finding={f} shape={shape} />)}</ul>
+            {rows}
           </section>
         );
       })}</Part>

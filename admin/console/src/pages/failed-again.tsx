@@ -7,7 +7,7 @@ import { Part } from '../parts/states';
 import { Mark } from '../parts/status';
 import { type Column, Table } from '../parts/table';
 import { link, place } from '../router';
-import { number } from '../words';
+import { gist, number } from '../words';
 
 type Item = Schemas['FailedAgain'];
 
@@ -28,7 +28,7 @@ const columns: readonly Column<Item>[] = [
   { head: 'Type', class: 'main-cell c1', width: 'w-type', cell: (i) => <a href={hrefOf(i)}>{i.type ?? idOf(i)}</a> },
   { head: 'Aggregate', class: 'dim c5', width: 'w-agg', cell: (i) => i.aggregateId },
   { head: 'Current state', class: 'c2', width: 'w-agg', cell: (i) => <StateNow item={i} /> },
-  { head: 'Last error', class: 'dim c3', cell: (i) => <span title={i.errorMessage}>{i.errorMessage}</span> },
+  { head: 'Last error', class: 'dim c3', cell: (i) => <span title={i.errorMessage}>{gist(i.errorMessage)}</span> },
 ];
 
 /** What failed after a job replayed it. Entries stay when they are handled later. */

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 
-import { useLive } from '../api/live';
+import { type Live, useLive } from '../api/live';
 import { unanswered } from '../api/outboxes';
 import { show } from '../frame/dialog';
 import { cleaned, Palette } from '../frame/palette';
@@ -10,10 +10,13 @@ import { type Found, lookUp, recordsOf } from '../parts/found';
 import { Sign } from '../parts/icon';
 import { OutboxTag, Unanswered } from '../parts/outboxes';
 import { Part, State } from '../parts/states';
-import { Tree } from '../parts/tree';
+import { useSubscriptions } from '../parts/subscriptions';
+import { Requests, useTree } from '../parts/tree';
 import { Ago } from '../parts/when';
 import { go, link, place } from '../router';
+import { second } from '../time';
 import { count } from '../words';
+import { answerOf } from './find/answer';
 import { Life } from './records/life';
 import { momentsOf } from './records/moments';
 import { Incomplete } from './records/page';
@@ -34,7 +37,7 @@ function All({ id }: { id: string }): JSX.Element {
   const found = live.value && recordsOf(live.value);
   const first = found?.[0];
   const whole = unanswered(live.value?.asked).length === 0; // a missing outbox may have more
-  const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || r.publishedId === first?.id) ? first : undefined);
+  const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || (r.publishedId === first?.id && r.rank === 2)) ? first : undefined);
   const letter = live.value?.letter;
   const to = letter === undefined ? only?.to : whole && found?.length === 0 ? link('dead-letters', letter) : undefined;
   useEffect(() => {
@@ -55,12 +58,25 @@ function All({ id }: { id: string }): JSX.Element {
       </>
     );
   }
+  return <Results id={id} live={live} found={found} />;
+}
+
+function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnType<typeof lookUp>>>; found: readonly Found[] | undefined }): JSX.Element {
+  const tree = useTree(found?.length ? id : '');
+  const states = found?.map((r) => r.status).join();
+  const seen = useRef(states);
+  useEffect(() => {
+    if (seen.current && seen.current !== states) tree.again(); // its own pace may be slower
+    seen.current = states;
+  });
+  const subscriptions = useSubscriptions(30 * second).value ?? [];
+  const letter = live.value?.letter;
+  const answer = found && live.value && tree.value?.nodes.length ? answerOf({ id, records: found, trace: live.value, tree: tree.value, subscriptions }) : undefined;
   return (
     <>
-      <Head
-        tab={`Related to ${id}`} title={<>Everything related to <span class="mono">{id}</span></>} live={live}
-        text={found && summary(found)}
-      />
+      <Head tab={`Related to ${id}`} title={answer?.sentence ?? <>Everything related to <span class="mono">{id}</span></>} shape={answer?.shape} live={live} text={found && summary(found)}>
+        {answer?.action && <a class={`btn ${answer.shape === 'dead' ? 'btn-main' : ''}`} href={answer.action.to}>{answer.action.word}</a>}
+      </Head>
       <Unanswered of={live.value?.asked} />
       <Part live={live} what="the results">{(trace) => {
         if (trace.items.length === 0 && letter === undefined) return null;
@@ -68,14 +84,19 @@ function All({ id }: { id: string }): JSX.Element {
         return (
           <>
             {letter !== undefined && <p>See also <a class="link" href={link('dead-letters', letter)}>dead letter {letter}</a>.</p>}
-            <Records all={recordsOf(trace)} />
-            <Tree id={id} />
-            <Strip moments={moments} />
-            <section class="sec" aria-labelledby="life">
-              <div class="sec-head"><h2 id="life">Timeline</h2></div>
-              <Life moments={moments} />
-              <Incomplete what={trace.incomplete} />
-            </section>
+            <Requests live={tree} />
+            <Incomplete what={trace.incomplete} />
+            <details class="fold" open={!tree.value && tree.error !== undefined}>
+              <summary class="link">All records, and the timeline</summary>
+              <div class="stack">
+                <Records all={recordsOf(trace)} />
+                <Strip moments={moments} />
+                <section class="sec" aria-labelledby="life">
+                  <div class="sec-head"><h2 id="life">Timeline</h2></div>
+                  <Life moments={moments} />
+                </section>
+              </div>
+            </details>
           </>
         );
       }}</Part>
@@ -83,10 +104,12 @@ function All({ id }: { id: string }): JSX.Element {
   );
 }
 
+const counted: Record<string, string> = { 'taps only': 'sent to taps', delivered: 'sent to taps', 'no subscribers': 'without subscribers' };
+
 /** "3 records: 1 exhausted, 2 handled." */
 function summary(found: readonly Found[]): string {
   if (found.length === 0) return 'No records in the outboxes that answered.';
-  const states = [...Map.groupBy(found, (r) => r.status)].map(([state, all]) => `${all.length} ${state}`);
+  const states = [...Map.groupBy(found, (r) => counted[r.status] ?? r.status)].map(([state, all]) => `${all.length} ${state}`);
   return `${count(found.length, 'record')}: ${states.join(', ')}.`;
 }
 

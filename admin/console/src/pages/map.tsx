@@ -16,10 +16,10 @@ import { Part, State } from '../parts/states';
 import { link, place, refine } from '../router';
 import { second } from '../time';
 import { count, number } from '../words';
-import { Diagram } from './map/diagram';
 import { describeService, describeType, NotOnMap, Section, ServiceFocus, TypeFocus } from './map/focus';
+import { MeshGraph } from './map/graph';
 import { overview } from './map/layout';
-import { failing, type MapType, matches, type MeshMap, typeName } from './map/model';
+import { inTrouble, type MapType, matches, type MeshMap, typeName } from './map/model';
 import { handlerRows, Handlers, Services, Types } from './map/tables';
 
 /** Which service writes or publishes which type, and which handles it: for the whole mesh, one service or one type. */
@@ -54,7 +54,7 @@ export function MapPage(): JSX.Element {
 
 const unhandled = (types: readonly MapType[]) => types.filter((t) => t.unhandled.length > 0);
 const idle = (types: readonly MapType[]) => handlerRows(types, (h) => h.idle);
-const failed = (types: readonly MapType[]) => handlerRows(types, (h) => failing(h) > 0);
+const failed = (types: readonly MapType[]) => handlerRows(types, inTrouble);
 
 function summary({ services, types }: MeshMap): string {
   const [lost, unused] = [unhandled(types).length, idle(types).length];
@@ -89,7 +89,7 @@ function Whole({ map }: { map: MeshMap }): JSX.Element {
       ) : view?.body ? <section class="sec" aria-label={view.word}>{view.body}</section> : (
         <>
           {types.length > 0 && <Connections types={types} minutes={map.windowSeconds / 60} />}
-          {services.length > 0 && <Section title="Services"><Services services={services} /></Section>}
+          {services.length > 0 && <Section title="Services"><Services services={services} types={map.types} /></Section>}
           {text && types.length > 0 && <Section title="Types"><Types label="Types" types={types} /></Section>}
         </>
       )}
@@ -98,13 +98,13 @@ function Whole({ map }: { map: MeshMap }): JSX.Element {
 }
 
 function Connections({ types, minutes }: { types: readonly MapType[]; minutes: number }): JSX.Element {
-  const { layers, shown, total } = overview(types);
+  const mesh = overview(types);
   return (
     <div class="stack-s">
-      <Diagram label="Connections between services" layers={layers} />
+      {mesh.boxes.length > 0 && <MeshGraph mesh={mesh} />}
       <p class="faint">
-        {shown < total && `${number(shown)} of ${count(total, 'connection')}: failing ones first, then the busiest. Search, or open a service, for the others. `}
-        Rates cover the last {count(minutes, 'minute')}.
+        {mesh.part !== undefined && `This shows ${mesh.part ? `${mesh.part} and its neighbours` : 'what is failing'}: ${number(mesh.lines.length)} of ${count(mesh.total, 'connection')}. Search, or open a service, for the others. `}
+        A thicker line has had more events in the last {count(minutes, 'minute')}.
       </p>
     </div>
   );

@@ -16,8 +16,8 @@ import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
 import { caller, may } from '../session';
-import { clock, minute, now, second } from '../time';
-import { capital, count, number } from '../words';
+import { minute, now, second } from '../time';
+import { count, number } from '../words';
 import { Flow } from './overview/flow';
 import { History } from './overview/history';
 import { headline, type Need, Needs, needsOf } from './overview/needs';
@@ -48,7 +48,7 @@ function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
   const flow = (list: readonly Schemas['Subscription'][] | undefined) => <Flow overview={o} subscriptions={list} rate={rates.value?.items.at(-1)} />;
   return (
     <>
-      <Head tab={verdict(o, causes).replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o)} live={live} />
+      <Head tab={o.state === 'attention' && causes[0] ? headline(causes[0]) : o.verdict.replace(/\.$/, '')} shape={shapes[o.state]} title={<span role="status">{verdict(o, causes)}</span>} text={explain(o, causes)} live={live} />
       <OnlyOne />
       <Unanswered of={o.asked} brief />
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
@@ -72,20 +72,28 @@ function Nothing({ error, again }: { error: Problem | undefined; again: (() => v
   return <><Head tab="Overview" title="Overview" /><Failed what="the overview" error={error} again={again} /></>;
 }
 
-/** The worst cause by its names, or what the server says of them all. */
-function verdict(o: Answer, causes: readonly Need[]): string {
-  const first = causes[0];
-  if (o.state !== 'attention' || !first) return o.verdict;
-  return `${headline(first)}${first.since ? ` (since ${clock(first.since)})` : ''}`;
+/** Counts the rows below, in which the failures of one type are one problem, and the causes beyond the server's list. */
+function problems(o: Answer, rows: readonly Need[], urgent: boolean): number {
+  const total = o.causeTotals?.reduce((n, t) => n + (urgent ? t.needsPerson : t.ongoing), 0) ?? 0;
+  const of = (c: { needsPerson: boolean }) => c.needsPerson === urgent;
+  return rows.filter(of).length + Math.max(total - o.causes.filter(of).length, 0);
 }
 
-function explain(o: Answer): string {
-  const sum = (of: 'needsPerson' | 'ongoing') => o.causeTotals?.reduce((n, total) => n + total[of], 0) ?? 0;
-  const needed = sum('needsPerson') - (o.state === 'attention' ? 1 : 0);
-  const others = sum('ongoing');
-  const more = needed > 0 ? `${capital(count(needed, o.state === 'attention' ? 'other problem' : 'problem'))} ${needed === 1 ? 'needs' : 'need'} attention. ` : '';
+function needing(n: number): string {
+  return `${count(n, 'problem')} ${n === 1 ? 'needs' : 'need'} attention.`;
+}
+
+function verdict(o: Answer, rows: readonly Need[]): string {
+  return o.state === 'attention' ? needing(problems(o, rows, true)) : o.verdict;
+}
+
+function explain(o: Answer, rows: readonly Need[]): string {
   if (o.state === 'ok') return 'Nothing needs attention.';
-  return more + (others > 0 && o.state !== 'retrying' ? `${count(others, 'problem')} may resolve automatically.` : '');
+  const [needed, others] = [problems(o, rows, true), problems(o, rows, false)];
+  return [
+    needed > 0 && o.state !== 'attention' && needing(needed),
+    others > 0 && o.state !== 'retrying' && `${count(others, 'other problem')} may resolve automatically.`,
+  ].filter(Boolean).join(' ');
 }
 
 /** What subscriptions did in the last hour, minute by minute. */
@@ -120,10 +128,10 @@ function Jobs(): JSX.Element {
   const live = useLive('jobs', (signal) => ask(api.GET('/api/v1/admin/outbox/jobs', { params: { query: { limit: 5 } }, signal })));
   return (
     <section class="sec" aria-labelledby="work">
-      <div class="sec-head"><h2 id="work">Running jobs</h2><a class="link end" href={link('jobs')}>All jobs</a></div>
+      <div class="sec-head"><h2 id="work">Recent jobs</h2><a class="link end" href={link('jobs')}>All jobs</a></div>
       <Part live={live} what="the jobs" rows={2}>{({ items }) => {
         const fresh = items.filter((j) => !j.finishedAt || now.value - Date.parse(j.finishedAt) < 10 * minute);
-        return fresh.length ? <div class="jobs">{fresh.map((j) => <JobView key={j.id} job={j} changed={live.again} />)}</div> : <p class="dim">No jobs are running.</p>;
+        return fresh.length ? <div class="jobs">{fresh.map((j) => <JobView key={j.id} job={j} changed={live.again} />)}</div> : <p class="dim">No job has run in the last ten minutes.</p>;
       }}</Part>
     </section>
   );

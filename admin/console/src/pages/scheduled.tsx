@@ -3,7 +3,7 @@ import type { JSX } from 'preact';
 import { ActButton } from '../actions/act';
 import { eventName } from '../actions/records';
 import { cancelScheduled, moveScheduled, sendScheduled } from '../actions/scheduled';
-import { api, ask, type Schemas } from '../api/client';
+import { api, ask, Problem, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { overview } from '../frame/status';
 import { OpenLink, Pane } from '../parts/beside';
@@ -45,13 +45,22 @@ export function Scheduled({ id }: { id: string | undefined }): JSX.Element {
 
 /** Events that wait for their time, the earliest first. */
 function Waiting({ id }: { id: string | undefined }): JSX.Element {
-  const query = { ...asked(filters), cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
-  const live = useLive(`scheduled ${JSON.stringify(query)}`, (signal) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query }, signal })));
+  const unfiltered = filters.every((f) => !place.value.query.get(f.name));
+  const query = { ...asked(filters), withoutFlows: unfiltered || undefined, cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
+  const live = useLive(`scheduled ${JSON.stringify(query)}`, async (signal) => {
+    const get = (query: object) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query }, signal }));
+    try {
+      return await get(query);
+    } catch (e) {
+      if (e instanceof Problem && e.status === 422) return get({ ...query, withoutFlows: undefined }); // the outbox's admin server may be older
+      throw e;
+    }
+  });
   const pane = id && <Details key={id} id={id} changed={live.again} />;
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first." live={live}><ScheduledTabs recurring={false} /></Head>
+      <Head tab="Scheduled events" title="Scheduled events" text="Each event is written or published when it is due. The earliest is listed first. Deadlines are shown with their flows." live={live}><ScheduledTabs recurring={false} /></Head>
       {overview.value?.value?.causes.filter(isOverdue).map((c) => (
         <Bar key={c.errorCode} kind="is-bad" shape="dead" end={<a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a>}>{c.text}</Bar>
       ))}

@@ -10,6 +10,7 @@ import { copy } from '../parts/copy';
 import { Failing } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
+import { lookOf, oldestWait } from '../parts/health';
 import { keyOf, namesOf, useHeld } from '../parts/held';
 import { Icon } from '../parts/icon';
 import { displayName } from '../parts/names';
@@ -47,15 +48,11 @@ export function Subscriptions({ name }: { name: string | undefined }): JSX.Eleme
 
 function summary(rows: readonly Row[]): string {
   if (rows.length === 0) return 'No service has subscribed yet.';
-  const of = (wanted: (r: Row) => unknown) => rows.filter(wanted).length;
-  const parts: [number, string, string][] = [
-    [of((r) => r.condition.rank > 2), 'needs attention', 'need attention'],
-    [of((r) => r.condition.rank === 2), 'is retrying', 'are retrying'],
-    [of((r) => r.sub.paused), 'is paused', 'are paused'],
-    [of((r) => r.endpoint && !r.endpoint.enabled && r.condition.rank < 2), 'is disabled', 'are disabled'],
-  ];
-  const said = parts.filter(([n]) => n > 0).map(([n, one, many]) => `${number(n)} ${n === 1 ? one : many}`);
-  const well = of((r) => r.condition.shape === 'done');
+  const urgent = rows.filter((r) => r.condition.rank > 2).length;
+  const others = Map.groupBy(rows.filter((r) => (r.sub.health?.level ?? 'notice') === 'notice' && r.condition.rank <= 2), (r) => lookOf(r.sub.health).word);
+  const said = [...others].map(([word, { length: n }]) => `${number(n)} ${word.startsWith('no ') ? (n === 1 ? 'has' : 'have') : n === 1 ? 'is' : 'are'} ${word}`);
+  if (urgent > 0) said.unshift(`${number(urgent)} ${urgent === 1 ? 'needs' : 'need'} attention`);
+  const well = rows.filter((r) => r.condition.shape === 'done').length;
   if (said.length === 0) return well === 1 ? 'The subscription is healthy.' : `All ${number(well)} are healthy.`;
   return `${list(said)}. ${well > 0 ? `${number(well)} healthy.` : ''}`;
 }
@@ -81,7 +78,7 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
         ]} />
         <Search label="Name, consumer or type" />
       </div>
-      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => c.head !== 'Event types' && c.head !== 'Processes') : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
+      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => !['Event types', 'Processes', 'Oldest wait'].some((head) => head === c.head)) : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
       {found.length > shown.length && <p class="pager"><span>{number(shown.length)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + step)}>Show more</button></p>}
       {found.length === 0 && rows.length > 0 && (
         <State icon="search" title="No matching subscriptions">
@@ -106,6 +103,7 @@ function columns(hrefOf: (r: Row) => string): Column<Row>[] {
     { head: 'Processes', class: 'num dim', width: 'w-n', cell: (r) => number(r.sub.processes ?? 0) },
     { head: 'Waiting', class: 'num c2', width: 'w-n', cell: (r) => (r.counts.waiting > 0 ? <OpenLink href={hrefOf(r)}>{number(r.counts.waiting)}<span class="unit"> waiting</span></OpenLink> : <span class="zero faint">0</span>) },
     { head: 'Failing', class: 'c5', width: 'w-failing', cell: (r) => <Failing counts={r.counts} subscription={r.sub.name} /> },
+    { head: 'Oldest wait', class: 'num dim', width: 'w-con', cell: (r) => oldestWait(r.sub.health) },
   ];
 }
 

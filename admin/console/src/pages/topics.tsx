@@ -21,7 +21,7 @@ import { link, place, refine } from '../router';
 import { may } from '../session';
 import { second } from '../time';
 import { count, list, number } from '../words';
-import { type Condition, conditionOfTopic, lagOf, retentionOf, type Topic } from './topics/condition';
+import { type Condition, conditionOfTopic, retentionOf, type Topic, waitingOf } from './topics/condition';
 import { TopicPane } from './topics/pane';
 
 interface Row { topic: Topic; condition: Condition }
@@ -70,7 +70,7 @@ function summary(rows: readonly Row[]): string {
   if (rows.length === 0) return 'No event has been published yet.';
   const consumers = new Set(rows.flatMap((r) => r.topic.subscribers.map((s) => s.consumer)));
   const stopped = rows.filter((r) => r.condition.rank > 2).length;
-  return `${count(rows.length, 'topic')} and ${count(consumers.size, 'subscriber')}.${stopped > 0 ? ` Copying has stopped for a subscriber of ${count(stopped, 'topic')}.` : ''}`;
+  return `${count(rows.length, 'topic')} and ${count(consumers.size, 'subscriber')}.${stopped > 0 ? ` A subscriber of ${count(stopped, 'topic')} needs attention.` : ''}`;
 }
 
 const step = 50;
@@ -85,7 +85,7 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
     <>
       <div class="filters filters-find" role="search">
         <Segments label="Show" choices={[
-          { word: <>All {counted('')}</>, query: { show: undefined } }, { word: <>Not live {counted('behind')}</>, query: { show: 'behind' } },
+          { word: <>All {counted('')}</>, query: { show: undefined } }, { word: <>Unhealthy {counted('behind')}</>, query: { show: 'behind' } },
           { word: <>No subscribers {counted('unheard')}</>, query: { show: 'unheard' } },
         ]} />
         <Search label="Type, subscriber or outbox" />
@@ -119,7 +119,7 @@ const columns: readonly (Column<Row> & { wide?: boolean })[] = [
   { head: 'Type', class: 'main-cell c1', cell: (r) => <OpenLink href={linkTo(r.topic.eventType)}>{r.topic.eventType}</OpenLink> },
   { head: 'Subscribers', class: 'dim c4', cell: (r) => few(r.topic.subscribers.map((s) => s.consumer), 'subscriber') },
   { head: 'Outboxes', class: 'dim', wide: true, cell: (r) => few(r.topic.logs.map((log) => log.outbox), 'outbox', 'outboxes') },
-  { head: 'Lag', class: 'num c5', width: 'w-n', cell: (r) => (lagOf(r.topic) > 0 ? <>{number(lagOf(r.topic))}<span class="unit"> behind</span></> : <span class="zero faint">0</span>) },
+  { head: 'Waiting', class: 'num c5', width: 'w-n', cell: (r) => (waitingOf(r.topic) > 0 ? <>{number(waitingOf(r.topic))}<span class="unit"> waiting</span></> : <span class="zero faint">0</span>) },
   { head: 'Kept', class: 'num c2', width: 'w-con', cell: (r) => <>{number(r.topic.kept)}<span class="unit"> kept</span></> },
   { head: 'Oldest', class: 'num dim', width: 'w-n', wide: true, cell: (r) => <Ago at={r.topic.oldest} /> },
   { head: 'Retention', class: 'num dim', width: 'w-con', wide: true, cell: (r) => retentionOf(r.topic) },

@@ -49,12 +49,14 @@ function summary(all: readonly Endpoint[]): string {
   const names = (which: readonly Endpoint[]) => (which.length > 3 ? count(which.length, 'endpoint') : list(which.map((e) => e.name)));
   const [dead, failing, off] = [all.filter(gaveUp), all.filter((e) => e.enabled && (e.failingSince ?? e.pausedUntil)), all.filter((e) => !e.enabled && !gaveUp(e))];
   const exhausted = all.filter((e) => e.counts?.exhausted);
+  const stalled = all.filter((e) => ['no process', 'behind'].includes(conditionOf(e).word));
   const said = [
     dead.length > 0 && `${names(dead)} ${dead.length === 1 ? 'was' : 'were'} disabled automatically: ${dead.length === 1 ? (dead[0]?.enabledReason ?? 'every delivery failed') : 'every delivery failed'}.`,
     failing.length > 0 && `${names(failing)} ${failing.length === 1 ? 'is' : 'are'} not accepting events. Deliveries will be retried.`,
     off.length > 0 && `${names(off)} ${off.length === 1 ? 'is' : 'are'} disabled.`,
     exhausted.length > 0 && `${names(exhausted)} ${exhausted.length === 1 ? 'has' : 'have'} exhausted events.`,
-    all.length > 0 && dead.length + failing.length + off.length + exhausted.length === 0 && 'All endpoints are healthy.',
+    stalled.length > 0 && `Events for ${names(stalled)} are not being sent.`,
+    all.length > 0 && dead.length + failing.length + off.length + exhausted.length + stalled.length === 0 && 'All endpoints are healthy.',
   ].filter(Boolean);
   return said.join(' ') + (dead.length + failing.length > 0 ? ' No events are lost.' : '');
 }

@@ -49,7 +49,7 @@ export function recordsOf(trace: Trace): Found[] {
       continue;
     }
     if (i.details?.['published']) {
-      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status, shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status: status === 'taps only' ? 'delivered' : status, shape, at: i.at, rank, publishedId: '' });
       continue;
     }
     found.push({

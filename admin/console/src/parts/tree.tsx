@@ -3,38 +3,46 @@ import { useState } from 'preact/hooks';
 
 import { spend } from '../api/budget';
 import { api, ask, type Schemas } from '../api/client';
-import { useLive } from '../api/live';
+import { type Live, useLive } from '../api/live';
 import { everywhere, other, several, unanswered } from '../api/outboxes';
 import { shapeOfState } from '../pages/published/states';
+import { topicsConsumer } from '../pages/webhooks/endpoints';
 import { link } from '../router';
 import { now, second, span } from '../time';
-import { count } from '../words';
+import { count, gist } from '../words';
 import { OutboxTag } from './outboxes';
 import { Failed } from './states';
 import { Mark } from './status';
 import { At } from './when';
 import '../style/tree.css';
 
-type Step = Schemas['TraceNode'];
+export type Step = Schemas['TraceNode'];
 
 const mostAtFirst = 40, mostIndents = 12;
 
 const startOf = (step: Step) => Date.parse(step.at ?? '');
 const shapeOf = (state: string) => (state === 'scheduled' ? 'pending' : shapeOfState(state));
 
-/**
- * The requests in which an id occurs: their events, the handlers, and the events that those wrote, in all outboxes.
- * A record's page gives its traceId. The tree then appears only if it has more than that record.
- */
-export function Tree({ id, traceId }: { id: string; traceId?: string | undefined }): JSX.Element | null {
-  const live = useLive(`tree ${id}`, (signal) => {
+/** Reads the tree of an id from all outboxes. Without an id it is empty. */
+export function useTree(id: string, traceId?: string): Live<Schemas['TraceTree']> {
+  return useLive(`tree ${id}`, (signal) => {
+    if (!id) return Promise.resolve({ id, nodes: [] });
     if (!traceId && several.peek()) spend(); // the server asks the outboxes a second time, for the traces that it found
     return ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
   }, { every: pace, final: (e) => e.status === 404 });
+}
+
+/** The tree on a record's page, which appears only if it has more than that record. */
+export function Tree({ id, traceId }: { id: string; traceId?: string | undefined }): JSX.Element | null {
+  return <Requests live={useTree(id, traceId)} least={traceId ? 2 : 0} />;
+}
+
+/** The requests in which an id occurs: their events, the handlers, and the events that those wrote. */
+export function Requests({ live, least = 0 }: { live: Live<Schemas['TraceTree']>; least?: number }): JSX.Element | null {
   const tree = live.value;
   if (!tree) return live.error && live.error.status !== 404 ? <Failed what="the tree" error={live.error} again={live.again} /> : null;
   const records = tree.nodes.filter((n) => n.kind !== 'request' && n.kind !== 'handler');
-  if (traceId && records.length < 2 && unanswered(tree.asked).length === 0) return null;
+  if (records.length < Math.max(least, 1) && unanswered(tree.asked).length === 0) return null;
   const requests: [Step, ...Step[]][] = [];
   for (const step of tree.nodes) {
     if (step.depth === 0) requests.push([step]);
@@ -59,6 +67,7 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
   const [whole, setWhole] = useState(false);
   const most = whole ? steps.length : Math.max(mostAtFirst, steps.findIndex((s) => s.matches) + 2);
   const lastChild = new Map(steps.map((s) => [s.parent, s.id]));
+  const scale = scaleOf(request, steps.slice(0, most));
   const goesOn: boolean[] = []; // for each ancestor of the step being drawn, and the step: whether a sibling follows
   return (
     <>
@@ -74,7 +83,7 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
         <tbody>
           {steps.slice(0, most).map((step) => {
             goesOn.splice(step.depth - 1, Infinity, lastChild.get(step.parent) !== step.id);
-            return <Row key={step.id} step={step} request={request} lines={goesOn.slice(-mostIndents)} />;
+            return <Row key={step.id} step={step} request={request} scale={scale} lines={goesOn.slice(-mostIndents)} />;
           })}
         </tbody>
       </table>
@@ -83,7 +92,7 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
   );
 }
 
-function Row({ step, request, lines }: { step: Step; request: Step; lines: readonly boolean[] }): JSX.Element {
+function Row({ step, request, scale, lines }: { step: Step; request: Step; scale: Scale; lines: readonly boolean[] }): JSX.Element {
   const note = noteOf(step);
   return (
     <tr class={step.matches ? 'is-asked' : ''} aria-current={step.matches ? 'true' : undefined}>
@@ -93,10 +102,10 @@ function Row({ step, request, lines }: { step: Step; request: Step; lines: reado
           <span><span class="vh">Level {step.depth}: </span><Name of={step} />{note && <small>{note}</small>}</span>
         </div>
       </th>
-      <td>{step.state && <Mark shape={shapeOf(step.state)}>{step.state}</Mark>}</td>
+      <td>{step.state && <Mark shape={shapeOf(step.state)}>{step.name === topicsConsumer && step.state === 'taps only' ? 'passed on' : step.state}</Mark>}</td>
       <td class="num dim">{!!step.waitedMs && span(step.waitedMs)}</td>
       <td class="num">{!!step.tookMs && span(step.tookMs)}</td>
-      <td class="not-small"><Bar step={step} request={request} /></td>
+      <td class="not-small"><Bar step={step} request={request} x={scale} /></td>
     </tr>
   );
 }
@@ -104,11 +113,12 @@ function Row({ step, request, lines }: { step: Step; request: Step; lines: reado
 function Name({ of: step }: { of: Step }): JSX.Element {
   const to = linkOf(step);
   if (step.kind === 'missing') return <a class="dim" href={to}>Cause not found</a>;
-  if (step.kind === 'handler') return <><span class="faint">{step.tap ? 'tap' : 'handler'}</span> {to ? <a href={to}>{step.name}</a> : step.name}</>;
+  if (step.kind === 'handler' && step.name === topicsConsumer) return <a href={to}>webhook endpoints</a>;
+  if (step.kind === 'handler') return <><span class="faint">{step.name?.startsWith('endpoint ') ? 'webhook' : step.tap ? 'tap' : 'handler'}</span> {to ? <a href={to}>{step.name}</a> : step.name}</>;
   return <>{step.ofCommand && <span class="faint">command </span>}<a href={to}><b>{step.name}</b></a> <span class="dim">for {step.aggregateType} {step.aggregateId}</span> <OutboxTag name={step.outbox} /></>;
 }
 
-function linkOf(step: Step): string | undefined {
+export function linkOf(step: Step): string | undefined {
   if (!step.recordId) return undefined;
   if (step.kind === 'missing') return link('find', { id: step.recordId });
   const page = step.ofCommand ? 'commands' : step.state === 'scheduled' ? 'scheduled' : step.published ? 'published' : 'events';
@@ -119,14 +129,28 @@ function noteOf(step: Step): string {
   if (step.kind === 'missing') return 'It was purged, or belongs to another trace or outbox.';
   if (step.notBefore) return `Due in ${span(Date.parse(step.notBefore) - now.value)}`;
   if (!step.failures) return '';
-  return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${step.errorCode}` : `After ${count(step.failures, 'failed attempt')}`;
+  return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${gist(step.error ?? step.errorCode)}` : `After ${count(step.failures, 'failed attempt')}`;
+}
+
+/** Turns milliseconds since a request's start into a percentage of the width. */
+type Scale = (ms: number) => number;
+
+/** The time between two moments gets room by its logarithm, so that one slow step does not shrink the others to dots. */
+function scaleOf(request: Step, steps: readonly Step[]): Scale {
+  const moments = steps.filter((s) => s.at && s.kind !== 'missing').flatMap((s) => {
+    const start = Math.max(startOf(s) - startOf(request), 0);
+    return [Math.max(start - (s.waitedMs ?? 0), 0), start, start + (s.tookMs ?? 0)];
+  });
+  const sorted = [...new Set([0, ...moments])].sort((a, b) => a - b);
+  let whole = 0;
+  const places = new Map(sorted.map((ms, i) => [ms, (whole += Math.log1p(ms - (sorted[i - 1] ?? 0)))]));
+  return (ms) => 1 + (97 * (places.get(Math.max(ms, 0)) ?? 0)) / (whole || 1);
 }
 
 /** A step on its request's time scale: a line while it waited, a bar while it ran. */
-function Bar({ step, request }: { step: Step; request: Step }): JSX.Element | null {
+function Bar({ step, request, x }: { step: Step; request: Step; x: Scale }): JSX.Element | null {
   if (!step.at || step.kind === 'missing') return null;
   const start = Math.max(startOf(step) - startOf(request), 0);
-  const x = (ms: number) => 1 + 97 * Math.min(Math.max(ms / Math.max(request.tookMs ?? 0, 1), 0), 1);
   const from = x(start);
   return (
     <svg class={`scale is-${step.state ? shapeOf(step.state) : 'pending'}`} role="img" aria-label={`${span(start)} after the first event`}>

@@ -2,76 +2,133 @@ package dev
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/serve"
-	"jetmesh/examples/platform/backoffice"
+	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga"
 )
 
-// A branch is a further service of the demo, with its own outbox, relay and admin server. That server has no address:
-// dev's own admin server reaches it over NATS.
+// A branch is a further outbox, with its own relays and admin server. That server has no address: dev's own admin
+// server reaches it over NATS.
 type branch struct {
-	name     string
-	store    backoffice.Store
-	handlers *mesh.Mesh
-	relay    *outbox.Relay
-	admin    *admin.Admin
+	name      string
+	pool      *pgxpool.Pool
+	schema    outbox.Schema
+	handlers  *mesh.Mesh // nil unless it belongs to the demo
+	relay     *outbox.Relay
+	sagaRelay *saga.Relay
+	admin     *admin.Admin
 }
 
-// addBranch builds a branch without starting it. In the private Postgres the branch gets a database. On the user's
-// server, dev stays within the given database, and the branch gets a schema.
-func (d *dev) addBranch(ctx context.Context, name string, handlers func(backoffice.Store) []mesh.Subscription) error {
-	s := d.Settings
-	if d.postgres == nil {
-		s.Schema += "_" + name
-	} else {
-		if err := d.createDatabase(ctx, name); err != nil {
-			return fmt.Errorf("create the demo's database %s: %w", name, err)
+// maxDatabases bounds the connections to Postgres.
+const maxDatabases = 10
+
+var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_-]{0,39}$`)
+
+func (d *dev) checkDatabases() error {
+	if len(d.databases) > maxDatabases {
+		return fmt.Errorf("give at most %d", maxDatabases)
+	}
+	for i, name := range d.databases {
+		name = strings.TrimSpace(name)
+		switch d.databases[i] = name; {
+		case !databaseName.MatchString(name):
+			return fmt.Errorf("%q must be up to 40 small letters, digits, _ and -, and begin with a letter", settings.Shorten(name))
+		case slices.Contains(d.databases[:i], name):
+			return fmt.Errorf("%s is given twice", name)
+		case slices.Contains([]string{"postgres", "template0", "template1"}, name):
+			return fmt.Errorf("%s belongs to Postgres: choose another name", name)
+		case d.demo && slices.Contains([]string{"shop", "billing", "logistics"}, name):
+			return fmt.Errorf("%s belongs to the demo: choose another name, or leave out --demo", name)
 		}
-		s.DatabaseURL = d.postgres.URL(name)
 	}
-	pool, err := s.Pool(ctx, 8)
-	if err != nil {
-		return err
-	}
-	d.onStop(func() error { pool.Close(); return nil })
-	b := &branch{name: name, store: backoffice.Store{DB: pool, Schema: outbox.Schema(s.Schema)}}
-	if err := migrate(ctx, pool, b.store.Schema); err != nil {
-		return err
-	}
-	b.relay, _, err = serve.NewRelay(ctx, &s, pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log)
-	if err != nil {
-		return err
-	}
-	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
-		return err
-	}
-	for _, sub := range handlers(b.store) {
-		b.handlers.Handle(sub)
-	}
-	d.branches = append(d.branches, b)
 	return nil
 }
 
-// createDatabase creates a database in the private Postgres, unless an earlier start did.
-func (d *dev) createDatabase(ctx context.Context, name string) error {
+// addDatabases builds a branch for each name of --databases, and writes its variables.
+func (d *dev) addDatabases(ctx context.Context) (err error) {
+	for _, name := range d.databases {
+		s := d.Settings
+		if s.DatabaseURL, err = d.createDatabase(ctx, name); err != nil {
+			return err
+		}
+		if _, err := d.addBranch(ctx, name, s); err != nil {
+			return fmt.Errorf("database %s: %w", name, err)
+		}
+		// Editors and dotenv libraries read these lines too; some of them would not take "export".
+		text := fmt.Sprintf("JETMESH_DATABASE_URL=%s\nJETMESH_NATS_URL=%s\n", shellWord(s.DatabaseURL), shellWord(d.roleURL(mesh.RoleHandler)))
+		for setting, value := range map[string]string{"schema": d.Schema, "prefix": d.Prefix} {
+			if d.Origins[setting] != "" {
+				text += settings.VariableOf(setting) + "=" + shellWord(value) + "\n"
+			}
+		}
+		if err := os.WriteFile(d.variablesFile(name), []byte(text), 0o600); err != nil {
+			return fmt.Errorf("save the variables of %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (d *dev) variablesFile(database string) string { return filepath.Join(d.dataDir, database+".env") }
+
+// addBranch migrates the outbox that s names, and builds its branch without starting it.
+func (d *dev) addBranch(ctx context.Context, name string, s settings.Settings) (*branch, error) {
+	pool, err := s.Pool(ctx, 8)
+	if err != nil {
+		return nil, err
+	}
+	d.onStop(func() error { pool.Close(); return nil })
+	b := &branch{name: name, pool: pool, schema: outbox.Schema(s.Schema)}
+	if err := migrate(ctx, pool, b.schema); err != nil {
+		return nil, err
+	}
+	if b.relay, _, err = serve.NewRelay(ctx, &s, pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
+		return nil, err
+	}
+	b.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: pool, Schema: b.schema, OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log})
+	d.branches = append(d.branches, b)
+	return b, err
+}
+
+// createDatabase creates a database beside dev's own, unless it exists, and returns its URL.
+func (d *dev) createDatabase(ctx context.Context, name string) (string, error) {
+	u, err := url.Parse(d.DatabaseURL)
+	if err != nil || !strings.HasPrefix(u.Scheme, "postgres") || u.Query().Has("dbname") {
+		return "", settings.NewUsageError(errors.New("with --databases, --database-url must have the form postgres://USER@HOST/DATABASE"))
+	}
+	if name == d.pool.Config().ConnConfig.Database {
+		return "", settings.NewUsageError(fmt.Errorf("--databases: %s is the database of --database-url, which dev relays anyway", name))
+	}
 	var exists bool
-	err := d.pool.QueryRow(ctx, `select exists (select from pg_database where datname = $1)`, name).Scan(&exists)
+	err = d.pool.QueryRow(ctx, `select exists (select from pg_database where datname = $1)`, name).Scan(&exists)
 	if err == nil && !exists {
 		_, err = d.pool.Exec(ctx, `create database `+pgx.Identifier{name}.Sanitize())
 	}
-	return err
+	if err != nil {
+		return "", fmt.Errorf("create the database %s: %w", name, err)
+	}
+	u.Path, u.RawPath = "/"+name, ""
+	return u.String(), nil
 }
 
 // addBranchAdmins gives each branch an admin server with the settings of dev's own.
 func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
 	for _, b := range d.branches {
-		cfg.OutboxName, cfg.DB, cfg.Schema, cfg.Gatherer, cfg.ConsoleURL = b.name, b.store.DB, b.store.Schema, nil, ""
+		cfg.OutboxName, cfg.DB, cfg.Schema, cfg.Gatherer, cfg.ConsoleURL = b.name, b.pool, b.schema, nil, ""
 		if cfg.Mesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"jetmesh/examples/platform/backoffice"
 	"jetmesh/examples/platform/demo"
 	"jetmesh/examples/platform/gifts"
+	"jetmesh/mesh"
 )
 
 // platformDemo is the example of --demo: a shop and a community platform with simulated customers, partners and an
@@ -28,7 +29,7 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 	say := func(sentence, command string) {
 		text := time.Now().Format(time.TimeOnly) + "  " + sentence + "\n"
 		if command != "" {
-			text += "          jetmesh " + command + "\n"
+			text += "          " + d.jetmesh(command) + "\n"
 		}
 		io.WriteString(d.screen, text)
 	}
@@ -40,13 +41,35 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 	for _, sub := range gifts.Subscriptions(d.pool) {
 		d.exampleMesh.Handle(sub)
 	}
-	if err := d.addBranch(ctx, "billing", backoffice.Billing); err != nil {
+	if err := d.addDemoBranch(ctx, "billing", backoffice.Billing); err != nil {
 		return nil, err
 	}
-	if err := d.addBranch(ctx, "logistics", backoffice.Logistics); err != nil {
+	if err := d.addDemoBranch(ctx, "logistics", backoffice.Logistics); err != nil {
 		return nil, err
 	}
 	return platformDemo{world, d.pool}, nil
+}
+
+// addDemoBranch gives a service of the demo a database in the private Postgres. On the user's server, the demo stays
+// within the given database, and the service gets a schema.
+func (d *dev) addDemoBranch(ctx context.Context, name string, handlers func(backoffice.Store) []mesh.Subscription) (err error) {
+	s := d.Settings
+	if d.postgres == nil {
+		s.Schema += "_" + name
+	} else if s.DatabaseURL, err = d.createDatabase(ctx, name); err != nil {
+		return err
+	}
+	b, err := d.addBranch(ctx, name, s)
+	if err != nil {
+		return err
+	}
+	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+		return err
+	}
+	for _, sub := range handlers(backoffice.Store{DB: b.pool, Schema: b.schema}) {
+		b.handlers.Handle(sub)
+	}
+	return nil
 }
 
 // runCommand runs a jetmesh command for the demo's operator. It uses a child process, because cobra keeps global state
@@ -88,14 +111,14 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 }
 
 // printDemo lists the demo's states, and the command that shows each.
-func printDemo(w io.Writer) {
+func printDemo(w io.Writer, jetmesh func(args string) string) {
 	fmt.Fprintf(w, "A shop and a community platform run on this mesh. Billing and logistics have outboxes of their own.\n"+
 		"Within two minutes it shows:\n\n")
 	const column, width = 44, 100
 	for _, s := range demo.States {
-		line := fmt.Sprintf("  %-*s  jetmesh %s", column, s.What, s.Command)
+		command := jetmesh(s.Command)
+		line := fmt.Sprintf("  %-*s  %s", column, s.What, command)
 		if len(s.What) > column || len(line) > width {
-			command := "jetmesh " + s.Command
 			line = fmt.Sprintf("  %s\n%*s", s.What, min(column+4+len(command), width), command)
 		}
 		fmt.Fprintln(w, line)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"slices"
 
@@ -36,7 +35,8 @@ relay, and an example service that places orders and books them.
 
 It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
 binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
-kept for the next start. Interrupt to drain and stop everything that was started; interrupt again to kill it.
+kept for the next start. With --databases, each of your services gets a database with a relay, and a file with its
+variables. Interrupt to drain and stop everything that was started; interrupt again to kill it.
 
 It logs plain text, and only warnings and errors unless you set --log-level.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
@@ -51,6 +51,9 @@ It logs plain text, and only warnings and errors unless you set --log-level.`,
 				return settings.NewUsageError(fmt.Errorf("%s must be between 1 and 65535, not %d", s.Origin("postgres-port"), d.postgresPort))
 			case flags.Changed("nats-url"):
 				return settings.NewUsageError(errors.New("--nats-url is not for dev, which runs its own NATS server: use jetmesh serve with an existing one"))
+			}
+			if err := d.checkDatabases(); err != nil {
+				return settings.NewUsageError(fmt.Errorf("%s: %w", s.Origin("databases"), err))
 			}
 			if d.demo {
 				if s.Schema != string(outbox.DefaultSchema) {
@@ -79,6 +82,7 @@ It logs plain text, and only warnings and errors unless you set --log-level.`,
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&d.dataDir, "data", "", "folder for all state (default $XDG_STATE_HOME/jetmesh or ~/.local/state/jetmesh; for root /var/lib/jetmesh)")
+	flags.StringSliceVar(&d.databases, "databases", nil, "databases to create, migrate, relay and show, one for each of your services, such as ordering,payments")
 	flags.BoolVar(&d.demo, "demo", false, "run a shop and a community platform instead, with customers, partners and an operator: shows every state within two minutes")
 	flags.Float64Var(&d.rate, "rate", 5, "orders per second that the example service places; 0 for none. With --demo: customer actions per second, 1 by default")
 	flags.Uint64Var(&d.seed, "seed", 1, "random seed for the customers of --demo")
@@ -95,6 +99,7 @@ type dev struct {
 	settings.Settings // its URLs point to the servers that dev started
 	dataDir           string
 	demo              bool
+	databases         []string
 	rate              float64
 	seed              uint64
 	natsPort          int
@@ -112,7 +117,7 @@ type dev struct {
 	bridgeMesh   *mesh.Mesh // runs the built-in command bridge
 	exampleMesh  *mesh.Mesh // runs the example's handlers
 	example      example
-	branches     []*branch // the demo's further outboxes
+	branches     []*branch // the further outboxes
 	monitor      *serve.Monitor
 
 	adminAddressGiven bool // --admin-listen was set, so failing to bind it is an error
@@ -148,44 +153,3 @@ func (d *dev) run(ctx context.Context) error {
 }
 
 func (d *dev) onStop(stop func() error) { d.stops = append(d.stops, stop) }
-
-// printReady prints the addresses and variables that users need to connect. It shows only passwords that dev generated.
-// Programs and operators need different NATS users in one variable, so each block names its user and its terminal.
-func (d *dev) printReady(w io.Writer) {
-	fmt.Fprintf(w, "jetmesh dev: ready\n\nFor YOUR PROGRAM (NATS user handler), paste these two lines into its terminal:\n\n")
-	if d.postgres != nil {
-		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL='%s'\n", d.DatabaseURL)
-	} else {
-		fmt.Fprintf(w, "  export JETMESH_DATABASE_URL=…    # the one given to this command\n")
-	}
-	fmt.Fprintf(w, "  export JETMESH_NATS_URL='%s'\n\n", d.roleURL(mesh.RoleHandler))
-	export := func(name, value string) { fmt.Fprintf(w, "  export %s='%s'\n", settings.VariableOf(name), value) }
-	fmt.Fprintf(w, "To operate, as with `jetmesh subs ls` (NATS user admin), use a SEPARATE terminal. Paste the\n"+
-		"database's line and these there. Your program cannot run its handlers as this user:\n\n")
-	export("nats-url", d.roleURL(mesh.RoleAdmin))
-	if d.adminListener != nil {
-		export(settings.AdminURLFlag, "http://"+d.adminListener.Addr().String())
-	}
-	if d.Origins["schema"] != "" {
-		export("schema", d.Schema)
-	}
-	if d.Origins["prefix"] != "" {
-		export("prefix", d.Prefix)
-	}
-	fmt.Fprintf(w, "\nFor a relay or a webhook sender of your own:\n\n  %s\n  %s\n\n", d.roleURL(mesh.RoleRelay), d.roleURL(mesh.RoleWebhook))
-	if d.adminListener == nil {
-		fmt.Fprintf(w, "The console and the admin API are off: give them a free address with --admin-listen.\n")
-	} else {
-		fmt.Fprintf(w, "The admin API is at http://%s/api/v1/admin/outbox, described at /openapi.json.\n", d.adminListener.Addr())
-		fmt.Fprintf(w, "The console is at http://%s, for everybody on this machine.\n", d.adminListener.Addr())
-	}
-	if url := d.monitor.URL(); url != "" {
-		fmt.Fprintf(w, "Metrics are at %s.\n", url)
-	} else if d.adminListener != nil {
-		fmt.Fprintf(w, "Metrics are at http://%s/metrics.\n", d.adminListener.Addr())
-	}
-	fmt.Fprintf(w, "State is in %s. Interrupt (Ctrl-C) to stop.\n\n", d.dataDir)
-	if d.demo {
-		printDemo(w)
-	}
-}

@@ -23,7 +23,7 @@ func (d *dev) runComponents(ctx context.Context) error {
 	relaying, stopRelaying := detachedContext(ctx)
 	defer stopRelaying()
 
-	failures := make(chan error, 16+3*len(d.branches)) // room for every component, so that no send blocks
+	failures := make(chan error, 16+4*len(d.branches)) // room for every component, so that no send blocks
 	part := func(wg *sync.WaitGroup, ctx context.Context, run func(context.Context) error) {
 		wg.Go(func() {
 			if err := run(ctx); err != nil {
@@ -42,7 +42,9 @@ func (d *dev) runComponents(ctx context.Context) error {
 	part(&handlers, handling, command.Sweeper{Mesh: d.bridgeMesh, Logger: d.log}.Run)
 	for _, b := range d.branches {
 		part(&servers, ctx, b.admin.Run)
-		part(&handlers, handling, b.handlers.Run)
+		if b.handlers != nil {
+			part(&handlers, handling, b.handlers.Run)
+		}
 	}
 	err := d.awaitDurable(ctx)
 	if err == nil {
@@ -50,12 +52,16 @@ func (d *dev) runComponents(ctx context.Context) error {
 		part(&relay, relaying, d.sagaRelay.Run)
 		for _, b := range d.branches {
 			part(&relay, relaying, b.relay.Run)
+			part(&relay, relaying, b.sagaRelay.Run)
 		}
 		err = d.awaitRelay(ctx)
 	}
 	ready := err == nil
 	if ready {
 		d.printReady(d.screen)
+		if d.demo && d.adminListener != nil { // the demo's story would scroll the address away
+			d.screen.keep("Open the console at " + d.consoleURL())
+		}
 		part(&placers, placing, d.example.generateLoad)
 		part(&placers, placing, d.updateStatus)
 		<-ctx.Done()

@@ -20,6 +20,7 @@ type screen struct {
 	terminal bool
 
 	mu     sync.Mutex
+	kept   string    // on a terminal: a short line that stays above the status line
 	line   string    // on a terminal: the status line now shown
 	last   string    // without a terminal: the last status line printed
 	lastAt time.Time // when the last status line was printed
@@ -35,12 +36,25 @@ func newScreen(out io.Writer) *screen {
 // clearLine is the escape sequence that moves the cursor to the start of the row and erases the row.
 const clearLine = "\r\x1b[K"
 
+// lineUp is the escape sequence that moves the cursor to the previous row.
+const lineUp = "\x1b[A"
+
+// keep sets the line that stays above the status line. Call it before the first show.
+func (s *screen) keep(line string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.kept = line
+}
+
 // show replaces the status line.
 func (s *screen) show(line string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case s.terminal:
+		if s.line == "" && s.kept != "" {
+			fmt.Fprintln(s.out, s.kept)
+		}
 		s.line = line
 		fmt.Fprint(operate.Unescaped(s.out), clearLine, line)
 	case line != s.last && time.Since(s.lastAt) >= plainLineInterval:
@@ -69,7 +83,13 @@ func (s *screen) writeAbove(w io.Writer, p []byte) (int, error) {
 		return w.Write(p)
 	}
 	fmt.Fprint(operate.Unescaped(s.out), clearLine)
+	if s.kept != "" {
+		fmt.Fprint(operate.Unescaped(s.out), lineUp, clearLine)
+	}
 	n, err := w.Write(p)
+	if s.kept != "" {
+		fmt.Fprintln(s.out, s.kept)
+	}
 	fmt.Fprint(s.out, s.line)
 	return n, err
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -27,7 +28,7 @@ import (
 
 // start starts the servers and builds the components, but does not run the components yet.
 func (d *dev) start(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{d.openData, d.startPostgres, d.startNATS, d.connect, d.applyTopology, d.migrate, d.assemble, d.setUpAdminAndMetrics} {
+	for _, step := range []func(context.Context) error{d.openData, d.startPostgres, d.startNATS, d.connect, d.applyTopology, d.migrate, d.assemble, d.addDatabases, d.setUpAdminAndMetrics} {
 		if err := step(ctx); err != nil {
 			return err
 		}
@@ -101,6 +102,8 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	}
 	portFile := filepath.Join(d.dataDir, "postgres.port")
 	cfg := postgres.Config{Dir: filepath.Join(d.dataDir, "postgres"), Durable: true, Port: cmp.Or(d.postgresPort, readPort(portFile)), Logger: d.log}
+	// Each further database takes about 20 connections here, and its service needs some too.
+	cfg.Settings = map[string]string{"max_connections": strconv.Itoa(100 + 40*len(d.databases))}
 	server, err := postgres.Start(ctx, cfg)
 	if d.postgresPort != 0 && errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: give another with --postgres-port", err)
@@ -215,7 +218,11 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
 	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.ClientConfig(), d.monitor.Registry, d.log
 	if d.demo || d.postgres != nil { // the private database is called postgres, which says nothing on the map
-		cfg.OutboxName = cmp.Or(cfg.OutboxName, "shop")
+		name := "shop"
+		if slices.Contains(d.databases, name) {
+			name = "jetmesh.example" // no database of --databases has a dot
+		}
+		cfg.OutboxName = cmp.Or(cfg.OutboxName, name)
 	}
 	d.admin, err = admin.New(cfg)
 	if err != nil {
@@ -249,8 +256,5 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 
 // serveAdmin serves the admin API until ctx ends.
 func (d *dev) serveAdmin(ctx context.Context) error {
-	if d.adminListener == nil {
-		return nil
-	}
 	return serve.ServeAPI(ctx, d.adminMesh, d.admin, d.adminListener)
 }

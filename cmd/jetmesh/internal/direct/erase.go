@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -51,7 +50,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				}
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.Schema), "shell:"+cmp.Or(os.Getenv("USER"), "unknown")
+				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.Schema), shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
 				case errors.Is(err, admin.ErrUnfinished):

@@ -17,7 +17,7 @@ import (
 )
 
 func newMigrate(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema up or down", Args: settings.CheckArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the outbox's Postgres schema, and grant its use", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	with := func(do func(ctx context.Context, cmd *cobra.Command, conn *pgx.Conn, schema outbox.Schema) error) func(*cobra.Command, []string) error {
 		return func(cmd *cobra.Command, _ []string) error {
@@ -81,7 +81,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 			return nil
 		})}
 
-	cmd.AddCommand(up, down, status, validate, newMigrateSQL(s))
+	cmd.AddCommand(up, down, status, validate, newMigrateSQL(s), newMigrateGrants(s))
 	return cmd
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
@@ -16,7 +17,7 @@ import (
 func newOutbox(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "outbox", Short: "Manage an outbox whose database was moved, cloned or deleted", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newOutboxAdopt(s), newOutboxDetach(s), newOutboxForget(s), remote.NewOutboxRetire(s))
+	cmd.AddCommand(withReason(newOutboxAdopt(s)), newOutboxDetach(s), withReason(newOutboxForget(s)), remote.NewOutboxRetire(s))
 	return cmd
 }
 
@@ -49,7 +50,10 @@ SOURCE names further ids under which this outbox has published. jetmesh doctor s
 						return err
 					}
 				}
-				if err := op.Adopt(ctx, adoption); err != nil {
+				err = auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "adoptOutbox", Target: adoption.Source}, func() (err error) {
+					return op.Adopt(ctx, adoption)
+				})
+				if err != nil {
 					return err
 				}
 				return printAdopted(cmd.OutOrStdout(), adoption)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/above/upkeep"
@@ -33,7 +34,11 @@ If it had an admin server, use jetmesh outbox retire, which also takes it off th
 				ask = nil
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				purged, err := upkeep.ForgetOutbox(ctx, m, id, ask)
+				var purged uint64
+				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "forgetOutbox", Target: id}, func() (err error) {
+					purged, err = upkeep.ForgetOutbox(ctx, m, id, ask)
+					return err
+				})
 				switch {
 				case errors.Is(err, upkeep.ErrNoOutbox):
 					return operate.NotFound(err.Error())

@@ -12,10 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -24,25 +26,40 @@ func newSubs(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: "List and change subscriptions.\n\n" + remote.ExitCodesHelp,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newSubsList(s), newSubsShow(s), newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s),
-		remote.NewSubsPause(s), remote.NewSubsResume(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s))
+	cmd.AddCommand(newSubsList(s), newSubsShow(s), remote.NewSubsPause(s), remote.NewSubsResume(s))
+	for _, change := range []*cobra.Command{newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s)} {
+		cmd.AddCommand(withReason(change))
+	}
 	return cmd
 }
 
 func newSubsList(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their lag, and the gaps of taps", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their health and lag", Args: settings.CheckArgs(cobra.NoArgs)}
+	onlyHealth := cmd.Flags().Bool(remote.HealthFlag, false, "print only the health, in the same columns and JSON with and without a NATS URL")
+	settings.CommandLineOnly(cmd, remote.HealthFlag)
 	return withNATSOrAPI(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
 		if err != nil {
 			return err
 		}
-		if s.Admin.Output == "json" {
-			return settings.PrintJSON(out, list)
+		facts, label := readHealth(ctx, cmd, m, list), remote.EndpointNamesFromNATS(ctx, m).Label
+		all, rows := []subscriptionWithHealth{}, []remote.HealthRow{}
+		for i, sub := range list {
+			all = append(all, subscriptionWithHealth{sub, client.SubscriptionHealth(facts.Of(&list[i]))})
+			if sub.Floor == nil || sub.Floor.RenamedTo == "" {
+				rows = append(rows, remote.HealthRow{Name: sub.Name, Kind: sub.Kind, Health: all[i].Health})
+			}
 		}
-		table := operate.NewTable(out, "NAME", "KIND", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
-		table.Label = remote.EndpointNamesFromNATS(ctx, m).Label
-		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE")
-		for _, sub := range list {
+		switch {
+		case *onlyHealth:
+			return remote.PrintHealth(out, rows, label, s.Admin.Output == "json")
+		case s.Admin.Output == "json":
+			return settings.PrintJSON(out, all)
+		}
+		table := operate.NewTable(out, "NAME", "KIND", "HEALTH", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
+		table.Label = label
+		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE", "HEALTH")
+		for _, sub := range all {
 			lag, pending, floor, gap := "", "", "", time.Time{}
 			if f := sub.Floor; f != nil {
 				floor = fmt.Sprint(f.Seq)
@@ -53,10 +70,23 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 			if d := sub.Durable; d != nil {
 				lag, pending, floor = fmt.Sprint(d.Lag()), fmt.Sprint(d.AckPending), fmt.Sprint(d.AckFloor)
 			}
-			table.Row(operate.Subscription(sub.Name), sub.Kind, lag, pending, remote.WithHold(stateOf(sub), sub.Durable != nil && sub.Durable.HoldOnFailure), gap, floor, strings.Join(sub.Consumers, ","))
+			table.Row(operate.Subscription(sub.Name), sub.Kind, operate.Health(&sub.Health), lag, pending, remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure), gap, floor, strings.Join(sub.Consumers, ","))
 		}
 		return table.Flush()
 	})
+}
+
+func readHealth(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, subs []mesh.SubscriptionState) *subhealth.Facts {
+	facts := subhealth.Read(ctx, m, subs)
+	if facts.Incomplete && len(subs) > 0 {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: not all facts about health could be read, so failures may be missing; the admin server counts them all")
+	}
+	return facts
+}
+
+type subscriptionWithHealth struct {
+	mesh.SubscriptionState
+	Health client.SubscriptionHealth `json:"health"`
 }
 
 // oldestGap returns the first period of events that the subscription missed and that was not refilled, or nil.
@@ -113,17 +143,18 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		for i := range min(len(blocked), maxBlockedShown) {
 			keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
 		}
+		health := client.SubscriptionHealth(readHealth(ctx, cmd, m, []mesh.SubscriptionState{sub}).Of(&sub))
 		if s.Admin.Output == "json" {
 			return settings.PrintJSON(out, struct {
-				mesh.SubscriptionState
+				subscriptionWithHealth
 				BlockedKeys []string `json:"blockedKeys,omitempty"`
-			}{sub, keys})
+			}{subscriptionWithHealth{sub, health}, keys})
 		}
 		w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
 		if operate.Width(out) > 0 {
 			sub.Name = operate.Printable(names.Label(sub.Name))
 		}
-		showSubscription(w, sub)
+		showSubscription(w, sub, operate.NewTable(out).Text(operate.Health(&health)))
 		for i, key := range keys {
 			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
 		}
@@ -131,12 +162,13 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 	})
 }
 
-func showSubscription(w io.Writer, sub mesh.SubscriptionState) {
+func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
 	line := func(name string, format string, args ...any) { fmt.Fprintf(w, name+"\t"+format+"\n", args...) }
 	line("name", "%s", sub.Name)
 	line("kind", "%s", sub.Kind)
 	line("consumers", "%s", strings.Join(sub.Consumers, ", "))
 	line("state", "%s", stateOf(sub))
+	line("health", "%s", health)
 	if d := sub.Durable; d != nil {
 		line("durable", "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
 		if d.HoldOnFailure {
@@ -186,7 +218,11 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 						return err
 					}
 				}
-				done, err := m.EndSubscription(ctx, args[0], o)
+				var done mesh.Ended
+				err = auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "removeSubscription", Target: args[0]}, func() (err error) {
+					done, err = m.EndSubscription(ctx, args[0], o)
+					return err
+				})
 				if err != nil {
 					return err
 				}
@@ -219,7 +255,10 @@ listed under both. If handlers use Once, give the --database-url of their databa
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				if err := m.RenameSubscription(ctx, args[0], args[1], force); err != nil {
+				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "renameSubscription", Target: args[0], TargetName: args[0] + " to " + args[1]}, func() (err error) {
+					return m.RenameSubscription(ctx, args[0], args[1], force)
+				})
+				if err != nil {
 					return err
 				}
 				inbox := ""
@@ -235,7 +274,7 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 					}
 					inbox = fmt.Sprintf("; %d inbox notes moved with it", n)
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "subscription %s is now %s%s\n", args[0], args[1], inbox)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s is now %s%s\n", args[0], args[1], inbox)
 				return err
 			})
 		}}
@@ -261,7 +300,11 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 				return settings.NewUsageError(errors.New("which consumers? Give --consumers a,b"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				again, err := m.RefilterSubscription(ctx, args[0], consumers, o)
+				var again uint64
+				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "filterSubscription", Target: args[0], TargetName: args[0] + " to " + strings.Join(consumers, ", ")}, func() (err error) {
+					again, err = m.RefilterSubscription(ctx, args[0], consumers, o)
+					return err
+				})
 				if err != nil {
 					return err
 				}

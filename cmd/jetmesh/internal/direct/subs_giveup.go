@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
@@ -63,7 +64,11 @@ Without --before it also unsubscribes the consumer from published types, in the 
 						return err
 					}
 				}
-				done, err := op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
+				var done outbox.GivenUp
+				err = auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "giveUpConsumer", Target: u.Consumer}, func() (err error) {
+					done, err = op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
+					return err
+				})
 				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled\n",
 					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
 				if done.Unsubscribed > 0 {

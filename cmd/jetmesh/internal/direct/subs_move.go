@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
@@ -50,7 +51,11 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 				if dbs.err != nil {
 					return dbs.err
 				}
-				done, err := op.Move(ctx, mv, opts)
+				var done outbox.Moved
+				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "moveSubscription", Target: mv.From, TargetName: mv.From + " to " + mv.To}, func() (err error) {
+					done, err = op.Move(ctx, mv, opts)
+					return err
+				})
 				switch consumers := strings.Join(done.Consumers, ", "); {
 				case err != nil:
 				case done.Already:
@@ -100,10 +105,13 @@ event holds the later events of its aggregate until it is replayed with success 
 				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered[=false] or --hold-on-failure[=false]"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				if err := m.SetSubscription(ctx, args[0], to, wait); err != nil {
+				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "setSubscription", Target: args[0], TargetName: args[0] + ": it " + strings.Join(now, " and ")}, func() (err error) {
+					return m.SetSubscription(ctx, args[0], to, wait)
+				})
+				if err != nil {
 					return err
 				}
-				_, err := fmt.Fprintf(cmd.OutOrStdout(), "subscription %s %s\n", args[0], strings.Join(now, " and "))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s %s\n", args[0], strings.Join(now, " and "))
 				return err
 			})
 		}}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
@@ -53,7 +54,11 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 					return settings.NewUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
 				}
 				return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-					n, err := outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
+					var n int
+					err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "dismissRefillOfSubscription", Target: args[0]}, func() (err error) {
+						n, err = outbox.Operator{Mesh: m}.DismissPassed(ctx, args[0], consumer, since, until, opts.Types...)
+						return err
+					})
 					if err != nil {
 						return err
 					}
@@ -73,7 +78,12 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 				if opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox); dbs.err != nil {
 					return dbs.err
 				}
-				done, err := op.RefillWith(ctx, args[0], consumer, since, until, opts)
+				var done outbox.Refilled
+				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
+				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
+					done, err = op.RefillWith(ctx, args[0], consumer, since, until, opts)
+					return err
+				})
 				if err == nil || done != (outbox.Refilled{}) {
 					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
 					printRefillWarnings(cmd.ErrOrStderr(), args[0], done)

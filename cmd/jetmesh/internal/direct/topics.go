@@ -1,7 +1,6 @@
 package direct
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 )
@@ -43,7 +40,7 @@ type topicChange struct {
 
 func (c *topicChange) register(cmd *cobra.Command) {
 	c.output.Register(cmd)
-	cmd.Flags().StringVar(&c.reason, "reason", "", "reason, for the audit log")
+	cmd.Flags().StringVar(&c.reason, reasonFlag, "", "reason, for the audit log")
 	cmd.Flags().BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	settings.CommandLineOnly(cmd, "reason", "yes")
 }
@@ -55,24 +52,6 @@ func (c *topicChange) confirmOnTerminal(cmd *cobra.Command, question string) err
 	}
 	return confirm(cmd, question)
 }
-
-// auditing is implemented in admin/auditlog.go.
-var auditing = sibling.Admin.(interface {
-	Record(ctx context.Context, a *admin.Audit, e client.AuditEntry, action func() (refused bool, err error)) error
-})
-
-// audited runs a change between two entries of the audit log. e.Action is the id of the API's operation.
-func (c *topicChange) audited(ctx context.Context, m *mesh.Mesh, e client.AuditEntry, change func() error) error {
-	e.Actor, e.Reason = shellActor(), c.reason
-	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
-		err = change()
-		return errors.As(err, new(*mesh.FieldError)) || errors.As(err, new(*mesh.ChangeError)) ||
-			errors.Is(err, topics.ErrNotSubscribed) || errors.Is(err, topics.ErrPurged), err
-	})
-}
-
-// shellActor names the user of a command in the audit log.
-func shellActor() string { return "shell:" + cmp.Or(os.Getenv("USER"), "unknown") }
 
 // print writes the result as JSON, or else the lines.
 func (c *topicChange) print(cmd *cobra.Command, result any, lines ...string) error {
@@ -146,7 +125,7 @@ nothing changes: jetmesh topics rebuild delivers events again. A tap cannot subs
 			}
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				var done topics.Subscribed
-				err := c.audited(ctx, op.Mesh, client.AuditEntry{Action: "subscribeToTopic", Target: args[0], TargetName: args[1]}, func() (err error) {
+				err := audited(ctx, cmd, op.Mesh, client.AuditEntry{Action: "subscribeToTopic", Target: args[0], TargetName: args[1]}, func() (err error) {
 					done, err = op.Subscribe(ctx, args[0], args[1], from)
 					return err
 				})
@@ -192,7 +171,7 @@ On a terminal the command asks for confirmation.`,
 					return err
 				}
 				var done topics.Unsubscribed
-				err := c.audited(ctx, op.Mesh, client.AuditEntry{Action: "unsubscribeFromTopic", Target: args[0], TargetName: args[1]}, func() (err error) {
+				err := audited(ctx, cmd, op.Mesh, client.AuditEntry{Action: "unsubscribeFromTopic", Target: args[0], TargetName: args[1]}, func() (err error) {
 					done, err = op.Unsubscribe(ctx, args[0], args[1])
 					return err
 				})

@@ -9,8 +9,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/above/subhealth"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
 )
@@ -25,20 +27,42 @@ unacked messages of its subscription, of all types. The numbers are a few second
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				list, err := op.List(ctx)
-				switch {
-				case err != nil:
+				if err != nil {
 					return err
-				case output == "json":
-					return settings.PrintJSON(cmd.OutOrStdout(), list)
 				}
-				return printTopics(cmd.OutOrStdout(), list)
+				subs, _ := op.Mesh.Subscriptions(ctx) // without them, the health is unknown
+				health := readHealth(ctx, cmd, op.Mesh, subs).All(subs)
+				if output == "json" {
+					return settings.PrintJSON(cmd.OutOrStdout(), withHealth(list, health))
+				}
+				return printTopics(cmd.OutOrStdout(), list, health)
 			})
 		}}
 	output.Register(cmd)
 	return cmd
 }
 
-func printTopics(w io.Writer, list topics.Listing) error {
+// withHealth returns the listing's JSON, with the field health in each subscriber.
+func withHealth(list topics.Listing, health map[string]subhealth.Health) any {
+	type subscriber struct {
+		topics.Subscriber
+		Health subhealth.Health `json:"health"`
+	}
+	type topic struct {
+		topics.Topic
+		Subscribers []subscriber `json:"subscribers"`
+	}
+	items := make([]topic, len(list.Topics))
+	for i, t := range list.Topics {
+		items[i] = topic{t, []subscriber{}}
+		for _, s := range t.Subscribers {
+			items[i].Subscribers = append(items[i].Subscribers, subscriber{s, subhealth.OfSubscriber(&s, &t, list.Outboxes, health)})
+		}
+	}
+	return map[string]any{"items": items, "outboxes": list.Outboxes}
+}
+
+func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
 	var err error
 	if len(list.Topics) == 0 {
 		err = printLines(w, "No outbox has reported a published event, and no consumer subscribes.")
@@ -46,7 +70,7 @@ func printTopics(w io.Writer, list topics.Listing) error {
 		err = printLogs(w, list.Topics)
 	}
 	if slices.ContainsFunc(list.Topics, func(t topics.Topic) bool { return len(t.Subscribers) > 0 }) {
-		err = cmp.Or(err, printLines(w, ""), printSubscribers(w, list.Topics))
+		err = cmp.Or(err, printLines(w, ""), printSubscribers(w, list, health))
 	}
 	for _, o := range list.Outboxes {
 		if o.Stale {
@@ -77,15 +101,24 @@ func printLogs(w io.Writer, list []topics.Topic) error {
 	return table.Flush()
 }
 
-func printSubscribers(w io.Writer, list []topics.Topic) error {
-	table := operate.NewTable(w, "TYPE", "SUBSCRIBER", "START", "LAG", "WAITING", "STATE")
-	for _, t := range list {
+// printSubscribers leaves out STATE on a terminal: it tells only of copying, and would call a stalled subscriber live.
+func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
+	header, piped := []string{"TYPE", "SUBSCRIBER", "START", "LAG", "WAITING"}, operate.Width(w) == 0
+	if piped {
+		header = append(header, "STATE")
+	}
+	table := operate.NewTable(w, append(header, "HEALTH")...)
+	for _, t := range list.Topics {
 		for _, s := range t.Subscribers {
 			var start any = s.Start
 			if s.Start.IsZero() {
 				start = "oldest"
 			}
-			table.Row(t.Type, s.Consumer, start, s.Lag, s.Waiting, subscriberState(s))
+			row := []any{t.Type, s.Consumer, start, s.Lag, s.Waiting}
+			if piped {
+				row = append(row, subscriberState(s))
+			}
+			table.Row(append(row, operate.Health(new(client.SubscriptionHealth(subhealth.OfSubscriber(&s, &t, list.Outboxes, health)))))...)
 		}
 	}
 	return table.Flush()

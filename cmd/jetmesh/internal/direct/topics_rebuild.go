@@ -48,7 +48,7 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 					return err
 				}
 				var done topics.Rebuilt
-				err := c.audited(ctx, op.Mesh, client.AuditEntry{Action: "rebuildSubscriber", Target: args[0]}, func() (err error) {
+				err := audited(ctx, cmd, op.Mesh, client.AuditEntry{Action: "rebuildSubscriber", Target: args[0]}, func() (err error) {
 					done, err = op.Rebuild(ctx, args[0], from, opts)
 					return err
 				})

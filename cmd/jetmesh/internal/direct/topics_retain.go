@@ -59,7 +59,7 @@ If the change may purge events at once, the command asks for confirmation.`,
 				database := map[string]string{ids.Source: own.DB.Config().ConnConfig.Database + "." + s.Schema}
 				name := outboxname.Lookup(ctx, own.Mesh.JetStream(), own.Mesh.Names, database)[ids.Source]
 				entry := client.AuditEntry{Action: "setTopicRetention", Target: eventType, Outbox: name}
-				if err := c.audited(ctx, op.Mesh, entry, func() error { return op.SetRetention(ctx, eventType, retention) }); err != nil {
+				if err := audited(ctx, cmd, op.Mesh, entry, func() error { return op.SetRetention(ctx, eventType, retention) }); err != nil {
 					return err
 				}
 				lines := []string{fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, name, retention)}

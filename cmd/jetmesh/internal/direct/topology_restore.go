@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/backup"
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/jsx/natsconn"
@@ -47,7 +48,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 					return s.Explain(err)
 				}
 				all, failed, restored := 0, 0, map[string]bool{}
-				err = copies.Restore(ctx, partial, func(r backup.Restored) {
+				report := func(r backup.Restored) {
 					all++
 					restored[r.ID] = r.Err == nil
 					what := fmt.Sprintf("%-8s %s (%s)", r.Kind, r.ID, operate.Printable(r.Name))
@@ -60,7 +61,8 @@ admin server's --backup-key, which has encrypted the secrets.`,
 					default:
 						fmt.Fprintf(cmd.OutOrStdout(), "restored %s\n", what)
 					}
-				})
+				}
+				err = auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "restoreTopology"}, func() error { return copies.Restore(ctx, partial, report) })
 				if err == nil {
 					err = restoreQueues(ctx, m)
 				}
@@ -82,7 +84,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 	settings.RegisterBackupKey(cmd.Flags(), &key)
 	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
 	settings.CommandLineOnly(cmd, "without-secrets")
-	return cmd
+	return withReason(cmd)
 }
 
 // restoreQueues creates the webhook queue stream if a restored endpoint uses it. A plain `topology apply` does not

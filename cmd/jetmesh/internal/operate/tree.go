@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -55,6 +56,7 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 	for i := range steps {
 		lastChild[steps[i].Parent] = steps[i].Id
 	}
+	aggregate := ""
 	var lines []string // for each ancestor, whether its line goes on
 	for i := range steps {
 		n := &steps[i]
@@ -68,7 +70,12 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 			indent = fmt.Sprintf("%-*s", 2*maxIndents, fmt.Sprintf("(depth %d)", n.Depth))
 		}
 		lines = append(lines, line)
-		row := treeRow{branch: indent + branch, below: indent + line, label: Printable(stepLabel(n)), note: Printable(stepNote(n))}
+		label := stepLabel(n)
+		if n.AggregateId != "" && n.AggregateType+" "+n.AggregateId != aggregate { // a flow's steps would all repeat it
+			aggregate = n.AggregateType + " " + n.AggregateId
+			label += " of " + aggregate
+		}
+		row := treeRow{branch: indent + branch, below: indent + line, label: Printable(label), note: Printable(stepNote(n))}
 		outbox, start := n.Outbox, ""
 		if n.Kind == client.TraceNodeHandler {
 			outbox = "" // the event's outbox, not the handler's
@@ -85,14 +92,15 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 }
 
 func stepLabel(n *client.TraceNode) string {
-	of := fmt.Sprintf("%s of %s %s", n.Name, n.AggregateType, n.AggregateId)
 	switch {
 	case n.Kind == client.TraceNodeMissing:
 		return "cause not found"
 	case n.Kind == client.TraceNodeCommand:
-		return "command " + of
+		return "command " + n.Name
 	case n.Kind == client.TraceNodeEvent:
-		return of
+		return n.Name
+	case n.Tap && strings.HasPrefix(n.Name, "endpoint "):
+		return n.Name
 	case n.Tap:
 		return "tap " + n.Name
 	}
@@ -107,7 +115,7 @@ func stepNote(n *client.TraceNode) string {
 	case !n.NotBefore.IsZero():
 		return "due at " + Time(n.NotBefore)
 	case n.ErrorCode != "":
-		return fmt.Sprintf("%s (%s): %s", Count(n.Failures, "failed attempt", "failed attempts"), n.ErrorCode, n.RecordId)
+		return fmt.Sprintf("%s (%s): %s", cmp.Or(n.Error, n.ErrorCode), Count(n.Failures, "failed attempt", "failed attempts"), n.RecordId)
 	case n.Failures > 0:
 		return "after " + Count(n.Failures, "failed attempt", "failed attempts")
 	}

@@ -34,7 +34,7 @@ STEP                              OUTBOX   STATE      START   WAITED  TOOK
   │ └ invoice.due of invoice I-1  billing  scheduled  +4.0ms
   │     due at 2026-01-02T04:04:05Z
   └ handler mail                           exhausted  +2.0s   2.0s    500ms
-      3 failed attempts (timeout): ` + id + "\n"
+      timeout (3 failed attempts): ` + id + "\n"
 	if b.String() != want {
 		t.Errorf("got\n%swant\n%s", &b, want)
 	}

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/above/subhealth"
 )
 
 func newMap(s *settings.Settings) *cobra.Command {
@@ -122,7 +123,8 @@ var unhandledNotes = map[client.MapUnhandledReason]string{
 
 var stateNotes = map[client.MapHandlerState]string{client.MapPaused: "paused", client.MapStopped: "no process", client.MapMissing: "no handler"}
 
-func handlerNote(h *client.MapHandler) string {
+// handlerNote tells a terminal the subscription's health. A pipe keeps the released notes.
+func handlerNote(h *client.MapHandler) operate.DualText {
 	var notes []string
 	if h.Idle {
 		notes = append(notes, "no events")
@@ -130,10 +132,12 @@ func handlerNote(h *client.MapHandler) string {
 	if h.Kind == client.MapTap {
 		notes = append(notes, "tap")
 	}
-	if note := stateNotes[h.State]; note != "" {
-		notes = append(notes, note)
+	with := func(note string) string { return strings.Trim(strings.Join(append(notes, note), ", "), ", ") }
+	text := operate.DualText{Terminal: with(stateNotes[h.State]), Piped: with(stateNotes[h.State])}
+	if h.Health != nil && h.State != client.MapMissing && !slices.Contains([]string{subhealth.Healthy, subhealth.Failing, subhealth.Retrying}, h.Health.State) {
+		text.Terminal = with(strings.ReplaceAll(h.Health.State, "-", " ")) // the columns count failures by type
 	}
-	return strings.Join(notes, ", ")
+	return text
 }
 
 func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {

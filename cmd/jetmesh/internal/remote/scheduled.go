@@ -39,14 +39,21 @@ func newScheduled(s *settings.Settings) *cobra.Command {
 func newScheduledList(s *settings.Settings) *cobra.Command {
 	var p paging
 	var f client.ListScheduledEventsParams
-	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: "List scheduled events, earliest first. On a terminal, the deadlines of flows appear only with a filter, such as --type flow.timer."}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		defer c.hintAtOutboxes()
+		f.WithoutFlows = c.terminal() && f == client.ListScheduledEventsParams{}
 		return listing[client.Event]{
 			plural: "scheduled events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				f.Limit, f.Cursor = p.limit, p.cursor
-				return c.ListScheduledEvents(ctx, f)
+				page, err := c.ListScheduledEvents(ctx, f)
+				if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 422 && f.WithoutFlows { // the admin server may be older
+					f.WithoutFlows = false
+					return c.ListScheduledEvents(ctx, f)
+				}
+				return page, err
 			},
 			header: []string{"ID", "DUE", "CONSUMER", "TYPE", "AGGREGATE", "KEY"},
 			row: func(e client.Event) []any {

@@ -1,9 +1,11 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/above/subhealth"
 )
 
 var subscriptionResource = resource{noun: "subscription", command: "subs", id: "NAME"}
@@ -84,12 +87,52 @@ func SubsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
 	withAPI(s, AddAPIFlags(s, cmd), showSubscription)
 }
 
+// HealthFlag makes `subs ls` print the same, whether it reads NATS or asks the admin API.
+const HealthFlag = "health"
+
+// A HealthRow is a line of `subs ls --health`.
+type HealthRow struct {
+	Name   string                    `json:"name"`
+	Kind   string                    `json:"kind"`
+	Health client.SubscriptionHealth `json:"health"`
+}
+
+// PrintHealth prints `subs ls --health`.
+func PrintHealth(w io.Writer, rows []HealthRow, label func(string) string, asJSON bool) error {
+	if asJSON {
+		return settings.PrintJSON(w, map[string][]HealthRow{"items": append([]HealthRow{}, rows...)})
+	}
+	t := operate.NewTable(w, "NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
+	t.Label = label
+	for _, r := range rows {
+		h := r.Health
+		t.Row(operate.Subscription(r.Name), r.Kind, h.Waiting, h.OldestAt, h.Retrying, h.Exhausted, operate.Health(&client.SubscriptionHealth{State: h.State, Level: h.Level}))
+	}
+	return t.Flush()
+}
+
+func listHealth(c *adminCall) error {
+	answer, err := operate.Call(c.ctx, c.ListSubscriptions)
+	if err != nil {
+		return err
+	}
+	var rows []HealthRow
+	for _, sub := range answer.Value.Items {
+		unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is older
+		rows = append(rows, HealthRow{sub.Name, string(sub.Kind), *cmp.Or(sub.Health, unknown)})
+	}
+	return PrintHealth(c.out, rows, c.endpoints.Label, c.json)
+}
+
 func listSubscriptions(c *adminCall, _ []string) error {
+	if only, _ := c.cmd.Flags().GetBool(HealthFlag); only {
+		return listHealth(c)
+	}
 	return printOne(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
-		t.Header("NAME", "KIND", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
-		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE")
+		t.Header("NAME", "KIND", "HEALTH", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
+		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE", "HEALTH")
 		for _, sub := range a.Value.Items {
-			t.Row(operate.Subscription(sub.Name), sub.Kind, sub.Lag, sub.AckPending, sub.Parked, WithHold(subscriptionState(sub), sub.HoldOnFailure), sub.Floor, strings.Join(sub.Consumers, ","))
+			t.Row(operate.Subscription(sub.Name), sub.Kind, operate.Health(sub.Health), sub.Lag, sub.AckPending, sub.Parked, WithHold(subscriptionState(sub), sub.HoldOnFailure), sub.Floor, strings.Join(sub.Consumers, ","))
 		}
 	})
 }
@@ -107,6 +150,7 @@ func showSubscription(c *adminCall, args []string) error {
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 		t.Field("state", subscriptionState(sub))
+		t.Field("health", operate.Health(sub.Health))
 		if sub.HoldOnFailure {
 			t.Field("on failure", HoldText)
 			defer c.hintAtOutboxes() // each has its own held events

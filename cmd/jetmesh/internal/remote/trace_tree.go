@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/webhook/endpoints"
 )
 
 // pipedTreeWidth is the width of a tree in a pipe. People read it there too; scripts use -o json.
@@ -23,7 +24,7 @@ func (c *adminCall) printTree(id string) error {
 	if c.json {
 		return operate.PrintJSON(c.out, answer.Body)
 	}
-	err = operate.PrintTree(c.out, answer.Value.Nodes, cmp.Or(operate.Width(c.out), pipedTreeWidth))
+	err = operate.PrintTree(c.out, c.nameEndpoints(answer.Value.Nodes), cmp.Or(operate.Width(c.out), pipedTreeWidth))
 	c.warnOfMissing("tree", answer.Value.Incomplete)
 	c.warnOfUnanswered(answer.Value.Asked)
 	return err
@@ -46,7 +47,7 @@ func (c *adminCall) fetchTree(id string) func(show bool) {
 			return
 		}
 		if err == nil {
-			err = operate.PrintTree(c.out, tree.Nodes, operate.Width(c.out))
+			err = operate.PrintTree(c.out, c.nameEndpoints(tree.Nodes), operate.Width(c.out))
 		}
 		if err != nil {
 			tree.Incomplete = []string{"all steps: " + err.Error()}
@@ -62,4 +63,17 @@ func (c *adminCall) warnOfMissing(what string, parts []string) {
 		text := fmt.Sprintf("The %s is incomplete. Missing: %s.", what, operate.Printable(strings.Join(parts, ", ")))
 		c.printHint("%s", operate.Wrap(text, 2, operate.Width(c.errs)))
 	}
+}
+
+// nameEndpoints names the webhook endpoints that the admin server has left as subscriptions.
+func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
+	for i := range nodes {
+		if n := &nodes[i]; n.Kind == client.TraceNodeHandler {
+			n.Name = strings.Replace(c.endpoints.Label(n.Name), endpointPrefix, "endpoint ", 1)
+			if n.Name == endpoints.TopicsConsumer && n.State == "taps only" {
+				n.Name, n.State = "for webhook endpoints", "passed on"
+			}
+		}
+	}
+	return nodes
 }

@@ -39,7 +39,7 @@ type AdminSettings struct {
 
 // Register adds the flags of the admin API, the console and notifications.
 func (a *AdminSettings) Register(flags *pflag.FlagSet) {
-	flags.StringVar(&a.Listen, "admin-listen", "127.0.0.1:8080", "address of the admin API, or none")
+	flags.StringVar(&a.Listen, "admin-listen", "127.0.0.1:8080", "address of the admin API; with none, only other admin servers reach this one, through NATS")
 	flags.StringVar(&a.name, "outbox-name", "", "name of this outbox in consoles and for --outbox (default: the database's name)")
 	flags.DurationVar(&a.outboxTimeout, "outbox-timeout", 0, "how long each outbox has for its part of an answer about all of them, below 10s (default 2s)")
 	flags.StringSliceVar(&a.hosts, "admin-hosts", nil, "host names that the admin API accepts besides localhost and IP addresses (default: none)")
@@ -64,8 +64,8 @@ func (a *AdminSettings) Config() admin.Config {
 // runAdmin runs the admin role on its own NATS connection, and restarts the role if that connection closes.
 func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpool.Pool, topology mesh.Topology, monitor *Monitor, log zerolog.Logger, printAddress, started func()) error {
 	own := s.ForRole(mesh.RoleAdmin, r.adminURL)
-	if r.admin.Listen == "" || r.admin.Listen == "none" {
-		return settings.NewUsageError(errors.New("the role admin needs an address: --admin-listen"))
+	if r.admin.Listen == "" {
+		return settings.NewUsageError(errors.New("--admin-listen is empty: give an address, or none"))
 	}
 	client, err := r.webhook.Client()
 	if err != nil {
@@ -109,12 +109,14 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 			return err
 		}
 		defer done()
-		l, err := net.Listen("tcp", r.admin.Listen)
-		if err != nil {
-			return fmt.Errorf("--admin-listen: %w", err)
+		var l net.Listener
+		if r.admin.Listen != "none" {
+			if l, err = net.Listen("tcp", r.admin.Listen); err != nil {
+				return fmt.Errorf("--admin-listen: %w", err)
+			}
+			r.admin.Listen = l.Addr().String() // reuse this port if the role restarts
+			printAddress()
 		}
-		r.admin.Listen = l.Addr().String() // reuse this port if the role restarts
-		printAddress()
 		g, ctx := errgroup.WithContext(ctx)
 		g.Go(func() error { return ServeAPI(ctx, m, a, l) })
 		g.Go(func() error {
@@ -132,10 +134,14 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 	})
 }
 
-// ServeAPI serves the admin API until ctx ends, the NATS connection closes permanently, or the API fails.
+// ServeAPI serves the admin API until ctx ends, the NATS connection closes permanently, or the API fails. Without
+// a listener it answers only other admin servers.
 func ServeAPI(ctx context.Context, m *mesh.Mesh, a *admin.Admin, l net.Listener) error {
 	ctx, stop := natsconn.UntilClosed(ctx, m.Conn())
 	defer stop()
+	if l == nil {
+		return a.Run(ctx)
+	}
 	ctx, end := context.WithCancel(ctx)
 	defer end()
 	ran := make(chan error, 1)

@@ -73,3 +73,29 @@ func editDistance(a, b string) int {
 	}
 	return row[len(b)]
 }
+
+// synonyms are words that people try, with the commands that they may mean. The first that exists is suggested.
+var synonyms = map[string][]string{
+	"status":        {"overview", "show"},
+	"failures":      {"events summary --errors", "summary --errors"},
+	"flows":         {"sagas flows"},
+	"subscriptions": {"subs"},
+	"replay":        {"events replay", "retry"},
+	"retry":         {"events replay", "replay"},
+	"list":          {"events ls", "ls"},
+	"ls":            {"events ls"},
+	"get":           {"show"},
+	"delete":        {"rm", "discard", "cancel"},
+	"remove":        {"rm", "discard", "cancel"},
+}
+
+// withCommandSuggestion appends the subcommand that an unknown word may mean.
+func withCommandSuggestion(err error, cmd *cobra.Command, word string) error {
+	known := commandNames(cmd)
+	for _, meant := range synonyms[word] {
+		if first, _, _ := strings.Cut(meant, " "); known[first] {
+			return fmt.Errorf("%w; did you mean `%s %s`?", err, cmd.CommandPath(), meant)
+		}
+	}
+	return withSuggestion(err, word, "", known)
+}

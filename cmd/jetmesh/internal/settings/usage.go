@@ -26,7 +26,7 @@ func CheckArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 			return nil
 		}
 		if cmd.HasAvailableSubCommands() && len(args) > 0 {
-			err = withSuggestion(err, args[0], "", commandNames(cmd))
+			err = withCommandSuggestion(err, cmd, args[0])
 		}
 		return NewUsageError(err)
 	}
@@ -34,6 +34,9 @@ func CheckArgs(check cobra.PositionalArgs) cobra.PositionalArgs {
 
 // FlagError turns an error of flag parsing into a usage error, with a suggestion for a misspelt flag.
 func (s *Settings) FlagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasAvailableSubCommands() && len(args) > 0 && cmd.ValidateArgs(args) != nil {
+		return cmd.ValidateArgs(args) // the flag may be right for the command that was meant
+	}
 	if unknown := (*pflag.NotExistError)(nil); errors.As(err, &unknown) && unknown.GetSpecifiedShortnames() == "" {
 		err = withSuggestion(err, unknown.GetSpecifiedName(), "--", flagNames(cmd))
 	}

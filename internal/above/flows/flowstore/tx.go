@@ -230,7 +230,7 @@ func Explain(doing string, err error) error {
 	case "42P01", "42703", "42883", "3F000": // an undefined table, column, function or schema
 		doing += " (run `jetmesh migrate up`)"
 	case "42501": // insufficient_privilege
-		doing += " (the database user lacks a grant that docs/security.md lists for flows)"
+		doing += " (the database user lacks a grant for flows: see `jetmesh migrate grants`)"
 	}
 	return fmt.Errorf("flow: %s: %w", doing, err)
 }

@@ -32,6 +32,7 @@ func checkRows(w *world, f *facts) {
 	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention():
 		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, overview.Causes[0].Text)
 	}
+	checkHealth(w, f)
 	if needsPerson >= 0 && len(f.unmet) == 0 && len(f.findings()) == 0 {
 		f.expect("silent", "doctor", "%s, but doctor finds nothing", f.waiting[needsPerson])
 	}

@@ -40,9 +40,10 @@ type decision struct {
 }
 
 type decisionState struct {
-	standing []decision
-	skipped  []string
-	failed   []string // each counts as an attempt
+	editedSkips []client.Event // rows that were edited after a skip
+	standing    []decision
+	skipped     []string
+	failed      []string // each counts as an attempt
 }
 
 // onRow picks one of a mark's rows, and prefers those that are not handled.
@@ -99,7 +100,19 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 			r.repeats[row.TraceId]++
 		}
 	}
+	if state := stateOf[decisionState](w); !refused(err) && row.Status == client.EventStatusSkipped {
+		state.editedSkips = append(state.editedSkips, row)
+	}
 	return w.decided(row, true, err)
+}
+
+// skipMetRun reports that an event was skipped while its handler ran, which then finishes, and was edited afterwards.
+func (w *world) skipMetRun(effects []effect) bool {
+	return slices.ContainsFunc(stateOf[decisionState](w).editedSkips, func(row client.Event) bool {
+		return slices.ContainsFunc(effects, func(e effect) bool {
+			return e.Mark == row.TraceId && !e.Edited && e.At.Sub(row.SettledAt).Abs() < time.Second+w.settings.duration("skew").Abs()
+		})
+	})
 }
 
 // wasEdited excuses a reader from an event's first payload. Held events still wait for the second.

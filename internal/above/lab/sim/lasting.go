@@ -63,7 +63,7 @@ func (w *world) waitsForRepair(r *reader, e *event) string {
 		return "has no relay"
 	case r.name == "hook" && len(w.instances("sender")) == 0:
 		return "has no sender"
-	case keyIsLocked:
+	case keyIsLocked, e.id != "" && w.isReplaced(e):
 		return "waits for the transaction that has its key"
 	}
 	return ""

@@ -37,7 +37,7 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 		allowed *= len(f.effectsOf("orders", e.parent.Mark))
 	}
 	groups := [][]effect{all}
-	if r.owner != nil || !w.calmSince(e.written) { // for a tap, an edited event is another event; and a running retry may finish
+	if r.owner != nil || !w.calmSince(e.written) || w.skipMetRun(all) { // for a tap, an edited event is another event; and a running retry may finish
 		groups = [][]effect{filter(all, func(e effect) bool { return e.Edited }), filter(all, func(e effect) bool { return !e.Edited })}
 	}
 	for _, effects := range groups {

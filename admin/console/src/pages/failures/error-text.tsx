@@ -1,6 +1,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 
 import type { Group } from './groups';
+import { gist } from '../../words';
 
 /** The pattern of a group's errors: what differs from one to the next is left out. */
 function Pattern({ text }: { text: string }): JSX.Element {
@@ -9,7 +10,7 @@ function Pattern({ text }: { text: string }): JSX.Element {
 
 /** A real error of a group, in one line. Without the permission to read it, its pattern. */
 export function SampleError({ group: g }: { group: Group }): JSX.Element {
-  return g.sampleError ? <>{g.sampleError}</> : <Pattern text={g.error || g.errorCode} />;
+  return g.sampleError ? <>{gist(g.sampleError)}</> : <Pattern text={g.error || g.errorCode} />;
 }
 
 /** A whole error. What its group leaves out is pale, so that one sees what they have in common. */

@@ -93,6 +93,7 @@ function adviceOn(g: Group, sub: Subscription | undefined, trial: { succeeded: b
   if (g.status !== 'failed') return ['skipped', undefined];
   const before = g.total > 1 ? ' Try one before replaying all.' : '';
   const last = ago(Date.parse(g.lastSeenAt));
+  if (g.retryable === 0) return ['running', `Last tried ${last}. No retry is planned.${others ? ' Other events of this type are succeeding.' : ''}${before}`];
   if (fails) return ['failed', `Still failing, last seen ${last}.${others ? ' Other events of this type are succeeding.' : ''}${before}`];
   return ['running', `Last seen ${last}.${others ? ' Other events of this type have succeeded since.' : ''}${before}`];
 }

@@ -6,9 +6,11 @@ import { useLive } from '../../api/live';
 import { useSteps } from '../../parts/beside';
 import { asked, type Filter, Filters, Pager, Segments } from '../../parts/filters';
 import { Head } from '../../parts/head';
+import { lookOf, oldestWait } from '../../parts/health';
 import { Sign } from '../../parts/icon';
 import { narrow } from '../../parts/narrow';
-import { Part, State } from '../../parts/states';
+import { Bar, Part, State } from '../../parts/states';
+import { useSubscriptions } from '../../parts/subscriptions';
 import { Ago } from '../../parts/when';
 import { link, place, refine } from '../../router';
 import { count } from '../../words';
@@ -54,6 +56,7 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
   return (
     <>
       <Head tab="Flows" title="Sagas" text={sentence(live.value?.dead ?? 0)} live={live}><Kinds current="flows" /></Head>
+      <Stalled />
       <Filters filters={filters}><Segments label="State" choices={segments} /></Filters>
       <div class="cols cols-pane">
         <section class="sec" aria-label="Flows">
@@ -77,6 +80,20 @@ export function Flows({ id }: { id: string | undefined }): JSX.Element {
         </section>
         {pane}
       </div>
+    </>
+  );
+}
+
+/** A flow moves only while the subscription of its definition does. */
+function Stalled(): JSX.Element {
+  const stalled = useSubscriptions().value?.filter((s) => s.name.startsWith('flow-') && s.health && s.health.level !== 'ok') ?? [];
+  return (
+    <>
+      {stalled.slice(0, 3).map(({ name, health }) => (
+        <Bar key={name} shape={lookOf(health).shape} end={<a class="link" href={link('subscriptions', name)}>View</a>}>
+          The subscription that runs {name.slice('flow-'.length)}: {lookOf(health).word}.{oldestWait(health) && ` Its oldest event has waited ${oldestWait(health)}.`}
+        </Bar>
+      ))}
     </>
   );
 }

@@ -15,7 +15,7 @@ export interface Box {
 }
 
 /** A line from a box of one column to a box of the next. */
-export interface Line extends Load { from: string; to: string; dashed?: boolean }
+export interface Line extends Load { from: string; to: string; types?: readonly string[]; dashed?: boolean }
 
 export interface Layer { head: string; boxes: readonly Box[]; lines?: readonly Line[] }
 
@@ -64,15 +64,15 @@ function middle(layer: Layer, id: string, rows: number): number {
 }
 
 /** One pixel more for each tenfold rate. */
-function widthOf(line: Line): number {
+export function widthOf(line: Line): number {
   return Math.min(1 + Math.log10(1 + line.perMinute), 6);
 }
 
-function classOf(line: Line, lit: boolean): string {
+export function classOf(line: Line, lit: boolean): string {
   return [line.exhausted > 0 ? 'is-exhausted' : line.retrying > 0 && 'is-retrying', line.dashed && 'is-dashed', lit && 'is-lit'].filter(Boolean).join(' ');
 }
 
-function OneBox({ box, lit }: { box: Box; lit: boolean }): JSX.Element {
+export function OneBox({ box, lit }: { box: Box; lit: boolean }): JSX.Element {
   const said = box.condition && box.condition.rank > 0 ? box.condition : undefined;
   const kind = `map-box ${box.focused ? 'is-focused' : ''} ${lit ? 'is-lit' : ''}`;
   const content = (

@@ -3,12 +3,12 @@ import { link } from '../../router';
 import { count } from '../../words';
 import type { Box, Layer, Line } from './diagram';
 import {
-  conditionOfGap, conditionOfHandler, conditionOfLoad, type Connection, connectionsOf, distinct, failing, type MapType, nobody, serviceLink, sum, typeName, worst,
+  conditionOfGap, conditionOfHandler, conditionOfLoad, type Connection, connectionsOf, distinct, failing, fine, type MapType, nobody, serviceLink, sum, typeName, worst,
 } from './model';
 
 /** More boxes or lines than these cannot be followed by eye. */
 function limits(): { maxBoxes: number; maxLines: number } {
-  return narrow.value ? { maxBoxes: 10, maxLines: 14 } : { maxBoxes: 16, maxLines: 36 };
+  return narrow.value ? { maxBoxes: 10, maxLines: 14 } : { maxBoxes: 16, maxLines: 30 };
 }
 
 /** Failing first, then the busiest. Rates are compared roughly, so that a refresh seldom changes the choice. */
@@ -32,7 +32,7 @@ function handlerBox(name: string, connections: readonly Connection[], types: rea
   }
   const handlers = types.flatMap((t) => t.handlers.filter((h) => h.service === name));
   const busy = handlers.filter((h) => !h.idle);
-  const condition = conditionOfLoad(load) ?? worst((busy.length > 0 ? busy : handlers).map((h) => conditionOfHandler({ ...h, retrying: 0, exhausted: 0 })));
+  const condition = worst([conditionOfLoad(load) ?? fine, ...(busy.length > 0 ? busy : handlers).map((h) => conditionOfHandler({ ...h, retrying: 0, exhausted: 0 }))]);
   return { id: name, name, href: serviceLink(name), perMinute: load.perMinute, condition };
 }
 
@@ -40,30 +40,33 @@ function published(name: string, types: readonly MapType[]): number {
   return types.flatMap((t) => t.writers).reduce((total, w) => total + (w.service === name ? w.perMinute : 0), 0);
 }
 
-/** Writers on the left and handlers on the right, with as many connections as stay readable. */
-export function overview(types: readonly MapType[]): { layers: Layer[]; shown: number; total: number } {
-  const { maxBoxes, maxLines } = limits();
+export interface Mesh {
+  boxes: Box[];
+  lines: Line[];
+  total: number;
+  /** If the mesh is too large: the service whose neighbours are shown, or '' for what is failing. */
+  part?: string;
+}
+
+/** Each service once. Of a large mesh, what is failing, or else the best connected service and its neighbours. */
+export function overview(types: readonly MapType[]): Mesh {
+  const { maxLines } = limits();
   const all = connectionsOf(types).sort(byWeight);
-  const [left, right, shown] = [new Set<string>(), new Set<string>(), [] as Connection[]];
-  const fits = (side: Set<string>, name: string) => side.has(name) || side.size < maxBoxes;
-  for (const c of all) {
-    if (shown.length === maxLines || !fits(left, c.from) || !fits(right, c.to)) continue;
-    left.add(c.from);
-    right.add(c.to);
-    shown.push(c);
-  }
-  if (shown.length === all.length) for (const h of types.flatMap((t) => t.handlers)) if (fits(right, h.service)) right.add(h.service);
-  const writers = distinct([...left]);
-  // A handler stands at the mean height of its writers, which avoids most crossings.
-  const height = (name: string) => {
-    const from = shown.filter((c) => c.to === name).map((c) => writers.indexOf(c.from));
-    return name === nobody ? maxBoxes + 1 : from.length === 0 ? maxBoxes : from.reduce((a, b) => a + b) / from.length;
-  };
-  const layers = [
-    { head: 'Writes or publishes', boxes: writers.map((name) => ({ id: name, name, href: serviceLink(name), perMinute: published(name, types) })), lines: shown.map(lineOf) },
-    { head: 'Handles', boxes: distinct([...right]).sort((a, b) => height(a) - height(b)).map((name) => handlerBox(name, all, types)) },
-  ];
-  return { layers: layers.filter((l) => l.boxes.length > 0), shown: shown.length, total: all.length };
+  const ends = (connections: readonly Connection[]) => distinct(connections.flatMap((c) => [c.from, c.to]));
+  const everyone = distinct([...ends(all), ...types.flatMap((t) => t.handlers.map((h) => h.service))]);
+  const boxes = new Map(everyone.map((name): [string, Box] => [name, { ...handlerBox(name, all, types), perMinute: 0 }]));
+  // In a cycle, the first box goes to the left: the service that sends to the most others.
+  const sends = Map.groupBy(all, (c) => c.from);
+  const reach = (name: string) => sends.get(name)?.length ?? 0;
+  const mesh = (names: readonly string[], lines: readonly Connection[]): Mesh => ({ boxes: names.toSorted((a, b) => reach(b) - reach(a)).flatMap((name) => boxes.get(name) ?? []), lines: lines.map(lineOf), total: all.length });
+  if (all.length <= maxLines && everyone.length <= maxLines) return mesh(everyone, all);
+  const stalled = (name: string) => (boxes.get(name)?.condition?.rank ?? 0) > 6;
+  const troubled = all.filter((c) => failing(c) > 0 || stalled(c.to)).sort((a, b) => Number(stalled(b.to)) - Number(stalled(a.to))).slice(0, maxLines);
+  if (troubled.length > 0) return { ...mesh(ends(troubled), troubled), part: '' };
+  const of = (name: string) => all.filter((c) => c.from === name || c.to === name);
+  const [centre = ''] = everyone.filter((name) => name !== nobody).map((name) => [name, of(name).length] as const).sort((a, b) => b[1] - a[1])[0] ?? [];
+  const lines = of(centre).slice(0, maxLines);
+  return { ...mesh(distinct([centre, ...ends(lines)]), lines), part: centre };
 }
 
 const others = '\n';

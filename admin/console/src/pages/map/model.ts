@@ -1,4 +1,5 @@
 import type { components } from '../../api/schema';
+import { lookOf } from '../../parts/health';
 import type { Shape } from '../../parts/icon';
 import { link } from '../../router';
 import { count, number } from '../../words';
@@ -12,7 +13,7 @@ export type Unhandled = components['schemas']['MapUnhandled'];
 export interface Load { perMinute: number; retrying: number; exhausted: number }
 
 /** The events that one service sends to another. */
-export interface Connection extends Load { from: string; to: string }
+export interface Connection extends Load { from: string; to: string; types?: string[] }
 
 /** The receiver of unhandled events. No service has an empty name. */
 export const nobody = '';
@@ -56,15 +57,17 @@ export function writersOf(t: MapType, gap: Unhandled): MapType['writers'] {
 
 export function connectionsOf(types: readonly MapType[]): Connection[] {
   const all = new Map<string, Connection>();
-  const connect = (from: string, to: string, load: Load) => {
+  const connect = (from: string, to: string, t: MapType, load: Load) => {
     const key = JSON.stringify([from, to]);
     const connection = all.get(key) ?? { from, to, ...sum([]) };
     add(connection, load);
+    const known = connection.types ?? [];
+    connection.types = [...new Set(failing(load) > 0 ? [typeName(t), ...known] : [...known, typeName(t)])]; // a line has room for the first
     all.set(key, connection);
   };
   for (const t of types) {
-    for (const h of t.handlers) for (const input of h.from) connect(input.service, h.service, input);
-    for (const gap of t.unhandled) for (const w of writersOf(t, gap)) connect(w.service, nobody, { ...sum([]), perMinute: w.perMinute });
+    for (const h of t.handlers) for (const input of h.from) connect(input.service, h.service, t, input);
+    for (const gap of t.unhandled) for (const w of writersOf(t, gap)) connect(w.service, nobody, t, { ...sum([]), perMinute: w.perMinute });
   }
   return [...all.values()];
 }
@@ -87,15 +90,19 @@ export function conditionOfLoad(load: Pick<Load, 'retrying' | 'exhausted'>): Con
   return load.retrying > 0 ? { shape: 'failed', word: `${number(load.retrying)} retrying`, rank: 5 } : undefined;
 }
 
-const states: Record<Handler['state'], Condition | undefined> = {
-  running: undefined,
-  paused: { shape: 'skipped', word: 'paused', rank: 3 },
-  stopped: { shape: 'failed', word: 'no process', rank: 3 },
-  missing: { shape: 'failed', word: 'no handler', rank: 4 },
-};
+const missing: Condition = { shape: 'failed', word: 'no handler', rank: 4 };
+
+/** The verdict on a handler's subscription. Failures are left out: the map counts them by type. */
+function conditionOfSubscription(h: Handler): Condition | undefined {
+  if (!h.health) return h.state === 'paused' ? { shape: 'skipped', word: 'paused', rank: 3 } : undefined; // webhook endpoints
+  const look = lookOf(h.health);
+  if (look.rank <= 0 || ['failing', 'retrying', 'blocked'].includes(look.word)) return undefined;
+  return { ...look, rank: look.rank > 2 ? 7 : 3 };
+}
 
 export function conditionOfHandler(h: Handler): Condition {
-  return conditionOfLoad(h) ?? (h.idle ? idle : states[h.state]) ?? fine;
+  const found = [conditionOfSubscription(h), conditionOfLoad(h), h.state === 'missing' ? missing : undefined, h.idle ? idle : undefined];
+  return worst(found.filter((c) => c !== undefined));
 }
 
 /** A topic without subscribers loses nothing, so it is no warning. */
@@ -109,7 +116,7 @@ export function worst(conditions: readonly Condition[]): Condition {
 }
 
 export function conditionOfType(t: MapType): Condition {
-  return conditionOfLoad(t) ?? worst([...t.unhandled.map(conditionOfGap), ...t.handlers.map(conditionOfHandler)]);
+  return worst([conditionOfLoad(t) ?? fine, ...t.unhandled.map(conditionOfGap), ...t.handlers.map(conditionOfHandler)]);
 }
 
 export function flagsOf(s: Service): string {
@@ -120,4 +127,15 @@ export function explain(gap: Unhandled): string {
   if (gap.reason === 'no_subscriber') return 'Nobody subscribes to this type. Its events stay in the log for their retention.';
   if (gap.reason === 'no_subscription') return `No subscription takes the consumer ${gap.consumer ?? ''}. Its events wait until one starts.`;
   return gap.subscription ? `${gap.subscription} owns the consumer ${gap.consumer ?? ''}, and has no handler for this type.` : `No subscription of the consumer ${gap.consumer ?? ''} has a handler for this type.`;
+}
+
+/** Whether a handler's events stand still, or fail. */
+export function inTrouble(h: Handler): boolean {
+  return failing(h) > 0 || (conditionOfSubscription(h)?.rank ?? 0) > 6;
+}
+
+/** What is the matter with each service, if anything. */
+export function conditionsOfServices({ services, types }: Pick<MeshMap, 'services' | 'types'>): Map<string, Condition> {
+  const handlers = Map.groupBy(types.flatMap((t) => t.handlers), (h) => h.service);
+  return new Map(services.map((s) => [s.name, worst([conditionOfLoad(s) ?? fine, ...(handlers.get(s.name) ?? []).map((h) => conditionOfSubscription(h) ?? fine)])]));
 }

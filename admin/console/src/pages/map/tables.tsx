@@ -9,7 +9,7 @@ import { link } from '../../router';
 import { may } from '../../session';
 import { count, number } from '../../words';
 import {
-  type Condition, conditionOfHandler, conditionOfLoad, conditionOfType, distinct, failing, flagsOf, type Handler, type MapType, rate, type Service, serviceLink, typeLink, typeName,
+  type Condition, conditionOfHandler, conditionOfType, conditionsOfServices, distinct, failing, fine, flagsOf, type Handler, type MapType, rate, type Service, serviceLink, typeLink, typeName,
 } from './model';
 
 const step = 50;
@@ -37,9 +37,9 @@ function mark(c: Condition): JSX.Element {
   return <Mark shape={c.shape}>{c.word}</Mark>;
 }
 
-const serviceColumns: readonly Column<Service>[] = [
+const serviceColumns: readonly Column<Service & { condition: Condition }>[] = [
   { head: 'Service', class: 'main-cell c1', width: 'w-name', cell: (s) => <a href={serviceLink(s.name)}>{s.name}</a> },
-  { head: 'Failing', class: 'c2', width: 'w-of', cell: (s) => { const c = conditionOfLoad(s); return c && mark(c); } },
+  { head: 'State', class: 'c2', width: 'w-of', cell: (s) => s.condition.rank > 0 && mark(s.condition) },
   { head: 'Flags', class: 'dim c4', cell: flagsOf },
   { head: 'Sends to', class: 'dim', cell: (s) => few(s.sendsTo) },
   { head: 'Types out', class: 'num dim', width: 'w-n', cell: (s) => s.writes > 0 && number(s.writes) },
@@ -48,9 +48,10 @@ const serviceColumns: readonly Column<Service>[] = [
   { head: 'In/min', class: 'num c5', width: 'w-n', cell: (s) => s.handles > 0 && perMinute(s.inPerMinute, '/min in') },
 ];
 
-export function Services({ services }: { services: readonly Service[] }): JSX.Element {
-  const rank = (s: Service) => conditionOfLoad(s)?.rank ?? 0;
-  return <Paged label="Services" rows={services.toSorted((a, b) => rank(b) - rank(a))} columns={serviceColumns} id={(s) => s.name} href={(s) => serviceLink(s.name)} />;
+export function Services({ services, types }: { services: Service[]; types: MapType[] }): JSX.Element {
+  const conditions = conditionsOfServices({ services, types });
+  const rows = services.map((s) => ({ ...s, condition: conditions.get(s.name) ?? fine })).sort((a, b) => b.condition.rank - a.condition.rank);
+  return <Paged label="Services" rows={rows} columns={serviceColumns} id={(s) => s.name} href={(s) => serviceLink(s.name)} />;
 }
 
 const typeColumns: readonly Column<MapType>[] = [

@@ -2,9 +2,10 @@ import type { ComponentChildren, JSX } from 'preact';
 
 import type { Schemas } from '../../api/client';
 import { several, shownOutbox } from '../../api/outboxes';
-import type { Cause, Overview } from '../../frame/status';
+import type { Overview } from '../../frame/status';
 import { type Counts, Failing, noCounts } from '../../parts/counts';
 import { staleSince } from '../../parts/freshness';
+import { lookOf } from '../../parts/health';
 import { Sign } from '../../parts/icon';
 import { called } from '../../parts/subscriptions';
 import { link } from '../../router';
@@ -28,8 +29,8 @@ interface Lane {
 }
 
 /** Outbox, stream, a lane for each subscription: those in trouble first. */
-export function Flow({ overview: { relay, causes, counts, servers }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[] | undefined; rate: Schemas['Rate'] | undefined }): JSX.Element {
-  const shown = subscriptions ? lanesOf(subscriptions, causes, counts?.queues ?? noCounts) : [];
+export function Flow({ overview: { relay, counts, servers }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[] | undefined; rate: Schemas['Rate'] | undefined }): JSX.Element {
+  const shown = subscriptions ? lanesOf(subscriptions, counts?.queues ?? noCounts) : [];
   const height = shown.length * laneHeight;
   const nats = servers.find((s) => s.name === 'NATS');
   const old = staleSince(rate?.at);
@@ -41,7 +42,7 @@ export function Flow({ overview: { relay, causes, counts, servers }, subscriptio
           <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending{several.value && ` in ${shownOutbox.value?.name ?? ''}`}</span>
           {relay && relay.pending > 0 && <span>oldest {span(relay.oldestUnpublishedSeconds * second)}</span>}
         </a>
-        <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={relay?.leaseHolder || !relay?.pending ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
+        <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={!relay || relay.leaseHolder ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
         <a class="stage" href={link('subscriptions')}><h3>Stream</h3><b>{counts && nats?.asOf ? number(counts.all.waiting) : '?'}</b><span>waiting</span></a>
         <svg class="fan" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => <path key={l.name} class={l.kind} d={curve(height / 2, (i + 0.5) * laneHeight)} stroke-width={l.kind ? 1.5 : 2.5} />)}
@@ -71,8 +72,8 @@ function curve(from: number, to: number): string {
   return `M0 ${from}C39.6 ${from} 32.4 ${to} 72 ${to}`;
 }
 
-function lanesOf(subscriptions: readonly Subscription[], causes: readonly Cause[], queues: Counts): Lane[] {
-  const lanes = subscriptions.map((s) => laneOf(s, causes)).filter((l) => l.subscription?.exists === true || kindOf(l.counts) !== '')
+function lanesOf(subscriptions: readonly Subscription[], queues: Counts): Lane[] {
+  const lanes = subscriptions.map(laneOf).filter((l) => l.subscription?.exists === true || kindOf(l.counts) !== '')
     .sort((a, b) => ranks[b.kind] - ranks[a.kind] || b.counts.exhausted - a.counts.exhausted || b.counts.waiting - a.counts.waiting || a.name.localeCompare(b.name));
   if (lanes.length > mostLanes + 1) {
     const rest = lanes.splice(mostLanes);
@@ -88,11 +89,13 @@ function kindOf(counts: Lane['counts']): Lane['kind'] {
   return counts.exhausted > 0 ? 'bad' : counts.retrying > 0 ? 'slow' : '';
 }
 
-function laneOf(s: Subscription, causes: readonly Cause[]): Lane {
+function laneOf(s: Subscription): Lane {
   const counts = s.counts ?? noCounts;
   const lane = { name: called(s), href: link('subscriptions', s.name), counts, kind: kindOf(counts), subscription: s };
-  if (s.paused) return { ...lane, kind: 'off', note: <span class="st is-skipped"><Sign shape="skipped" />paused</span> };
-  if (causes.some((c) => c.code === 'subscription-unattended' && c.subscription === s.name)) return { ...lane, kind: 'bad', note: <span class="st is-dead"><Sign shape="dead" />no process</span> };
+  const { shape, word, rank } = lookOf(s.health);
+  if (rank > 0 && !['failing', 'retrying', 'blocked', 'unknown'].includes(word)) { // other columns show those
+    return { ...lane, kind: s.paused ? 'off' : rank > 2 ? 'bad' : rank > 1 ? 'slow' : 'off', note: <span class={`st is-${shape}`}><Sign shape={shape} />{word}</span> };
+  }
   if (counts.blockedAggregates > 0) return { ...lane, note: <span class="faint">{count(counts.blockedAggregates, 'aggregate')} blocked</span> };
   return lane;
 }

@@ -15,8 +15,8 @@ import { link, root } from '../../router';
 import { isBlocked, isHeld, isOverdue, isRecurring, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
-import { capital, count } from '../../words';
-import type { Endpoint } from '../webhooks/endpoints';
+import { capital, count, gist } from '../../words';
+import { type Endpoint, topicsConsumer } from '../webhooks/endpoints';
 
 type Subscription = Schemas['Subscription'];
 
@@ -45,7 +45,7 @@ export function Needs({ needs, subscriptions, again }: { needs: readonly Need[];
   return (
     <section class="sec" aria-labelledby="needs">
       <h2 class="vh" id="needs">Problems</h2>
-      <ol class="needs">{needs.slice(0, mostShown).map((c) => <Row key={keyOf(c)} need={c} subscriptions={subscriptions} again={again} />)}</ol>
+      <ol class="needs">{needs.slice(0, mostShown).map((c, i) => <Row key={keyOf(c)} need={c} first={i === 0} subscriptions={subscriptions} again={again} />)}</ol>
       {needs.length > mostShown && (
         <details>
           <summary class="link">Show more problems</summary>
@@ -61,35 +61,36 @@ export function headline(c: Need): string {
   if (isRecurring(c)) return `Recurring event ${c.sampleId ?? ''} is ${c.errorCode?.replace('recurring_', '') ?? ''}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
   if (isBlocked(c) || isHeld(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
-  if (c.code === 'events-waiting' && !c.flowId) return `Events for ${c.who} are waiting for a handler`;
+  if (c.code === 'events-waiting' && c.kind === 'events' && !c.errorCode) return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
   return capital(displayName(c.text).replace(/\.$/, ''));
 }
 
-function Row({ need: c, subscriptions, again }: { need: Need; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
-  const n = c.count ?? 0;
+function Row({ need: c, first = false, subscriptions, again }: { need: Need; first?: boolean; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
+  const n = isRecurring(c) ? 0 : (c.count ?? 0);
   const noun = c.flowId ? 'flow' : { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
-      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || c.code === 'outbox-unanswered' ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
+      <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' ? undefined : 'clip'} title={c.sampleError ?? c.error}>{detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
       <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
-      <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), again)}</div>
+      <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), first, again)}</div>
     </li>
   );
 }
 
 function detail(c: Need): string {
-  if (isOverdue(c)) return c.text;
+  if (isOverdue(c) || isRecurring(c)) return c.text;
+  if (c.code === 'events-waiting' && c.kind === 'events' && c.error) return 'No events are lost while they wait.'; // the headline has the error
   if (isBlocked(c)) return 'Later events of an aggregate wait while an earlier one is retrying.';
   if (isHeld(c)) return 'Later events of an aggregate wait until its exhausted event is replayed or skipped.';
   if (c.code === 'outbox-unanswered') return capital(c.text.replace(/^.*? did not answer: /, ''));
   if (c.code === 'endpoint-disabled' || !c.error) return 'No events are lost while they wait.';
   const errors = c.ofType ? c.ofType.groups - 1 + (c.variantCount ?? 1) : (c.variantCount ?? 1);
-  return [c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, c.sampleError ?? c.error.replaceAll('*', '…')].filter(Boolean).join(' · ');
+  return [c.consumer !== c.who && c.consumer !== topicsConsumer && c.consumer, errors > 1 && `${c.ofType ? 'at least ' : ''}${errors} different errors`, gist(c.sampleError ?? c.error.replaceAll('*', '…'))].filter(Boolean).join(' · ');
 }
 
 function stateOf(c: Need): string {
@@ -125,16 +126,16 @@ function pageOf(c: Cause): string {
   }
 }
 
-/** The one thing that helps now. A pause saves the retries of events that still have some; it does nothing for exhausted events. */
-function remedy(c: Need, sub: Subscription | undefined, again: () => void): ComponentChildren {
+/** The one thing that helps now; only the first row's is the page's primary button. A pause saves the retries of events that still have some; it does nothing for exhausted events. */
+function remedy(c: Need, sub: Subscription | undefined, first: boolean, again: () => void): ComponentChildren {
   const exhausted = c.exhausted ?? 0;
   const retrying = c.code === 'events-failing' && (c.count ?? 0) > exhausted;
   const pausable = sub?.exists && !sub.paused && retrying;
   const main = exhausted > 0 && !sub?.paused && !pausable;
-  const look = <a class={`btn ${main ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Review' : main ? 'Review and replay' : 'View'}</a>;
+  const look = <a class={`btn ${first && (main || (c.needsPerson && !sub?.paused && !pausable)) ? 'btn-main' : ''}`} href={pageOf(c)}>{c.kind === 'saga' ? 'Review' : main ? 'Review and replay' : 'View'}</a>;
   if (c.code === 'outbox-unanswered') return null;
-  if ((c.kind === 'server' || c.code === 'server-away') && may('outbox:doctor:view')) return <a class="btn btn-main" href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
+  if ((c.kind === 'server' || c.code === 'server-away') && may('outbox:doctor:view')) return <a class={`btn ${first ? 'btn-main' : ''}`} href={link('doctor', { outbox: other(c.outbox) })}>Run checks</a>;
   if (c.kind === 'webhook') return <>{look}<ActButton icon="ping" permission="outbox:webhook-endpoint:update" onClick={() => void ping(c.endpointId ?? '', c.who || 'the endpoint').then(again)}>Send ping</ActButton></>;
-  if (sub?.paused) return <>{look}<ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
-  return <>{look}{pausable && <ActButton icon="pause" main={c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
+  if (sub?.paused) return <>{look}<ActButton main={first} permission="outbox:subscription:update" onClick={() => resume(sub.name, again, called(sub))}>Resume {called(sub)}</ActButton></>;
+  return <>{look}{pausable && <ActButton icon="pause" main={first && c.needsPerson} permission="outbox:subscription:update" onClick={() => pause(sub.name, again, called(sub))}>Pause {called(sub)}</ActButton>}</>;
 }

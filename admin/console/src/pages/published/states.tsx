@@ -23,7 +23,7 @@ export function shapeOfEvent(e: Published): Shape {
 /** "1 retrying, 2 handled". */
 export function statesOf(e: Published): string {
   if (!e.position) return 'waiting for the relay';
-  return e.states.map((s) => `${number(s.count)} ${s.state}`).join(', ') || 'no subscribers';
+  return e.states.map((s) => `${number(s.count)} ${s.state === 'taps only' ? 'sent to taps' : s.state}`).join(', ') || 'no subscribers';
 }
 
 export function States({ of }: { of: Published }): JSX.Element {

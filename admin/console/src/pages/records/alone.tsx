@@ -26,15 +26,19 @@ export function SimilarFailures({ kind, of }: { kind: Kind; of: Detail }): JSX.E
 function Events({ of }: { of: Detail }): JSX.Element {
   const query = { consumer: of.consumer, eventType: of.type, ...(of.aggregateType ? { aggregateType: of.aggregateType } : {}) };
   const live = useLive(`group of ${of.id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { params: { query }, signal })), { every: minute / 4 });
+  const everywhere = useLive(`groups like ${of.id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/failure-groups', { signal })), { every: minute });
   return (
     <Part live={live} what="similar failures" rows={1}>{({ groups }) => {
       if (of.withheld) return <p class="dim">{caller()} cannot view this error. <a class="link" href={link('failures', { consumer: of.consumer, eventType: of.type })}>View failures of this type</a></p>;
       const group = groupOf(of, groups);
-      if (!group || group.total < 2) return <p class="dim">No other event {of.status === 'skipped' ? 'was skipped after' : 'is failing with'} this error.</p>;
+      const alike = everywhere.value?.groups.filter((g) => group && g.fingerprint !== group.fingerprint && g.status === group.status && g.error === group.error) ?? [];
+      const n = alike.reduce((sum, g) => sum + g.total, 0);
+      const elsewhere = n > 0 && <> <a class="link" href={link('failures', { status: of.status })}>{count(n, 'event')}</a> of other types or consumers {n === 1 ? 'has' : 'have'} this error.</>;
+      if (!group || group.total < 2) return <p class="dim">No other event of this type {of.status === 'skipped' ? 'was skipped after' : 'is failing with'} this error.{elsewhere}</p>;
       return (
         <p class="dim">
           One of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with {isMixed(group) ? 'a similar' : 'the same'} error since {clock(group.firstSeenAt)}{isMixed(group) && `: ${mixOf(group)}`}.{' '}
-          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>View group</a>
+          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>View group</a>{elsewhere}
         </p>
       );
     }}</Part>

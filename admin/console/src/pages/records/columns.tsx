@@ -11,6 +11,7 @@ import { Ago } from '../../parts/when';
 import { link, place, refine } from '../../router';
 import { minute, now, span } from '../../time';
 import type { Kind, Row } from './kind';
+import { gist } from '../../words';
 
 interface Choosable extends Column<Row> { name: string; word: string }
 
@@ -61,7 +62,7 @@ export function ColumnsMenu(): JSX.Element {
 
 /** What is the matter with a record, in a line. */
 function matter(r: Row): ComponentChildren {
-  if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{r.errorMessage || r.errorCode}</span>;
+  if (r.status === 'failed' || r.status === 'skipped') return <span title={r.errorMessage}>{gist(r.errorMessage || r.errorCode)}</span>;
   if (r.heldBy) return <>behind an <a class="link" href={link('events', r.heldBy, { outbox: r.outbox })}>earlier event</a></>;
   const waits = r.status === 'pending' && now.value - Date.parse(r.createdAt) > minute / 2;
   return waits && overview.value?.value?.causes.some((c) => c.consumer === r.consumer && !c.needsPerson && !c.eventType) ? 'waiting for a handler' : '';

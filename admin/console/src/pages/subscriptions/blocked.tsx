@@ -11,7 +11,7 @@ import { Ago } from '../../parts/when';
 import { link } from '../../router';
 import { may } from '../../session';
 import { now, span } from '../../time';
-import { count, number } from '../../words';
+import { count, gist, number } from '../../words';
 import type { Subscription } from './condition';
 
 const step = 5;
@@ -62,7 +62,7 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
   return (
     <>
       <p class="dim">
-        <a class="link" href={link('events', event.id)}>{event.eventType}</a> {state}: {record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode}.{' '}
+        <a class="link" href={link('events', event.id)}>{event.eventType}</a> {state}: {gist(record?.errorMessage ?? event.errorMessage ?? record?.errorCode ?? event.errorCode)}.{' '}
         Attempt {attempt}{attempt <= most && ` of ${most}`}{wait > 0 ? `, next attempt in ${span(wait)}` : ''}.
       </p>
       {sub.kind === 'owner' && (

@@ -1,8 +1,9 @@
 import type { Schemas } from '../../api/client';
 import { type Counts, noCounts } from '../../parts/counts';
-import { called, endpointOf } from '../../parts/subscriptions';
+import { type Look, lookOf } from '../../parts/health';
+import { called } from '../../parts/subscriptions';
 import { clock } from '../../time';
-import { type Condition, conditionOf as endpointCondition, type Endpoint } from '../webhooks/endpoints';
+import type { Endpoint } from '../webhooks/endpoints';
 
 export type Subscription = Schemas['Subscription'];
 
@@ -12,7 +13,7 @@ export interface Row {
   /** The webhook endpoint that it feeds. */
   endpoint: Endpoint | undefined;
   name: string;
-  condition: Condition;
+  condition: Look;
   counts: Counts;
 }
 
@@ -30,21 +31,12 @@ export function rowsOf(subs: readonly Subscription[], endpoints: ReadonlyMap<str
 
 export function rowOf(sub: Subscription, endpoint: Endpoint | undefined): Row {
   const counts = sub.counts ?? noCounts;
-  return { sub, endpoint, name: endpoint?.name ?? called(sub), counts, condition: conditionOf(sub, counts, endpoint) };
+  return { sub, endpoint, name: endpoint?.name ?? called(sub), counts, condition: conditionOf(sub) };
 }
 
-function conditionOf(s: Subscription, counts: Counts, endpoint: Endpoint | undefined): Condition {
-  if (!s.exists) return { shape: 'pending', word: 'removed', rank: -1 };
-  if (endpoint && (!endpoint.enabled || endpoint.failingSince)) return endpointCondition(endpoint);
-  if (s.awaitsEmptying) return { shape: 'running', word: 'rebuilding', rank: 2 };
-  if (s.paused) { // only a time of today fits the column
-    const until = s.pausedUntil && /^(\d\d:\d\d):\d\d$/.exec(clock(s.pausedUntil))?.[1];
-    return { shape: 'skipped', word: until ? `paused until ${until}` : 'paused', rank: 1 };
-  }
-  // An endpoint that is disabled has none; without the right to see endpoints one cannot tell.
-  if (!s.processes && s.lag > 0) return endpointOf(s.name) ? { shape: 'skipped', word: 'no process', rank: 1 } : { shape: 'dead', word: 'no process', rank: 4 };
-  if (counts.exhausted > 0) return { shape: 'dead', word: 'failing', rank: 3 };
-  if (counts.blockedAggregates > 0) return { shape: 'failed', word: 'blocked', rank: 2 };
-  if (counts.retrying > 0) return { shape: 'failed', word: 'retrying', rank: 2 };
-  return { shape: 'done', word: 'healthy', rank: 0 };
+function conditionOf(s: Subscription): Look {
+  if (!s.health && s.counts?.exhausted) return { shape: 'dead', word: 'failing', rank: 3 }; // from an older admin server
+  const look = lookOf(s.health);
+  const until = s.pausedUntil && /^(\d\d:\d\d):\d\d$/.exec(clock(s.pausedUntil))?.[1]; // only a time of today fits the column
+  return look.word === 'paused' && until ? { ...look, word: `paused until ${until}` } : look;
 }

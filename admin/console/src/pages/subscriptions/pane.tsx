@@ -8,6 +8,7 @@ import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
 import { staleSince } from '../../parts/freshness';
 import { CountList, failingText } from '../../parts/counts';
+import { oldestWait } from '../../parts/health';
 import { eventsIn, heldOf } from '../../parts/held';
 import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
@@ -79,7 +80,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
 function Matter({ row }: { row: Row }): JSX.Element {
   return (
     <>
-      <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark></p>
+      <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark>{oldestWait(row.sub.health) && <span class="dim"> The oldest event has waited {oldestWait(row.sub.health)}.</span>}</p>
       <p class="dim">{row.sub.title && !endpointOf(row.sub.name) && `It ${row.sub.title}. `}{matter(row)}</p>
     </>
   );

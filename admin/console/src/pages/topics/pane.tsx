@@ -6,6 +6,7 @@ import { rebuild, subscribe, unsubscribe } from '../../actions/topics';
 import { findOutbox, isReachable, other } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
 import { Fields } from '../../parts/fields';
+import { oldestWait } from '../../parts/health';
 import { Mark } from '../../parts/status';
 import { Ago } from '../../parts/when';
 import { link } from '../../router';
@@ -74,7 +75,7 @@ function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string;
       <b class="clip">{s.subscription ? <a class="link" href={link('subscriptions', s.subscription)}>{s.consumer}</a> : s.consumer}</b>
       <Mark shape={c.shape}>{c.word}</Mark>
       <small class="dim">
-        Lag {number(s.lag)}{s.waiting > 0 && `, ${number(s.waiting)} waiting at its subscription`}. From {s.start ? clock(s.start) : 'the oldest event'}.
+        Lag {number(s.lag)}{s.waiting > 0 && `, ${number(s.waiting)} waiting at its subscription`}{oldestWait(s.health) && `, the oldest for ${oldestWait(s.health)}`}. From {s.start ? clock(s.start) : 'the oldest event'}.
         {s.run > 0 && ` Rebuilt ${s.run === 1 ? 'once' : `${s.run} times`}.`} {c.why}
       </small>
       <div class="btns" role="group" aria-label={s.consumer}>

@@ -1,5 +1,6 @@
 import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
+import { overview } from '../../frame/status';
 import type { Shape } from '../../parts/icon';
 import { may } from '../../session';
 import { second } from '../../time';
@@ -37,6 +38,9 @@ export function conditionOf(e: Endpoint): Condition {
   if (e.enabled && e.pausedUntil) return { shape: 'failed', word: 'paused', rank: 2 };
   if (e.enabled && e.failingSince) return { shape: 'failed', word: 'failing', rank: 2 };
   if (!e.enabled) return { shape: 'skipped', word: 'disabled', rank: 1 };
+  if (e.counts?.exhausted) return { shape: 'dead', word: 'failing', rank: 3 };
+  const stall = overview.value?.value?.causes.find((c) => c.subscription === e.subscription && c.needsPerson && c.code !== 'events-failing');
+  if (stall) return { shape: 'dead', word: stall.code === 'subscription-unattended' ? 'no process' : 'behind', rank: 3 };
   return { shape: 'done', word: 'healthy', rank: 0 };
 }
 

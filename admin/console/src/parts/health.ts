@@ -1,0 +1,30 @@
+import type { Schemas } from '../api/client';
+import { now, span } from '../time';
+import type { Shape } from './icon';
+
+export type Health = Schemas['SubscriptionHealth'];
+
+export interface Look {
+  shape: Shape;
+  word: string;
+  /** 0 is well, 1 is intended or brief, 2 may end by itself, 3 and more need a person. */
+  rank: number;
+}
+
+const looks: Record<string, [Shape, number]> = {
+  healthy: ['done', 0], 'catching-up': ['running', 0], removed: ['pending', -1], paused: ['skipped', 1], disabled: ['skipped', 1], unknown: ['pending', 1], rebuilding: ['running', 2],
+};
+
+/** How the server's verdict on a subscription looks. No page has a rule of its own. */
+export function lookOf(h: Health | undefined): Look {
+  const state = h?.state ?? 'unknown'; // an older server sends none
+  const word = state.replace('-', ' ');
+  if (h?.level === 'attention') return { shape: 'dead', word, rank: state === 'failing' ? 3 : 4 };
+  const [shape, rank] = looks[state] ?? ['failed', 2];
+  return { shape, word, rank };
+}
+
+/** "26 min": how long the oldest event has waited, or ''. */
+export function oldestWait(h: Health | undefined): string {
+  return h?.oldestAt && h.waiting > 0 ? span(now.value - Date.parse(h.oldestAt)) : '';
+}

@@ -1,0 +1,63 @@
+package main
+
+import (
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/examples/orders"
+	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/outbox"
+)
+
+func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
+	t.Parallel()
+	admin, data := "127.0.0.1:"+strconv.Itoa(freeport.Take()), preparedDir(t)
+	dev := startDev(t, nil, "--databases", "ordering,shop", "--rate", "0", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
+	if lines := strings.Split(strings.TrimSpace(dev.stdout.String()), "\n\n"); !strings.Contains(dev.stdout.String(), "The console is at http://"+admin+", for everybody on this machine.\nNext: ") {
+		t.Errorf("the greeting ends with %q", lines[len(lines)-1])
+	}
+	for _, name := range []string{"ordering", "shop"} {
+		url, err := exec.Command("sh", "-c", `set -a; . "$0"; set +a; printenv JETMESH_DATABASE_URL`, filepath.Join(data, name+".env")).Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		conn, err := pgx.Connect(t.Context(), strings.TrimSpace(string(url)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close(t.Context())
+		e := meshtest.Event(orders.Consumer) // the example's handler refuses its type
+		e.AggregateID, e.MaxRetries = "from-"+name, 1
+		if err := pgx.BeginFunc(t.Context(), conn, func(tx pgx.Tx) error { _, err := outbox.Write(t.Context(), tx, e); return err }); err != nil {
+			t.Fatal(err)
+		}
+		meshtest.Await(t, "the failure in "+name, func() bool {
+			_, out, _ := runCommand(t, "events", "ls", "--status", "failed", "--outbox", name, "--admin-url", "http://"+admin)
+			return strings.Contains(out, e.AggregateID)
+		})
+	}
+	dev.interrupt()
+	for _, names := range []string{"a,a", "Shop", "postgres", "../x"} {
+		if code, _, errs := runCommand(t, "dev", "--databases", names); code != exitUsage || !strings.Contains(errs, "--databases: ") {
+			t.Errorf("--databases %s: exit code %d: %s", names, code, errs)
+		}
+	}
+}
+
+func TestAdminServerWithoutAPortAnswersItsPeers(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
+	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), o.NC)
+	id := other.Write(meshtest.Event("mail"))[0].Row.ID
+	serveHere(t, other, "--roles", "admin", "--admin-listen", "none", "--outbox-name", "depot", "--nats-url", server.URL(), "--database-url", other.Pool.Config().ConnString())
+	o.await(id, "events ls --outbox depot")
+}

@@ -1,0 +1,73 @@
+package direct
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"jetmesh/admin"
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
+)
+
+// auditing is implemented in admin/auditlog.go.
+var auditing = sibling.Admin.(interface {
+	Record(ctx context.Context, a *admin.Audit, e client.AuditEntry, action func() (refused bool, err error)) error
+})
+
+const reasonFlag = "reason"
+
+// withReason gives a command that writes to the audit log the flag --reason.
+func withReason(cmd *cobra.Command) *cobra.Command {
+	cmd.Flags().String(reasonFlag, "", "reason, for the audit log")
+	settings.CommandLineOnly(cmd, reasonFlag)
+	return cmd
+}
+
+// audited runs a change between two entries of the audit log, and refuses it if the first cannot be stored. e.Action is
+// the id of the API's operation, or a name like one.
+func audited(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.AuditEntry, change func() error) error {
+	e.Actor, e.Reason = shellActor(), cmd.Flag(reasonFlag).Value.String()
+	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
+		err = change()
+		return isRefusal(err), err
+	})
+}
+
+// auditedIfPossible only warns if the audit log cannot be written. It is for the commands that repair a NATS server,
+// whose store may be full or lost.
+func auditedIfPossible(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.AuditEntry, change func() error) (err error) {
+	ran := false
+	logErr := audited(ctx, cmd, m, e, func() error {
+		ran, err = true, change()
+		return err
+	})
+	if logErr != nil && err == nil {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: this change is missing from the audit log: %v\n", logErr)
+	}
+	if !ran {
+		return change()
+	}
+	return err
+}
+
+func isRefusal(err error) bool {
+	for _, refusal := range []error{topics.ErrNotSubscribed, topics.ErrPurged, mesh.ErrNoSubscription, mesh.ErrInUse, outbox.ErrRelayWorks, upkeep.ErrNoOutbox, upkeep.ErrOutboxInUse} {
+		if errors.Is(err, refusal) {
+			return true
+		}
+	}
+	return errors.As(err, new(*mesh.FieldError)) || errors.As(err, new(*mesh.ChangeError)) || errors.As(err, new(*outbox.AdoptionError)) || settings.IsUsageError(err)
+}
+
+// shellActor names the user of a command in the audit log.
+func shellActor() string { return "shell:" + cmp.Or(os.Getenv("USER"), "unknown") }
