@@ -21,7 +21,7 @@ build: # with its commit, whatever GOFLAGS says
 console: ## the bundle of the web console, from its source
 	scripts/console.sh
 
-reference: postgres ## docs/settings.md and docs/metrics.md, from the help of flags and metrics
+reference: postgres ## docs/reference/settings.md and docs/reference/metrics.md, from the help of flags and metrics
 	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
 
 recipes: ## the code in examples/recipes that ent, sqlc and protobuf generate
@@ -111,7 +111,7 @@ EVENTS ?= 100000
 # A module of its own, so that jetmesh does not depend on the other libraries.
 PEERS := internal/above/lab/bench/peers
 
-peers: postgres ## what others reach on this machine, for docs/benchmarks.md: make peers RUNS=5 EVENTS=100000
+peers: postgres ## what others reach on this machine, for docs/reference/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
 
 life: postgres ## what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest

@@ -10,5 +10,5 @@ var NATSConf []byte
 
 // WebhookGuide is the page for partners who receive webhooks.
 //
-//go:embed docs/receiving-webhooks.md
+//go:embed docs/reference/receiving-webhooks.md
 var WebhookGuide string

@@ -105,7 +105,7 @@ func followInstallPage(t *testing.T, archive string) {
 
 // productionCommands are those of all blocks in the install page's section about the archive.
 func productionCommands(t *testing.T) string {
-	page, err := os.ReadFile("../docs/install.md")
+	page, err := os.ReadFile("../docs/operating/install.md")
 	if err != nil {
 		t.Fatal(err)
 	}

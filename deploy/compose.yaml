@@ -1,4 +1,4 @@
-# Postgres, NATS and jetmesh on one machine. The passwords come from .env beside this file: see docs/install.md.
+# Postgres, NATS and jetmesh on one machine. The passwords come from .env beside this file: see docs/operating/install.md.
 name: jetmesh
 
 x-jetmesh: &jetmesh

@@ -73,7 +73,7 @@ func NewSQL(db *sql.DB) Client[*sql.Tx] {
 //	)
 //
 // The client commits and rolls back with the methods of the SQLTx, so the hooks of ent and bun run. It sets savepoints
-// in SQL. docs/stack.md has the lines for other libraries. begin may be nil, like the db of [New].
+// in SQL. docs/guide/stack.md has the lines for other libraries. begin may be nil, like the db of [New].
 func NewORM[Tx any](begin func(context.Context) (Tx, error), sqlTx func(Tx) SQLTx) Client[Tx] {
 	c := Client[Tx]{schema: DefaultSchema, self: new(byte)}
 	if sqlTx == nil {

@@ -48,7 +48,7 @@ func ExampleNewSQL() {
 	// Output: booked: O-1 12
 }
 
-// docs/stack.md has the two functions for GORM, bun and ent.
+// docs/guide/stack.md has the two functions for GORM, bun and ent.
 func ExampleNewORM() {
 	pool, _, stop := exampleServers()
 	defer stop()

@@ -26,7 +26,7 @@ import (
 // nothing to a relay that a write has just found awake. A failed wake-up is not reported: the events are committed, and
 // the relay finds them within its poll interval. On a *pgxpool.Pool, InTx adds only one round trip: BEGIN is sent with
 // fn's first statement, and the wake-up with COMMIT. So now() is the time of that first statement, and that statement
-// reports a broken connection. See docs/transactions.md.
+// reports a broken connection. See docs/reference/transactions.md.
 //
 // With database/sql or an ORM, InTx adds a statement that finds a failed transaction, which not every driver's Commit
 // reports. Close all rows before fn returns.

@@ -30,7 +30,7 @@
 //		}})
 //	fmt.Println(o.Receipt, err)
 //
-// Executing the same ID again returns the same receipt and charges nothing. The manual is docs/sagas.md.
+// Executing the same ID again returns the same receipt and charges nothing. The manual is docs/reference/sagas.md.
 //
 // # Phases
 //

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Installs Java and PHP, in which a test runs the code of docs/receiving-webhooks.md. Needs Debian or Ubuntu, and root
+# Installs Java and PHP, in which a test runs the code of docs/reference/receiving-webhooks.md. Needs Debian or Ubuntu, and root
 # or sudo; on other systems it says what to do.
 set -eu
 

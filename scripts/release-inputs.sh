@@ -4,6 +4,6 @@ set -eu
 cd "$(dirname "$0")/.."
 {
 	echo "$@"
-	find tools/release tools/go.mod tools/go.sum deploy go.mod nats.conf docs/install.md -type f ! -name .DS_Store |
+	find tools/release tools/go.mod tools/go.sum deploy go.mod nats.conf docs/operating/install.md -type f ! -name .DS_Store |
 		LC_ALL=C sort | xargs cksum
 } | cksum | tr -d ' '

@@ -18,7 +18,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// One outbox goes through docs/backups-and-server-moves.md with the tools of Postgres. A failing event waits throughout.
+// One outbox goes through docs/operating/backups-and-server-moves.md with the tools of Postgres. A failing event waits throughout.
 func TestSoakChangesOfPostgres(t *testing.T) {
 	c := newChangingMesh(t)
 	bin, err := postgres.FindBinaries()

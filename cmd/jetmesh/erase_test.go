@@ -30,7 +30,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// notReached are the stores that may keep content, with the words by which docs/erasure.md lists them.
+// notReached are the stores that may keep content, with the words by which docs/operating/erasure.md lists them.
 var notReached = map[string]string{"MESH_AUDIT": "reasons in the audit log", "mesh.saga_step": "requests, results and errors of sagas"}
 
 // withoutContent are the stores that the test cannot get a marker into. They are searched like all others.
@@ -157,7 +157,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		create trigger replay after delete on mesh.scheduled for each row execute function replay()`))
 	o.expect(6, "incomplete", "replayed or purged", "erase customer 42 --yes --skip-unfinished")
 	t.Log(o.expect(exitOK, "tap archive", "", "erase customer 42 --yes --skip-unfinished"))
-	manual, err := os.ReadFile("../../docs/erasure.md")
+	manual, err := os.ReadFile("../../docs/operating/erasure.md")
 	must(nil, err)
 	_, listed, _ := strings.Cut(string(manual), "**Not reached**")
 	all = readStores(o)

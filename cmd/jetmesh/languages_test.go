@@ -19,7 +19,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// The steps of docs/languages.md. `make setup` installs the drivers.
+// The steps of docs/reference/languages.md. `make setup` installs the drivers.
 func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
 	t.Parallel()
 	python := "/usr/bin/python3" // Debian's packages are for this one

@@ -58,7 +58,7 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 			}
 		}
 	}
-	page, err := os.ReadFile("../../docs/cli.md")
+	page, err := os.ReadFile("../../docs/operating/cli.md")
 	if err != nil {
 		t.Fatal(err)
 	}

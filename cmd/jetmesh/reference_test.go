@@ -48,7 +48,7 @@ func TestReferenceOfSettings(t *testing.T) {
 		}
 		fmt.Fprintf(&text, "\n## %s\n\n| flag, variable | default | meaning |\n|---|---|---|\n%s", heading, sections[title])
 	}
-	doctest.Generated(t, "../../docs/settings.md", text.String())
+	doctest.Generated(t, "../../docs/reference/settings.md", text.String())
 }
 
 func settingRow(f *pflag.Flag) string {

@@ -25,7 +25,7 @@ var (
 	tutorialFile = regexp.MustCompile("as `(\\S+\\.go)`:\\s*$")
 )
 
-// TestTutorial does what docs/tutorial.md says. It saves each go block under the name before it, types each sh block
+// TestTutorial does what docs/guide/tutorial.md says. It saves each go block under the name before it, types each sh block
 // into one shell, and waits for the lines of each text block.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
@@ -34,7 +34,7 @@ func TestTutorial(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs", "tutorial.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "guide", "tutorial.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

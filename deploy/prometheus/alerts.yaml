@@ -1,6 +1,6 @@
 # Alert rules for jetmesh. critical: page someone; warning: open a ticket.
 #
-# Scrape every program of the mesh (docs/observability.md#alerts), and give the relays of one outbox one job. The links to the
+# Scrape every program of the mesh (docs/operating/observability.md#alerts), and give the relays of one outbox one job. The links to the
 # runbook lead into this repository: put the address of your console before docs/, which serves the same pages.
 groups:
   - name: jetmesh
@@ -17,7 +17,7 @@ groups:
           severity: critical
         annotations:
           summary: 'No active relay for outbox {{ $labels.job }}/{{ $labels.schema }}: committed events wait in Postgres. Start `jetmesh serve`, or check its log.'
-          runbook_url: docs/runbook.md#no-active-relay
+          runbook_url: docs/operating/runbook.md#no-active-relay
 
       - alert: JetmeshEventsNotPublished
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="relay"}) > 300
@@ -26,7 +26,7 @@ groups:
           severity: critical
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be published. Run `jetmesh doctor` to check for a full stream or a missing permission.'
-          runbook_url: docs/runbook.md#stuck-events
+          runbook_url: docs/operating/runbook.md#stuck-events
 
       - alert: JetmeshEventsWithoutOwner
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="owner"}) > 900
@@ -35,7 +35,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for a service that handles its consumer. `jetmesh doctor` names the consumer: start its service, or skip the events.'
-          runbook_url: docs/runbook.md#stuck-events
+          runbook_url: docs/operating/runbook.md#stuck-events
 
       - alert: JetmeshEventsNotHandled
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_waiting_age_seconds{waits_for="outcome"}) > 1800
@@ -44,7 +44,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has been in flight for {{ $value | humanizeDuration }}. Find its subscription with `jetmesh subs ls`.'
-          runbook_url: docs/runbook.md#stuck-events
+          runbook_url: docs/operating/runbook.md#stuck-events
 
       # The tap of a disabled webhook endpoint is idle on purpose, and has a separate alert.
       - alert: JetmeshSubscriptionNotServed
@@ -57,7 +57,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Events are pending in subscription {{ $labels.subscription }}, and no process has taken any for {{ $value | humanizeDuration }}. Start its service.'
-          runbook_url: docs/runbook.md#subscription-lag
+          runbook_url: docs/operating/runbook.md#subscription-lag
 
       - alert: JetmeshSubscriptionLags
         expr: |
@@ -68,7 +68,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. Give it more processes or a higher Concurrency.'
-          runbook_url: docs/runbook.md#subscription-lag
+          runbook_url: docs/operating/runbook.md#subscription-lag
 
       # Standbys export this age too, so it also fires while the active relay is of a release without topics.
       - alert: JetmeshPublishedEventsWait
@@ -78,7 +78,7 @@ groups:
           severity: critical
         annotations:
           summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for an older relay or a missing grant.'
-          runbook_url: docs/runbook.md#published-events-wait
+          runbook_url: docs/operating/runbook.md#published-events-wait
 
       - alert: JetmeshSubscriberStopped
         expr: max by (cluster, namespace, job, schema, consumer, reason) (jetmesh_topic_stopped{reason=~"exhausted|failing"}) == 1
@@ -87,7 +87,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Subscriber {{ $labels.consumer }} gets no more published events from {{ $labels.job }}/{{ $labels.schema }} ({{ $labels.reason }}). `jetmesh doctor` names the remedy.'
-          runbook_url: docs/runbook.md#a-subscriber-is-stuck
+          runbook_url: docs/operating/runbook.md#a-subscriber-is-stuck
 
       # A subscriber that reads history lags by old events too, but its lag shrinks.
       - alert: JetmeshSubscriberLags
@@ -100,7 +100,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Subscriber {{ $labels.consumer }} is {{ $value | humanizeDuration }} behind the log of {{ $labels.job }}/{{ $labels.schema }}, and is not catching up. Start or scale its service, or unsubscribe it.'
-          runbook_url: docs/runbook.md#a-subscriber-is-stuck
+          runbook_url: docs/operating/runbook.md#a-subscriber-is-stuck
 
       # Streams that drop their oldest messages may be full.
       - alert: JetmeshStreamFull
@@ -110,7 +110,7 @@ groups:
           severity: critical
         annotations:
           summary: 'Stream {{ $labels.stream }} is {{ $value | humanizePercentage }} full. When it is full it refuses messages: let its readers catch up, or enlarge it.'
-          runbook_url: docs/runbook.md#a-full-stream
+          runbook_url: docs/operating/runbook.md#a-full-stream
 
       # By the growth of the last six hours. Below 60 % it may be a bucket that makes room by itself at half its size.
       - alert: JetmeshStreamFillsUp
@@ -123,7 +123,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Stream {{ $labels.stream }} will be full in {{ $value | humanizeDuration }} at its current growth. `jetmesh doctor` shows how to free space.'
-          runbook_url: docs/runbook.md#a-full-stream
+          runbook_url: docs/operating/runbook.md#a-full-stream
 
       - alert: JetmeshEventsExhausted
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_exhausted_events) > 0
@@ -132,7 +132,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Exhausted events in {{ $labels.job }}/{{ $labels.schema }}: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh events summary`.'
-          runbook_url: docs/runbook.md#failed-events
+          runbook_url: docs/operating/runbook.md#failed-events
 
       # Dead letters of owners are counted by the alert above, as failed events.
       - alert: JetmeshDeadLetters
@@ -142,7 +142,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Dead letters of tap {{ $labels.subscription }}: {{ $value }}. Fix the cause, then replay or discard them: `jetmesh dead ls --subscription {{ $labels.subscription }}`.'
-          runbook_url: docs/runbook.md#failed-events
+          runbook_url: docs/operating/runbook.md#failed-events
 
       - alert: JetmeshCommandsExhausted
         expr: max by (cluster, namespace) (jetmesh_exhausted_commands) > 0
@@ -151,7 +151,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Exhausted compensation commands: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh commands summary`.'
-          runbook_url: docs/runbook.md#exhausted-commands
+          runbook_url: docs/operating/runbook.md#exhausted-commands
 
       - alert: JetmeshSagasDead
         expr: max by (cluster, namespace, job) (jetmesh_saga_open{outcome="dead"}) > 0
@@ -160,7 +160,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Sagas of {{ $labels.job }} that could not be undone: {{ $value }}. See why with `jetmesh sagas ls --outcome dead`, then replay them or undo them by hand.'
-          runbook_url: docs/runbook.md#dead-sagas
+          runbook_url: docs/operating/runbook.md#dead-sagas
 
       - alert: JetmeshSagasOverdue
         expr: max by (cluster, namespace, job) (jetmesh_saga_overdue_seconds) > 600
@@ -169,7 +169,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A saga of {{ $labels.job }} has waited for {{ $value | humanizeDuration }} to be undone. Run the saga.Relay of the service that has its actions.'
-          runbook_url: docs/runbook.md#dead-sagas
+          runbook_url: docs/operating/runbook.md#dead-sagas
 
       - alert: JetmeshFlowsDead
         expr: max by (cluster, namespace, flow) (jetmesh_flows_open{state="dead"}) > 0
@@ -178,7 +178,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Dead flows of {{ $labels.flow }}: {{ $value }}. See why with `jetmesh sagas flows --state dead`, then retry or resolve them.'
-          runbook_url: docs/runbook.md#stuck-flows
+          runbook_url: docs/operating/runbook.md#stuck-flows
 
       - alert: JetmeshFlowsStuck
         expr: max by (cluster, namespace, flow, reason) (jetmesh_flows_stuck) > 0
@@ -187,7 +187,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Flows of {{ $labels.flow }} that are {{ $labels.reason }}: {{ $value }}. `jetmesh doctor` says why.'
-          runbook_url: docs/runbook.md#stuck-flows
+          runbook_url: docs/operating/runbook.md#stuck-flows
 
       - alert: JetmeshWebhookEndpointDisabled
         expr: max by (cluster, namespace, subscription, endpoint) (jetmesh_webhook_endpoint_disabled) == 1
@@ -196,7 +196,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Endpoint {{ $labels.endpoint }} of {{ $labels.subscription }} is disabled and its events are waiting. `jetmesh webhooks ls` lists it by name; enable it when its receiver works.'
-          runbook_url: docs/runbook.md#failing-webhooks
+          runbook_url: docs/operating/runbook.md#failing-webhooks
 
       - alert: JetmeshWebhookQueueLate
         expr: |
@@ -207,7 +207,7 @@ groups:
           severity: warning
         annotations:
           summary: 'An event has waited {{ $value | humanizeDuration }} in the webhook queue {{ $labels.subscription }}. Run `jetmesh doctor`, which names the endpoint.'
-          runbook_url: docs/runbook.md#failing-webhooks
+          runbook_url: docs/operating/runbook.md#failing-webhooks
 
       - alert: JetmeshOldTransaction
         expr: max by (cluster, namespace, job, schema) (jetmesh_outbox_oldest_transaction_age_seconds) > 3600
@@ -216,7 +216,7 @@ groups:
           severity: warning
         annotations:
           summary: 'A transaction in the database of {{ $labels.job }}/{{ $labels.schema }} has been open for {{ $value | humanizeDuration }}: dead rows stay and the outbox slows down. `jetmesh doctor` names its process; end it.'
-          runbook_url: docs/runbook.md#an-old-transaction
+          runbook_url: docs/operating/runbook.md#an-old-transaction
 
       - alert: JetmeshNotificationsNotSent
         expr: sum by (cluster, namespace, sink) (increase(jetmesh_notifications_total{outcome=~"overdue|failed|dropped"}[1h])) > 0
@@ -224,7 +224,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Notifications to {{ $labels.sink }} receivers are overdue or could not be sent, so failures may go unnoticed. Find the receiver with `jetmesh rules test`.'
-          runbook_url: docs/runbook.md#missing-notifications
+          runbook_url: docs/operating/runbook.md#missing-notifications
 
       - alert: JetmeshAuditIncomplete
         expr: sum by (cluster, namespace, job) (increase(jetmesh_admin_audit_failures_total[1h])) > 0
@@ -232,4 +232,4 @@ groups:
           severity: warning
         annotations:
           summary: 'Audit log entries could not be written. Check that NATS is up and the stream MESH_AUDIT exists.'
-          runbook_url: docs/runbook.md#missing-audit-entries
+          runbook_url: docs/operating/runbook.md#missing-audit-entries

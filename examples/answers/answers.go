@@ -1,4 +1,4 @@
-// Package answers has the code of docs/services.md: what a team asks when its second service takes events.
+// Package answers has the code of docs/reference/examples.md: what a team asks when its second service takes events.
 package answers
 
 import (

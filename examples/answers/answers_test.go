@@ -76,7 +76,7 @@ func TestBothFormsOfAnOrderAreBooked(t *testing.T) {
 	}
 }
 
-// The steps of docs/services.md: nothing is handled by both services, and nothing by none.
+// The steps of docs/reference/examples.md: nothing is handled by both services, and nothing by none.
 func TestAConsumerMovesToAServiceWithAnotherDatabase(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -1,4 +1,4 @@
-// A service in Node that writes events and handles them: see docs/languages.md. Run `npm ci` first.
+// A service in Node that writes events and handles them: see docs/reference/languages.md. Run `npm ci` first.
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import { createServer } from 'node:http'
 import pg from 'pg'

@@ -1,4 +1,4 @@
-"""A service in Python that writes events and handles them: see docs/languages.md. It needs psycopg 3.
+"""A service in Python that writes events and handles them: see docs/reference/languages.md. It needs psycopg 3.
 
     shop.py order ID CENTS   stores an order and its event in one transaction
     shop.py serve PORT       handles the events: one invoice for each order

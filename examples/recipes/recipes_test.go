@@ -107,7 +107,7 @@ func TestCommandRunsEachRecipe(t *testing.T) {
 }
 
 func TestManualShowsTheRecipes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/stack.md")
+	page, err := os.ReadFile("../../docs/guide/stack.md")
 	check(t, err)
 	var code string
 	for name := range recipes {
@@ -119,10 +119,10 @@ func TestManualShowsTheRecipes(t *testing.T) {
 	blocks := strings.Split(string(page), "```go\n")[1:]
 	for _, block := range blocks {
 		if block, _, _ = strings.Cut(block, "```"); !strings.Contains(words(code), words(block)) {
-			t.Errorf("docs/stack.md shows code that no recipe has:\n%s", block)
+			t.Errorf("docs/guide/stack.md shows code that no recipe has:\n%s", block)
 		}
 	}
 	if len(blocks) < len(recipes) {
-		t.Errorf("docs/stack.md has %d blocks of Go, want at least %d", len(blocks), len(recipes))
+		t.Errorf("docs/guide/stack.md has %d blocks of Go, want at least %d", len(blocks), len(recipes))
 	}
 }

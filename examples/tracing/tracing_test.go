@@ -41,7 +41,7 @@ func TestManualShowsThisCode(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if page, err := os.ReadFile("../../docs/observability.md"); err != nil || !strings.Contains(string(page), string(code)) {
-		t.Errorf("docs/observability.md shows other code than tracing.go (%v)", err)
+	if page, err := os.ReadFile("../../docs/operating/observability.md"); err != nil || !strings.Contains(string(page), string(code)) {
+		t.Errorf("docs/operating/observability.md shows other code than tracing.go (%v)", err)
 	}
 }

@@ -80,7 +80,7 @@ func TestAlertRulesFireAndResolve(t *testing.T) {
 // The page lists each alert, with its severity and the section to which it leads.
 func TestAlertsLeadToTheRunbook(t *testing.T) {
 	t.Parallel()
-	page := string(readFile(t, "../../docs/runbook.md"))
+	page := string(readFile(t, "../../docs/operating/runbook.md"))
 	headings := regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(page, -1)
 	var anchors []string
 	for _, h := range headings {
@@ -90,7 +90,7 @@ func TestAlertsLeadToTheRunbook(t *testing.T) {
 	var names []string
 	for _, a := range readAlerts(t).Groups[0].Rules {
 		names = append(names, a.Name)
-		section, ok := strings.CutPrefix(a.Annotations["runbook_url"], "docs/runbook.md#")
+		section, ok := strings.CutPrefix(a.Annotations["runbook_url"], "docs/operating/runbook.md#")
 		if !ok || !slices.Contains(anchors, section) {
 			t.Errorf("%s leads to %q, which is no section of the page", a.Name, a.Annotations["runbook_url"])
 		}

@@ -89,10 +89,10 @@ func TestImportsPointOneWay(t *testing.T) {
 }
 
 func TestEachPackageIsDescribed(t *testing.T) {
-	page := string(readFile(t, "../../docs/architecture.md"))
+	page := string(readFile(t, "../../docs/developers/architecture.md"))
 	for _, pkg := range packages {
 		if link := "](../" + pkg + ")"; !strings.Contains(page, link) {
-			t.Errorf("docs/architecture.md has no line for %s: want a link that ends in %s", pkg, link)
+			t.Errorf("docs/developers/architecture.md has no line for %s: want a link that ends in %s", pkg, link)
 		}
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
 		if err != nil {

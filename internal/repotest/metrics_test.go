@@ -117,5 +117,5 @@ func TestReferenceOfMetrics(t *testing.T) {
 		}
 		fmt.Fprintf(&text, "| `%s` | %s | %s | %s |\n", m.name, m.kind(), m.labels, doctest.Cell(m.help))
 	}
-	doctest.Generated(t, "../../docs/metrics.md", text.String())
+	doctest.Generated(t, "../../docs/reference/metrics.md", text.String())
 }

@@ -1,7 +1,7 @@
 package repotest
 
 // packages has a row for each package except the examples. The order is the architecture: a package may import only
-// packages above it. docs/architecture.md describes them.
+// packages above it. docs/developers/architecture.md describes them.
 var packages = []string{
 	// Basics
 	"internal/clip",

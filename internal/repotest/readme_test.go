@@ -24,7 +24,7 @@ func TestREADMEShowsTheProgramThatIsCompiled(t *testing.T) {
 }
 
 func TestServicesPageShowsCodeThatIsTested(t *testing.T) {
-	page, err := os.ReadFile("../../docs/services.md")
+	page, err := os.ReadFile("../../docs/reference/examples.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// retiredWords maps phrases that users should not see to their replacements. docs/concepts.md lists the states.
+// retiredWords maps phrases that users should not see to their replacements. docs/reference/concepts.md lists the states.
 var retiredWords = map[string]string{
 	`gave (it |them )?up|failed for good|(event|webhook|command)s? (\w+ )?given up|given up by|those that were given up`: "exhausted",
 	`(needs?|waits?) (for )?a person`:                      "needs attention",

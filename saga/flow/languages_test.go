@@ -12,7 +12,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// bankInSQL is the participant of docs/flows.md, "In other languages". It refuses the item "dear", and does not answer
+// bankInSQL is the participant of docs/reference/flows.md, "In other languages". It refuses the item "dear", and does not answer
 // for the item "slow".
 const bankInSQL = `
 create function bank(key text, op text, reply_to text, expires timestamptz, aggregate_type text, aggregate_id text, trace_id text,

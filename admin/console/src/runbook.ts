@@ -2,18 +2,18 @@ import type { Cause } from './frame/status';
 import { root } from './router';
 
 const sections: Record<Cause['code'], string> = {
-  'server-away': 'docs/runbook.md#a-server-is-down',
-  'relay-missing': 'docs/runbook.md#no-active-relay',
-  'relay-silent': 'docs/runbook.md#silent-outbox',
-  'outbox-unanswered': 'docs/runbook.md#silent-outbox',
-  'events-waiting': 'docs/runbook.md#stuck-events',
-  'events-failing': 'docs/runbook.md#failed-events',
-  'commands-exhausted': 'docs/runbook.md#exhausted-commands',
-  'sagas-dead': 'docs/runbook.md#dead-sagas',
-  'subscription-paused': 'docs/runbook.md#subscription-lag',
-  'subscription-unattended': 'docs/runbook.md#subscription-lag',
-  'endpoint-disabled': 'docs/runbook.md#failing-webhooks',
-  'endpoint-failing': 'docs/runbook.md#failing-webhooks',
+  'server-away': 'docs/operating/runbook.md#a-server-is-down',
+  'relay-missing': 'docs/operating/runbook.md#no-active-relay',
+  'relay-silent': 'docs/operating/runbook.md#silent-outbox',
+  'outbox-unanswered': 'docs/operating/runbook.md#silent-outbox',
+  'events-waiting': 'docs/operating/runbook.md#stuck-events',
+  'events-failing': 'docs/operating/runbook.md#failed-events',
+  'commands-exhausted': 'docs/operating/runbook.md#exhausted-commands',
+  'sagas-dead': 'docs/operating/runbook.md#dead-sagas',
+  'subscription-paused': 'docs/operating/runbook.md#subscription-lag',
+  'subscription-unattended': 'docs/operating/runbook.md#subscription-lag',
+  'endpoint-disabled': 'docs/operating/runbook.md#failing-webhooks',
+  'endpoint-failing': 'docs/operating/runbook.md#failing-webhooks',
 };
 
 /** Scheduled events that are due, but not in the outbox. */
@@ -38,9 +38,9 @@ export function isHeld(c: Cause): boolean {
 
 /** The address of the runbook's section about a cause. The admin server serves the manual. */
 export function runbookOf(c: Cause): string {
-  if (c.flowId) return root + 'docs/runbook.md#stuck-flows';
-  if (isRecurring(c)) return root + 'docs/recurring.md#what-can-go-wrong';
+  if (c.flowId) return root + 'docs/operating/runbook.md#stuck-flows';
+  if (isRecurring(c)) return root + 'docs/reference/recurring.md#what-can-go-wrong';
   if (c.errorCode?.startsWith('subscription_') && c.kind === 'subscription') return root + sections['subscription-unattended'];
-  if (isHeld(c)) return root + 'docs/runbook.md#held-events';
-  return root + (isOverdue(c) ? 'docs/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
+  if (isHeld(c)) return root + 'docs/operating/runbook.md#held-events';
+  return root + (isOverdue(c) ? 'docs/reference/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -20,7 +20,7 @@ export function capital(text: string): string {
 
 const states: Record<string, string> = { dispatching: 'in flight', running: 'in flight', dispatched: 'handled', succeeded: 'handled', failed: 'failing', held: 'pending' };
 
-/** The word that docs/concepts.md gives to an API status of an event or command. */
+/** The word that docs/reference/concepts.md gives to an API status of an event or command. */
 export function stateWord(status: string): string {
   return states[status] ?? status;
 }

@@ -10,7 +10,7 @@ import (
 	"jetmesh/admin/internal/peers"
 )
 
-const silentRunbook = "docs/runbook.md#silent-outbox"
+const silentRunbook = "docs/operating/runbook.md#silent-outbox"
 
 // meshChecks are the prefixes of the checks that read only what all outboxes share.
 var meshChecks = []string{

@@ -77,7 +77,7 @@ func TestConsoleInAHostsServer(t *testing.T) {
 			b.keys(token + "\r")
 			b.press("Doctor")
 			b.await("the page below the prefix", func() bool { return b.address() == "/ops/mesh/doctor" })
-			b.open("/ops/mesh/docs/runbook.md")
+			b.open("/ops/mesh/docs/operating/runbook.md")
 			b.press("Console")
 			b.sees("Log out")
 			b.open("/cart")

@@ -100,7 +100,7 @@ func TestSoakStrangerFollowsTheReadme(t *testing.T) {
 		t.Errorf("in the checkout the first program prints %s", got)
 	}
 
-	page, err := os.ReadFile(filepath.Join(root, "docs", "development.md"))
+	page, err := os.ReadFile(filepath.Join(root, "docs", "developers", "development.md"))
 	if err != nil {
 		t.Fatal(err)
 	}

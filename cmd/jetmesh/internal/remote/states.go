@@ -9,7 +9,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
 
-// stateWord translates an API status to the state name that docs/concepts.md uses.
+// stateWord translates an API status to the state name that docs/reference/concepts.md uses.
 func stateWord(status string, retrying bool) string {
 	switch {
 	case status == "dispatching":

@@ -29,7 +29,7 @@ func TestEndpointsOfAllDocumentsAreRead(t *testing.T) {
 // The page's example is read as it stands.
 func TestEndpointsOfThePageAreRead(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/webhooks.md")
+	page, err := os.ReadFile("../../../../docs/operating/webhooks.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -47,7 +47,7 @@ type Config struct {
 const (
 	consumer = "bench"
 
-	// gcPercent is the GOGC of this process, which runs the raw loops and handlers. docs/tuning.md advises this value
+	// gcPercent is the GOGC of this process, which runs the raw loops and handlers. docs/operating/tuning.md advises this value
 	// for processes with a small heap.
 	gcPercent = 400
 

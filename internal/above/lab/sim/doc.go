@@ -1,5 +1,5 @@
 // Package sim runs the product through random histories, on fake time, with a real NATS server and a real Postgres.
-// docs/development.md says how to run it, and how to read a failure.
+// docs/developers/development.md says how to run it, and how to read a failure.
 //
 // [Generate] draws a [History] from a seed, and [Play] runs it in a world of processes that are sets of goroutines.
 // After the last line all faults end, and the mesh must come to rest. Then an operator repairs what the runbook says, and
