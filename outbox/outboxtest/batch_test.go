@@ -30,7 +30,7 @@ func TestSettleWaitsForBatchesWithoutTheirDelay(t *testing.T) {
 	env.Handle(sub)
 	good, bad := outboxtest.Publish(env, placed, "O-1", 21), outboxtest.Publish(env, placed, "O-2", 0)
 	env.Settle()
-	env.RequireDispatched(env.Copy(good, "billing"))
-	env.RequireGivenUp(env.Copy(bad, "billing"), "nothing to bill")
+	env.RequireHandled(env.Copy(good, "billing"))
+	env.RequireExhausted(env.Copy(bad, "billing"), "nothing to bill")
 	env.RequirePublished(1, billed.Type)
 }

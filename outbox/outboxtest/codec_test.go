@@ -109,8 +109,8 @@ func TestAnotherContentTypeIsADeadLetterThatNamesBoth(t *testing.T) {
 		id := env.Write(mesh.Event{Consumer: c.consumer, Type: noted.Type, AggregateType: "order", AggregateID: "1", ContentType: c.contentType, Payload: []byte(c.payload)})
 		env.Settle()
 		if c.want == "" {
-			env.RequireDispatched(id)
-		} else if row := env.RequireGivenUp(id, c.want); row.ErrorCode != mesh.CodeUndecodable || row.RetryCount != 1 {
+			env.RequireHandled(id)
+		} else if row := env.RequireExhausted(id, c.want); row.ErrorCode != mesh.CodeUndecodable || row.RetryCount != 1 {
 			t.Errorf("%+v: got %s after %d attempts, want undecodable after one", c, row.ErrorCode, row.RetryCount)
 		}
 	}

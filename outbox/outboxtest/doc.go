@@ -7,7 +7,7 @@
 //		env.Handle(mesh.On("mail", "order.placed", sendReceipt))
 //		id := env.Write(orderPlaced)
 //		env.Settle()
-//		env.RequireDispatched(id)
+//		env.RequireHandled(id)
 //	}
 //
 // For topics, [Publish] commits an event, [Env.RequirePublished] checks what the service published, and [Env.Copy]

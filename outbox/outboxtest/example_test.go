@@ -36,12 +36,12 @@ func ExampleNew() {
 	}))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "order.placed", Payload: []byte(`{}`)})
 	env.Settle()
-	env.RequireGivenUp(id, "connection refused")
+	env.RequireExhausted(id, "connection refused")
 
 	close(up)
 	env.Replay(id)
 	env.Settle()
-	env.RequireDispatched(id)
+	env.RequireHandled(id)
 }
 
 // A subscriber is tested with an event that another service would publish.
@@ -55,7 +55,7 @@ func ExamplePublish() {
 	}))
 	id := outboxtest.Publish(env, orderPlaced, "O-1", Order{Cents: 1200})
 	env.Settle()
-	env.RequireDispatched(env.Copy(id, "search"))
+	env.RequireHandled(env.Copy(id, "search"))
 }
 
 // Tomorrow's reminder is handled without waiting a day.
@@ -65,5 +65,5 @@ func ExampleEnv_Advance() {
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "cart.abandoned", Payload: []byte(`{}`), NotBefore: time.Now().Add(24 * time.Hour)})
 	env.Advance(25 * time.Hour)
 	env.Settle()
-	env.RequireDispatched(id)
+	env.RequireHandled(id)
 }

@@ -38,7 +38,7 @@ func TestEachEnvIsEmptyAndMigrationsRunOnce(t *testing.T) {
 		env.Handle(mesh.Handle(mesh.RawRoute("mail", "sent"), succeed))
 		env.Write(mesh.Event{Consumer: "mail", Type: "sent"})
 		env.Settle()
-		env.RequireDispatched(env.RequireEvent(outbox.Filter{}).ID)
+		env.RequireHandled(env.RequireEvent(outbox.Filter{}).ID)
 	}
 	if migrated.Load() != 1 {
 		t.Errorf("migrated %d times", migrated.Load())
@@ -70,18 +70,18 @@ func TestSettleWaitsForRetriesTapsAndTheirEvents(t *testing.T) {
 	env.Settle()
 
 	asked := env.RequireEvent(outbox.Filter{Type: "asked"})
-	if row := env.RequireGivenUp(asked.ID, "no mail server"); row.RetryCount != 10 || outboxtest.Payload[[]int](env, asked)[0] != 7 {
-		t.Errorf("given up: %+v; want RetryCount 10 and a payload that starts with 7", row)
+	if row := env.RequireExhausted(asked.ID, "no mail server"); row.RetryCount != 10 || outboxtest.Payload[[]int](env, asked)[0] != 7 {
+		t.Errorf("exhausted: %+v; want RetryCount 10 and a payload that starts with 7", row)
 	}
-	env.RequireGivenUp(unknown, mesh.CodeNoHandler)
+	env.RequireExhausted(unknown, mesh.CodeNoHandler)
 	env.RequireEvent(outbox.Filter{Consumer: "stock", Status: outbox.StatusPending})
 
 	mended.Store(true)
 	env.Replay(asked.ID)
 	env.Handle(mesh.Handle(mesh.RawRoute("stock", "reserved"), succeed))
 	env.Settle()
-	env.RequireDispatched(asked.ID)
-	env.RequireDispatched(foreign)
+	env.RequireHandled(asked.ID)
+	env.RequireHandled(foreign)
 }
 
 func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
@@ -92,10 +92,10 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	slow.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
 	env.Handle(slow, mesh.Tap("audit", mesh.Handle(mesh.RawRoute("mail", "sent"), func(context.Context, delivery) error { return mesh.Permanent(errors.New("disk full")) })))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "sent", MaxRetries: mesh.NoRetries})
-	spy.Fails("sent for mail (test 1): pending", func() { env.RequireGivenUp(id, "") })
+	spy.Fails("sent for mail (test 1): pending", func() { env.RequireExhausted(id, "") })
 	env.Settle()
-	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireDispatched(id) })
-	spy.Fails(`exhausted event with "gone"`, func() { env.RequireGivenUp(id, "gone") })
+	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireHandled(id) })
+	spy.Fails(`exhausted event with "gone"`, func() { env.RequireExhausted(id, "gone") })
 	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
 	env.RequireDeadLetters(1, "audit")
 	spy.Fails("disk full", func() { env.RequireDeadLetters(0, "audit") })

@@ -45,18 +45,18 @@ func (e *Env) RequireEvents(n int, f outbox.Filter) []outbox.Row {
 	return rows
 }
 
-// RequireDispatched fails the test unless the event's handler has succeeded.
-func (e *Env) RequireDispatched(id string) outbox.Row {
+// RequireHandled fails the test unless the event's handler has succeeded.
+func (e *Env) RequireHandled(id string) outbox.Row {
 	e.tb.Helper()
 	row, _ := e.Event(id)
 	if row.Status != outbox.StatusDispatched {
-		e.tb.Fatalf("outboxtest: want a dispatched event, got %s", describe(row))
+		e.tb.Fatalf("outboxtest: want a handled event, got %s", describe(row))
 	}
 	return row
 }
 
-// RequireGivenUp fails the test unless the event has failed permanently, with text in its last error's code or message.
-func (e *Env) RequireGivenUp(id, text string) outbox.Row {
+// RequireExhausted fails the test unless the event is exhausted, with text in its last error's code or message.
+func (e *Env) RequireExhausted(id, text string) outbox.Row {
 	e.tb.Helper()
 	row, _ := e.Event(id)
 	if row.Status != outbox.StatusFailed || row.NextRetryAt != nil || !strings.Contains(row.ErrorCode+": "+row.ErrorMessage, text) {
@@ -112,7 +112,7 @@ func (e *Env) list(f outbox.Filter) (rows []outbox.Row) {
 	}
 }
 
-// listing formats up to 20 events for a failure message. If there are more, it leaves out the dispatched ones.
+// listing formats up to 20 events for a failure message. If there are more, it leaves out the handled ones.
 func (e *Env) listing() string {
 	const maxLines = 20
 	rows := e.list(outbox.Filter{})
@@ -127,7 +127,14 @@ func (e *Env) listing() string {
 }
 
 func describe(r outbox.Row) string {
-	text := fmt.Sprintf("%s for %s (%s %s): %s", r.Type, r.Consumer, r.AggregateType, r.AggregateID, r.Status)
+	state := r.Status
+	switch {
+	case r.Status == outbox.StatusDispatched:
+		state = "handled"
+	case r.Status == outbox.StatusFailed && r.NextRetryAt == nil:
+		state = "exhausted"
+	}
+	text := fmt.Sprintf("%s for %s (%s %s): %s", r.Type, r.Consumer, r.AggregateType, r.AggregateID, state)
 	if r.Status == outbox.StatusFailed {
 		text += fmt.Sprintf(" at attempt %d with %s: %s", r.Attempt, r.ErrorCode, r.ErrorMessage)
 	}

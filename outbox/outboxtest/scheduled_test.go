@@ -24,7 +24,7 @@ func TestSettleWaitsForDueEvents(t *testing.T) {
 		id := env.Write(mesh.Event{Consumer: "mail", Type: "due", NotBefore: past})
 		foreign := env.Write(mesh.Event{Consumer: "stock", Type: "due", NotBefore: past})
 		env.Settle()
-		env.RequireDispatched(id)
+		env.RequireHandled(id)
 		env.Event(foreign)
 	}
 

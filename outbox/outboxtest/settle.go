@@ -10,7 +10,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// Settle runs the relay and the handlers until every event is dispatched, skipped or exhausted. It also waits for taps,
+// Settle runs the relay and the handlers until every event is handled, skipped or exhausted. It also waits for taps,
 // for the subscribers' copies of published events, and for events that handlers write or publish. Events for a consumer
 // without a subscription stay pending, because they belong to another service. Scheduled events count once they are due
 // (see [Env.Advance]), unless another event has taken their key.

@@ -38,7 +38,7 @@ func TestSQLFormsRunOnTheEnvsDB(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.Settle()
-	env.RequireDispatched(env.RequireEvent(outbox.Filter{Consumer: "billing"}).ID)
+	env.RequireHandled(env.RequireEvent(outbox.Filter{Consumer: "billing"}).ID)
 	env.RequireEvent(outbox.Filter{Consumer: command.BridgeConsumer})
 
 	if tx, err = env.DB().Begin(); err != nil {

@@ -56,7 +56,7 @@ func (e *Env) RequirePublished(n int, eventType string) []outbox.Row {
 	return rows
 }
 
-// Copy returns the id of a subscriber's copy of a published event, for [Env.RequireDispatched], [Env.RequireGivenUp] or
+// Copy returns the id of a subscriber's copy of a published event, for [Env.RequireHandled], [Env.RequireExhausted] or
 // [Env.Replay]. It fails the test if the subscriber has no copy.
 func (e *Env) Copy(publishedID, consumer string) (id string) {
 	e.tb.Helper()

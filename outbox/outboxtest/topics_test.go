@@ -24,7 +24,7 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 	}))
 	id := outboxtest.Publish(env, placed, "O-1", 21)
 	env.Settle()
-	env.RequireDispatched(env.Copy(id, "billing"))
+	env.RequireHandled(env.Copy(id, "billing"))
 	bill := env.RequirePublished(1, billed.Type)[0]
 	if got := outboxtest.Payload[int](env, bill); got != 42 {
 		t.Errorf("got %d, want 42", got)
@@ -34,7 +34,7 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 
 	env.Handle(mesh.Subscribe("mail", billed, mesh.FromOldest, func(context.Context, mesh.Delivery[int]) error { return mesh.Permanent(errors.New("no address")) }))
 	env.Settle()
-	env.RequireGivenUp(env.Copy(bill.ID, "mail"), "no address")
+	env.RequireExhausted(env.Copy(bill.ID, "mail"), "no address")
 
 	if _, err := env.Pool.Exec(t.Context(), `select shop.publish('placed', 'order', 'O-2', '1', not_before => now() + interval '1 day')`); err != nil {
 		t.Fatal(err)
@@ -43,5 +43,5 @@ func TestSettleWaitsForSubscribersAndWhatTheyPublish(t *testing.T) {
 	env.RequirePublished(1, billed.Type)
 	env.Advance(24 * time.Hour)
 	env.Settle()
-	env.RequireGivenUp(env.Copy(env.RequirePublished(2, billed.Type)[1].ID, "mail"), "no address")
+	env.RequireExhausted(env.Copy(env.RequirePublished(2, billed.Type)[1].ID, "mail"), "no address")
 }

@@ -80,7 +80,7 @@ func (c Call[Q, R]) send(consumer, eventType string, op saga.Op) {
 	if row, _ := c.env.Event(id); row.Status == outbox.StatusPending {
 		c.tb.Fatalf("sagatest: no participant handles %s of %s: give its subscription to Env.Handle", eventType, consumer)
 	}
-	c.env.RequireDispatched(id)
+	c.env.RequireHandled(id)
 }
 
 // require decodes the request's answer of one type.

@@ -63,6 +63,6 @@ func TestAggregatePublishesOnlyIfItsSagaCommits(t *testing.T) {
 	sagas.Settle()
 	env.RequireEvent(outbox.Filter{Consumer: "mail"})
 	for _, e := range env.RequirePublished(2, sold.Type) {
-		env.RequireDispatched(env.Copy(e.ID, "stats"))
+		env.RequireHandled(env.Copy(e.ID, "stats"))
 	}
 }
