@@ -15,13 +15,13 @@ import (
 
 func TestMain(m *testing.M) { outboxtest.Main(m, outboxtest.SQL(Tables)) }
 
-func TestMailIsGivenUpWhileItsServerIsDown(t *testing.T) {
+func TestMailIsExhaustedWhileItsServerIsDown(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	env.Handle(Mail(func(Ticket) error { return errors.New("connection refused") }))
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "ticket.sold", Payload: []byte(`{"seat":"A1"}`)})
 	env.Settle()
-	env.RequireGivenUp(id, "connection refused")
+	env.RequireExhausted(id, "connection refused")
 }
 
 func TestSecondBuyerOfASeatIsRefundedAndGetsNoMail(t *testing.T) {
@@ -41,7 +41,7 @@ func TestSecondBuyerOfASeatIsRefundedAndGetsNoMail(t *testing.T) {
 	sagas.Require("sell-ticket", saga.OutcomeCommitted)
 	sagas.RequireStep(sagas.Require("sell-ticket", saga.OutcomeCompensated), "charge", saga.StepCompensated)
 	sold := env.RequireEvent(outbox.Filter{Type: "ticket.sold"})
-	env.RequireDispatched(sold.ID)
+	env.RequireHandled(sold.ID)
 	if ticket := outboxtest.Payload[Ticket](env, sold); ticket.Buyer != "first@example.com" || bank.charges.Load() != 1 {
 		t.Errorf("sold %+v for %d charges", ticket, bank.charges.Load())
 	}

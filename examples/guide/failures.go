@@ -1,0 +1,47 @@
+package guide
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Errors of the carrier's client.
+var (
+	ErrBadAddress  = errors.New("no such address")
+	ErrMaintenance = errors.New("closed for maintenance")
+)
+
+func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.Subscription {
+	sub := mesh.Handle(OrderPaid.Subscriber("labels", mesh.FromNow),
+		func(ctx context.Context, d mesh.Delivery[Order]) error {
+			err := buyLabel(ctx, d.ID, d.Data)
+			switch {
+			case errors.Is(err, ErrBadAddress):
+				return mesh.Permanent(err) // a retry cannot help
+			case errors.Is(err, ErrMaintenance):
+				return mesh.Postpone(5*time.Minute, err) // costs no attempt
+			}
+			return err // any other error is retried
+		})
+	sub.MaxAttempts = 20
+	sub.Backoff = mesh.Backoff{Base: 5 * time.Second, Cap: time.Hour}
+	sub.Timeout = 30 * time.Second
+	return sub
+}
+
+func Shipping(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, OrderPlaced.Subscriber("shipping", mesh.FromNow),
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+			tag, err := tx.Exec(ctx, `insert into parcels select order_id from payments where order_id = $1`, d.Data.ID)
+			if err == nil && tag.RowsAffected() == 0 {
+				return mesh.Postpone(time.Second, errors.New("not paid yet"))
+			}
+			return err
+		})
+}

@@ -1,0 +1,44 @@
+package guide
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/admin/embedded"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/service"
+)
+
+func Run(ctx context.Context) error {
+	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	config, err := pgxpool.ParseConfig(os.Getenv("JETMESH_DATABASE_URL"))
+	if err != nil {
+		return err
+	}
+	config.MaxConns = 24 // 16 for the handlers, and 8 for your requests
+	db, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+
+	box := outbox.New(db)
+	return service.Run(ctx, service.Config{
+		DB:            db,
+		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
+		Subscriptions: []mesh.Subscription{Loyalty(box)},
+		Slog:          slog.Default(),
+	})
+}
+
+func RunAlone(ctx context.Context, db *pgxpool.Pool, subs []mesh.Subscription) error {
+	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
+}

@@ -1,0 +1,31 @@
+package guide
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func Loyalty(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest),
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+			_, err := tx.Exec(ctx, `insert into members values ($1, $2)
+				on conflict (name) do update set points = members.points + $2`, d.Data.Customer, d.Data.Cents/100)
+			return err
+		})
+}
+
+// A Mailer sends at most one mail for each key.
+type Mailer interface {
+	Send(ctx context.Context, key, to, text string) error
+}
+
+func Confirmations(mailer Mailer) mesh.Subscription {
+	return mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow),
+		func(ctx context.Context, d mesh.Delivery[Order]) error {
+			return mailer.Send(ctx, d.ID, d.Data.Customer, "Thank you for order "+d.Data.ID)
+		})
+}
