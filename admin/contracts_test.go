@@ -162,7 +162,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 	env.Handle(upcast, mesh.Handle(mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("raw", mesh.FromNow), raw), readerOf[inCents]("typed", "order.placed"),
 		mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("typed", mesh.AnyType), raw)), mesh.Handle(mesh.RawRoute("elsewhere", mesh.AnyType), raw),
 		mesh.Handle(codec.For("codec"), func(context.Context, mesh.Delivery[inCents]) error { return nil }))
-	// A process of the second release runs one subscription, and has stopped in another.
+	// A process of release 0.2 runs one subscription, and has stopped in another.
 	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("released", "order.placed"), raw), mesh.Handle(mesh.RawRoute("stopped", "order.placed"), raw)))
 	must(bucket.Set(t.Context(), floors.Process.Key("old"), roster.Process{SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{
 		{Name: "released", Routes: map[string][]string{"released": {"order.placed"}}},
@@ -180,7 +180,7 @@ func TestCheckCannotTellForUnknownReaders(t *testing.T) {
 		"order.placed: audit has a raw handler",
 		"order.placed: codec uses a codec other than JSON",
 		"order.placed: raw has a raw handler",
-		"order.placed: released runs in a process of an earlier release, which stores no shapes",
+		"order.placed: released runs in a process of release 0.2, which stores no shapes",
 		"order.placed: stopped has no running process, and no stored shapes",
 		"order.placed: upcast converts payloads with Upcast",
 		"order.placed: webhook endpoints pass payloads on to receivers with unknown shapes",

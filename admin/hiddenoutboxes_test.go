@@ -118,7 +118,7 @@ func TestAllFieldsAreHiddenUntilTheirOutboxTellsItsList(t *testing.T) {
 	shop.awaitWithoutCard("hidden fields are unknown", failurePaths...)
 	shop.confirmsNoGuess()
 
-	// An earlier release announces no list, but answers when it is asked.
+	// Release 0.3 announces no list, but answers when it is asked.
 	billing := serve(t, env, outboxNamed("billing", "card"))
 	announceWithoutList := func(version string) {
 		shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Source == source })

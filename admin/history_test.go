@@ -105,7 +105,7 @@ func TestAuditLogIsFilteredByTimeAndNamesTargets(t *testing.T) {
 	s := serve(t, env)
 	m := s.admin.Service.Mesh
 	began := time.Now().UTC().Add(-30 * time.Minute).Truncate(time.Second)
-	for i := range 600 { // previews, as an earlier release recorded them
+	for i := range 600 { // previews, as releases before 0.3 recorded them
 		data, _ := json.Marshal(client.AuditEntry{At: began.Add(time.Duration(i) * time.Second), Action: "replayEvents", Outcome: "ok", Status: 200, RequestId: fmt.Sprint(i)})
 		if _, err := m.JetStream().Publish(t.Context(), m.Names.AuditSubject("nobody", "ok"), data); err != nil {
 			t.Fatal(err)

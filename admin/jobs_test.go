@@ -412,7 +412,7 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	}
 }
 
-// Jobs of the first release are worked off, and are not paused, since its servers would go on with them.
+// Jobs of release 0.1 are worked off, and are not paused, since its servers would go on with them.
 func TestJobsOfTheFirstReleaseAreWorkedOff(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

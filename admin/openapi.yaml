@@ -338,7 +338,7 @@ paths:
     post:
       operationId: dispatchEvent
       tags: [events]
-      summary: "Mark it dispatched"
+      summary: "Mark it as handled"
       x-permission: outbox:event:update
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -423,7 +423,7 @@ paths:
     post:
       operationId: skipEvent
       tags: [events]
-      summary: "Skip it; a dispatched event cannot be skipped"
+      summary: "Skip it; a handled event cannot be skipped"
       x-permission: outbox:event:skip
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -1300,7 +1300,7 @@ paths:
     post:
       operationId: replayDeadLetter
       tags: [dead]
-      summary: "Replay it to the subscription that gave it up; the copy goes once the stream has the event"
+      summary: "Replay it to its subscription; the copy goes once the stream has the event"
       x-permission: outbox:dead-letter:replay
       parameters:
         - {$ref: '#/components/parameters/Seq'}
@@ -2224,7 +2224,7 @@ paths:
     post:
       operationId: createWebhookEndpoint
       tags: [webhook-endpoints]
-      summary: "Make an endpoint; it is sent what is published from now on"
+      summary: "Make an endpoint; it gets the events that reach NATS from now on"
       x-permission: outbox:webhook-endpoint:update
       parameters:
         - {$ref: '#/components/parameters/IdempotencyKeyHeader'}
@@ -2462,7 +2462,7 @@ paths:
     post:
       operationId: replayToWebhookEndpoint
       tags: [webhook-endpoints]
-      summary: "Send it the events of a time range again, or only those that it has given up; a job does it"
+      summary: "Send it the events of a time range again, or only its exhausted ones; a job does it"
       x-permission: outbox:webhook-endpoint:update
       parameters:
         - {$ref: '#/components/parameters/Id'}
@@ -2917,7 +2917,7 @@ components:
         replaces: {type: string, description: id of the event that it is an edited copy of}
         held: {type: boolean, description: 'pending behind an exhausted event of its aggregate, because its owner sets HoldOnFailure'}
         heldBy: {type: string, description: 'id of that event; absent if it has just been settled'}
-        unowned: {type: boolean, description: 'dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
+        unowned: {type: boolean, description: 'sent to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
         outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
     EventDetail:
@@ -4263,7 +4263,7 @@ components:
           enum: [running, stopped, outdated, denied, none]
           x-enum-varnames: [OutboxAdminRunning, OutboxAdminStopped, OutboxAdminOutdated, OutboxAdminDenied, OutboxAdminNone]
           description: >-
-            running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other.
+            running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other.
             denied: its admin server's NATS user lacks the permission to answer. none: it never had one
         relay:
           type: string
@@ -4287,7 +4287,7 @@ components:
           enum: [timeout, outdated, no_admin, refused, failed]
           x-enum-varnames: [OutboxTimeout, OutboxOutdated, OutboxNoAdmin, OutboxRefused, OutboxFailed]
           description: >-
-            timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs.
+            timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs.
             refused: NATS or its admin server denied the request. failed: it answered with an error
         detail: {type: string, description: 'the reason for people, with the remedy'}
         own: {type: boolean, description: this server's}
@@ -4497,7 +4497,7 @@ components:
         url: {type: string, minLength: 1, maxLength: 2048, description: 'http or https; shown without its path'}
         secret: {type: string, minLength: 8, maxLength: 256, writeOnly: true, description: 'by which requests are signed; required to create an endpoint unless signingEnabled is false, and kept by an update without one. It is never shown. With whsec_ and base64 of 24 to 64 random bytes it is good for every scheme'}
         consumers: {type: array, maxItems: 20, description: 'whose events it is sent (default: webhook); they cannot be changed', items: {type: string, minLength: 1, maxLength: 64}}
-        owner: {type: string, minLength: 1, maxLength: 64, description: 'makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 are dead letters, the rest is retried (maxRetries defaults to 10). It cannot be changed'}
+        owner: {type: string, minLength: 1, maxLength: 64, description: 'makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (maxRetries defaults to 10). It cannot be changed'}
         eventTypes: {type: array, maxItems: 100, description: 'order.created, or order.* for all that begin so (default: all)', items: {type: string, minLength: 1, maxLength: 128}}
         signingEnabled: {type: boolean, default: true, x-go-type-skip-optional-pointer: false}
         signatureScheme: {type: string, enum: [sha256, standard, both], description: 'standard is that of Standard Webhooks (default: both for a new endpoint with a whsec_ secret, else sha256)'}
@@ -4589,7 +4589,7 @@ components:
       additionalProperties: false
       required: [from]
       properties:
-        from: {type: string, format: date-time, description: 'events that were written at this time or later; with failedOnly, that were given up then'}
+        from: {type: string, format: date-time, description: 'events that were written at this time or later; with failedOnly, that were exhausted then'}
         to: {type: string, format: date-time, description: 'and before this one (default: now)'}
         failedOnly: {type: boolean, description: 'only its dead letters'}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun: the job takes just the set that it has shown'}
@@ -4727,7 +4727,7 @@ components:
         permission: {type: string}
         target: {type: string}
         targetName: {type: string, description: 'the target in words, such as an event''s type and aggregate; absent if unknown, or if the token may not view the target'}
-        dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or that an earlier release recorded'}
+        dryRun: {type: boolean, description: 'the request was a preview: one that was refused, or that an admin server before 0.3 recorded'}
         eventId: {type: string, description: 'of the event that was replayed or sent again, where target is another thing'}
         outbox: {type: string, description: name of the outbox in which an admin server or command acted}
         outcome: {type: string, enum: [ok, refused, failed]}

@@ -35,7 +35,7 @@ func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
 		c = cause()
 		return c.ErrorCode == "topic_old_relay"
 	})
-	if !c.NeedsPerson || c.Count != 1 || !strings.Contains(c.Text, "old-1 is of an older release") {
+	if !c.NeedsPerson || c.Count != 1 || !strings.Contains(c.Text, "old-1 is from before 0.3") {
 		t.Errorf("got %+v, want one event that waits for old-1", c)
 	}
 	exec(`update mesh.meta set lease_until = now()`)

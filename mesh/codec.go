@@ -27,7 +27,7 @@ type Codec struct {
 // Both functions get a non-nil pointer: the topic's T if that is a pointer type, and otherwise *T. The pointer must be
 // assignable to M. Invalid arguments are reported by the write of an event, and by [Mesh.Run] at start.
 //
-// An event with another content type is not decoded, and is dead-lettered at once. Case and parameters, such as a
+// An event with another content type is not decoded, and is exhausted at once. Case and parameters, such as a
 // charset, are ignored in that comparison.
 //
 // A repeated idempotency key is compared by the payload's bytes, so prefer a marshal function that is deterministic.

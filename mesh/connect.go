@@ -21,7 +21,7 @@ import (
 )
 
 // Connect opens a NATS connection for a mesh. It reconnects forever, waits for a server that is not up yet, and has no
-// reconnect buffer, which could send a publish after it was reported as failed. opts override these settings. The
+// reconnect buffer, which could send a message after it was reported as failed. opts override these settings. The
 // caller closes the connection.
 //
 // If the URL's user is named as in nats.conf, <role> or <anything>-<role>, replies arrive on _INBOX_<user>, as that

@@ -38,24 +38,24 @@
 // A message is acked only after the handler's outcome is stored, so a crash repeats a step and loses nothing.
 // After an error, a panic or a timeout the event is retried with [Backoff]. When its retries are used up, or the error
 // is [Permanent], it becomes a [DeadLetter]. Its [Record] has the failure count, the errors and the time of the next
-// retry. An event whose handler keeps killing its process is dead-lettered as crash_loop.
+// retry. An event whose handler keeps killing its process is exhausted with the code crash_loop.
 //
 // # Order
 //
 // A subscription with [Subscription.Ordered] handles the events of each aggregate (aggregate type
 // and id) one at a time, in the order of the stream; different aggregates run concurrently, up to Concurrency. Its
-// durable is marked as ordered, so that relays publish the aggregate's events in the order of their commits.
+// durable is marked as ordered, so that relays send the aggregate's events in the order of their commits.
 //
 //   - One process is active and fetches messages. Another takes over within a second after a clean stop, and about 8 s
 //     after a crash or a lost connection.
 //   - A failed event blocks its followers, the aggregate's later events, until it succeeds, is exhausted, or an
-//     operator skips it. An exhausted event is dead-lettered, and its followers proceed, unless
+//     operator skips it. The followers of an exhausted event proceed, unless
 //     [Subscription.HoldOnFailure] is set. [Mesh.Blocked] lists the blocked aggregates.
 //   - Followers wait in the active process, up to 100,000 messages of the subscription, most
 //     without their content. Above that limit, all other aggregates wait too.
 //   - A handler that outlives its timeout blocks its aggregate until it returns.
 //   - Ordering applies to each event's first success. An event may still run again later: after a crash, or when it was
-//     published twice. A replay runs when the operator requests it, after the events published before it, and never
+//     sent twice. A replay runs when the operator requests it, after the events sent before it, and never
 //     concurrently with another event of its aggregate.
 //   - If a process is suspended or loses its lease, a running handler may overlap with the next process's handler. Its
 //     context ends when the process notices, and that process starts no further handler.
@@ -77,7 +77,7 @@
 // A subscription owns its consumers: its handler's result is the event's status. A tap ([Tap])
 // listens beside the owner, with progress, records, dead letters and retries of its own, and does not report to the
 // outbox. Trimming the stream does not wait for taps; the events that a tap missed are counted ([Gap]) and can be
-// published to it again from the outbox. So can the events that it skipped because it had never handled their type.
+// sent to it again from the outbox. So can the events that it skipped because it had never handled their type.
 //
 // Each subscription has a durable consumer on the server, whose position is checkpointed ([Checkpoint]). A lost durable
 // is recreated at its checkpoint, and the events acked since then run again. A consumer has one owner: a second one is

@@ -36,7 +36,7 @@ type FieldError = event.FieldError
 // PermanentError is the error that [Permanent] returns. See [event.PermanentError].
 type PermanentError = event.PermanentError
 
-// Permanent marks a handler's error as not retryable: the event is dead-lettered at once. Permanent(nil) is nil.
+// Permanent marks a handler's error as not retryable: the event is exhausted at once. Permanent(nil) is nil.
 func Permanent(err error) error { return event.Permanent(err) }
 
 // RetryAfterError is the error that [RetryAfter] returns. See [event.RetryAfterError].
@@ -67,7 +67,7 @@ const DefaultContentType = event.DefaultContentType
 // ErasedContentType marks an event or a command whose payload and headers were erased. See [event.ErasedContentType].
 const ErasedContentType = event.ErasedContentType
 
-// An Event is a fact that one service publishes to others. See [event.Event].
+// An Event is a fact that one service tells others. See [event.Event].
 type Event = event.Event
 
 // AnyType, as the type of a [Route], matches each of the consumer's event types that has no handler of its

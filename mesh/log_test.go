@@ -53,7 +53,7 @@ func TestFailuresAndDeadLettersAreLogged(t *testing.T) {
 	p := e.handleOn(m, s)
 	for _, ev := range events {
 		await(t, "the dead letter's line", func() bool {
-			return log.Has("level=ERROR", "is a dead letter", "event_id="+ev.ID, "attempt=2", "no such customer")
+			return log.Has("level=ERROR", "the event is exhausted", "event_id="+ev.ID, "attempt=2", "no such customer")
 		})
 	}
 	if !log.Has("level=WARN", "will be retried", "event_id=", "type="+ordered, "attempt=1", "next_try=2", "is locked", "trace_id=trace-1") {

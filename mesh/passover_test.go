@@ -84,7 +84,7 @@ func TestTapDoesNotPassOverATypeThatItHandledEarlier(t *testing.T) {
 	}
 }
 
-// A process of an older release announces its handlers in the list of processes alone.
+// A process of release 0.2 announces its handlers in the list of processes alone.
 func TestTapDoesNotPassOverATypeThatAnotherProcessAnnounces(t *testing.T) {
 	t.Parallel()
 	e := start(t)

@@ -30,7 +30,7 @@ func (e *env) resume(subscription string) {
 	}
 }
 
-// In each case one handler runs when the pause begins, and the process holds the other events. It has the first release's permissions.
+// In each case one handler runs when the pause begins, and the process holds the other events. It has the permissions of release 0.1.
 //
 //test:race
 func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {

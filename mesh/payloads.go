@@ -16,7 +16,7 @@ import (
 // value ignores fields that the handler's type lacks, and leaves empty the fields that the payload
 // lacks: then a field that the writer renames is lost silently.
 //
-// An event that is refused is dead-lettered at once, with the field in its error. Replay it when the handler knows the
+// An event that is refused is exhausted at once, with the field in its error. Replay it when the handler knows the
 // new form. Only Upcast applies to a topic with a [Codec].
 type Payloads struct {
 	// RefuseUnknown refuses a payload with a field that the type lacks.

@@ -15,7 +15,7 @@ import (
 //
 //	mesh.Route[Order]{Consumer: "mail", Type: "order.placed"}
 //
-// An event that does not decode is dead-lettered at once. So is an event whose content type is not its topic's. A route
+// An event that does not decode is exhausted at once. So is an event whose content type is not its topic's. A route
 // with neither a topic nor a codec reads JSON under any content type.
 type Route[T any] struct {
 	Consumer      string

@@ -20,7 +20,7 @@ type Subscription struct {
 	Name string
 	// Title says in a few words what its handlers do, for operators; optional.
 	Title string
-	// MaxAttempts is how often a handler may fail before its event is a dead letter; default 10, at most 1000. An event's
+	// MaxAttempts is how often a handler may fail before its event is exhausted; default 10, at most 1000. An event's
 	// own MaxAttempts overrides it.
 	MaxAttempts int
 	// MaxRetries is the older name of MaxAttempts, which replaces it if both are set. It too counts the first attempt.
@@ -108,7 +108,7 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 // handles, or has handled, is not skipped: its events wait for a handler and then fail, as do all unhandled events if
 // [Subscription.AwaitHandler] is set.
 //
-// If a consumer has only taps, its events are dispatched once they are published. An owner that starts later still gets
+// If a consumer has only taps, its events count as handled once they are sent. An owner that starts later still gets
 // those whose rows exist.
 //
 // Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own

@@ -79,7 +79,7 @@ func TestTopologyIsCreatedOnceAndLeftAloneAfterwards(t *testing.T) {
 	if outcomes.Retention != jetstream.WorkQueuePolicy || events.Retention != jetstream.LimitsPolicy || failures.MaxMsgsPerSubject != 1 {
 		t.Errorf("retention: %+v", made)
 	}
-	// The first release gave checkpoints no size.
+	// Release 0.1 gave checkpoints no size.
 	checkpoints, err := m.JetStream().Stream(t.Context(), "KV_mesh-floors")
 	if err != nil {
 		t.Fatal(err)
@@ -134,13 +134,13 @@ func TestStreamsAllowMoreConsumersThanTheServerDoes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 1 {
-		t.Fatalf("a stream of the first release allows %d consumers: this test shows nothing", n)
+		t.Fatalf("a stream of release 0.1 allows %d consumers: this test shows nothing", n)
 	}
 	if err := m.ApplyTopology(t.Context(), small); err != nil {
 		t.Fatal(err)
 	}
 	if n := allowed(); n != 2 {
-		t.Errorf("a stream of the first release allows %d consumers afterwards", n)
+		t.Errorf("a stream of release 0.1 allows %d consumers afterwards", n)
 	}
 	if diff := cmp.Diff(made, streamConfigs(t, m)[events]); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)

@@ -79,7 +79,7 @@ func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
 		}
 	}
 	if got := shape(t, conn); got != newest {
-		t.Errorf("an older program changed\n%s\nto\n%s", newest, got)
+		t.Errorf("a program that lacks the additions changed\n%s\nto\n%s", newest, got)
 	}
 
 	_, nc := natstest.Start(t)
@@ -89,9 +89,9 @@ func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 }
 
-// Programs of the first release know nothing of additions, and take migrations back from under them.
+// Programs of release 0.1 know nothing of additions, and take migrations back from under them.
 func TestFirstReleaseMigratesDownAndALaterOneUpAgain(t *testing.T) {
-	for name, files := range map[string]map[string]string{"this release": nil, "a later one": additions} {
+	for name, files := range map[string]map[string]string{"this program": nil, "a later one": additions} {
 		t.Run(name, func(t *testing.T) {
 			outbox.AddMigrations(t, files)
 			conn := connect(t, pgtest.URL(t, nil))
@@ -148,7 +148,7 @@ func TestProgramOlderThanTheSchemaAllowsIsRefused(t *testing.T) {
 			t.Errorf("a program that knows version %d: %v", known, err)
 		}
 		if err := firstReleaseValidates(t, conn); err == nil || !strings.Contains(err.Error(), "newer") {
-			t.Errorf("a program of the first release: %v", err)
+			t.Errorf("a program of release 0.1: %v", err)
 		}
 		outbox.AddMigrations(t, narrowing)
 		if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, known+2, false); err != nil {
@@ -170,7 +170,7 @@ func TestMigrationsThatStateNoOldestProgramOfTheirs(t *testing.T) {
 	}
 }
 
-// Whoever could read which migrations are applied can do so still, on a schema of the first release and after it is migrated.
+// Whoever could read which migrations are applied can do so still, on a schema of release 0.1 and after it is migrated.
 func TestReadersOfTheFirstReleasesSchemaNeedNoNewGrant(t *testing.T) {
 	t.Parallel()
 	owner := connect(t, pgtest.URL(t, meshtest.Migrate))
@@ -181,7 +181,7 @@ func TestReadersOfTheFirstReleasesSchemaNeedNoNewGrant(t *testing.T) {
 		}
 	}
 	role := `"Reader of ` + owner.Config().Database + `"`
-	exec(`drop table mesh.schema_addition`) // as the first release left it
+	exec(`drop table mesh.schema_addition`) // as release 0.1 left it
 	exec(`create role ` + role)
 	t.Cleanup(func() {
 		if _, err := owner.Exec(context.Background(), `reset role; drop owned by `+role+`; drop role `+role); err != nil {
@@ -196,7 +196,7 @@ func TestReadersOfTheFirstReleasesSchemaNeedNoNewGrant(t *testing.T) {
 		return validate(t, owner)
 	}
 	if err := read(); err == nil || !strings.Contains(err.Error(), "migration 4 (failure) is not applied") {
-		t.Errorf("a schema of the first release: %v", err)
+		t.Errorf("a schema of release 0.1: %v", err)
 	}
 	migrated(t, owner)
 	if err := read(); err != nil {

@@ -17,7 +17,7 @@ const maxFormerSources = 20
 // An Adoption is a plan for a copied outbox to replace its original, after pg_upgrade, a restored dump or logical
 // replication.
 type Adoption struct {
-	// Source is the id under which the outbox publishes afterwards. A copy in which no relay has run yet keeps the
+	// Source is the id under which the relay sends the outbox's events afterwards. A copy in which no relay has run yet keeps the
 	// original's id.
 	Source string
 	Kept   bool     // true if the outbox keeps the original's source id
@@ -37,7 +37,7 @@ func (e *AdoptionError) Error() string {
 }
 
 // Adoption returns what [Operator.Adopt] would do, or an [AdoptionError]. The outbox knows its original's source ids.
-// further names additional ones, such as an id that a relay of an older release did not record.
+// further names additional ones, such as an id that a relay of release 0.1 did not record.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	for _, id := range further {
 		if err := store.CheckUUID("source", id); err != nil {

@@ -14,14 +14,14 @@ import (
 
 // A Backlog describes an outbox's unfinished events and its relay.
 type Backlog struct {
-	// Pending is the number of committed events that are not known to be published. Beyond 20,000 consecutive events it
+	// Pending is the number of committed events that are not known to be sent. Beyond 20,000 consecutive events it
 	// is an estimate; see Estimated. It includes at most 100,000 events that wait for an absent or lagging owner.
 	Pending int64
 	// Estimated reports that Pending was computed from seqs, which includes seqs taken by transactions that rolled
 	// back.
 	Estimated bool
 	// OldestPending is the age of the oldest pending event. OldestUnsettled is the age of the oldest event without an
-	// outcome, whether published or not; a failed event has had an outcome. Both are 0 if there is no such event.
+	// outcome, whether sent or not; a failed event has had an outcome. Both are 0 if there is no such event.
 	OldestPending, OldestUnsettled time.Duration
 	// Tracked counts the rows in each of the [TrackedStates], up to 100,000 per state.
 	Tracked map[string]int64
@@ -40,13 +40,13 @@ func (b Backlog) OldestUnpublished() time.Duration { return b.oldest.relay }
 // TrackedStates are the keys of [Backlog].Tracked.
 var TrackedStates = []string{
 	StatusPending,        // waiting for an absent or lagging owner
-	StatusDispatching,    // published, without an outcome for 15 s
+	StatusDispatching,    // sent, without an outcome for 15 s
 	StatusFailed,         // the last attempt failed; will be retried, or is exhausted
 	StatusSkipped,        // skipped by an operator, or as a duplicate of another outbox's event
-	store.TrackReplay,    // replayed by an operator, not yet published
-	store.TrackRetry,     // failed by an operator, to be published when due
-	store.TrackRepublish, // the message was lost, and will be published again
-	store.TrackRedeliver, // the outcome was lost; will be published again to the owner
+	store.TrackReplay,    // replayed by an operator, not sent yet
+	store.TrackRetry,     // failed by an operator, to be sent when due
+	store.TrackRepublish, // the message was lost, and will be sent again
+	store.TrackRedeliver, // the outcome was lost; will be sent again to the owner
 }
 
 // A LeaseState says which relay is active on an outbox.

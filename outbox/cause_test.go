@@ -81,7 +81,7 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 	}
 }
 
-// A released relay sends the stored tracestate whole, and a released handler passes it on to the events that it writes.
+// A relay before 0.3 sends the stored tracestate whole, and a handler before 0.3 passes it on to the events that it writes.
 func TestTheCauseIsNeitherSentNorInherited(t *testing.T) {
 	t.Parallel()
 	e := meshtest.Event("orders")

@@ -135,7 +135,7 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	unlimited := floors.CachedInfo().Config // as the first release made it
+	unlimited := floors.CachedInfo().Config // as release 0.1 made it
 	unlimited.MaxBytes = -1
 	if _, err := m.JetStream().UpdateStream(t.Context(), unlimited); err != nil {
 		t.Fatal(err)

@@ -50,7 +50,7 @@ func TestPurgeKeepsTheRowOfACommandUntilItHasEnded(t *testing.T) {
 	}
 }
 
-// Rows and bridges of the first release say nothing of the ends of commands: as ever they go after the retention, and none is executed once more.
+// Rows and bridges of release 0.1 say nothing of the ends of commands: as ever they go after the retention, and none is executed once more.
 func TestCommandsOfTheFirstReleaseStayAsTheyWere(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -45,7 +45,7 @@ func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
 	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
 }
 
-// AdoptCopy lets the relays of a copy run beside the original, under a new source id. They then publish the waiting
+// AdoptCopy lets the relays of a copy run beside the original, under a new source id. They then send the waiting
 // events and compensate the running sagas that were copied. It reports false and changes nothing if the database is not
 // a copy. See also [Operator.Adopt].
 func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {

@@ -25,8 +25,8 @@ type DeadReplay struct {
 // replayInterruptedAfter is the age at which a replay that has not finished counts as interrupted, and may be repeated.
 const replayInterruptedAfter = time.Minute
 
-// ReplayDead replays a dead letter to the subscription that gave up on it, an owner or a tap. It raises the failure
-// record's generation by compare-and-set, updates the row if the subscription is the owner, publishes the event, and
+// ReplayDead replays a dead letter to the subscription that stored it, an owner or a tap. It raises the failure
+// record's generation by compare-and-set, updates the row if the subscription is the owner, sends the event, and
 // then deletes the dead letter. Of several concurrent calls one wins, and the others get a [StateError]. After an
 // interruption the dead letter remains, and may be replayed again a minute later.
 //
@@ -53,7 +53,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	}
 	switch {
 	case errors.Is(err, mesh.ErrNoSubscription) || err == nil && !s.Exists():
-		return refuse("", fmt.Sprintf("subscription %s, which dead-lettered the event, no longer exists: start it, or discard the dead letter", letter.Subscription))
+		return refuse("", fmt.Sprintf("the dead letter's subscription %s no longer exists: start it, or discard the dead letter", letter.Subscription))
 	case err != nil:
 		return DeadReplay{}, err
 	case letter.ErrorCode == mesh.CodeMalformed || letter.Consumer == "":
@@ -82,7 +82,7 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 		}
 		ours = err == nil
 	}
-	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // an older release did not store the sequence
+	if letter.Sequence == 0 && store.CheckUUID("id", letter.ID) == nil { // releases before 0.3 did not store the sequence
 		if r, _, err := o.schema().Get(ctx, o.db(), letter.ID); err == nil {
 			letter.Sequence = r.Seq
 		}

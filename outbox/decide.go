@@ -228,7 +228,7 @@ func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []
 			continue
 		}
 		// Fall back to a single-row update. This is a single call, or the row was locked, or the relay, a later
-		// decision or an older handler changed it first.
+		// decision or a handler of an older generation changed it first.
 		row, err := o.schema().applyRecord(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
 			if closing := closeOvertakenRecord(ctx, o.Mesh, row, r.next); closing != nil {

@@ -39,17 +39,17 @@
 //	             │             ▼ │ retry     │ a later attempt succeeds
 //	             └──────────▶ failed ────────┘
 //	      can never be         │
-//	      published            └─ next_retry_at empty: exhausted
+//	      sent                 └─ next_retry_at empty: exhausted
 //
-// A row is pending until the relay records its publish, and dispatching until its owner's outcome arrives. The relay
-// records a publish only after 200 ms to 5 s, so most rows go straight from pending to dispatched. A row stays failed
+// A row is pending until the relay records that it has sent the event, and dispatching until its owner's outcome arrives. The relay
+// records that only after 200 ms to 5 s, so most rows go straight from pending to dispatched. A row stays failed
 // while a retry runs.
 //
 // An [Operator] also moves rows: a replay takes a failed or skipped row back to pending, and an unsettled row can be
 // marked skipped, failed or dispatched. A row leaves dispatched in only three cases: its compensation command was lost,
 // it failed after [Operator.Refill] sent it to its owner again, or it was unowned and its consumer got an owner.
 //
-// The row, not the stream, guarantees delivery: if NATS loses a message or its outcome, the relay publishes the event
+// The row, not the stream, guarantees delivery: if NATS loses a message or its outcome, the relay sends the event
 // again. Events wait in the table while their consumer has no subscription or its owner lags; see [RelayConfig].MaxLag.
 //
 // # Effects once
@@ -60,34 +60,34 @@
 //
 // # Order
 //
-// Events are published in no particular order, unless their consumer's owner is ordered (see [mesh.Subscription]). Then
+// Events are sent in no particular order, unless their consumer's owner is ordered (see [mesh.Subscription]). Then
 // the events of each aggregate (type and id) reach the stream in commit order, provided that writers serialise the
 // aggregate, for example by locking its row. Only one event or one atomic batch of an aggregate is in flight at a time,
-// so a failed publish is never overtaken.
+// so an event that must be sent again is never overtaken.
 //
 // # Consumers without an owner
 //
-// If only taps subscribe to a consumer, its rows are dispatched once they are published, with [Row].Unowned set. When
-// an owner appears, the relay makes these rows pending again in their next generation, and publishes them to the owner
-// alone. Newer events of an ordered owner wait behind them. The owner skips the messages that were published for taps.
+// If only taps subscribe to a consumer, its rows are dispatched once they are sent, with [Row].Unowned set. When
+// an owner appears, the relay makes these rows pending again in their next generation, and sends them to the owner
+// alone. Newer events of an ordered owner wait behind them. The owner skips the messages that were sent for taps.
 //
 // # Two outboxes
 //
 // An outbox gets a source id at migration, and the id is bound to its database. Relays refuse a copy of the database
 // ([ErrCopy]) until the copy has taken the original's place or has an id of its own.
 //
-// If the stream reports a publish as a duplicate, the relay compares the event with the stored message:
+// If the stream reports a message as a duplicate, the relay compares the event with the stored message:
 //
-//   - The same event: the publish counts as done.
+//   - The same event: it counts as sent.
 //   - The same action, written to another outbox: the row is skipped.
-//   - Another action with the same key: the event is published under key, consumer and type.
-//   - An earlier event of this outbox whose row is gone: the event is published under its own id.
+//   - Another action with the same key: the event is sent under key, consumer and type.
+//   - An earlier event of this outbox whose row is gone: the event is sent under its own id.
 //
 // # Metrics and traces
 //
 // [Relay.Collector] exports Prometheus metrics of the relay and the table; [Schema.Backlog] reads the table's figures
 // without a relay. [Client.Write] starts an OpenTelemetry span with the provider of the context's span, or else the global
-// provider. The row stores the trace context, so every publish, attempt and replay of the event is a span below it.
+// provider. The row stores the trace context, so every send, attempt and replay of the event is a span below it.
 //
 // # Transaction pools
 //

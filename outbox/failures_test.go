@@ -127,7 +127,7 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 	}
 }
 
-// What had failed before the table of failures was made is in it, too, and so is what older programs write.
+// What had failed before the table of failures was made is in it, too, and so is what programs of release 0.1 write.
 func TestMigrateTakesOverFailures(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

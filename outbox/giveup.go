@@ -97,7 +97,7 @@ select coalesce(max(seq), $5), (select count(*) from skipped),
 	coalesce(min(seq) filter (where unwanted and failed), 0), coalesce(max(seq) filter (where unwanted and failed), 0)
 from looked`
 
-// GiveUp skips a consumer's unsettled events and cancels its scheduled ones. It skips unpublished rows in Postgres
+// GiveUp skips a consumer's unsettled events and cancels its scheduled ones. It skips unsent rows in Postgres
 // alone, and the others in batches, as [Operator.Skip] does. Events written during the call are not affected. After an
 // error it is safe to run again.
 //
@@ -209,7 +209,7 @@ func (o Operator) checkNoOpenFlow(ctx context.Context, u Unwanted) error {
 	}
 	var open bool
 	err := o.db().QueryRow(ctx, o.schema().SQL(`select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'undoing'))`), definition).Scan(&open)
-	if err != nil && anydriver.SQLState(err) != "42P01" { // an older schema has no flows
+	if err != nil && anydriver.SQLState(err) != "42P01" { // a schema before 0.3 has no flows
 		return fmt.Errorf("outbox: look for flows of %s: %w", definition, err)
 	}
 	if open {

@@ -154,7 +154,7 @@ func TestHandoverLeavesUnmarkedAndErasedRowsAlone(t *testing.T) {
 	l.Relay(outbox.RelayConfig{})
 	ids := l.writeUnowned(4)
 	l.trim()
-	l.exec(`update mesh.outbox set unowned = null where id = $1`, ids[0]) // as an older relay left it
+	l.exec(`update mesh.outbox set unowned = null where id = $1`, ids[0]) // as a relay before 0.3 left it
 	l.exec(`update mesh.outbox set payload = '', content_type = $2 where id = $1`, ids[1], mesh.ErasedContentType)
 	l.exec(`update mesh.outbox set payload = '' where id = $1`, ids[2])
 	l.Handle(l.owner(true))
@@ -201,7 +201,7 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 	l.AwaitCount(outbox.StatusDispatched, 2)
 }
 
-// Without the header, a message is to this release what every message is to an older one: the handler runs.
+// Without the header, a message is to this program what every message is to one before 0.3: the handler runs.
 func TestOwnerThatHandlesFirstMessagesGetsNoSecond(t *testing.T) {
 	t.Parallel()
 	l := withTapFirst(t, meshtest.New(t))

@@ -67,7 +67,7 @@ func (s Schema) migrate(ctx context.Context, conn migrationConn) error {
 	if err := s.checkServer(ctx, conn); err != nil {
 		return err
 	}
-	// A current schema needs no lock, so a lock that an older program has left in a pooler does not stop it.
+	// A current schema needs no lock, so a lock that a program before 0.4 has left in a pooler does not stop it.
 	current := false
 	err := conn.inTransaction(ctx, func() error {
 		all, err := s.status(ctx, conn)
@@ -107,7 +107,7 @@ func (s Schema) applyPending(ctx context.Context, conn migrationConn) error {
 
 // MigrateDown reverts the migrations above version, newest first. Version 0 reverts all of them and deletes the events.
 // Unless force is set, it refuses to delete unsettled events, or unfinished sagas or flows. It always refuses to revert
-// a migration of a newer program. Going back to an older program does not need MigrateDown; see
+// a migration of a newer program. Going back by a release does not need MigrateDown; see
 // [Migration].OldestProgram.
 func (s Schema) MigrateDown(ctx context.Context, conn *pgx.Conn, version int, force bool) error {
 	session := pgxMigrationConn(conn)

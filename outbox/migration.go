@@ -91,7 +91,7 @@ func migrations() ([]Migration, error) {
 	return all, nil
 }
 
-// lateIndexesSince is the schema version of the first release that builds all lateIndexes. A new index raises it.
+// lateIndexesSince is the schema version from which programs build all lateIndexes. A new index raises it.
 const lateIndexesSince = 13
 
 // migrationSource returns the SQL from which `jetmesh migrate sql` writes files

@@ -17,8 +17,8 @@ import (
 // MoveOptions name the databases that [Operator.Move] uses. Leave it zero if everything is in the operator's database.
 type MoveOptions struct {
 	Inbox    Database   // database of the former owner's [Handle] handlers
-	ToInbox  Database   // database of the new owner's Once handlers; default Inbox
-	NoInbox  bool       // set it if the handlers are not made with Once, and so have no inbox
+	ToInbox  Database   // database of the new owner's transactional handlers; default Inbox
+	NoInbox  bool       // set it if the handlers are not transactional, and so have no inbox
 	Outboxes []Database // other outboxes that write events for either subscription
 }
 
@@ -100,7 +100,7 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 		return fmt.Errorf("outbox: read the inbox in %s: %w", s.Inbox.name(), err)
 	}
 	if !noted && from.Answered > 0 {
-		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by %s if it does not use outbox.Once",
+		return refuseMove("%s has handled events, but %s has no inbox note of it: name its database by %s if its handlers are not transactional",
 			from.Subscription, s.Inbox.name(), setting.Name("MoveOptions.Inbox, or set NoInbox", "--inbox-url, or give --no-inbox"))
 	}
 	return s.copyNotes(ctx, consumers, time.Time{})

@@ -65,8 +65,8 @@ func handleLogged(env *meshtest.Env, subs ...mesh.Subscription) (log *logtest.Lo
 }
 
 const (
-	sharedWarning    = "Once handlers share a single connection"
-	exhaustedWarning = "Once handlers are waiting for a database connection"
+	sharedWarning    = "transactional handlers share a single connection"
+	exhaustedWarning = "transactional handlers are waiting for a database connection"
 )
 
 func awaitExhausted(t *testing.T, log *logtest.Log) {

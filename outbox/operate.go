@@ -99,13 +99,13 @@ var allowedFrom = map[string][]string{
 }
 
 // Replay delivers a failed or skipped event again, to the subscription that owns its consumer. The event keeps its
-// RetryCount. Replay refuses an event that was published before if its consumer no longer has an owner. If the owner is
+// RetryCount. Replay refuses an event that was sent before if its consumer no longer has an owner. If the owner is
 // merely not running, the event waits.
 func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpReplay, id, a)
 }
 
-// Skip marks an event that is not dispatched as skipped, so it is not delivered again. A running handler may finish;
+// Skip marks an event that is not handled as skipped, so it is not delivered again. A running handler may finish;
 // the event stays skipped.
 func (o Operator) Skip(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpSkip, id, a)

@@ -265,7 +265,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	}
 }
 
-// releasedGrants are a service's grants in the second release's manual.
+// releasedGrants are a service's grants in the manual of release 0.2.
 const releasedGrants = `create role %[1]s; grant usage on schema shop to %[1]s; grant select on shop.meta to %[1]s;
 	grant select, insert on shop.outbox to %[1]s; grant select, insert, update, delete on shop.scheduled to %[1]s`
 

@@ -36,7 +36,7 @@ type Query struct {
 	FailedFrom   time.Time // earliest time of the last failure, inclusive
 	LatestFailed bool      // sorts by the last failure, the latest first
 
-	// The JSON tags keep the cursor hash unchanged when these fields are empty, so older programs accept those cursors.
+	// The JSON tags keep the cursor hash unchanged when these fields are empty, so programs before 0.3 accept those cursors.
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive

@@ -20,8 +20,8 @@ import (
 
 // Refilled is the result of [Operator.Refill].
 type Refilled struct {
-	Published int // events published by this call
-	Duplicate int // events deduplicated because an earlier call has just published them
+	Published int // events sent by this call
+	Duplicate int // events deduplicated because an earlier call has just sent them
 	Missing   int // events whose row has no payload any more
 	Forgotten int // inbox notes (records of handled events) that were deleted
 
@@ -59,21 +59,21 @@ select ` + rowColumns + ` from (
 	) r
 ) o where coalesce(o.before, 0) < $6 order by o.seq`
 
-// Refill publishes a consumer's events again, to one subscription only. It selects the events of this outbox that were
-// published at or after from, and written before to. It does not change their rows.
+// Refill sends a consumer's events again, to one subscription only. It selects the events of this outbox that were
+// sent at or after from, and written before to. It does not change their rows.
 //
 // For a tap, use it for events that the tap missed because the stream was trimmed (see [mesh.Gap]), passed over, or
 // should see again. If an event has a failure record at the tap, the record decides whether the handler runs; other
 // events are handled again.
 //
-// For the consumer's owner, Refill publishes the events that it has already handled. Use it when their effects are
+// For the consumer's owner, Refill sends the events that it has already handled. Use it when their effects are
 // lost, for example after the owner's database was restored from a backup. The handler runs for each event, even one
 // that failed before it succeeded; only events that an operator settled, and copies from before a rebuild, are left
 // out. A handler made with [Handle] skips events whose inbox notes still exist. An event that fails this time becomes failed like any other.
 //
 // Afterwards, Refill closes the tap's gaps for the consumer within the time span, and its records of passed-over types
-// that now have a handler. After an error it is safe to run again: events published within the server's dedupe window
-// are not published twice.
+// that now have a handler. After an error it is safe to run again: events sent within the server's dedupe window
+// are not sent twice.
 func (o Operator) Refill(ctx context.Context, subscription, consumer string, from, to time.Time) (Refilled, error) {
 	return o.RefillWith(ctx, subscription, consumer, from, to, RefillOptions{})
 }

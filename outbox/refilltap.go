@@ -105,7 +105,7 @@ func (d Database) requireNotes(ctx context.Context, tap string) error {
 	}
 	if !found {
 		return &mesh.FieldError{Field: "forgetNotes", Reason: fmt.Sprintf(
-			"finds no inbox note of %s in %s: name the database of its Once handlers (%s), or refill without %s",
+			"finds no inbox note of %s in %s: name the database of its transactional handlers (%s), or refill without %s",
 			tap, d.name(), setting.Name("RefillOptions.Inbox", "--inbox-url"), setting.Name("ForgetNotes", "--forget-notes"))}
 	}
 	return nil

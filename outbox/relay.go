@@ -23,14 +23,14 @@ type RelayConfig struct {
 	Schema       Schema        // default "mesh"
 	PollInterval time.Duration // fallback when no wake-up arrives; default 1s, 10ms to 10min
 	BatchSize    int           // rows read at once; 1 to 10,000; default 1,000, growing to 8,000 with the round trip to Postgres
-	// Grace is how long the relay waits for a publish ack before it repeats the publish; default 10s, 1s to 1min. Each
-	// ack of an earlier publish restarts the wait.
+	// Grace is how long the relay waits for NATS's ack before it sends an event again; default 10s, 1s to 1min. Each
+	// ack of an earlier message restarts the wait.
 	Grace time.Duration
 	// MaxAttempts is how often the server may reject an event itself, for example as too large for the stream, before
 	// the event is marked failed; 1 to 100. The default is 1, because the server would reject it again. Other events
 	// wait during the repeats. An unreachable server or a full stream costs no attempt.
 	MaxAttempts int
-	// MaxInFlight bounds the messages that are published and not yet acked; default 4096, 1 to 65,536. Outside of
+	// MaxInFlight bounds the messages that are sent and not yet acked; default 4096, 1 to 65,536. Outside of
 	// atomic batches the bound is at most 2,048, plus 100 per millisecond of round trip.
 	MaxInFlight int
 	// MaxLag is how many unacked messages a consumer's owner may have, including those that wait for a retry; default
@@ -38,7 +38,7 @@ type RelayConfig struct {
 	// of the stream's bytes, so large events start to wait earlier.
 	MaxLag int
 	// ClaimTimeout is how long the relay waits for the outcome of an acked event, or for an overdue retry, before it
-	// publishes the event again; default 10 min, at least 1s.
+	// sends the event again; default 10 min, at least 1s.
 	ClaimTimeout time.Duration
 	// StreamRetention is how long the stream keeps messages that their owner has acked, for taps that fall behind;
 	// default 1 h. The stream keeps less when it is over 80% full, and more while an older message waits for its owner.
@@ -65,7 +65,7 @@ const (
 	maxRetention          = 10 * 365 * 24 * time.Hour
 )
 
-// A Relay publishes an outbox's committed events and settles their rows from the handlers' outcomes.
+// A Relay sends an outbox's committed events to NATS, and settles their rows from the handlers' outcomes.
 //
 // Any number of processes may run a relay for the same outbox. One is active and holds a 5 s lease; the others are
 // standbys. A standby takes over within 1 s after the active relay stops, and within 7 s after it is killed.
@@ -79,12 +79,12 @@ type Relay struct {
 type RelayStats struct {
 	Active      bool  // this relay holds the lease; false for a standby or a relay that cannot run
 	Published   int64 // messages stored in the events stream for the first time
-	Duplicates  int64 // publishes that the stream reported as duplicates
+	Duplicates  int64 // messages that the stream reported as duplicates
 	Settled     int64 // rows settled by outcomes
 	Ignored     int64 // outcomes that changed no row: duplicate, superseded, or for a purged row
-	Parked      int64 // rows marked failed because they can never be published
-	Retried     int64 // publishes that were repeated because they were not acked
-	Republished int64 // events published again because their message or its outcome was lost
+	Parked      int64 // rows marked failed because they can never be sent
+	Retried     int64 // messages that were sent again because they were not acked
+	Republished int64 // events sent again because their message or its outcome was lost
 	Stranded    int64 // events found behind the relay's position after the outbox's sequence was reset
 	Purged      int64 // rows deleted past their retention
 }
@@ -157,14 +157,14 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	return &Relay{engine: engine, db: db, schema: cfg.Schema}, nil
 }
 
-// Run relays events until ctx ends, then waits for outstanding publish acks and returns nil.
+// Run relays events until ctx ends, then waits for outstanding acks from NATS and returns nil.
 //
 // It retries after failures of Postgres and NATS. It returns an error only if an operator is needed: for a schema of
 // another version, [ErrCopy], a mismatched topology, or a closed NATS connection. If its NATS user lacks a permission,
 // it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
-// Ready is for readiness probes, and contacts no server. It returns an error while all of the relay's publishes fail,
+// Ready is for readiness probes, and contacts no server. It returns an error while the relay can send no event,
 // as they do after NATS has run out of disk space, or if a missing permission has restarted the relay within the last 5
 // s. A standby is ready, and so is a relay that waits for room in a full stream.
 func (r *Relay) Ready() error { return r.engine.Ready() }

@@ -87,7 +87,7 @@ func (r *restorable) handleAll(subs ...mesh.Subscription) {
 	stop()
 }
 
-// asReleased replaces the stored outcomes by those of a released handler, which have no header.
+// asReleased replaces the stored outcomes by those of a handler before 0.3, which have no header.
 func (r *restorable) asReleased() {
 	r.t.Helper()
 	js := relayJetStream(r.t, r.NC)

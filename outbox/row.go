@@ -14,8 +14,8 @@ import (
 
 // The statuses of a row. They are stored in the table and appear in the admin API.
 const (
-	StatusPending     = "pending"     // committed, not known to be published
-	StatusDispatching = "dispatching" // published, not settled
+	StatusPending     = "pending"     // committed, not known to be sent
+	StatusDispatching = "dispatching" // sent, not settled
 	StatusDispatched  = "dispatched"  // its owner's handler succeeded
 	StatusFailed      = "failed"      // the last attempt failed; NextRetryAt is nil when exhausted
 	StatusSkipped     = "skipped"     // skipped by an operator, or as a duplicate of another outbox's event

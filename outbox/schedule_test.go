@@ -127,7 +127,7 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	}
 }
 
-// The relay of the first release never inserted events, so its user may lack that right.
+// The relay of release 0.1 never inserted events, so its user may lack that right.
 func TestScheduledEventsWaitForARelayWithOldGrants(t *testing.T) {
 	t.Parallel()
 	e, ctx := meshtest.New(t), t.Context()

@@ -10,7 +10,7 @@ import (
 
 // Sources are the ids that identify an outbox in messages.
 type Sources struct {
-	Source string   // the id under which the relay publishes; "" until a relay has run in this database
+	Source string   // the id under which the relay sends events; "" until a relay has run in this database
 	Former []string // earlier ids; their outcomes, records and dead letters still belong to this outbox
 	// Original holds the ids of the outbox that this one was copied from, the latest last. [Operator.Adopt] takes them
 	// over. It is empty if this is no copy, or if no relay had ever run on the original.

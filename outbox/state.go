@@ -111,7 +111,7 @@ func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
 	return err
 }
 
-// A WaitingConsumer has rows that were not published when the relay read them: the consumer had no owner, or its owner
+// A WaitingConsumer has rows that were not sent when the relay read them: the consumer had no owner, or its owner
 // lagged.
 type WaitingConsumer struct {
 	Consumer string

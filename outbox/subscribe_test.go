@@ -86,7 +86,7 @@ func awaitRegistered(t *testing.T, store subscribers.Store, consumer, eventType 
 	return sub
 }
 
-// Relay and handlers have the permissions of the first release's NATS users.
+// Relay and handlers have the NATS permissions of release 0.1.
 func TestLateSubscriberGetsHistoryAndThenLiveEventsInOrder(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t)

@@ -52,7 +52,7 @@ func TestVariantsKeepStatusCodesInPostgresAndInGo(t *testing.T) {
 	}
 }
 
-// Older relays and erasers only update the outbox's rows.
+// Relays and erasers before 0.3 only update the outbox's rows.
 func TestFailuresOfOlderProgramsHaveVariantsAndAreSearched(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))

@@ -26,7 +26,7 @@ type Written struct {
 }
 
 // Write adds events to the outbox in the caller's transaction, each for its consumer. They are delivered if, and only
-// if, the transaction commits. They are sent in the given order, unless a publish must be repeated. Write takes one round
+// if, the transaction commits. They are sent in the given order, unless one must be sent again. Write takes one round
 // trip, and one more if an event existed. Make an event with [mesh.Route.New], or by hand.
 //
 // If any event is invalid, Write returns joined [mesh.FieldError]s and [mesh.KeyError]s and writes none. The transaction

@@ -19,7 +19,7 @@ type passMetrics struct{ passes *prometheus.CounterVec }
 func newPassMetrics() passMetrics {
 	p := passMetrics{prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "jetmesh_saga_passes_total",
-		Help: "Compensation passes of the relay by result: compensated, failed (will be retried), dead (given up), lost (another process took the saga over, or Postgres was unreachable).",
+		Help: "Compensation passes of the relay by result: compensated, failed (will be retried), dead (no passes left), lost (another process took the saga over, or Postgres was unreachable).",
 	}, []string{"result"})}
 	for _, result := range []string{"compensated", "failed", "dead", "lost"} {
 		p.passes.WithLabelValues(result)

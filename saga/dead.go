@@ -13,7 +13,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// DeadEventType is the type of the event that is published when a saga becomes dead. The event's aggregate type is
+// DeadEventType is the type of the event that is written when a saga becomes dead. The event's aggregate type is
 // "saga", its aggregate id is the saga's id, and its payload is a [DeadEvent]. Handlers subscribe to this name, so it
 // must not change.
 const DeadEventType = "mesh.saga.dead"

@@ -16,7 +16,7 @@ import (
 // the endpoint.
 //
 // The check compares the subscription's stored retry limit, which is much higher for webhooks than for handlers.
-// Programs built with the first release do not store the limit; in that case CheckConsumer only logs a warning.
+// Programs built with release 0.1 do not store the limit; in that case CheckConsumer only logs a warning.
 func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	consumer := cmp.Or(cfg.Consumer, defaultConsumer)
 	if consumer == defaultConsumer {

@@ -7,9 +7,9 @@
 // # The path of an event
 //
 //	event ─▶ endpoint ─▶ lane ─▶ request ─▶ response
-//	             │         │                  ├─ success ─────────────────────────▶ dispatched
-//	             │         │                  ├─ 3xx, 4xx, 5xx, network, timeout ─▶ failed: retried, then a dead letter
-//	             │         │                  └─ 410, refused ────────────────────▶ dead letter
+//	             │         │                  ├─ success ─────────────────────────▶ handled
+//	             │         │                  ├─ 3xx, 4xx, 5xx, network, timeout ─▶ failed: retried, then exhausted
+//	             │         │                  └─ 410, refused ────────────────────▶ exhausted
 //	             │         └─ disabled, unavailable, busy ─▶ postponed: uses no attempt, waits in the outbox
 //	             └─ none ─▶ failed
 //

@@ -29,7 +29,7 @@ type Config struct {
 	Endpoints map[string]Endpoint // keys are 1 to 128 of A-Z a-z 0-9 _ - .; an event goes to the endpoint whose key is its type
 
 	// RefuseOverrides rejects the event headers webhook.endpoint, webhook.secret and webhook.signing-enabled, which let
-	// a writer send events to any URL. An event with one of these headers becomes a dead letter.
+	// a writer send events to any URL. An event with one of these headers is exhausted at once.
 	RefuseOverrides bool
 
 	Client      ClientConfig // for all endpoints; each Endpoint overrides ConnectTimeout and AllowPrivateNetworks, and adds AllowedHosts

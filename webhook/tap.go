@@ -45,7 +45,7 @@ type TapConfig struct {
 //	m.Handle(webhook.Tap(cfg)...)
 //
 // A tap ignores the webhook.* headers of events. While the endpoint is disabled or unreachable, its events wait in the
-// stream for as long as the stream retains them. The outbox's Operator.Refill republishes missed events.
+// stream for as long as the stream retains them. The outbox's Operator.Refill sends missed events again.
 func Tap(cfg TapConfig) []mesh.Subscription {
 	h, err := cfg.handler(false, nil)
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {

@@ -33,7 +33,7 @@ func keyOf(letter string) string {
 	return base64.StdEncoding.EncodeToString(bytes.Repeat([]byte(letter), 32))
 }
 
-// A fixture is a mesh that people configure as an admin server of the first release does: in NATS alone.
+// A fixture is a mesh that people configure as an admin server of release 0.1 does: in NATS alone.
 type fixture struct {
 	*meshtest.Env
 	t         *testing.T
@@ -153,7 +153,7 @@ func (f *fixture) restore(b *backup.Backup) (names []string) {
 	return names
 }
 
-// What admin servers of the first release write and delete is copied too: what was there before, what changes meanwhile, and what was deleted so
+// What admin servers of release 0.1 write and delete is copied too: what was there before, what changes meanwhile, and what was deleted so
 // long ago that NATS has forgotten it.
 func TestWritesOfOldServersAreCopied(t *testing.T) {
 	t.Parallel()

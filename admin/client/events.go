@@ -43,7 +43,7 @@ func (c *Client) ReplayEvent(ctx context.Context, id string, a ReplayAction, p .
 	return post[EventDetail](ctx, c, a, p, eventsPath, id, "replay")
 }
 
-// SkipEvent skips an event; a dispatched one cannot be skipped.
+// SkipEvent skips an event; a handled one cannot be skipped.
 func (c *Client) SkipEvent(ctx context.Context, id string, a Action, p ...SkipEventParams) (EventDetail, error) {
 	return post[EventDetail](ctx, c, a, p, eventsPath, id, "skip")
 }
@@ -53,7 +53,7 @@ func (c *Client) FailEvent(ctx context.Context, id string, a FailAction, p ...Fa
 	return post[EventDetail](ctx, c, a, p, eventsPath, id, "fail")
 }
 
-// DispatchEvent marks an event as dispatched, for work that was done by other means.
+// DispatchEvent marks an event as handled, for work that was done by other means.
 func (c *Client) DispatchEvent(ctx context.Context, id string, a Action, p ...DispatchEventParams) (EventDetail, error) {
 	return post[EventDetail](ctx, c, a, p, eventsPath, id, "dispatch")
 }
@@ -91,7 +91,7 @@ func (c *Client) PreviewFailEvents(ctx context.Context, b EventFailBatch) (Batch
 	return preview(ctx, c, b, eventsPath, "fail-batch")
 }
 
-// DispatchEvents starts a job that marks many events as dispatched, selected by ids, a filter or a preview. See
+// DispatchEvents starts a job that marks many events as handled, selected by ids, a filter or a preview. See
 // [Client.Wait].
 func (c *Client) DispatchEvents(ctx context.Context, b EventBatch, p ...DispatchEventsParams) (Job, error) {
 	return startBatch(ctx, c, b, b.DryRun, p, eventsPath, "dispatch-batch")

@@ -19,7 +19,7 @@ func (c *Client) GetWebhookEndpoint(ctx context.Context, id string) (WebhookEndp
 	return get[WebhookEndpoint](ctx, c, nil, endpointsPath, id)
 }
 
-// CreateWebhookEndpoint creates an endpoint for events published from now on.
+// CreateWebhookEndpoint creates an endpoint for events that reach NATS from now on.
 func (c *Client) CreateWebhookEndpoint(ctx context.Context, e WebhookEndpointInput, p ...CreateWebhookEndpointParams) (WebhookEndpoint, error) {
 	return post[WebhookEndpoint](ctx, c, e, p, endpointsPath)
 }

@@ -79,7 +79,7 @@ func (a *Alert) signature() string {
 }
 
 // alertOf converts a single notification to an alert for people. Such notifications come from [Notifier.Notify], or
-// were queued by an older server.
+// were queued by a server of release 0.1.
 func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 	cause := Cause{
 		Text: shortLine(cmp.Or(about.ErrorMessage, about.ErrorCode, about.Source)), Count: 1, Since: about.At,

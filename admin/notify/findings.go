@@ -68,7 +68,7 @@ func (s *survey) readFindings(ctx context.Context) error {
 	}
 	for _, f := range all {
 		if !slices.ContainsFunc(all, func(other *findings) bool { return f.replacedBy(other, s.now) }) {
-			f.hideSamples(s.hide) // an older server may have stored them
+			f.hideSamples(s.hide) // a server before 0.4 may have stored them
 			s.outboxes = append(s.outboxes, *f)
 		}
 	}

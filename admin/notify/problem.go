@@ -45,7 +45,7 @@ var alertWordings = map[string]alertWording{
 	SourceSagaDead:             {"saga", "%[2]s of %[1]s could not be undone", "%s has no dead sagas", "other sagas"},
 	SourceEndpointDisabled:     {"", "Webhooks to %[1]s are failing", "webhooks to %s no longer need attention", "other endpoints"},
 	SourceSubscriptionUnserved: {"event", "No process is running %[1]s: %[2]s waiting", "events of %s no longer wait for a process", "other subscriptions"},
-	SourceRelayStalled:         {"", "Events in %[1]s are not being published", "events in %s no longer wait for a relay", "other outboxes"},
+	SourceRelayStalled:         {"", "Events in %[1]s are not being sent", "events in %s no longer wait for a relay", "other outboxes"},
 }
 
 // flowPrefix begins the name of an incident about flows, which share their source with sagas.

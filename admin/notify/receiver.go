@@ -13,12 +13,12 @@ import (
 
 // Kinds of a [Receiver].
 const (
-	KindSubject = "subject" // publishes to mesh.notifications.<target> in MESH_NOTIFICATIONS; the target defaults to the source
+	KindSubject = "subject" // sends to mesh.notifications.<target> in MESH_NOTIFICATIONS; the target defaults to the source
 	KindWebhook = "webhook" // posts to the URL in target
 	KindEmail   = "email"   // sends mail to the address in target
 )
 
-// Formats of a webhook. Chats and pagers are formats, not kinds, because older servers on the same mesh crash on an
+// Formats of a webhook. Chats and pagers are formats, not kinds, because servers of release 0.1 on the same mesh crash on an
 // unknown kind.
 const (
 	FormatJSON      = "json"      // a [Notification] for each failure
@@ -136,8 +136,8 @@ func (to Receiver) Shown() Receiver {
 	return to
 }
 
-// restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. Older
-// clients omit the secret instead.
+// restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. Clients
+// of release 0.1 omit the secret instead.
 func (r *Rule) restoreMasked(old []Receiver) {
 	taken := make([]bool, len(old))
 	for _, sameFormat := range []bool{true, false} {

@@ -129,7 +129,7 @@ func receiverOf(r *Rule, it *notice) *Receiver {
 	}
 	to := &r.Receivers[i]
 	if strings.HasPrefix(it.key, noticeKey) && to.forPeople() && to.Kind == KindWebhook && to.Format != FormatText {
-		return nil // older servers queue every failure, even for alert formats that they do not know
+		return nil // servers of release 0.1 queue every failure, even for alert formats that they do not know
 	}
 	return to
 }
@@ -145,7 +145,7 @@ func (n *Notifier) syncAfterConflict(ctx context.Context) bool {
 
 // attemptSend makes one attempt, with a timeout and panic recovery as for a handler. Shutdown does not cancel it.
 func (n *Notifier) attemptSend(ctx context.Context, r *Rule, to *Receiver, m message) (f *invoke.Failure, err error) {
-	if m.Notification != nil { // an older server may have queued it
+	if m.Notification != nil { // a server before 0.4 may have queued it
 		m.Notification = new(n.withoutHidden(ctx, *m.Notification))
 	}
 	if m.Alert == nil && to.forPeople() {

@@ -41,7 +41,7 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 				want = "jetmesh"
 			}
 			stopRelay()
-			contains(t, awaitAlert(t, n, c, hook, "are not being published"), want, "Events in outbox billing ")
+			contains(t, awaitAlert(t, n, c, hook, "are not being sent"), want, "Events in outbox billing ")
 
 			meshtest.Await(t, "the durable to be deleted", func() bool {
 				_, err := upkeep.ForgetOutbox(ctx, m, source, nil)

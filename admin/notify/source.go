@@ -16,7 +16,7 @@ const (
 	SourceSagaDead             = "saga.dead"
 	SourceEndpointDisabled     = "webhook.endpoint-disabled" // alerts also cover endpoints that fail but are still enabled
 	SourceSubscriptionUnserved = "subscription.unserved"     // alerts only: events wait, and no process consumes them
-	SourceRelayStalled         = "relay.stalled"             // alerts only: events wait and are not published
+	SourceRelayStalled         = "relay.stalled"             // alerts only: events wait and are not sent
 	SourceAll                  = "all"                       // in a rule: every source
 	sourceTest                 = "test"
 )

@@ -276,7 +276,7 @@ func (s *survey) subscriptionProblems(ctx context.Context) (found surveyResult, 
 		if d.Paused || d.Lag() == 0 || d.Waiting > 0 {
 			continue
 		}
-		// Older processes do not register, and a busy process has no pull waiting. So any progress restarts the clock.
+		// Processes of release 0.1 do not register, and a busy process has no pull waiting. So any progress restarts the clock.
 		since := s.conditions.since(fmt.Sprintln("unserved", d.Name, d.Delivered, d.Answered), s.now)
 		if attended[d.Subscription] {
 			continue

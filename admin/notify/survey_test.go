@@ -64,12 +64,12 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 	}
 
 	id := env.Write(meshtest.Event("billing"))[0].Row.ID
-	expect("are not being published", "No active relay: 1 event")
+	expect("are not being sent", "No active relay: 1 event")
 	must(env.Pool.Exec(ctx, `update mesh.outbox set created_at = now() - interval '6 minutes'`))
 	must(env.Pool.Exec(ctx, `update mesh.meta set lease_holder = 'stuck', lease_until = now() + interval '1 hour'`))
 	late := newReceiver(t, nil)
 	create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(late, notify.FormatAlert)}})
-	contains(t, awaitAlert(t, n, c, late, "are not being published"), "The relay is stuck")
+	contains(t, awaitAlert(t, n, c, late, "are not being sent"), "The relay is stuck")
 	must(env.Pool.Exec(ctx, `update mesh.meta set lease_until = now()`))
 	env.Relay(outbox.RelayConfig{})
 	expect("no longer wait for a relay")
@@ -170,7 +170,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 	calm(t, m, notifiers...)
 
 	stopSecond()
-	contains(t, awaitAlert(t, n, c, hook, "are not being published"), "No admin server can read")
+	contains(t, awaitAlert(t, n, c, hook, "are not being sent"), "No admin server can read")
 	c.skip(3 * time.Hour)
 	again(t, n.Survey)
 	calm(t, m, n)

@@ -111,7 +111,7 @@ func TestChangeEventsWereHandledWrongly(t *testing.T) {
 	delete(c.effects, wrong)
 	c.mu.Unlock()
 	refill := []string{"subs", "refill", "mail", "--owner", "--consumer", "mail", "--from", "1h", "--type", "order.paid", "--aggregate-id", "1"}
-	c.jetmesh(exitOK, "1 events published", refill...)
+	c.jetmesh(exitOK, "1 events sent", refill...)
 	c.drained()
 	if c.count(c.effects, wrong) != 0 {
 		t.Error("the handler ran despite its note")

@@ -20,7 +20,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// A changingMesh has light traffic, and counts the effects of its events. Its NATS users have the rights of the first release.
+// A changingMesh has light traffic, and counts the effects of its events. Its NATS users have the rights of release 0.1.
 type changingMesh struct {
 	*meshtest.Env // as a handler
 	t             *testing.T

@@ -88,7 +88,7 @@ func TestChangeAnInterruptedMoveGuardsItsSubscriptions(t *testing.T) {
 	})
 	_, err := c.Pool.Exec(t.Context(), `delete from mesh.outbox where id = $1`, unpublishable) // it can have no effect
 	c.check(err)
-	// Place ignores assignments, as a process of the first release does.
+	// Place ignores assignments, as a process of release 0.1 does.
 	next := serviceCode{name: "mailer", consumers: "mail", inbox: theirs}
 	c.check(c.admin.Place(t.Context(), c.subscriptions("early", next)...))
 	if !c.durable("mailer").Paused {

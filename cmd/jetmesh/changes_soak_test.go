@@ -19,7 +19,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The relay is of the first release throughout, and so are most processes of the service.
+// The relay is of release 0.1 throughout, and so are most processes of the service.
 func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
 	first, _, _, this, _ := buildReleases(t)
 	d := &deployment{t: t, db: newSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
@@ -50,13 +50,13 @@ func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
 	d.flow()
 	jetmesh(exitOK, "sales now owns orders", "subs", "move", "stock", "sales", "--consumers", "orders")
 	d.flow()
-	jetmesh(operate.ExitConflict, "an older jetmesh", "subs", "set", "sales", "--ack-wait", "5s", "--wait", "5s")
+	jetmesh(operate.ExitConflict, "a process with jetmesh 0.1", "subs", "set", "sales", "--ack-wait", "5s", "--wait", "5s")
 	d.flow()
 	d.stop(old)
 	jetmesh(exitOK, "5s", "subs", "set", "sales", "--ack-wait", "5s")
 	d.flow()
 	d.stop(writer)
-	jetmesh(exitOK, "events published", "subs", "refill", "sales", "--owner", "--consumer", "orders", "--from", "1h")
+	jetmesh(exitOK, "events sent", "subs", "refill", "sales", "--owner", "--consumer", "orders", "--from", "1h")
 	meshtest.Await(t, "every event to be dispatched", func() bool {
 		_, out, _ := runCommand(t, append([]string{"subs", "show", "sales"}, urls...)...)
 		return strings.Contains(out, " 0 pending, 0 unacked") && d.count("mesh.outbox where status <> 'dispatched'") == 0

@@ -37,7 +37,7 @@ func TestDevBooksOrdersAndKeepsThemOverARestart(t *testing.T) {
 	first.interrupt()
 
 	// What was placed stands in the last line, and in the database after the restart.
-	last := regexp.MustCompile(`(?m)^placed (\d+)  published (\d+)  booked (\d+)  pending (\d+)  failed (\d+)  p50 .*\n\z`).
+	last := regexp.MustCompile(`(?m)^placed (\d+)  sent (\d+)  booked (\d+)  pending (\d+)  failed (\d+)  p50 .*\n\z`).
 		FindStringSubmatch(first.stdout.String())
 	if last == nil {
 		t.Fatalf("no figures at the end of %s", first.stdout.String())

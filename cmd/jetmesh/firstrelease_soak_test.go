@@ -68,7 +68,7 @@ func buildRelease(t *testing.T, name, source, program string, flags ...string) r
 	return r
 }
 
-// buildReleases builds the three releases out of the repository's history, this one, and a later one, which has one more migration.
+// buildReleases builds 0.1, 0.2 and 0.3 out of the repository's history, the working tree, and a copy of it with one more migration.
 func buildReleases(t *testing.T) (first, second, third, this, later release) {
 	t.Helper()
 	module, temp := moduleDir(t), t.TempDir()
@@ -105,7 +105,7 @@ func buildReleases(t *testing.T) (first, second, third, this, later release) {
 		buildRelease(t, "this", module, "service"), buildRelease(t, "later", module, "service", "-overlay", overlayPath)
 }
 
-// A deployment is two relays and two services on one Postgres and one NATS, whose users have the rights of the first release.
+// A deployment is two relays and two services on one Postgres and one NATS, whose users have the rights of release 0.1.
 type deployment struct {
 	t        *testing.T
 	db       *securedDatabase
@@ -204,7 +204,7 @@ func (d *deployment) roll(r release) {
 	}
 }
 
-// Events flow while programs of earlier releases are replaced by newer ones, and these by older ones again, on a schema that the
+// Events flow while programs are upgraded from 0.1, 0.2 and 0.3, and rolled back again, on a schema that the
 // newest one has migrated. None is lost, none has its effect twice, and no program refuses to work.
 func TestSoakRollingDeploysToAndFroAcrossReleases(t *testing.T) {
 	first, second, third, this, later := buildReleases(t)

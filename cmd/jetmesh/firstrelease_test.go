@@ -72,7 +72,7 @@ func (d *securedDatabase) url(user string) string {
 	return u.String()
 }
 
-// A mesh that the first release installed, with its users of NATS and Postgres as they were, does its whole work by this
+// A mesh that release 0.1 installed, with its users of NATS and Postgres as they were, does its whole work by this
 // program; also when a later release has migrated the schema already.
 func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	t.Parallel()
@@ -85,7 +85,7 @@ func TestUsersOfTheFirstReleaseNeedNoNewRights(t *testing.T) {
 	}
 	expect("MESH_EVENTS", "topology", "apply", "--nats-url", roles.URL(mesh.RoleAdmin))
 	expect("saga", "migrate", "up", "--database-url", db.url("relay"))
-	db.exec(`drop table mesh.schema_addition`) // the first release has none
+	db.exec(`drop table mesh.schema_addition`) // release 0.1 has none
 	db.exec(grantsOfTheFirstRelease)
 	expect("saga", "migrate", "up", "--database-url", db.pool.Config().ConnString()) // by a superuser this time
 	owner, err := pgx.Connect(t.Context(), db.url("relay"))

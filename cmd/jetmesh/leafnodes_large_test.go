@@ -217,7 +217,7 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 	})
 }
 
-// An earlier delivery, as to a process of an older release, leaves the message unacked.
+// An earlier delivery, as to a process before 0.4, leaves the message unacked.
 func TestRedeliveryTooLargeForALeafNodeFails(t *testing.T) {
 	t.Parallel()
 	l := startLinked(t, "8MB", "1MB")

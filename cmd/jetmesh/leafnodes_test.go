@@ -253,7 +253,7 @@ func TestServeOnALeafNodeOutlastsTheHub(t *testing.T) {
 
 	restart := hub.stop()
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	meshtest.Await(t, "the relay to miss the hub", func() bool { return out.Has("events cannot be published") })
+	meshtest.Await(t, "the relay to miss the hub", func() bool { return out.Has("events cannot be sent to NATS") })
 	restart()
 	env.AwaitStatus(id, outbox.StatusDispatched)
 	probes.await("/readyz", http.StatusOK)

@@ -17,7 +17,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// A relay of release 0.3 delivers debounced events, and waits end. Recurring events wait for a newer relay.
+// A relay of release 0.3 delivers debounced events, and waits end. Recurring events wait for a relay of 0.4 or newer.
 func TestSoakRecurringBesideTheThirdRelease(t *testing.T) {
 	third := buildRelease(t, "third", checkOut(t, thirdReleaseCommit, "flows"), "flows")
 	nats, nc := natstest.Start(t)

@@ -204,13 +204,13 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		t.Errorf("of what was refused it tells %q", out)
 	}
 	o.expect(exitFailure, "", "the span is empty", "subs", "refill", "hooks", "--consumer", "orders", "--from", to, "--to", from)
-	o.expect(exitOK, "3 events published to hooks, 0 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
-	o.expect(exitOK, "0 events published to hooks, 3 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
+	o.expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
+	o.expect(exitOK, "0 events sent to hooks, 3 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
 	meshtest.Await(t, "the tap to have them all", func() bool { return tap.Load() == 3 })
 	if n := owner.Load(); n != 3 {
 		t.Errorf("the owner handled %d events, want 3", n)
 	}
-	o.expect(exitOK, "3 events published to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
+	o.expect(exitOK, "3 events sent to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
 	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
 	if g := o.state("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
 		t.Errorf("want a refilled gap, got %+v", g)

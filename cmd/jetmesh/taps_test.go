@@ -74,7 +74,7 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 	c.AwaitStatus(sent, outbox.StatusDispatched)
 	c.awaitAnswered(2)
 	// Without a handler a refill closes nothing, and its messages do not make duplicates of the next one's.
-	c.jetmesh(exitOK, "1 events published", "subs", "refill", "search", "--consumer", "mail", "--from", "1h", "--type", "order.paid")
+	c.jetmesh(exitOK, "1 events sent", "subs", "refill", "search", "--consumer", "mail", "--from", "1h", "--type", "order.paid")
 	c.awaitAnswered(3)
 	c.advisedRefills(0)
 	if found := c.passedOver(doctor.OK); len(found) != 1 || !strings.Contains(found[0].Found, "order.paid of mail, order.sent of mail") {
@@ -87,9 +87,9 @@ func TestDoctorGivesTheRefillForATypeThatATapPassedOver(t *testing.T) {
 	if advice := c.passedOver(doctor.Warning)[0].Advice; strings.Contains(advice, "--database-url") {
 		t.Errorf("want advice without --database-url, got %s", advice)
 	}
-	c.jetmesh(exitOK, "0 events published", append(refill, "--aggregate-id", "2")...)
+	c.jetmesh(exitOK, "0 events sent", append(refill, "--aggregate-id", "2")...)
 	c.advisedRefills(1)
-	c.jetmesh(exitOK, "1 events published", refill...)
+	c.jetmesh(exitOK, "1 events sent", refill...)
 	c.awaitEffects(paid, 1)
 	c.advisedRefills(0)
 
@@ -118,13 +118,13 @@ func TestPassedOverEventsAreRefilledFromEachOutbox(t *testing.T) {
 	c.awaitAnswered(2)
 	stop()
 	c.searchTap("order.paid")
-	c.jetmesh(exitOK, "1 events published", c.advisedRefills(2)[1]...)
+	c.jetmesh(exitOK, "1 events sent", c.advisedRefills(2)[1]...)
 	c.awaitEffects(ours, 1)
 	refill := c.advisedRefills(1)[0]
 	if advice := c.passedOver(doctor.Warning)[0].Advice; !strings.Contains(advice, "--database-url of outbox") {
 		t.Errorf("want advice that names the outbox's --database-url, got %s", advice)
 	}
-	c.jetmesh(exitOK, "1 events published", append(refill, "--database-url", other.Pool.Config().ConnString())...)
+	c.jetmesh(exitOK, "1 events sent", append(refill, "--database-url", other.Pool.Config().ConnString())...)
 	c.awaitEffects(theirs, 1)
 	c.advisedRefills(0)
 }

@@ -54,7 +54,7 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		t.Errorf("with another size: exit code %d, %q, %s", code, lines, errors)
 	}
 
-	// The first release gave checkpoints no size.
+	// Release 0.1 gave checkpoints no size.
 	js, err := jetstream.New(roles.Connect(mesh.RoleAdmin))
 	if err != nil {
 		t.Fatal(err)

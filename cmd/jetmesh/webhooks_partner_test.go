@@ -58,7 +58,7 @@ func TestOldSecretSignsAsBeforeUntilTheOverlapEnds(t *testing.T) {
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id)
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
 	if e, err := o.admin.Service.Endpoints.Get(t.Context(), id); err != nil || e.Settings.Scheme != "" {
-		t.Errorf("the second release would refuse the scheme %q with a plain secret: %v", e.Settings.Scheme, err)
+		t.Errorf("release 0.2 would refuse the scheme %q with a plain secret: %v", e.Settings.Scheme, err)
 	}
 
 	o.expect(exitOK, "has a new secret", "", "webhooks rotate "+id+" --overlap 0s")

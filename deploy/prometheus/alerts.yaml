@@ -25,7 +25,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be published. Run `jetmesh doctor` to check for a full stream or a missing permission.'
+          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} to be sent to NATS. Run `jetmesh doctor` to check for a full stream or a missing permission.'
           runbook_url: docs/operating/runbook.md#stuck-events
 
       - alert: JetmeshEventsWithoutOwner
@@ -70,14 +70,14 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} lags by {{ $value | humanize }} events. Give it more processes or a higher Concurrency.'
           runbook_url: docs/operating/runbook.md#subscription-lag
 
-      # Standbys export this age too, so it also fires while the active relay is of a release without topics.
+      # Standbys export this age too, so it also fires while the active relay is from before 0.3 and knows no topics.
       - alert: JetmeshPublishedEventsWait
         expr: max by (cluster, namespace, job, schema) (jetmesh_topic_unnumbered_age_seconds) > 300
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for an older relay or a missing grant.'
+          summary: 'A published event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for the relay. Run `jetmesh doctor` to check for a relay before 0.3 or a missing grant.'
           runbook_url: docs/operating/runbook.md#published-events-wait
 
       - alert: JetmeshSubscriberStopped

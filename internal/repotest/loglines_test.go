@@ -11,9 +11,10 @@ import (
 	"testing"
 )
 
-// The page for operators explains each warning and error that is logged.
+// The manual explains each warning and error that is logged. The message is a whole cell of a table, or begins
+// an item of a list, in bold.
 func TestPageNamesEveryWarning(t *testing.T) {
-	page := manual(t)
+	page := string(manual(t))
 	found := 0
 	for _, dir := range packages {
 		if within(dir, "internal/above/lab", "internal/above/testkit", "internal/devserver") {
@@ -37,7 +38,7 @@ func TestPageNamesEveryWarning(t *testing.T) {
 					return true
 				}
 				found++
-				if !strings.Contains(string(page), "| "+message+" |") {
+				if !strings.Contains(page, "| "+message+" |") && !strings.Contains(page, "\n- **"+message+"**") {
 					t.Errorf("%s logs %q, which the page does not explain", name, message)
 				}
 				return true
@@ -76,10 +77,10 @@ func logged(n ast.Node) (message string, warns bool) {
 	return message, warns && !debug && err == nil
 }
 
-// manual is the text of all pages in docs.
+// manual is the text of all pages in the folders of docs.
 func manual(t *testing.T) (text []byte) {
 	t.Helper()
-	pages, err := filepath.Glob("../../docs/*.md")
+	pages, err := filepath.Glob("../../docs/*/*.md")
 	if err != nil {
 		t.Fatal(err)
 	}

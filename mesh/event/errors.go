@@ -29,7 +29,7 @@ const (
 	CodeUndecodable = "undecodable"       // the payload does not decode into the handler's type
 	CodeMalformed   = "malformed_message" // the message is not a valid event
 	CodeTooLarge    = "too_large"         // the event does not fit the max_payload of the handler's leaf node
-	CodeUnpublished = "unpublishable"     // the relay can never publish the row
+	CodeUnpublished = "unpublishable"     // the relay can never send the row
 )
 
 // PermanentError is the error that [Permanent] returns.
@@ -38,7 +38,7 @@ type PermanentError struct{ Err error }
 func (e *PermanentError) Error() string { return e.Err.Error() }
 func (e *PermanentError) Unwrap() error { return e.Err }
 
-// Permanent marks a handler's error as not retryable: the event is dead-lettered at once. Permanent(nil) is nil.
+// Permanent marks a handler's error as not retryable: the event is exhausted at once. Permanent(nil) is nil.
 func Permanent(err error) error {
 	if err == nil {
 		return nil

@@ -31,7 +31,7 @@ const DefaultContentType = "application/json"
 // ErasedContentType marks an event or a command whose payload and headers were erased. It is not replayed or refilled.
 const ErasedContentType = "application/vnd.jetmesh.erased"
 
-// An Event is a fact that one service publishes to others. A zero optional field means the documented default.
+// An Event is a fact that one service tells others. A zero optional field means the documented default.
 type Event struct {
 	// ID is a UUID in canonical form. If it is empty, a version 7 UUID is generated.
 	ID string
@@ -62,7 +62,7 @@ type Event struct {
 	// TraceParent and TraceState are the W3C trace context of the writer's span;
 	// filled from the context. The member jetmesh of a stored TraceState names the event's cause; handlers do not see it.
 	TraceParent, TraceState string
-	// MaxAttempts is how often the owner's handler may fail before the event is a dead letter: 1 to 1000. The default is
+	// MaxAttempts is how often the owner's handler may fail before the event is exhausted: 1 to 1000. The default is
 	// the subscription's setting. Writing the event moves the value to MaxRetries.
 	MaxAttempts int `json:",omitempty"`
 	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored or
@@ -87,12 +87,12 @@ type Event struct {
 	Republished bool
 	// Sequence tells older events from newer ones: it is the number of the event's row, and the same in every retry,
 	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
-	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when an older
-	// relay published the event. A published event's copies are numbered when they are made, so compare Position there.
+	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when a relay
+	// before 0.3 sent the event. A published event's copies are numbered when they are made, so compare Position there.
 	Sequence int64
 	// Position tells older published events from newer ones, across all types, subscribers and rebuilds: it is the
 	// event's place in its outbox's log. Compare it only between events of one Source. LoggedAt is when the event entered
-	// that log, soon after its commit. Both are zero for a written event, and for a copy that an older relay has made.
+	// that log, soon after its commit. Both are zero for a written event, and for a copy that a relay of release 0.3 has made.
 	Position int64     `json:",omitempty"`
 	LoggedAt time.Time `json:",omitzero"`
 }

@@ -41,7 +41,7 @@ func (e *Event) headerSize() int {
 			size += line(len(key), len(value))
 		}
 	})
-	if e.TraceState != "" { // with the cause, which a released relay sends
+	if e.TraceState != "" { // with the cause, which a relay before 0.3 sends
 		size += line(len(cloudevent.HdrTraceState), len(e.TraceState))
 	}
 	if e.ID == "" {
@@ -63,7 +63,7 @@ func (e *Event) msgIDForSize() string {
 	return e.IdempotencyKey
 }
 
-// MsgID is the Nats-Msg-Id under which e is first published: its idempotency key, or
+// MsgID is the Nats-Msg-Id under which e is first sent: its idempotency key, or
 // its id when it has none.
 func (e *Event) MsgID() string {
 	if e.IdempotencyKey != "" {
@@ -133,7 +133,7 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 		case cloudevent.HdrTraceParent:
 			e.TraceParent = value
 		case cloudevent.HdrTraceState:
-			e.TraceState = lineage.Without(value) // a released relay sends the cause
+			e.TraceState = lineage.Without(value) // a relay before 0.3 sends the cause
 		case cloudevent.HdrMaxRetries:
 			number(&e.MaxRetries, lower, value)
 			if e.MaxRetries == 0 {

@@ -145,7 +145,7 @@ func (e *Event) sizeUpperBound() int {
 // NeededMaxPayload returns the smallest max_payload, in bytes, with which [Event.CheckSize] accepts the event.
 func (e *Event) NeededMaxPayload() int { return e.headerSize() + len(e.Payload) + bounds.WireReserve }
 
-// CheckWire reports why a server with the given max_payload could never deliver or dead-letter the event. It
+// CheckWire reports why a server with the given max_payload could never deliver the event, or store its dead letter. It
 // is for events that were inserted into the outbox without this package's validation.
 func (e *Event) CheckWire(maxPayload int) error {
 	var key error

@@ -37,14 +37,14 @@ type Rename struct {
 //
 // A lagging tap detects other purges itself, at startup and while it runs: it counts the formerly pending messages that
 // are now neither delivered nor stored. That count can be too low. A redelivery, or a delivery in flight at the last
-// check, hides one lost message, and a message both published and purged while the tap was down is not counted.
+// check, hides one lost message, and a message both sent and purged while the tap was down is not counted.
 type Gap struct {
 	Consumers  []string  `json:"consumers"` // the tap's consumers that may have lost messages
 	From       uint64    `json:"from"`      // From and To are stream sequences, both inclusive
 	To         uint64    `json:"to"`
 	Count      uint64    `json:"count"` // number of lost messages
-	Since      time.Time `json:"since"` // no lost message was published before this time
-	Until      time.Time `json:"until"` // no lost message was published after this time
+	Since      time.Time `json:"since"` // no lost message was sent before this time
+	Until      time.Time `json:"until"` // no lost message was sent after this time
 	Open       []string  `json:"open"`  // the Consumers that are not refilled yet
 	RefilledAt time.Time `json:"refilledAt,omitzero"`
 }
@@ -57,5 +57,5 @@ type Ahead struct {
 	Pending    uint64    `json:"pending"`    // undelivered messages up to Last
 	Last       uint64    `json:"last"`       // the stream's last sequence
 	Removed    uint64    `json:"removed"`    // messages removed from the stream so far
-	Since      time.Time `json:"since"`      // no pending message was published before this time
+	Since      time.Time `json:"since"`      // no pending message was sent before this time
 }

@@ -13,7 +13,7 @@ type DeadLetter struct {
 	Subscription string    // the subscription in which the event failed
 	ErrorCode    string    // code of the last failure, such as [event.CodeError]
 	ErrorMessage string    // the last error's first 256 bytes; the failure record has more
-	RetryCount   int       // the event's failure count when it was dead-lettered
+	RetryCount   int       // the event's failure count when the dead letter was stored
 	Attempts     []Attempt // the latest five attempts
 	DiedAt       time.Time
 	StreamSeq    uint64 // sequence of the original message in the events stream

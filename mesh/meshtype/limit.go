@@ -19,6 +19,6 @@ type Limit struct {
 // Start is where a tap begins when its durable is first created; by default, at the oldest stored event. After that the
 // tap resumes from its own position.
 type Start struct {
-	New   bool      // start with events published after the durable is created
-	Since time.Time // start with events published since this time
+	New   bool      // start with events sent after the durable is created
+	Since time.Time // start with events sent since this time
 }

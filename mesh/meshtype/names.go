@@ -102,7 +102,7 @@ func (n Names) AttemptSubject(endpoint string) string {
 // NotifyDurable is the durable through which the notifiers of a mesh read a bucket of failures.
 const NotifyDurable = "notify"
 
-// EventSubject is where an event is published.
+// EventSubject is where an event is sent.
 func (n Names) EventSubject(consumer, eventType string) string {
 	return n.prefix + ".events." + consumer + "." + eventType
 }
@@ -115,7 +115,7 @@ func (n Names) ReplayFilter(subscription string) string {
 	return n.prefix + ".replay." + subscription + ".>"
 }
 
-// ReplaySubject is where an event is published once more, for one subscription alone.
+// ReplaySubject is where an event is sent once more, for one subscription alone.
 func (n Names) ReplaySubject(subscription, consumer, eventType string) string {
 	return n.prefix + ".replay." + subscription + "." + consumer + "." + eventType
 }

@@ -12,7 +12,7 @@ import (
 type Role string
 
 const (
-	RoleRelay   Role = "relay"   // publishes events and settles rows: jetmesh serve
+	RoleRelay   Role = "relay"   // sends events and settles rows: jetmesh serve
 	RoleHandler Role = "handler" // runs subscriptions and executes commands: the services
 	RoleWebhook Role = "webhook" // runs subscriptions and knows the secrets of webhook endpoints: jetmesh serve
 	RoleAdmin   Role = "admin"   // makes the streams, and does what operators do: jetmesh topology, jetmesh subs

@@ -11,7 +11,7 @@ import (
 // States of a [Record].
 const (
 	RecordFailed     = "failed"     // the event waits for NextRetryAt, or is exhausted
-	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator marked it dispatched
+	RecordDispatched = "dispatched" // closed: a later attempt succeeded, or an operator marked it as handled
 	RecordSkipped    = "skipped"    // closed: an operator skipped the event
 	RecordReplaying  = "replaying"  // an operator asked for another attempt, which has not ended
 	RecordStarted    = "started"    // the event never failed, but was redelivered and its handler has not ended

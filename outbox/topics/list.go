@@ -79,7 +79,7 @@ type Outbox struct {
 	Name       string    `json:"name"`       // as in the console; by default the database's
 	ReportedAt time.Time `json:"reportedAt"` // a relay reports only changes, so an old report can be current
 	// Stale means that the numbers may be out of date: the outbox has no active relay, or its relay does not apply
-	// changes of subscribers, like one of an older release.
+	// changes of subscribers, like one before 0.3.
 	Stale bool `json:"stale"`
 	// OmittedTypes counts the types that the listing lacks, because a report holds only about 5,000.
 	OmittedTypes int `json:"omittedTypes,omitempty"`

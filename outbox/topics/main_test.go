@@ -81,7 +81,7 @@ func (e *env) publish(first, last int) {
 	}))
 }
 
-// loyalty is an ordered Once handler that fills the read model. It calls before first, if given.
+// loyalty is an ordered transactional handler that fills the read model. It calls before first, if given.
 func (e *env) loyalty(from mesh.From, before ...func(n int)) mesh.Subscription {
 	sub := outbox.Subscribe(e.Pool, "loyalty", placed, from, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 		for _, fn := range before {

@@ -53,7 +53,7 @@ var (
 	ErrUnfinished = errors.New("topics: the rebuild is not finished")
 )
 
-var errNoReports error = &mesh.ChangeError{Reason: "no outbox has reported on topics: start a relay of this release first"}
+var errNoReports error = &mesh.ChangeError{Reason: "no outbox has reported on topics: start a relay of 0.4 or newer first"}
 
 const (
 	defaultRebuildWait = 2 * time.Minute

@@ -138,7 +138,7 @@ func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline tim
 			if done.Waiting, err = o.outboxes(ctx, behind); err != nil {
 				return err
 			}
-			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay of this release; "+
+			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay of 0.4 or newer; "+
 				"if one is gone for good, run `jetmesh outbox forget`", ErrUnfinished, joinFirstFew(names, ", "))
 		}
 		if err := retry.Sleep(ctx, reportPollInterval); err != nil {

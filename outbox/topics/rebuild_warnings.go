@@ -135,7 +135,7 @@ func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time)
 	if _, err := o.store().Update(ctx, []string{done.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
 		return nil, err
 	}
-	// An outbox whose relay is of a release without topics has no report.
+	// An outbox whose relay is from before 0.3 has no report.
 	relays, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, err

@@ -86,7 +86,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			return Enqueued{}, err
 		}
 		reachFaultPoint("stored")
-		// Do not wake executors yet: one of the first release would run the command at once.
+		// Do not wake executors yet: one of release 0.1 would run the command at once.
 		if cmd.NotBefore.After(at) {
 			return Enqueued{Command: cmd, Revision: revision}, nil
 		}

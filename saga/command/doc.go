@@ -39,7 +39,7 @@
 // A message on mesh.commands.<consumer>.<commandType>, in the stream MESH_COMMANDS, wakes an executor. The message is
 // only a hint: it holds the command's id, and the executor reads the document to decide what to do. So a duplicate hint
 // is harmless. A hint can be lost, by a crash between the two writes or with the stream's store. Each [Executor] and
-// [Sweeper] therefore watches the headers of all documents, and republishes hints for due commands.
+// [Sweeper] therefore watches the headers of all documents, and sends the hints of due commands again.
 //
 // # Retention
 //

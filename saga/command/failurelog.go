@@ -13,7 +13,7 @@ func (e *execution) logFailure(cmd *Command) {
 		entry.Int("attempt", cmd.lastAttempt()).Str("error_code", cmd.ErrorCode).Str(zerolog.ErrorFieldName, cmd.ErrorMessage)
 	}
 	if cmd.NextRetryAt.IsZero() {
-		e.log.Error().Func(cause).Msg("handler failed permanently, the command waits for an operator")
+		e.log.Error().Func(cause).Msg("handler failed, the command is exhausted")
 		return
 	}
 	level := zerolog.DebugLevel

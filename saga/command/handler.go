@@ -30,8 +30,8 @@ type Handler struct {
 // It must be idempotent by the command's idempotency key, or by its id if it has no key. The context carries the
 // command's trace id, and ends at the executor's Timeout or when the claim on the command is lost.
 //
-// The payload is decoded from JSON into T; unknown fields are ignored. A payload that cannot be decoded fails the
-// command permanently.
+// The payload is decoded from JSON into T; unknown fields are ignored. If the payload cannot be decoded, the
+// command is exhausted at once.
 func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T]) error) Handler {
 	if fn == nil {
 		return OnRaw(consumer, commandType, nil)

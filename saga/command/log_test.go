@@ -46,7 +46,7 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 	e.run("executor", x.Run)
 	id := e.enqueue(refund()).ID
 	meshtest.Await(t, "both failures in the log", func() bool {
-		return log.Has(`"warn"`, id, `"attempt":1`, "next_try", "bank is closed") && log.Has("failed permanently", id, `"attempt":2`, "no such account")
+		return log.Has(`"warn"`, id, `"attempt":1`, "next_try", "bank is closed") && log.Has("the command is exhausted", id, `"attempt":2`, "no such account")
 	})
 
 	server.Kill()

@@ -23,10 +23,10 @@ import (
 // A command that was written in a transaction has a row in an outbox, which recreates the command if JetStream's store
 // is lost. So the outbox must learn when the command has settled. The sweeps report this, because they see every write:
 // including those of operators (who may not publish outcomes), of executors that were killed right afterwards, and of
-// processes of the first release.
+// processes of release 0.1.
 
 // outboxesKey is the entry of Command.Headers that stores the command's outboxes. A JSON field would not work:
-// processes of the first release drop unknown fields, but keep headers.
+// processes of release 0.1 drop unknown fields, but keep headers.
 const outboxesKey = "jetmesh.outboxes"
 
 // withOutboxes returns headers with the list of outboxes replaced. It does not modify its argument.

@@ -53,7 +53,7 @@ const writeTimeout = 2 * time.Second
 //
 // hdrIndex lets a sweep work without reading the body. It holds status, consumer, type, epoch and the due time in
 // nanoseconds. hdrWrite is a unique id, by which a writer recognises its own write after a lost reply. hdrOutboxes
-// lists the command's outboxes. Processes of the first release omit that header; the list is then only in the body.
+// lists the command's outboxes. Processes of release 0.1 omit that header; the list is then only in the body.
 const (
 	hdrIndex    = "mesh-command"
 	hdrWrite    = "mesh-write"
@@ -170,7 +170,7 @@ func (s store) publishHint(ctx context.Context, consumer, commandType, id string
 	defer cancel()
 	_, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.CommandSubject(consumer, commandType), Data: []byte(id)})
 	if err != nil {
-		return fmt.Errorf("command: publish the hint for command %s: %w", id, err)
+		return fmt.Errorf("command: send the hint for command %s: %w", id, err)
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Sweeper republishes hints for due commands. A hint is lost if a process crashes between storing the command and
-// publishing the hint, if the stream's store is lost, or if no executor was running when a retry came due or a lease
+// A Sweeper sends the hints of due commands again. A hint is lost if a process crashes between storing the command and
+// sending the hint, if the stream's store is lost, or if no executor was running when a retry came due or a lease
 // expired. A Sweeper also reports settled commands to their outboxes, which would otherwise recreate them after a loss
 // of JetStream's store.
 //
@@ -110,7 +110,7 @@ func (w *sweep) run(ctx context.Context) {
 	defer watching.Wait()
 	for range retry.Every(ctx, w.interval) {
 		if err := w.publishHints(ctx); err != nil && ctx.Err() == nil {
-			bus.LogFault(w.log, err).Msg("cannot publish hints for waiting commands")
+			bus.LogFault(w.log, err).Msg("cannot send hints for waiting commands")
 		}
 	}
 }

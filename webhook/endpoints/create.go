@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 )
 
-// Create stores a new endpoint under a generated id. The endpoint receives events published from now on. Invalid fields
+// Create stores a new endpoint under a generated id. The endpoint receives events that reach NATS from now on. Invalid fields
 // are reported as joined [mesh.FieldError]s. The limit is 20,000 endpoints, of which at most 200 can have a durable.
 func (r Registry) Create(ctx context.Context, e Endpoint, by string) (Endpoint, error) {
 	return r.CreateIf(ctx, e, by, func([]*Endpoint) error { return nil })

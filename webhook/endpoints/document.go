@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// An envelope hides an endpoint from the first release, which ignores unknown fields and would, for example, send one
-// tenant the events of all tenants. Endpoints that use newer features are stored under V2. The first release sees an
+// An envelope hides an endpoint from release 0.1, which ignores unknown fields and would, for example, send one
+// tenant the events of all tenants. Endpoints that use newer features are stored under V2. Release 0.1 sees an
 // endpoint without URL and consumers: it neither runs nor changes it, and leaves its failures alone.
 type envelope struct {
 	ID        string          `json:"id"`
@@ -36,6 +36,6 @@ func (e *Endpoint) UnmarshalJSON(data []byte) error {
 		*endpointFields
 		V2 *endpointFields `json:"v2"`
 	}{(*endpointFields)(e), (*endpointFields)(e)})
-	e.setSecretSchemes() // earlier releases drop the secrets' schemes when they save an endpoint
+	e.setSecretSchemes() // releases before 0.3 drop the secrets' schemes when they save an endpoint
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"jetmesh/webhook"
 )
 
-// The second release drops the schemes of secrets whenever it saves an endpoint.
+// Release 0.2 drops the schemes of secrets whenever it saves an endpoint.
 func TestOldSecretKeepsItsSchemeWhenAnEarlierReleaseSavedTheEndpoint(t *testing.T) {
 	t.Parallel()
 	const stored = `{"id":"a","defaultScheme":true,"settings":{"Scheme":"","Secrets":[{"Value":"a plain secret"},{"Value":"whsec_b2xk"}]}}`

@@ -45,7 +45,7 @@ type Endpoint struct {
 	// QueuedAt is the time from which published events go to the endpoint's queue. It is zero if the endpoint uses a
 	// durable instead.
 	QueuedAt time.Time `json:"queuedAt,omitzero"`
-	// Draining is true while the endpoint's old durable still delivers the events published before QueuedAt.
+	// Draining is true while the endpoint's old durable still delivers the events sent before QueuedAt.
 	Draining bool `json:"draining,omitempty"`
 	// DefaultScheme is true if Settings.Scheme was left unset. Secrets that begin with whsec_ then sign with both
 	// schemes, and other secrets with sha256.
@@ -206,7 +206,7 @@ func (e *Endpoint) complete() error {
 }
 
 // setSecretSchemes sets a scheme on each secret if the endpoint has both whsec_ secrets and others. The endpoint's own
-// scheme stays sha256, because earlier releases refuse to run an endpoint whose scheme does not suit every secret.
+// scheme stays sha256, because releases before 0.3 refuse to run an endpoint whose scheme does not suit every secret.
 func (e *Endpoint) setSecretSchemes() {
 	secrets := slices.Clone(e.Settings.Secrets)
 	for i := range secrets {

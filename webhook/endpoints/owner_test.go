@@ -53,6 +53,6 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 	}
 	data, _ := json.Marshal(e)
 	if err := json.Unmarshal(data, &firstRelease); err != nil || firstRelease.ID != e.ID || firstRelease.Consumers != nil || firstRelease.Settings.URL != "" {
-		t.Errorf("the first release would run it as a tap: %+v, %v", firstRelease, err)
+		t.Errorf("release 0.1 would run it as a tap: %+v, %v", firstRelease, err)
 	}
 }

@@ -71,7 +71,7 @@ func outboxFindings(p part[client.DoctorReport]) (findings []client.DoctorFindin
 		Found: "not checked: " + p.Detail, Advice: "run jetmesh doctor with this outbox's database", Runbook: silentRunbook})
 	if o.Relay == client.OutboxRelaySilent {
 		findings = append(findings, client.DoctorFinding{Check: "outboxes.silent", Level: client.DoctorError, Outbox: o.Name,
-			Found: "the relay is silent, so new events are not published", Runbook: silentRunbook,
+			Found: "the relay is silent, so new events are not sent", Runbook: silentRunbook,
 			Advice: "start the relay. If the database is permanently gone, run jetmesh outbox retire " + o.Source})
 	}
 	return findings

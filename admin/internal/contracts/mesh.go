@@ -24,7 +24,7 @@ import (
 
 // The reasons why a reader's shape is unknown. Each continues a sentence that begins with the reader's name.
 const (
-	released  = "runs in a process of an earlier release, which stores no shapes"
+	released  = "runs in a process of release 0.2, which stores no shapes"
 	notStored = "runs in a process that has not stored its shapes"
 	unlisted  = "has just run in a process that is not listed, as those of release 0.1 are not"
 	stopped   = "has no running process, and no stored shapes"

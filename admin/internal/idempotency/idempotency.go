@@ -18,7 +18,7 @@ import (
 // finished action is refused, or finds the existing record.
 //
 // An operation on rows has a different effect at each outbox, so each outbox stores its own response. The first outbox
-// that sees an Idempotency-Key uses the plain bucket key, which older servers read too. Other outboxes add their id to
+// that sees an Idempotency-Key uses the plain bucket key, which servers before 0.3 read too. Other outboxes add their id to
 // the key.
 type Store struct{ bucket bucket.Bucket }
 
@@ -35,7 +35,7 @@ const (
 // A Response is the stored response to a request. Until Done is set, it is the request's claim on its key.
 type Response struct {
 	Fingerprint string            `json:"fingerprint"`
-	Outbox      string            `json:"outbox,omitempty"` // id of the outbox that responded; "" if the operation uses no rows, or an older server responded
+	Outbox      string            `json:"outbox,omitempty"` // id of the outbox that responded; "" if the operation uses no rows, or a server before 0.3 responded
 	Done        bool              `json:"done"`
 	TooLarge    bool              `json:"tooLarge,omitempty"` // the body was too large to store, or was erased
 	Status      int               `json:"status,omitempty"`

@@ -49,7 +49,7 @@ func (j *Runner) Pause(ctx context.Context, id string, paused bool) (Job, error)
 		return changed
 	})
 	if err == nil && !doc.CanPause {
-		err = problem.New(409, problem.CodeConflict, "a job that an earlier release started cannot be paused: cancel it, and start another")
+		err = problem.New(409, problem.CodeConflict, "a job that release 0.1 started cannot be paused: cancel it, and start another")
 	}
 	j.wakeUp()
 	return doc, err

@@ -14,7 +14,7 @@ type Job struct {
 	ID           string    `json:"id"`
 	Kind         string    `json:"kind"`
 	State        string    `json:"state"`
-	Outbox       string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from an earlier release
+	Outbox       string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from before 0.3
 	OutboxName   string    `json:"outboxName,omitempty"`
 	By           string    `json:"by,omitempty"`
 	TokenID      string    `json:"tokenId,omitempty"` // the creator's OwnerID; revoking a token cancels its jobs
@@ -28,7 +28,7 @@ type Job struct {
 	Ready        bool      `json:"ready,omitempty"` // true once all of the job's targets are stored
 	Canceled     bool      `json:"cancelled,omitempty"`
 	Paused       bool      `json:"paused,omitempty"`
-	CanPause     bool      `json:"canPause,omitempty"` // false for jobs of the first release
+	CanPause     bool      `json:"canPause,omitempty"` // false for jobs of release 0.1
 	Total        int       `json:"total"`
 	Chunks       int       `json:"chunks"`
 	Next         int       `json:"next"` // index of the next chunk to process

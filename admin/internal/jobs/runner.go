@@ -29,9 +29,9 @@ import (
 // Targets that a killed process had finished are not processed again.
 //
 // In the bucket mesh-admin, outbox-jobs lists the unfinished jobs in order, job.<id> holds a job and its progress, and
-// job.<id>.chunk.<n> holds targets and later their results. Earlier releases run every job in their own lists against
+// job.<id>.chunk.<n> holds targets and later their results. Servers before 0.3 run every job in their own lists against
 // their own database. So a Runner processes those lists too, but never adds to them. Erasures are
-// listed under erase-jobs, which no earlier release reads.
+// listed under erase-jobs, which no server before 0.3 reads.
 type Runner struct {
 	Bucket   bucket.Bucket
 	Outbox   *bucket.OwnOutbox
@@ -48,7 +48,7 @@ type Runner struct {
 	mu         sync.Mutex
 	heartbeats map[string]heartbeat // latest heartbeats of the jobs that other processes hold, by job id
 	running    map[string]bool      // jobs running in this process
-	declined   map[string]time.Time // when this outbox declined each job of an earlier release
+	declined   map[string]time.Time // when this outbox declined each job from before 0.3
 }
 
 // A heartbeat is a revision of a job, with the time when this process first saw that revision.

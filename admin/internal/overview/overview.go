@@ -124,7 +124,7 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	case len(servers) == 1 && servers[0] == snapshot.NATSServer:
 		return "away", "NATS is unreachable. Events are kept in Postgres, and delivered when it is back."
 	case len(servers) == 1:
-		return "away", "Postgres is unreachable. Nothing new is written or published."
+		return "away", "Postgres is unreachable. Nothing new is written or sent."
 	case away:
 		return "away", "The servers have not been checked yet."
 	case needed == 1:

@@ -222,7 +222,7 @@ func (p *Peers) findServer(ctx context.Context, source string) (subject string) 
 		}
 		select {
 		case msg := <-c.mail:
-			if strings.HasPrefix(msg.Reply, shared+".") { // earlier releases name no subject
+			if strings.HasPrefix(msg.Reply, shared+".") { // servers before 0.4 name no subject
 				return msg.Reply
 			}
 			return shared
@@ -256,7 +256,7 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 		a.Reason, a.Detail = client.OutboxNoAdmin, "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
 		switch a.Outbox.Admin {
 		case client.OutboxAdminOutdated:
-			a.Reason, a.Detail = client.OutboxOutdated, "its admin server is of an earlier release: upgrade it, or use its own console"
+			a.Reason, a.Detail = client.OutboxOutdated, "its admin server is from before 0.3: upgrade it, or use its own console"
 		case client.OutboxAdminDenied:
 			a.Reason, a.Detail = client.OutboxRefused, "its admin server may not answer: "+p.grant()
 		}

@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/jsx/streamread"
 )
 
-// Keys in the bucket mesh-admin. Earlier releases read outbox.*, which matches only registrations.
+// Keys in the bucket mesh-admin. Servers of release 0.2 read outbox.*, which matches only registrations.
 const (
 	registrationKey = "outbox."
 	entryKey        = outboxname.EntryKey
@@ -36,10 +36,10 @@ const (
 
 type entry = outboxname.Entry
 
-// A Registration is the document that admin servers of every release renew once a minute.
+// A Registration is the document that admin servers of 0.2 or newer renew once a minute.
 type Registration struct {
 	client.Outbox
-	Answers bool `json:"answers,omitempty"` // false in releases that answer no other admin server
+	Answers bool `json:"answers,omitempty"` // false in release 0.2, which answers no other admin server
 }
 
 // The directory is a server's copy of the announcements.

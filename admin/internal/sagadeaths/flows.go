@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/above/flows/flowstate"
 )
 
-// flowCheckpointKey is [CheckpointKey] for flows. It is another key, because older servers advance that one without
+// flowCheckpointKey is [CheckpointKey] for flows. It is another key, because servers before 0.3 advance that one without
 // reporting flows. It is first written when a flow dies.
 const flowCheckpointKey = "flow-deaths."
 

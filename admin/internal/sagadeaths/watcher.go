@@ -41,7 +41,7 @@ func NewWatcher(d *handler.Deps, log zerolog.Logger) *Watcher {
 
 const (
 	// CheckpointKey, followed by an outbox's id, stores the time up to which that outbox's dead sagas were reported.
-	// The key without an id is shared by all outboxes: older servers use it, and an outbox without a checkpoint starts
+	// The key without an id is shared by all outboxes: servers of release 0.1 use it, and an outbox without a checkpoint starts
 	// from it.
 	CheckpointKey = "saga-deaths"
 	pollInterval  = 5 * time.Second
@@ -97,7 +97,7 @@ func (d *Watcher) pollSagas(ctx context.Context) error {
 	}
 	key := CheckpointKey + "." + own.Current()
 	checkpoint, revision, err := d.Load(ctx, key)
-	// Without a checkpoint, continue from the checkpoint of a former id, or from the one that older servers keep for
+	// Without a checkpoint, continue from the checkpoint of a former id, or from the one that servers of release 0.2 keep for
 	// this database.
 	for _, earlier := range append(own.All()[1:], fmt.Sprintf("%x", sha256.Sum256([]byte(home+" "+string(schema))))) {
 		if err == nil && checkpoint.IsZero() {

@@ -35,7 +35,7 @@ func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error
 
 // readTopics keeps the previous result after an error; the other queries tell whether NATS is down.
 func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
-	// Only a fresh report can tell an older relay from one that has just taken over.
+	// Only a fresh report can tell a relay before 0.3 from one that has just taken over.
 	stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience)
 	if time.Since(snap.Topics.readAt) < topicsInterval && stall.Reason != topicwatch.OldRelay {
 		return

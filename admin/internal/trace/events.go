@@ -87,9 +87,8 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.IdempotencyKey != "" {
 		details["idempotencyKey"] = r.IdempotencyKey
 	}
-	sent := "published"
 	if id := published.IDOf(&r.Event); id != "" {
-		details["publishedId"], sent = id, "sent to NATS"
+		details["publishedId"] = id
 	}
 	if r.Status == outbox.StatusFailed && r.NextRetryAt != nil {
 		details["nextRetryAt"] = r.NextRetryAt.UTC()
@@ -97,7 +96,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	add("", [3]int{0, stepWritten}, r.CreatedAt, traceItem{Kind: "event", SagaId: t.writers[r.ID], Status: outbox.StatusPending, Details: details,
 		Summary: t.writtenSummary(r)})
 	if r.PublishedAt != nil {
-		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: sent})
+		add("", [3]int{0, stepPublished}, *r.PublishedAt, traceItem{Kind: "published", Status: outbox.StatusDispatching, Summary: "sent to NATS"})
 	}
 	_, attempts, err := t.s.Schema.Get(ctx, t.s.DB, r.ID)
 	if errors.Is(err, outbox.ErrNotFound) {

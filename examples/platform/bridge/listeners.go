@@ -13,7 +13,7 @@ import (
 // event: so each hears of it after its commit, in whatever process, and again when it is replayed. Add them before the handlers start.
 type Listeners[T any] []func(ctx context.Context, tx pgx.Tx, event T) error
 
-// Tell is the handler of a bridge, for [outbox.Once]. The effects of all listeners in tx commit together, once for each event. If one of
+// Tell is the transactional handler of a bridge. The effects of all listeners in tx commit together, once for each event. If one of
 // them fails, the event is retried, and all are told again.
 func (l *Listeners[T]) Tell(ctx context.Context, tx pgx.Tx, d mesh.Delivery[T]) error {
 	return l.Publish(ctx, tx, d.Data)

@@ -81,7 +81,7 @@ func (m letter) deserted() bool {
 	return slices.Contains(desertedMailboxes, user)
 }
 
-// mail hands a letter to the mail server. One that it refuses for good is a dead letter at once.
+// mail hands a letter to the mail server. One that it refuses for good is exhausted at once.
 func (d *Demo) mail(ctx context.Context, m letter) error {
 	body, err := json.Marshal(m)
 	if err != nil {

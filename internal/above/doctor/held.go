@@ -16,7 +16,7 @@ import (
 // maxHeldAggregates bounds the aggregates that checkHeldEvents counts.
 const maxHeldAggregates = 1000
 
-// returnedEventsSQL counts the events that handlers have returned to a relay of an older release, which stores them as
+// returnedEventsSQL counts the events that handlers have returned to a relay before 0.3, which stores them as
 // postponed.
 const returnedEventsSQL = `
 select consumer, count(*) from (
@@ -63,13 +63,13 @@ func scanReturned(row pgx.CollectableRow) (Finding, error) {
 	var consumer string
 	var events int64
 	err := row.Scan(&consumer, &events)
-	f := ok("%d events wait because their subscription sets HoldOnFailure, and a relay of an older release published them", events).
+	f := ok("%d events wait because their subscription sets HoldOnFailure, and a relay before 0.3 sent them", events).
 		level(Error, "upgrade the active relay: the events then follow in order").fact("events", events)
 	f.Subject = consumer
 	return f, err
 }
 
-// checkHoldingProcesses reports processes of an older release that have joined a subscription with HoldOnFailure.
+// checkHoldingProcesses reports processes before 0.3 that have joined a subscription with HoldOnFailure.
 var checkHoldingProcesses = check{"subscription.hold", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	processes, err := upkeep.Processes(ctx, e.m)
 	if err != nil {
@@ -88,7 +88,7 @@ var checkHoldingProcesses = check{"subscription.hold", func(ctx context.Context,
 		for _, d := range durables {
 			if d.HoldOnFailure && p.Subscription(d.Subscription) != nil {
 				off := fmt.Sprintf("jetmesh subs set %s --hold-on-failure=false", d.Subscription)
-				f := ok("process %s has an older jetmesh and ignores HoldOnFailure: events can overtake a dead letter", p.Instance).
+				f := ok("process %s has a jetmesh from before 0.3 and ignores HoldOnFailure: events can overtake an exhausted one", p.Instance).
 					level(Error, "upgrade or stop the process; to do without the option, stop it and run `%s`", off).fact("instance", p.Instance)
 				f.Subject = d.Subscription
 				findings = append(findings, f)

@@ -32,7 +32,7 @@ func TestHeldEventsAreReported(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	expect(t, by, "outbox.held ledger", doctor.Warning, "behind event "+head)
 
-	// What an older relay makes of a returned event, and an older process.
+	// What a relay before 0.3 makes of a returned event, and a process before 0.3.
 	stopRelay()
 	_, err := p.Pool.Exec(t.Context(), `update mesh.outbox
 		set status = 'failed', tracked_status = 'redeliver', error_code = 'held', next_retry_at = now() where id = $1`, follower)
@@ -41,6 +41,6 @@ func TestHeldEventsAreReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, by = examine(t, p.cfg)
-	expect(t, by, "outbox.held ledger", doctor.Error, "a relay of an older release")
+	expect(t, by, "outbox.held ledger", doctor.Error, "a relay before 0.3")
 	expect(t, by, "subscription.hold ledger", doctor.Error, "old-1")
 }

@@ -41,9 +41,9 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("max_request_batch", n, ok("%d: no pull request asks for more messages", n))
 	}
 	if d := l.DuplicateWindow; d > 0 {
-		f := ok("%s: a message that is published again later than that is stored twice", formatAge(d))
+		f := ok("%s: a message that is sent again later than that is stored twice", formatAge(d))
 		if d < minDuplicateWindow {
-			f = f.level(Warning, "expect more repeated deliveries after a relay's crash; handlers must be idempotent, as with outbox.Once")
+			f = f.level(Warning, "expect more repeated deliveries after a relay's crash; handlers must be idempotent, as transactional handlers are")
 		}
 		add("duplicate_window", seconds(d), f)
 	}

@@ -14,7 +14,7 @@ where l.locktype = 'advisory' and l.granted and l.objsubid = 1 and a.datname = c
 	and (l.classid::bigint << 32 | l.objid::bigint) in (hashtextextended('jetmesh.migrate.' || $1, 0), hashtextextended('jetmesh.index.' || $1, 0))
 	and a.state = 'idle' and a.state_change < clock_timestamp() - interval '2 s'`
 
-// checkMigrationLock reports the locks that an earlier release leaves behind when it migrates through a pooler.
+// checkMigrationLock reports the locks that a program before 0.4 leaves behind when it migrates through a pooler.
 var checkMigrationLock = check{"postgres.migration_lock", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	err = e.read(ctx, func(tx pgx.Tx) error {
 		var pid int

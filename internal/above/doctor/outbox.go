@@ -43,7 +43,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 		f.Found = "no relay holds the lease, and Postgres is blocking writes"
 		f = f.level(Error, "see %s first: a running relay then resumes on its own", e.blockingCheck)
 	} else if !held {
-		f = f.level(Error, "run `jetmesh serve`: committed events are not published without a relay")
+		f = f.level(Error, "run `jetmesh serve`: committed events are not sent without a relay")
 	}
 	findings := []Finding{f}
 	if f, copied := copyFinding(st, e.sources); copied {
@@ -55,7 +55,7 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 // copyFinding returns a finding if the outbox is a copy of another outbox. The finding persists until the copy's relay
 // runs or an operator adopts the copy.
 func copyFinding(st outbox.State, is outbox.Sources) (Finding, bool) {
-	const beware = "if both databases are in use, the copy's unsettled events are published too, under the same keys; the relay gives the copy a new source id"
+	const beware = "if both databases are in use, the copy's unsettled events are sent too, under the same keys; the relay gives the copy a new source id"
 	var f Finding
 	switch {
 	case st.Copied && len(is.Original) > 0:

@@ -15,10 +15,10 @@ import (
 var overdueAdvice = map[string]string{
 	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a new key",
 	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
-	overdue.NotMoved: "run a relay of this release, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
+	overdue.NotMoved: "run a relay of 0.3 or newer, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
 }
 
-// checkScheduled reports overdue scheduled events. A relay of the first release ignores scheduled events without
+// checkScheduled reports overdue scheduled events. A relay of release 0.1 ignores scheduled events without
 // logging anything.
 var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var groups []overdue.Group

@@ -42,7 +42,7 @@ var checkSettings = check{"postgres.settings", func(ctx context.Context, e *exam
 			level(Warning, "raise it to 2s or more"))
 	}
 	if len(secured) > 0 {
-		add("row_security", ok("enabled on %s: an event that a policy hides from the relay is not published", strings.Join(secured, ", ")).
+		add("row_security", ok("enabled on %s: an event that a policy hides from the relay is not sent", strings.Join(secured, ", ")).
 			level(Warning, "run the relay as the tables' owner without `force row level security`, or give its user bypassrls"))
 	}
 	if len(findings) == 0 {

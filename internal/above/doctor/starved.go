@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/jsx/roster"
 )
 
-// checkPoolStarvation reports processes whose Once handlers cannot get a database connection. Waiting for one fails no
+// checkPoolStarvation reports processes whose transactional handlers cannot get a database connection. Waiting for one fails no
 // attempt, so nothing else reveals the problem.
 var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
 	processes, err := upkeep.Processes(ctx, e.m)
@@ -29,7 +29,7 @@ var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e
 		}
 		for _, s := range p.Starved {
 			waited := max(now.Sub(s.Since), 0)
-			f := ok("Once handlers in process %s have had no database connection for %s", p.Instance, formatAge(waited)).
+			f := ok("transactional handlers in process %s have had no database connection for %s", p.Instance, formatAge(waited)).
 				fact("instance", p.Instance).fact("waitedSeconds", seconds(waited))
 			f.Subject = s.Subscription
 			remedy := "find what holds the connections of that process's pool, or raise pool_max_conns"
@@ -42,7 +42,7 @@ var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e
 	return findings, nil
 }}
 
-// countOnceTransactions counts the Once handlers that are running: each has written its note, and has not committed.
+// countOnceTransactions counts the transactional handlers that are running: each has written its note, and has not committed.
 const countOnceTransactions = `select count(*) from pg_locks where locktype = 'relation' and mode = 'RowExclusiveLock' and relation = to_regclass($1)
 	and database = (select oid from pg_database where datname = current_database())`
 
@@ -58,7 +58,7 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 	defer cancel()
 	processes, _ := upkeep.Processes(ctx, e.m) // other checks report the error
 	i := slices.IndexFunc(processes, func(p roster.Process) bool { return sameProcess(p.Instance, e.lease.Holder) })
-	if i < 0 || !expired && !processes[i].CanRecall { // a release without CanRecall is indeed too old for topics
+	if i < 0 || !expired && !processes[i].CanRecall { // without CanRecall it is from before 0.3, and indeed too old for topics
 		return
 	}
 	var running int
@@ -76,12 +76,12 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 	mayBeKilled := expired && len(processes) > 1 && !reportsStarvation && !outlivedLease
 	for i, f := range findings {
 		if f.Check == checkLease.name && mayBeKilled {
-			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program"
+			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program to 0.4 or newer"
 		} else if i == silent || f.Check == checkLease.name {
-			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d Once handlers hold a connection",
+			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d transactional handlers hold a connection",
 				e.lease.Holder, running)
 			findings[i] = f.fact("starved", true).level(Error,
-				"upgrade that program, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
+				"upgrade that program to 0.4 or newer, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestProcessWhosePoolIsExhaustedIsNamed(t *testing.T) {
 	examineUntil(t, p.cfg, "the free connection", func(by map[string]doctor.Finding) bool { return by[check].Level == "" })
 }
 
-// A relay of an earlier release shares its pool with the handlers. Its lease expires, or it holds the lease in silence.
+// A relay before 0.4 shares its pool with the handlers. Its lease expires, or it holds the lease in silence.
 func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)

@@ -161,7 +161,7 @@ func accountSpaceFinding(info jetstream.Tier, setting string) Finding {
 		f.Found = fmt.Sprintf("%s stored of the account's %s (%.0f %%), %s reserved", formatBytes(used), formatBytes(limit), 100*share, formatBytes(int64(info.ReservedStore)))
 		switch {
 		case share > streamFullErrorRatio:
-			f = f.level(Error, "raise the account's %s: when it is full, nothing is published", setting)
+			f = f.level(Error, "raise the account's %s: when it is full, no event is sent", setting)
 		case share > streamFullWarningRatio:
 			f = f.level(Warning, "raise the account's %s before it is full", setting)
 		}

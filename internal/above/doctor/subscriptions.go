@@ -156,7 +156,7 @@ func gapFinding(s mesh.SubscriptionState) (Finding, bool) {
 		return Finding{}, false
 	}
 	f := ok("missed %d messages that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)).
-		level(Warning, "publish the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.Name).fact("missed", missed)
+		level(Warning, "send the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.Name).fact("missed", missed)
 	f.Check, f.Subject = "subscription.gap", s.Name
 	return f, true
 }
@@ -240,7 +240,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 func (e *examination) unreadAdvice(source string) string {
 	switch {
 	case slices.Contains(e.sources.Former, source):
-		return "this is a former id of this outbox: start a relay of this release, older relays do not read its outcomes"
+		return "this is a former id of this outbox: start a relay of 0.2 or newer, since release 0.1 does not read its outcomes"
 	case slices.Contains(e.sources.Original, source):
 		return "this outbox is a copy of that outbox: if the original is gone, run `jetmesh outbox adopt`, else start its relay"
 	default:

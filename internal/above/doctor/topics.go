@@ -71,7 +71,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	return findings, nil
 }}
 
-// checkTopicLog reports published events that wait for the relay. An older relay ignores them without logging anything.
+// checkTopicLog reports published events that wait for the relay. A relay before 0.3 ignores them without logging anything.
 var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var log topicwatch.Log
 	err := e.read(ctx, func(tx pgx.Tx) (err error) {

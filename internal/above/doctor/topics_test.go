@@ -78,7 +78,7 @@ func TestWaitingPublishedEventsAreExplained(t *testing.T) {
 		})
 		return by
 	}
-	expect(t, examineHeld(), check, doctor.Error, "relay old-1 is of an older release")
+	expect(t, examineHeld(), check, doctor.Error, "relay old-1 is from before 0.3")
 
 	role := "relay_" + p.Pool.Config().ConnConfig.Database
 	p.exec(fmt.Sprintf(`create role %s; grant all on mesh.outbox to %[1]s`, role))

@@ -10,9 +10,9 @@ import (
 )
 
 // SubtractDiscarded lowers the Total of each tap's failure groups by the number of dead letters that an operator has
-// discarded without [Discard], as older releases do. The records of those events stay failed, but nothing is left to replay. Dead letters can only be counted
-// by subscription, consumer and type, so among groups that share all three, the oldest groups are assumed to be the
-// discarded ones.
+// discarded without [Discard], as releases before 0.3 do. The records of those events stay failed, but nothing is left
+// to replay. Dead letters can only be counted by subscription, consumer and type, so among groups that share all three,
+// the oldest groups are assumed to be the discarded ones.
 func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups []*view.FailureGroup) error {
 	kinds := map[mesh.DeadFilter][]*view.FailureGroup{}
 	for _, g := range groups {

@@ -10,7 +10,7 @@ import (
 )
 
 // These are the keys of the lists of unfinished bulk jobs in the bucket mesh-admin. An admin server claims jobs only
-// from the lists that its release knows, so a job that older servers would run wrongly needs a new list.
+// from the lists that its release knows, so a job that servers of a past release would run wrongly needs a new list.
 const (
 	FirstJobList  = "jobs"
 	SecondJobList = "batches"
@@ -88,7 +88,7 @@ func unfinishedJobs(ctx context.Context, bucket *kv.Bucket) (jobs []jobState, er
 			return nil, err
 		}
 		for _, entry := range list {
-			j := jobState{Outbox: entry.Outbox} // an older server that pauses a job drops this field from its document
+			j := jobState{Outbox: entry.Outbox} // a server of release 0.2 that pauses a job drops this field from its document
 			_, found, err := bucket.Load(ctx, JobKey(entry.ID), &j)
 			if err != nil {
 				return nil, err

@@ -7,7 +7,7 @@ import (
 )
 
 // admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
-// allow the start, a Once handler must have its connection, and the subscription must not be paused. The pause is
+// allow the start, a transactional handler must have its connection, and the subscription must not be paused. The pause is
 // checked last, because it may begin during any wait. If admit returns false, the message needs no further work.
 func (d *delivery) admit(ctx context.Context) bool {
 	if !d.due(ctx) || d.passOver(ctx) || d.returnIfHeld(ctx) {

@@ -95,7 +95,7 @@ func (d *delivery) deadLetter(ctx context.Context) {
 // reject dead-letters a message that is not a jetmesh event. There is no row to settle.
 func (d *delivery) reject(ctx context.Context, why error) {
 	d.r.log.Error().Err(why).Str("subject", d.msg.Subject()).Uint64("stream_seq", d.meta.Sequence.Stream).
-		Msg("message is not a jetmesh event, dead-lettered")
+		Msg("message is not a jetmesh event, stored as a dead letter")
 	// Truncate the payload, because its publisher left no room for a dead letter's headers.
 	payload := d.msg.Data()[:min(len(d.msg.Data()), d.r.bus.JS.MaxPayload(ctx)-bounds.WireReserve)]
 	e := event.Event{ID: fmt.Sprintf("seq-%d", d.meta.Sequence.Stream), Payload: payload}

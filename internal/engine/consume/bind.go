@@ -170,7 +170,7 @@ func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
 		return r.outdate()
 	}
 	if r.sub.HoldOnFailure && !registry.Holds(got) {
-		return fmt.Errorf("mesh: durable %s was made without HoldOnFailure: deploy this release without it, then run `jetmesh subs set %s --ordered --hold-on-failure`",
+		return fmt.Errorf("mesh: durable %s was made without HoldOnFailure: deploy the service without it, then run `jetmesh subs set %s --ordered --hold-on-failure`",
 			got.Durable, r.sub.Name)
 	}
 	if r.sub.Ordered && got.Metadata[registry.MetaOrdered] != "true" {

@@ -17,13 +17,13 @@ const (
 func (r *runner) warnOfSharedConnection() {
 	for _, db := range r.sub.Databases {
 		if db.Shared() {
-			r.log.Warn().Msg("Once handlers share a single connection and take turns: give Once a pool")
+			r.log.Warn().Msg("transactional handlers share a single connection and take turns: give their client a pool")
 			return
 		}
 	}
 }
 
-// A connection is the database connection that a Once handler's delivery holds, or its seat in a batch. The zero value
+// A connection is the database connection that a transactional handler's delivery holds, or its seat in a batch. The zero value
 // holds neither.
 type connection struct {
 	conn   sibling.Connection

@@ -35,7 +35,7 @@ func (pool *Pool) warnOfSmallPools(subs []*Subscription) {
 	for _, d := range demands {
 		if d.handlers >= d.connections {
 			pool.bus.Log.Warn().Strs("subscriptions", d.subscriptions[:min(len(d.subscriptions), 10)]).Int("concurrency", d.handlers).Int("connections", d.connections).
-				Msg("Once handlers can take every connection of their pool: raise pool_max_conns above their Concurrency, or lower that")
+				Msg("transactional handlers can take every connection of their pool: raise pool_max_conns above their Concurrency, or lower that")
 		}
 	}
 }

@@ -37,7 +37,7 @@ func (r *runner) noteStarvation(began time.Time) {
 	} else if waited := now.Sub(began); waited >= reportStarvationAfter && now.Sub(s.warned) >= starvedWarnInterval {
 		s.warned = now
 		r.log.Warn().Dur("waited", waited).Int("concurrency", r.sub.Concurrency).
-			Msg("Once handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
+			Msg("transactional handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
 	}
 }
 
@@ -45,7 +45,7 @@ func (r *runner) noteStarvation(began time.Time) {
 func (r *runner) warnOfOutage(text string) {
 	now, next := int64(time.Since(r.began)), r.starvation.warnOfOutageAt.Load()
 	if now >= next && r.starvation.warnOfOutageAt.CompareAndSwap(next, now+int64(starvedWarnInterval)) {
-		r.log.Warn().Str("error", text).Msg("Once handlers cannot reach Postgres; their events wait")
+		r.log.Warn().Str("error", text).Msg("transactional handlers cannot reach Postgres; their events wait")
 	}
 }
 

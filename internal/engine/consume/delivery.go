@@ -40,7 +40,7 @@ type delivery struct {
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 
-	connection connection             // set while a Once handler holds a database connection
+	connection connection             // set while a transactional handler holds a database connection
 	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic because an abandoned handler runs on
 	half       *gather.Half           // set once the event's batch was split
 	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack

@@ -26,7 +26,7 @@ func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
 // logDeadLetter logs every dead letter, even in a flood: each one needs an operator.
 func (d *delivery) logDeadLetter(ctx context.Context, rec *meshtype.Record) {
 	if rec.EventID != "" { // reject has already logged a message that is not an event
-		d.withFailure(ctx, d.r.log.Error(), rec).Msg("handler failed permanently, the event is a dead letter")
+		d.withFailure(ctx, d.r.log.Error(), rec).Msg("handler failed, the event is exhausted")
 	}
 }
 

@@ -158,7 +158,7 @@ func (l *limiter) run(ctx context.Context) {
 		l.turn = time.Time{}
 		l.mu.Unlock()
 		me, unused := l.demand()
-		l.reserve(ctx, me, unused) // if this release fails, the process's slots expire after AckWait
+		l.reserve(ctx, me, unused) // if this fails, the process's slots expire after AckWait
 	}()
 	var again <-chan time.Time
 	for served := time.Now(); ; {

@@ -53,7 +53,7 @@ func newMeters() meters {
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30, 60, 300, 600},
 		}, []string{"subscription", "event_type"}),
 		outcomes: counter("jetmesh_handler_outcomes_total",
-			"Attempts by result: succeeded, failed (will be retried), dead (exhausted, dead-lettered), uncounted (cancelled at shutdown, or another delivery finished first).",
+			"Attempts by result: succeeded, failed (will be retried), dead (exhausted), uncounted (cancelled at shutdown, or another delivery finished first).",
 			"subscription", "event_type", "outcome"),
 		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),

@@ -33,7 +33,7 @@ func (s *recentSuccesses) forget(id string) {
 	delete(s.older, id)
 }
 
-// returnedEventDelay is the retry delay that an older relay stores for an event that a handler sent back to the outbox.
+// returnedEventDelay is the retry delay that a relay before 0.3 stores for an event that a handler sent back to the outbox.
 const returnedEventDelay = 30 * time.Second
 
 // returnIfHeld returns the message to its outbox unless the event may run now. It reports whether it did.
@@ -42,7 +42,7 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 		return false
 	}
 	o := d.outcome()
-	o.Code, o.Message = wire.CodeHeld, "the subscription sets HoldOnFailure, and this event waits for a newer relay"
+	o.Code, o.Message = wire.CodeHeld, "the subscription sets HoldOnFailure, and this event waits for a relay of 0.3 or newer"
 	o.RetryCount, o.RetryIn, o.Postponed = d.currentRecord().RetryCount, returnedEventDelay, true
 	d.passedOver = true
 	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})

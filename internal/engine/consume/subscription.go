@@ -34,7 +34,7 @@ type Subscription struct {
 	Until      time.Time       // the endpoint's queue delivers events published from this time on; zero if never
 	Budget     *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes     map[Route]Handler
-	Databases  map[Route]sibling.Database // the database of each handler made with outbox.Once
+	Databases  map[Route]sibling.Database // the database of each handler made with outbox.Handle
 	Topics     map[Route]From             // the subscribed topics, each with its start
 	ReadModels map[string]ReadModel       // by consumer
 	Build      *readers.Build             // the shapes of the handlers' payloads; may be nil
@@ -79,7 +79,7 @@ func (s *Subscription) Consumers() []string {
 	return s.assigned.Apply(coded)
 }
 
-// database returns the database of the event's handler, or nil if the handler was not made with outbox.Once.
+// database returns the database of the event's handler, or nil if the handler was not made with outbox.Handle.
 func (s *Subscription) database(e *event.Event) sibling.Database {
 	if s.Databases == nil {
 		return nil

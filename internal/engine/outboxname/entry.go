@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// EntryKey, followed by a source id, is the key of an [Entry]. Earlier releases read outbox.*, which does not match it.
+// EntryKey, followed by a source id, is the key of an [Entry]. Servers of release 0.2 read outbox.*, which does not match it.
 const EntryKey = "outbox.entry."
 
 const lookupTimeout = 2 * time.Second

@@ -107,7 +107,7 @@ func (d *Document) Counting(running []string, now time.Time) (versions []Version
 	return versions
 }
 
-// Running returns, by subscription, the hash of each process's version. It is "" for a release that stores no shapes.
+// Running returns, by subscription, the hash of each process's version. It is "" for release 0.2, which stores no shapes.
 func Running(processes []roster.Process) map[string][]string {
 	running := map[string][]string{}
 	for _, p := range processes {

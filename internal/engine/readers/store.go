@@ -102,7 +102,7 @@ func Rename(ctx context.Context, bucket *kv.Bucket, from, to string) error {
 	return bucket.Delete(ctx, floors.Readers.Key(from))
 }
 
-// Tidy deletes the versions that no longer count, and the documents of subscriptions that an older release has removed.
+// Tidy deletes the versions that no longer count, and the documents of subscriptions that a program before 0.3 has removed.
 func Tidy(ctx context.Context, bucket *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
 	all, err := All(ctx, bucket)
 	if err != nil || len(all) == 0 {

@@ -35,13 +35,13 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 	if err := reg.Checkpoints.Claim(ctx, meshtype.KindOwner, to, nil); err != nil {
 		return err
 	}
-	// A process of an older release that has the new name starts as soon as it has the claims. Without a paused checkpoint
+	// A process of release 0.1 that has the new name starts as soon as it has the claims. Without a paused checkpoint
 	// it would handle the whole stream again.
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, reg.bus.Names.OwnerDurable(to), func(f *meshtype.Checkpoint, found bool) bool { *f = p.To.Checkpoint; return !found })
 	if err != nil {
 		return err
 	}
-	// Claims before durables: they keep processes of older releases from making the former durable again.
+	// Claims before durables: they keep processes of release 0.1 from making the former durable again.
 	if err := reg.Checkpoints.transfer(ctx, p.Consumers, to); err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Checkpoint.Subscription, time.Time{}
 	}
 	durable := reg.bus.Names.OwnerDurable(name)
-	for try := 1; ; try++ { // a process of an older release may make the durable meanwhile, with the consumers of its code
+	for try := 1; ; try++ { // a process of release 0.1 may make the durable meanwhile, with the consumers of its code
 		if err := reg.DeleteDurable(ctx, durable); err != nil {
 			return err
 		}

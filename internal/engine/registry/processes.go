@@ -14,7 +14,7 @@ func (reg *Registry) Processes(ctx context.Context) ([]roster.Process, error) {
 }
 
 // SkipsUnowned reports whether a subscription has running processes, and all of them skip the messages that were
-// published for taps alone. Processes of older releases handle those messages.
+// published for taps alone. Processes before 0.3 handle those messages.
 func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (skips bool, err error) {
 	processes, err := reg.Processes(ctx)
 	if err != nil {

@@ -99,7 +99,7 @@ func (reg *Registry) checkHold(ctx context.Context, d *meshtype.Durable, ordered
 	for _, p := range processes {
 		switch s := p.Subscription(d.Subscription); {
 		case s != nil && hold && !p.CanHold:
-			return refuseChange("process %s runs subscription %s with an older jetmesh, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
+			return refuseChange("process %s runs subscription %s with a jetmesh from before 0.3, which cannot hold events: upgrade or stop it first (a killed process counts for %s)",
 				p.Instance, d.Subscription, roster.StaleAfter)
 		case s != nil && !hold && s.HoldOnFailure:
 			return refuseChange("the code of process %s sets HoldOnFailure for subscription %s: deploy it without HoldOnFailure first (a killed process counts for %s)",

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// A Database supplies the connection on which a handler made with outbox.Once runs its transaction. The runner waits
+// A Database supplies the connection on which a handler made with outbox.Handle runs its transaction. The runner waits
 // for a connection before the attempt begins.
 type Database interface {
 	// Acquire waits for a connection until ctx ends, also while Postgres is down. After any other error, the handler
@@ -31,7 +31,7 @@ type Connection interface {
 }
 
 // InboxHeader is a header of outcome messages. It names the inbox in which the handlers recorded their successes: the
-// schema, "@", and the database's identity, which is empty if the handler's process does not know it. Older handlers do
+// schema, "@", and the database's identity, which is empty if the handler's process does not know it. Handlers before 0.3 do
 // not send this header.
 const InboxHeader = "Mesh-Inbox"
 

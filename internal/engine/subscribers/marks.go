@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Marks are what a subscriber remembers beside its types. Each only rises, so they merge in any order. A released
-// program drops them when it changes the subscriber, and the relays write them back. They are stored; keep their JSON.
+// Marks are what a subscriber remembers beside its types. Each only rises, so they merge in any order. Release 0.3
+// drops them when it changes the subscriber, and the relays write them back. They are stored; keep their JSON.
 type Marks struct {
 	// Paused is the latest run that began with a pause, at PausedAt. Resumed is the latest one that an operator has let go.
 	Paused   int       `json:"paused,omitempty"`

@@ -20,7 +20,7 @@ import (
 
 const maxRequests = 32 // concurrent reads of one call
 
-// An envelope wraps each stored document. Released programs decode every key of one token as a checkpoint, and cannot
+// An envelope wraps each stored document. Programs before 0.3 decode every key of one token as a checkpoint, and cannot
 // list or pause subscriptions if that fails. They take an envelope for a renamed subscription, and so ignore it.
 type envelope[T any] struct {
 	Subscription string `json:"subscription"`

@@ -29,7 +29,7 @@ const (
 // Routes maps each consumer to its event types.
 type Routes map[string][]string
 
-// Types is the stored document of one tap. It is separate from the checkpoint, because older programs drop unknown
+// Types is the stored document of one tap. It is separate from the checkpoint, because programs before 0.3 drop unknown
 // fields when they rewrite a checkpoint.
 type Types struct {
 	Handled Routes `json:"handled"` // types that any process has ever had a handler for
@@ -107,7 +107,7 @@ func (t *Types) learn(consumer, eventType string, end time.Time) {
 	t.Handled[consumer] = append(t.Handled[consumer], eventType)
 }
 
-// LearnFrom records the routes in the running processes' roster entries. Older releases publish their routes nowhere
+// LearnFrom records the routes in the running processes' roster entries. Processes of release 0.2 list their routes nowhere
 // else.
 func (t *Types) LearnFrom(processes []roster.Process, tap string) (changed bool) {
 	for _, p := range processes {

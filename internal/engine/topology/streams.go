@@ -31,7 +31,7 @@ const maxWebhooksBytes, maxEndpointBytes = 64 << 20, 64 << 10
 // The latest request results of each endpoint are kept for operators.
 const maxAttemptsBytes, maxAttemptsPerEndpoint = 128 << 20, 1000
 
-// requiredStreams returns the streams of the first release. That release looks up each of them at startup and refuses
+// requiredStreams returns the streams of release 0.1. That release looks up each of them at startup and refuses
 // any difference, so only their sizes may change and the list is fixed. A new stream must be optional, like those of
 // [Manager.ApplyWebhookStreams].
 func requiredStreams(t meshtype.Topology, n meshtype.Names) []jetstream.StreamConfig {

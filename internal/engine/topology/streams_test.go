@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Programs of the first release look up these streams at their start, and refuse one that is missing or differs. A later release
+// Programs of release 0.1 look up these streams at their start, and refuse one that is missing or differs. A later release
 // declares its streams in laterStreams.
 func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 	file, err := os.Open("testdata/first-release-streams.jsonl")
@@ -34,6 +34,6 @@ func TestStreamsOfTheFirstReleaseStayAsTheyAre(t *testing.T) {
 		got[i].Description = "" // for people
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-first release +now)\n%s", diff)
+		t.Errorf("(-release 0.1 +now)\n%s", diff)
 	}
 }

@@ -27,11 +27,11 @@ type Outcome struct {
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
 	Postponed  bool          `json:"later,omitempty"` // no attempt was counted and the message is acked; the relay republishes the row
 
-	// Working marks a progress report from a handler that is still running. An older relay reads the report as a
+	// Working marks a progress report from a handler that is still running. A relay of release 0.1 reads the report as a
 	// postponed attempt 0, which changes nothing.
 	Working *sibling.WorkingOn `json:"working,omitempty"`
 	// Command reports the state of the compensation command created from the event: "made", "open" or "ended". Like
-	// Working, it has no effect on an older relay.
+	// Working, it has no effect on a relay of release 0.1.
 	Command string `json:"command,omitempty"`
 
 	StartedAt time.Time     `json:"start"`

@@ -134,7 +134,7 @@ func ParseFile(data []byte) (File, error) {
 	var f File
 	switch err := json.Unmarshal(data, &f); {
 	case f.Version > FileVersion:
-		return File{}, fmt.Errorf("the contracts file has version %d, but this release reads version %d: upgrade jetmesh", f.Version, FileVersion)
+		return File{}, fmt.Errorf("the contracts file has version %d, but this program reads version %d: upgrade jetmesh", f.Version, FileVersion)
 	case err != nil:
 		return File{}, fmt.Errorf("not a contracts file: %w", err)
 	case f.Version < 1:

@@ -106,7 +106,7 @@ func (s *Shape) UnmarshalJSON(data []byte) error {
 	return json.Unmarshal(data, &s.root)
 }
 
-var unreadable = &node{Opaque: "a schema that this release cannot read"}
+var unreadable = &node{Opaque: "a schema that this program cannot read"}
 
 // resolve follows references, and reports whether the value may be null. It tolerates any damage, because shapes come
 // from files and from other releases.

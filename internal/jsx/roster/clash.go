@@ -32,7 +32,7 @@ func Clashes(processes []Process, now time.Time) []Clash {
 			if by[s.Name].programs == nil {
 				by[s.Name] = seen{map[string]bool{}, map[int]bool{}}
 			}
-			if p.Program != "" { // older releases do not report their program
+			if p.Program != "" { // a process may not know its program
 				by[s.Name].programs[p.Program] = true
 			}
 			by[s.Name].retries[s.MaxRetries] = true

@@ -25,9 +25,9 @@ type Process struct {
 	SeenAt        time.Time          `json:"seenAt"`
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
 	Subscriptions []SubscriptionInfo `json:"subscriptions"`
-	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false in older releases
-	CanHold       bool               `json:"canHold,omitempty"`      // false in releases without HoldOnFailure
-	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false in older releases
+	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false before 0.3
+	CanHold       bool               `json:"canHold,omitempty"`      // false before 0.3
+	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false before 0.3
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
 
@@ -46,7 +46,7 @@ type SubscriptionInfo struct {
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
-	// Readers is the hash under which the process stores its handlers' shapes. It is empty in releases without shapes.
+	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.
 	ReadModels []string `json:"readModels,omitempty"`

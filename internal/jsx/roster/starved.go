@@ -2,7 +2,7 @@ package roster
 
 import "time"
 
-// Starved describes a subscription whose Once handlers cannot get a database connection in a [Process]. It is reported
+// Starved describes a subscription whose transactional handlers cannot get a database connection in a [Process]. It is reported
 // and expires in the same way as [Hung].
 type Starved struct {
 	Subscription string    `json:"subscription"`

@@ -48,7 +48,7 @@ var grants = map[string][]Grant{
 		{"select, insert, update, delete", "flow flow_dropped", "for flows"},
 	},
 	Relay: {
-		{"usage", onSchema, "to publish, settle and purge"},
+		{"usage", onSchema, "to send, settle and purge"},
 		{"select, insert, update, delete", allTables, ""},
 		{"usage, select, update", onSequences, ""},
 	},

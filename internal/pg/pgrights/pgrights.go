@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// requiredGrants lists the privileges that each role needs for its main work. Tables added after the first release are
+// requiredGrants lists the privileges that each role needs for its main work. Tables added after release 0.1 are
 // left out, so that an upgrade does not fail readiness checks.
 var requiredGrants = map[string][]string{
 	"relay": {"select meta", "update meta", "select outbox", "update outbox", "delete outbox", "select outbox_seq_seq",

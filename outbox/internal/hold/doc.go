@@ -29,6 +29,6 @@
 //   - The relay is killed, or NATS is wiped: every step is one transaction, and no state lies outside the rows.
 //   - Predecessors are looked up in one outbox, so an aggregate id in another outbox is not held.
 //   - The option is switched off: the scan releases all rows, and until then new rows are held behind them.
-//   - A relay of an older release names no predecessor, so the process returns its messages. That relay reads "held" as
-//     a postponed event, and the events wait in their rows for a newer relay.
+//   - A relay before 0.3 names no predecessor, so the process returns its messages. That relay reads "held" as
+//     a postponed event, and the events wait in their rows for a relay of 0.3 or newer.
 package hold

@@ -9,7 +9,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// setHeld is the SET clause that makes a row held. It also clears the error that a relay of an older release stores
+// setHeld is the SET clause that makes a row held. It also clears the error that a relay before 0.3 stores
 // when a handler's process returns the event as held.
 const setHeld = `status = 'pending', tracked_status = 'held', next_retry_at = null, updated_at = now(),
 	error_code = nullif(o.error_code, '` + wire.CodeHeld + `'),

@@ -315,7 +315,7 @@ func TestHoldSurvivesAPauseAndAMove(t *testing.T) {
 	e.expectAllInOrder()
 }
 
-// A relay of an older release names no predecessor.
+// A relay before 0.3 names no predecessor.
 func TestMessageWithoutAPredecessorIsReturned(t *testing.T) {
 	e := newEnv(t)
 	ids, stop := e.start(1)
@@ -366,7 +366,7 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	refused(run(e.subscription()), "jetmesh subs set ledger --ordered --hold-on-failure")
 	released := roster.Process{Instance: "old-1", SeenAt: time.Now(), Subscriptions: []roster.SubscriptionInfo{{Name: "ledger"}}}
 	e.must(kv.Open(e.mesh.JetStream(), e.mesh.Names.FloorsBucket()).Set(t.Context(), floors.Process.Key("old-1"), released))
-	refused(set("ledger"), "process old-1 runs subscription ledger with an older jetmesh")
+	refused(set("ledger"), "process old-1 runs subscription ledger with a jetmesh from before 0.3")
 }
 
 func TestOrderHoldsUnderRandomFailuresReplaysAndRestarts(t *testing.T) {

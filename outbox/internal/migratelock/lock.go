@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A Lock is the SQL expression of an advisory lock's key. Released programs take the same keys for their session, which
+// A Lock is the SQL expression of an advisory lock's key. Programs before 0.4 take the same keys for their session, which
 // excludes a transaction's lock too.
 type Lock string
 

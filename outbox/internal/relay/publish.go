@@ -340,7 +340,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 	p.s.stats.retried.Add(1)
 	if now := time.Now(); now.Sub(p.warnedAt) > 10*time.Second {
 		p.warnedAt = now
-		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be published, trying again")
+		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be sent to NATS, trying again")
 	}
 	p.scheduleRepeat(it, retry.Delay(it.tries, 50*time.Millisecond, 2*time.Second))
 	return nil

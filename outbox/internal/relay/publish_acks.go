@@ -129,7 +129,7 @@ func (a *ackTracker) parse(answer *nats.Msg) (*jetstream.PubAck, error) {
 	case err != nil || got.Error == nil && (got.PubAck == nil || got.Stream == ""):
 		return nil, jetstream.ErrInvalidJSAck
 	case got.Error != nil:
-		return nil, fmt.Errorf("publish: %w", got.Error)
+		return nil, fmt.Errorf("send to NATS: %w", got.Error)
 	}
 	return got.PubAck, nil
 }

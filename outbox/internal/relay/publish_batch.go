@@ -148,7 +148,7 @@ func (p *publisher) storedBatch(batch []outgoingMsg, lastSeq uint64) {
 // failedBatch repeats each message of a failed batch singly. The server rejects a whole batch for one duplicate, and a
 // batch whose ack was lost may be stored.
 func (p *publisher) failedBatch(batch []outgoingMsg, err error) {
-	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are published one by one")
+	p.s.log.Debug().Err(err).Int("events", len(batch)).Msg("a batch was not acked, its events are sent one by one")
 	p.s.stats.retried.Add(int64(len(batch)))
 	p.s.stats.publishErrors.Add(int64(len(batch)))
 	if batch[0].it.leadsBatch {

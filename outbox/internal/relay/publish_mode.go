@@ -138,7 +138,7 @@ func (p *publisher) updatePace(count func(now time.Time)) {
 	count(time.Now())
 	if pace.batches != before {
 		p.s.log.Debug().Bool("batches", pace.batches).Float64("single_per_s", pace.modes[0].rate).Float64("batch_per_s", pace.modes[1].rate).Dur("pause", pace.pause).
-			Msg("switching between batched and single publishes for the backlog")
+			Msg("switching between batches and single messages for the backlog")
 	}
 }
 

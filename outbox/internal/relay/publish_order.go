@@ -157,7 +157,7 @@ func (p *publisher) sendReady() {
 			p.registerSent(list, len(list) > 1)
 			p.mu.Unlock()
 			if err := p.writeAll(list, len(list) > 1); err != nil {
-				p.s.log.Debug().Err(err).Msg("publish failed")
+				p.s.log.Debug().Err(err).Msg("sending failed")
 			}
 		}
 	}

@@ -67,7 +67,7 @@ func (r *Relay) unpublishable(ctx context.Context, it *item, maxPayload int) (wh
 // decision, the failure record is written before the row.
 func (p *publisher) park(ctx context.Context, it *item, why error) error {
 	p.s.log.Error().Err(why).Str("event_id", it.event.ID).Str("consumer", it.event.Consumer).Str("type", it.event.Type).
-		Msg("event can never be published, parked as failed")
+		Msg("event can never be sent, parked as failed")
 	parked, err := p.s.host.Park(ctx, it.event.ID, why)
 	if err != nil {
 		return fmt.Errorf("park event %s: %w", it.event.ID, err)

@@ -89,7 +89,7 @@ func (s *publishSpans) end() {
 	s.count.Store(0)
 	s.mu.Unlock()
 	for _, span := range open {
-		spans.Exception{Message: "NATS did not acknowledge the publish"}.Record(span, "not_answered")
+		spans.Exception{Message: "NATS did not acknowledge the message"}.Record(span, "not_answered")
 		span.End()
 	}
 }

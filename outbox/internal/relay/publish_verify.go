@@ -25,7 +25,7 @@ func (p *publisher) verifyLoop() {
 		p.mu.Lock()
 		p.verifying--
 		if err != nil {
-			p.s.logFault(zerolog.DebugLevel, err).Str("event_id", it.event.ID).Msg("duplicate could not be verified, published again")
+			p.s.logFault(zerolog.DebugLevel, err).Str("event_id", it.event.ID).Msg("duplicate could not be verified, sent again")
 			it.tries++
 			p.scheduleRepeat(it, time.Second)
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // readSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
-// transaction. It skips settings that an older server lacks. It sets nothing behind a proxy, which may hand the session
+// transaction. It skips settings that an older Postgres lacks. It sets nothing behind a proxy, which may hand the session
 // to other clients; a proxy shows by a backend pid other than $1.
 const readSettings = `
 select set_config(name, value, false) from (values

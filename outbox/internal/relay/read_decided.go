@@ -107,7 +107,7 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 		batch.Queue(r.cfg.Schema.SQL(findDueRows), c.state, c.from, scanBatch, owned, tapped).QueryRow(func(row pgx.Row) error { return row.Scan(&c.last, &c.more, &c.due) })
 	}
 	if err := r.db.Send(ctx, batch); err != nil {
-		return nil, fmt.Errorf("look for rows to be published again: %w", err)
+		return nil, fmt.Errorf("look for rows to be sent again: %w", err)
 	}
 	took := time.Since(began)
 	for _, c := range steps {

@@ -53,7 +53,7 @@ const (
 	inboxRowExists = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
-	// Handlers of older releases do not name their inbox. Such a handler is assumed to use this inbox if it has notes
+	// Handlers before 0.3 do not name their inbox. Such a handler is assumed to use this inbox if it has notes
 	// here and its latest handled event has one too. Old notes alone prove nothing, because the handler may have moved
 	// to another database or to mesh.On.
 	missingRowsOfOlderHandlers = `, once as materialized (

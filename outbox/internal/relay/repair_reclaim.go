@@ -96,7 +96,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	var marked int64 // the next query is the only one that scans the whole backlog
 	const lastMarked = `select coalesce(max(seq) filter (where status = 'dispatching'), 0) from {{schema}}.outbox where seq >= $1`
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(lastMarked), r.low.Load()).Scan(&marked); err != nil {
-		return fmt.Errorf("look for published rows: %w", err)
+		return fmt.Errorf("look for sent rows: %w", err)
 	}
 	r.highestMarked.Store(marked)
 
@@ -119,7 +119,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	}
 	gone = append(gone, trimmed...)
 	if renewed {
-		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: republishing unsettled events")
+		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: sending unsettled events again")
 		if err := r.distrustCommands(ctx); err != nil {
 			return err
 		}
@@ -342,7 +342,7 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 		}
 	}
 	if len(list) > 0 {
-		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are published again")
+		r.log.Warn().Int("events", len(list)).Str("first", list[0].id).Msg("messages are lost; their events are sent again")
 		r.stats.republished.Add(int64(len(list)))
 		r.routes.rereadOrdered()
 		r.wake.signal()

@@ -19,7 +19,7 @@ import (
 // A promoted standby or a restored backup lacks the latest transactions, while NATS still has their outcomes. The relay
 // detects such a database by its WAL position. A success of an event delivered before the loss then proves nothing,
 // because the handler's effect may be lost too. So the relay delivers the event again as a new generation. A handler
-// made with outbox.Once skips the event if its effect survived. Failures and operators' decisions are in the failure
+// made with outbox.Handle skips the event if its effect survived. Failures and operators' decisions are in the failure
 // records, and the rows are updated from those.
 
 // A walPosition is a position in a database's write-ahead log.

@@ -131,7 +131,7 @@ select case when count(*) = $2::int then max(seq) + 1 else 0 end, (select count(
 func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, found int64, err error) {
 	defer func() {
 		if found > 0 {
-			s.log.Warn().Int64("events", found).Int64("from_seq", from).Msg("found stranded events behind the relay's position: publishing them")
+			s.log.Warn().Int64("events", found).Int64("from_seq", from).Msg("found stranded events behind the relay's position: sending them")
 		}
 	}()
 	for next = from; ; {

@@ -15,11 +15,11 @@ import (
 )
 
 // A handover gives a consumer's unowned events to its new owner. Each row becomes pending in its next generation. It is
-// then published to the owner alone, in seq order and as fast as the owner's credit allows; relays of older releases do
+// then published to the owner alone, in seq order and as fast as the owner's credit allows; relays before 0.3 do
 // this step too.
 //
-// The owner's durable also receives the original messages, if the stream still holds them. Current processes skip these
-// messages, but a process of an older release handles them, and its outcomes settle the rows. So a row is handed over
+// The owner's durable also receives the original messages, if the stream still holds them. Newer processes skip these
+// messages, but a process before 0.3 handles them, and its outcomes settle the rows. So a row is handed over
 // only when its original message can no longer produce an outcome.
 //
 // New events of an ordered owner wait until all its unowned rows are pending; see routes.heldLocked.

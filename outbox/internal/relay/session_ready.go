@@ -13,7 +13,7 @@ import (
 
 // After a failed disk write, NATS stores nothing more in that stream until it is restarted. It stays connected and
 // answers every request except publishes.
-var errNothingStored = errors.New("NATS stores no event: every publish fails. If its /healthz names a write error, free the disk, then restart NATS")
+var errNothingStored = errors.New("NATS stores no event: it refuses or ignores every message. If its /healthz names a write error, free the disk, then restart NATS")
 
 // Ready returns an error while every publish fails, or if a missing permission has just restarted the relay.
 func (r *Relay) Ready() error {

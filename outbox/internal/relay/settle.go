@@ -19,7 +19,7 @@ import (
 // An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success counts
 // whatever its attempt, since two runs of one event may count differently. A skipped or dispatched row ignores all outcomes, with
 // two exceptions. A dispatched row accepts a failure of a later generation, which comes from outbox.Operator.Refill. An
-// unowned row accepts any outcome, because an owner of an older release handles the message published for taps.
+// unowned row accepts any outcome, because an owner before 0.3 handles the message published for taps.
 //
 // A late failure of a lost message does not cancel the row's republish, nor replace the stream_seq of a marked
 // republish. A postponed event waits in its row only, and is published to its owner when due.

@@ -21,7 +21,7 @@ const maxUnackedOutcomes = 256
 type outcomeMsg struct {
 	msg   jetstream.Msg
 	batch wire.OutcomeBatch
-	inbox string // name of the handlers' inbox; empty for handlers of an older release
+	inbox string // name of the handlers' inbox; empty for handlers before 0.3
 }
 
 // An outcomeReader reads outcomes through one durable per source id of the outbox. The relay's NATS user may not create

@@ -72,7 +72,7 @@ const countUnnumbered = `
 select array[count(*), coalesce(extract(epoch from now() - min(created_at)), 0)]::float8[]
 from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
 
-// countUnnumbered runs on standbys too: the active relay may be of a release that knows no topics.
+// countUnnumbered runs on standbys too: the active relay may be from before 0.3 and know no topics.
 func (c *collector) countUnnumbered() []float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()

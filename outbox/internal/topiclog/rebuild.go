@@ -107,7 +107,7 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	return nil
 }
 
-// noticeResumes lets a rebuild go on whose subscription a released program has resumed, without a mark. A durable that is
+// noticeResumes lets a rebuild go on whose subscription a program before 0.4 has resumed, without a mark. A durable that is
 // younger than the rebuild has only lost its pause.
 func (l *Log) noticeResumes(ctx context.Context) error {
 	var waiting []subscribers.Subscriber

@@ -43,7 +43,7 @@ func (l *Log) report(ctx context.Context) error {
 	} else if l.Metrics.survey.Store(nil); !missing || s.report.Name == "" {
 		return err
 	}
-	// A mesh without topics gets no documents, because released programs list them among the subscriptions.
+	// A mesh without topics gets no documents, because programs before 0.3 list them among the subscriptions.
 	if unused && len(s.report.Types) == 0 {
 		r.stored = &s.report
 		return err

@@ -40,7 +40,7 @@ func TestFlowsAreShownAndRepaired(t *testing.T) {
 	b.press("Longest wait")
 	b.sees("2 flows of ship-order at payment.collect")
 	b.open("/flows/" + failing)
-	b.sees("is a dead letter")
+	b.sees("is exhausted")
 	b.sees("the bank is closed")
 	b.open("/flows/" + flagged)
 	b.sees("of which the flow has no record")

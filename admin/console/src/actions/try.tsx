@@ -151,7 +151,7 @@ function Steps({ event, generation, items, consumer, paused }: Progress & { cons
     <>
       <ol class="life">
         <Step shape="done" at="0 ms">Replayed</Step>
-        {message || over ? <Step shape="done" at={after(message?.at)}>Published</Step> : <Step shape="pending" at="">Waiting to be published</Step>}
+        {message || over ? <Step shape="done" at={after(message?.at)}>Sent to NATS</Step> : <Step shape="pending" at="">Waiting to be sent</Step>}
         {event.status === 'dispatched' && <Step shape="done" at={after(attempt?.at)} took={took}>{consumer} handled the event</Step>}
         {event.status === 'failed' && <Step shape="dead" at={after(attempt?.at)} took={took}>{consumer} failed<pre class="error-text">{event.errorMessage ?? event.errorCode}</pre></Step>}
         {event.status === 'dispatching' && event.lockedBy && <Step shape="running" at={after(event.lockedAt)}>{consumer} is handling the event</Step>}

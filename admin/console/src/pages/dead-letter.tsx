@@ -23,7 +23,7 @@ import { count } from '../words';
 
 type Letter = Schemas['DeadLetter'];
 
-/** One dead letter, whole: why it was given up, and what was in it. */
+/** One dead letter, whole: why its event is exhausted, and what was in it. */
 export function DeadLetterPage({ id }: { id: string }): JSX.Element {
   const seq = Number(id);
   const live = useLive(`dead letter ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters/{seq}', { params: { path: { seq } }, signal })), { every: 0 });

@@ -30,7 +30,7 @@ const columns: readonly Column<Letter>[] = [
   { head: 'Stored', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
 ];
 
-/** Copies of the events that a subscription has given up. */
+/** Copies of a subscription's exhausted events. */
 export function DeadLetters(): JSX.Element {
   const query = place.value.query;
   const cursor = query.get('cursor') ?? undefined;

@@ -52,7 +52,7 @@ function Waiting({ id }: { id: string | undefined }): JSX.Element {
     try {
       return await get(query);
     } catch (e) {
-      if (e instanceof Problem && e.status === 422) return get({ ...query, withoutFlows: undefined }); // the outbox's admin server may be older
+      if (e instanceof Problem && e.status === 422) return get({ ...query, withoutFlows: undefined }); // the outbox's admin server may be from before 0.4
       throw e;
     }
   });

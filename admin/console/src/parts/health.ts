@@ -17,7 +17,7 @@ const looks: Record<string, [Shape, number]> = {
 
 /** How the server's verdict on a subscription looks. No page has a rule of its own. */
 export function lookOf(h: Health | undefined): Look {
-  const state = h?.state ?? 'unknown'; // an older server sends none
+  const state = h?.state ?? 'unknown'; // a server before 0.4 sends none
   const word = state.replace('-', ' ');
   if (h?.level === 'attention') return { shape: 'dead', word, rank: state === 'failing' ? 3 : 4 };
   const [shape, rank] = looks[state] ?? ['failed', 2];

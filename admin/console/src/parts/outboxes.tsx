@@ -10,7 +10,7 @@ import { Bar, Failed } from './states';
 import '../style/outboxes.css';
 
 const reasons: Record<NonNullable<Asked['reason']>, string> = {
-  timeout: 'no answer within 2 s', outdated: 'its admin server is of an earlier release', no_admin: 'no admin server is running', refused: 'the request was refused', failed: 'the request failed',
+  timeout: 'no answer within 2 s', outdated: 'its admin server is from before 0.3', no_admin: 'no admin server is running', refused: 'the request was refused', failed: 'the request failed',
 };
 
 export function whyUnanswered(o: Asked): string {

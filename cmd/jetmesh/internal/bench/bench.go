@@ -40,7 +40,7 @@ Choose with --phases. The figures of other phases are 0 or absent.
   insert                       transactions of one event each
   write                        outbox.Write against a plain insert
   raw                          JetStream alone
-  relay, end_to_end            a backlog published; published, handled and settled
+  relay, end_to_end            a backlog sent; sent, handled and settled
   bare_relay, bare_end_to_end  the same by loops without guarantees
   latency, bare_latency        from commit to handler; the same without guarantees
   once, once_batch             outbox.Handle and HandleBatch, inserting a row for each event
@@ -112,8 +112,8 @@ func newBenchAlways(s *settings.Settings) *cobra.Command {
 	cmd := benchCommand(s, f, bench.RunAlways)
 	cmd.Use, cmd.Short = "always", "Measure the relay with a NATS server that flushes before it acks"
 	cmd.Long = `Measure the relay with a NATS server that flushes to disk before it acks (sync_interval: always), next to what a
-plain publisher reaches with atomic batches and with single messages, and to a bare loop from the table into atomic batches.`
-	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "backlog that the relay publishes")
+plain NATS client reaches with atomic batches and with single messages, and to a bare loop from the table into atomic batches.`
+	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "backlog that the relay sends")
 	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd
 }
@@ -133,9 +133,9 @@ func newBenchBare(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunBare)
 	cmd.Use, cmd.Short = "bare", "Measure the mesh next to bare loops without its guarantees"
-	cmd.Long = `Measure the mesh next to bare loops that do its work without its guarantees, in the same processes: one reads rows, publishes
+	cmd.Long = `Measure the mesh next to bare loops that do its work without its guarantees, in the same processes: one reads rows, sends
 them and updates each once; one acks each message and sends the ids back by the hundreds. The gap between a plain
-publisher and the loops is the cost of table, stream and handlers. The gap between the loops and the mesh is the cost of its guarantees.`
+NATS client and the loops is the cost of table, stream and handlers. The gap between the loops and the mesh is the cost of its guarantees.`
 	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "events of each phase")
 	f.checkCombination = func() error { return f.checkStream(f.events) }
 	return cmd

@@ -34,7 +34,7 @@ func newNATSServer() *cobra.Command {
 func newBareRelay() *cobra.Command {
 	return &cobra.Command{
 		Use:                "bare-relay",
-		Short:              "Publish an outbox by a bare loop",
+		Short:              "Send an outbox's events by a bare loop",
 		Hidden:             true,
 		DisableFlagParsing: true,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -23,7 +23,7 @@ has held if less than 2 s of events are waiting then.
 Choose with --phases:
 
   rows   written events and empty handlers
-  inbox  written events and Once handlers
+  inbox  written events and transactional handlers
   log    published events, one subscriber and empty handlers
 
 Each phase takes about four minutes, and 3 GB in the temporary folder at 5,000 events a second.`

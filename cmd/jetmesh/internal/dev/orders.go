@@ -53,7 +53,7 @@ func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string,
 		p50 = latency.Round(100 * time.Microsecond).String()
 	}
 	did := o.Stats()
-	return fmt.Sprintf("placed %d  published %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), err
+	return fmt.Sprintf("placed %d  sent %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), err
 }
 
 func (o *ordersExample) check(context.Context, io.Writer) error { return nil }

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// statusCounts are the status line's numbers: events published since the start, and the outbox's backlog.
+// statusCounts are the status line's numbers: events sent since the start, and the outbox's backlog.
 type statusCounts struct {
 	published       int64
 	pending, failed rowCount

@@ -31,7 +31,7 @@ records and dead letters are purged with their events.
 Relays refuse the new database until then. It also works after serve --adopt-copy. It needs the URLs of Postgres, as the
 schema's owner, and of NATS, as admin. It refuses while the original's relay runs. It is safe to repeat.
 
-SOURCE names further ids under which this outbox has published. jetmesh doctor shows them as outboxes.unread.`,
+SOURCE names further ids under which this outbox has sent events. jetmesh doctor shows them as outboxes.unread.`,
 		RunE: func(cmd *cobra.Command, further []string) error {
 			if done, err := adoptSagas(s, cmd, yes); done || err != nil {
 				return err

@@ -250,7 +250,7 @@ func newSubsRename(s *settings.Settings) *cobra.Command {
 		Long: `Rename a subscription, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
-listed under both. If handlers use Once, give the --database-url of their database, so that their inbox moves too.
+listed under both. If its handlers are transactional, give the --database-url of their database, so that their inbox moves too.
 
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -26,7 +26,7 @@ func newSubsMove(s *settings.Settings) *cobra.Command {
 		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
 
 Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
-for running handlers, and moves the position, the failure records and the outbox.Once notes.
+for running handlers, and moves the position, the failure records and the inbox notes.
 The new owner gets every unsettled event, and no other. After an error, run the same command again.
 
 A database is given as URL, URL#SCHEMA or #SCHEMA.`,
@@ -69,9 +69,9 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 		}}
 	flags := cmd.Flags()
 	flags.StringSliceVar(&mv.Consumers, "consumers", nil, "consumers to move, comma-separated (default: all)")
-	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's Once handlers (default: --database-url)")
-	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's Once handlers (default: that of FROM)")
-	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers do not use outbox.Once")
+	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's transactional handlers (default: --database-url)")
+	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's transactional handlers (default: that of FROM)")
+	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers are not transactional, and have no inbox")
 	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
 	settings.CommandLineOnly(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
@@ -86,7 +86,7 @@ func newSubsSet(s *settings.Settings) *cobra.Command {
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
 		Long: `Change the AckWait or the order of a subscription while it runs.
 
-Its processes finish their handlers and continue with the new setting. Processes with an older jetmesh
+Its processes finish their handlers and continue with the new setting. Processes with jetmesh 0.1
 must be stopped first. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
 without Ordered and then run the command. The same applies to HoldOnFailure, with which an exhausted
 event holds the later events of its aggregate until it is replayed with success or skipped.`,

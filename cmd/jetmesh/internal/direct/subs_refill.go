@@ -21,10 +21,10 @@ func newSubsRefill(s *settings.Settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner, dismiss bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Publish a consumer's events to one subscription again, from the outbox", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Publish a consumer's events to one subscription again, from the outbox.
+	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Send a consumer's events to one subscription again, from the outbox", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Send a consumer's events to one subscription again, from the outbox.
 
-The events are those that were written before --to and published at --from or later. Their rows do
+The events are those that were written before --to and sent at --from or later. Their rows do
 not change, and no other subscription gets them. Use it to fill a tap's gap (jetmesh subs show has
 the times), to give a new tap the past, or to give a tap the events that it passed over before it
 had their handler (jetmesh doctor prints the command). An ordered subscription gets them after
@@ -32,7 +32,7 @@ newer events: its handler can tell them apart by Delivery.Sequence.
 
 With --owner the consumer's owner gets the events that it has handled, as after a restored backup.
 
-A handler made with outbox.Once ignores those that its inbox knows. If it handled them wrongly,
+A transactional handler ignores those that its inbox knows. If it handled them wrongly,
 --forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			since, err := parseTime("--from", from, time.Time{})
@@ -51,7 +51,7 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 			}
 			if dismiss {
 				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
-					return settings.NewUsageError(errors.New("--dismiss publishes nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
+					return settings.NewUsageError(errors.New("--dismiss sends nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
 				}
 				return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 					var n int
@@ -104,29 +104,29 @@ A handler made with outbox.Once ignores those that its inbox knows. If it handle
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringVar(&consumer, "consumer", "", "consumer whose events are published again")
+	flags.StringVar(&consumer, "consumer", "", "consumer whose events are sent again")
 	flags.StringVar(&from, "from", "", "a time like 2026-01-31T08:00:00Z, or how long ago, like 30d")
 	flags.StringVar(&to, "to", "", "end of the range, in the same form (default now)")
 	flags.StringSliceVar(&opts.Types, "type", nil, "only events of these types")
 	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this aggregate type")
 	flags.StringVar(&opts.AggregateID, "aggregate-id", "", "only events of this aggregate")
 	flags.BoolVar(&owner, "owner", false, "refill even the consumer's owner: its handler runs again for each event")
-	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "handlers made with outbox.Once run again, too")
+	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "transactional handlers run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
-	flags.BoolVar(&dismiss, "dismiss", false, "publish nothing, and end doctor's advice to refill passed-over events")
+	flags.BoolVar(&dismiss, "dismiss", false, "send nothing, and end doctor's advice to refill passed-over events")
 	settings.CommandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	return cmd
 }
 
 func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
-	fmt.Fprintf(w, "%d events published to %s, %d were already there, %d no longer have a payload\n", done.Published, name, done.Duplicate, done.Missing)
+	fmt.Fprintf(w, "%d events sent to %s, %d were already there, %d no longer have a payload\n", done.Published, name, done.Duplicate, done.Missing)
 	switch {
 	case done.Forgotten > 0:
 		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
 	case opts.ForgetNotes && done.Published > 0:
 		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it with --inbox-url")
 	case done.Noted == 0 && done.Published > 0: // the handler's inbox may be in another database
-		fmt.Fprintln(w, "a handler made with outbox.Once skips events that it has handled: see --forget-notes and --inbox-url")
+		fmt.Fprintln(w, "a transactional handler skips events that it has handled: see --forget-notes and --inbox-url")
 	}
 }
 

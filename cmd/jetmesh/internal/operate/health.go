@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/above/subhealth"
 )
 
-// Health returns the cell for a verdict. A pipe gets one word. h is nil if the admin server is older.
+// Health returns the cell for a verdict. A pipe gets one word. h is nil if the admin server is from before 0.4.
 func Health(h *client.SubscriptionHealth) DualText {
 	if h == nil {
 		return DualText{}

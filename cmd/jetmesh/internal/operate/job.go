@@ -35,7 +35,7 @@ func JobState(job client.Job) string {
 	return string(job.State)
 }
 
-// FailedAgain returns how many records failed after the job replayed them. Older admin servers count only the records
+// FailedAgain returns how many records failed after the job replayed them. Admin servers before 0.3 count only the records
 // that are still failing.
 func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
 

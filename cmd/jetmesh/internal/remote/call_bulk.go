@@ -130,7 +130,7 @@ func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[clie
 	return c.printRefused(preview.Value.Refused)
 }
 
-// refusedCount returns how many records would be refused. Older admin servers send only the list, without a count.
+// refusedCount returns how many records would be refused. Admin servers of release 0.1 send only the list, without a count.
 func refusedCount(p client.BatchPreview) int { return max(p.RefusedCount, len(p.Refused)) }
 
 // reportEmptyBatch handles a preview with no eligible records. It returns an error if records matched but all would be

@@ -15,7 +15,7 @@ import (
 func (c *adminCall) outboxFlag() string { return c.cmd.Flag("outbox").Value.String() }
 
 // otherOutboxes returns the outboxes that a command would leave out, unless the user has chosen with --outbox or asks
-// for JSON. An admin server of an earlier release lists none.
+// for JSON. An admin server before 0.3 lists none.
 func (c *adminCall) otherOutboxes() []client.OutboxInfo {
 	if c.json || c.outboxFlag() != "" {
 		return nil

@@ -44,7 +44,7 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
 		q.AggregateType = aggregateTypes.all
-		if sort != "created" { // omit the default sort order: older servers do not know the parameter
+		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
 		if file.isSet() {

@@ -118,7 +118,7 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 	for _, t := range o.CauseTotals {
 		total[t.Kind], urgent[t.Kind] = t.NeedsPerson+t.Ongoing, t.NeedsPerson
 	}
-	if len(o.CauseTotals) == 0 { // older servers send no totals
+	if len(o.CauseTotals) == 0 { // servers before 0.3 send no totals
 		count(o.Causes, 1)
 	}
 	count(shown, -1)

@@ -30,8 +30,9 @@ func newRelays(s *settings.Settings) *cobra.Command {
 
 // showRelays prints a row for each outbox. A pipe keeps the outbox's id in the first column, and gets its name last.
 func (c *adminCall) showRelays(t *operate.Table, list *client.RelayList) {
-	header := []string{"OUTBOX", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT", "NAME"}
-	piped := []string{"OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", "OLDEST UNPUBLISHED", "OLDEST UNSETTLED", "NAME"}
+	unsent := t.Text(operate.DualText{Terminal: "OLDEST UNSENT", Piped: "OLDEST UNPUBLISHED"})
+	header := []string{"OUTBOX", "STATE", "PENDING", unsent, "OLDEST UNSETTLED", "RELAY", "EPOCH", "LEASE LEFT", "NAME"}
+	piped := []string{"OUTBOX", "RELAY", "EPOCH", "LEASE LEFT", "STATE", "PENDING", unsent, "OLDEST UNSETTLED", "NAME"}
 	columns := len(header)
 	if len(list.Asked) == 0 || c.terminal() {
 		columns--

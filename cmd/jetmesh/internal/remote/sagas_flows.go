@@ -87,7 +87,7 @@ func flowCondition(state, problem string, overdue bool) string {
 	return state
 }
 
-// hintAtFlows tells a person who lists sagas that there are flows too. An older server has none.
+// hintAtFlows tells a person who lists sagas that there are flows too. A server before 0.3 has none.
 func (c *adminCall) hintAtFlows() {
 	if c.json || !c.terminal() {
 		return
@@ -136,7 +136,11 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	for i, s := range d.Steps {
 		t.Field("step", fmt.Sprintf("%d, %s, %s", i+1, s.Name, s.Status))
 		if q := s.Request; q != nil {
-			t.Field("request", strings.TrimSuffix(q.EventId+", "+strings.ReplaceAll(q.State, "_", " ")+": "+q.Error, ": "))
+			state := strings.ReplaceAll(q.State, "_", " ")
+			if q.State == "dead_letter" {
+				state = t.Text(operate.DualText{Terminal: "exhausted", Piped: state})
+			}
+			t.Field("request", strings.TrimSuffix(q.EventId+", "+state+": "+q.Error, ": "))
 			t.Field("advice", q.Advice)
 		}
 	}

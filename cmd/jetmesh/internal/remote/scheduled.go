@@ -49,7 +49,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				f.Limit, f.Cursor = p.limit, p.cursor
 				page, err := c.ListScheduledEvents(ctx, f)
-				if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 422 && f.WithoutFlows { // the admin server may be older
+				if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 422 && f.WithoutFlows { // the admin server may be from before 0.4
 					f.WithoutFlows = false
 					return c.ListScheduledEvents(ctx, f)
 				}

@@ -98,7 +98,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	}
 	t.Field("created", e.CreatedAt)
 	t.Field("updated", e.UpdatedAt)
-	t.Field("published", e.PublishedAt)
+	t.Field(t.Text(operate.DualText{Terminal: "sent", Piped: "published"}), e.PublishedAt)
 	t.Field("settled", e.SettledAt)
 	showWithheld(t, e.Withheld)
 	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)

@@ -118,7 +118,7 @@ func listHealth(c *adminCall) error {
 	}
 	var rows []HealthRow
 	for _, sub := range answer.Value.Items {
-		unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is older
+		unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is from before 0.4
 		rows = append(rows, HealthRow{sub.Name, string(sub.Kind), *cmp.Or(sub.Health, unknown)})
 	}
 	return PrintHealth(c.out, rows, c.endpoints.Label, c.json)
@@ -162,7 +162,7 @@ func showSubscription(c *adminCall, args []string) error {
 		}
 		for i, key := range sub.BlockedKeys {
 			state := "blocked"
-			if i < len(sub.BlockedAggregates) { // an older server sends only the keys
+			if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys
 				key = BlockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
 				if sub.BlockedAggregates[i].Held {
 					state = "held"

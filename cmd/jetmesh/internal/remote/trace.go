@@ -15,7 +15,7 @@ import (
 
 func newTrace(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "trace ID", Short: "Show the tree and the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Show the timeline of an id: writes, publishes, attempts, outcomes, webhook deliveries,
+		Long: `Show the timeline of an id: writes, messages, attempts, outcomes, webhook deliveries,
 notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
 way share a line. Planned retries come last.
 

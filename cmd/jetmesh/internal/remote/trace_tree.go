@@ -42,7 +42,7 @@ func (c *adminCall) fetchTree(id string) func(show bool) {
 	}(c.ctx)
 	return func(show bool) {
 		err := <-done
-		// An admin server of an earlier release has no trees, and a saga without events has none either.
+		// An admin server before 0.3 has no trees, and a saga without events has none either.
 		if e, ok := errors.AsType[*client.Error](err); !show || ok && e.Status == 404 {
 			return
 		}

@@ -175,8 +175,8 @@ func newWebhooksCreate(s *settings.Settings) *cobra.Command {
 	var consumers []string
 	var owner, tenant string
 	var ordered bool
-	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events published from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
-		Long: `Create an endpoint for events published from now on.
+	cmd := &cobra.Command{Use: "create --name N --url URL", Short: "Create an endpoint for events that reach NATS from now on", Args: settings.CheckArgs(noArgsBesideHeaders),
+		Long: `Create an endpoint for events that reach NATS from now on.
 
 Requests are signed: give the receiver the secret that is printed. It is shown only once.
 

@@ -44,7 +44,7 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 				if q.Limit, q.Cursor = p.limit, p.cursor; filtered || q.EndpointId == "" {
 					return c.SearchWebhookDeliveries(ctx, q)
 				}
-				// Without filters, use the older operation, which every admin server has.
+				// Without filters, use the operation that admin servers of release 0.1 have too.
 				return c.ListWebhookDeliveries(ctx, q.EndpointId, client.ListWebhookDeliveriesParams{Limit: p.limit, Cursor: p.cursor})
 			},
 			row: func(a client.WebhookAttempt) []any {

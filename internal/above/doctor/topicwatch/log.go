@@ -119,8 +119,8 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Reason, p.Advice = RelayFailing, "see that relay's log, which names the failing step"
 		p.Text += fmt.Sprintf(": the active relay %s does not move them into the log", lease.Holder)
 	default:
-		p.Reason, p.Advice = OldRelay, "upgrade that relay, or stop it so that a newer standby takes over; no event is lost"
-		p.Text += fmt.Sprintf(": the active relay %s is of an older release, which knows no topics", lease.Holder)
+		p.Reason, p.Advice = OldRelay, "upgrade that relay, or stop it so that a standby of 0.3 or newer takes over; no event is lost"
+		p.Text += fmt.Sprintf(": the active relay %s is from before 0.3 and knows no topics", lease.Holder)
 		if m == nil {
 			p.Text += ", or it cannot reach NATS"
 		}

@@ -230,7 +230,7 @@ func (s subscriber) unsubscribed() Problem {
 	var types []string
 	for eventType, t := range s.Topics {
 		handles := func(info roster.SubscriptionInfo) bool {
-			if info.Routes == nil { // older releases list only the types
+			if info.Routes == nil { // without routes, only the types are known
 				return slices.Contains(info.Types, eventType)
 			}
 			return slices.Contains(info.Routes[s.Consumer], eventType)
@@ -270,9 +270,9 @@ func (s subscriber) rebuilding() Problem {
 	case len(behind) > 0:
 		return Problem{
 			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
-			Advice: "run a relay of this release there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
+			Advice: "run a relay of 0.4 or newer there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
 		}
-	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // a released command sets no mark
+	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // the command of release 0.3 sets no mark
 		return Problem{
 			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and waits for a resume", s.Run),
 			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", cmp.Or(s.owner.Subscription, s.Consumer)),

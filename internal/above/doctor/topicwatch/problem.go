@@ -9,7 +9,7 @@ import (
 // The reasons of a [Problem]. Doctor reports them as the fact "reason", and the overview as the errorCode of a cause.
 const (
 	NoRelay      = "topic_no_relay"      // no relay is active
-	OldRelay     = "topic_old_relay"     // the active relay is of a release without topics
+	OldRelay     = "topic_old_relay"     // the active relay is from before 0.3 and knows no topics
 	NoGrant      = "topic_no_grant"      // the relay's user may not change the log
 	RelayFailing = "topic_relay_failing" // the active relay supports topics, but does not process their events
 

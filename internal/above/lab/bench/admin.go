@@ -26,7 +26,7 @@ type Admin struct {
 	ReplayWorking  float64 `json:"replay_working_per_s" about:"failed events replayed while a relay and handlers run"`
 	Handled        float64 `json:"replay_handled_per_s" about:"replayed events, from the request until all are dispatched"`
 	RSS            float64 `json:"admin_rss_mb" about:"MiB, largest resident size of the admin API's process"`
-	EndToEnd       float64 `json:"end_to_end_per_s" about:"events of a backlog published, handled and settled, without an admin API, the median of the rounds"`
+	EndToEnd       float64 `json:"end_to_end_per_s" about:"events of a backlog sent, handled and settled, without an admin API, the median of the rounds"`
 	EndToEndAdmin  float64 `json:"end_to_end_admin_per_s" about:"end_to_end_per_s with an idle admin API"`
 	Cost           float64 `json:"cost_percent" about:"of end_to_end_per_s, beside an admin API: the median over the rounds"`
 	CostSpread     float64 `json:"cost_spread_percent" about:"half of the rounds lie within about so much of cost_percent"`

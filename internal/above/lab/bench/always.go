@@ -9,8 +9,8 @@ type Always struct {
 	Ratio     float64 `json:"always_ratio" about:"relay_per_s over raw_batch_per_s"`
 	RawBatch  float64 `json:"raw_batch_per_s" about:"messages published and acked in atomic batches, by a plain publisher"`
 	RawSingle float64 `json:"raw_publish_per_s" about:"messages published and acked one by one, by a plain asynchronous publisher"`
-	Relay     float64 `json:"relay_per_s" about:"events of a backlog published by the relay"`
-	BareRelay float64 `json:"bare_relay_per_s" about:"events of a backlog published in atomic batches and marked by a bare loop"`
+	Relay     float64 `json:"relay_per_s" about:"events of a backlog sent by the relay"`
+	BareRelay float64 `json:"bare_relay_per_s" about:"events of a backlog sent in atomic batches and marked by a bare loop"`
 	BareRatio float64 `json:"bare_always_ratio" about:"bare_relay_per_s over raw_batch_per_s"`
 	OfBare    float64 `json:"relay_of_bare" about:"relay_per_s over bare_relay_per_s"`
 	MaxRSS    float64 `json:"max_rss_mb" about:"MiB, largest resident size of the relay's process"`

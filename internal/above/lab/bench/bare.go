@@ -15,10 +15,10 @@ type Bare struct {
 	EndToEndOfBare    float64 `json:"end_to_end_of_bare" about:"end_to_end_per_s over bare_end_to_end_per_s"`
 	RelayOfBare       float64 `json:"relay_of_bare" about:"relay_per_s over bare_relay_per_s"`
 	RawPublish        float64 `json:"raw_publish_per_s" about:"messages published and acked, by a plain asynchronous publisher"`
-	BareRelay         float64 `json:"bare_relay_per_s" about:"events of a backlog published and marked by a bare loop"`
-	Relay             float64 `json:"relay_per_s" about:"events of a backlog published by the relay"`
-	BareEndToEnd      float64 `json:"bare_end_to_end_per_s" about:"events of a backlog published, handled and settled by bare loops"`
-	EndToEnd          float64 `json:"end_to_end_per_s" about:"events of a backlog published, handled and settled by the mesh"`
+	BareRelay         float64 `json:"bare_relay_per_s" about:"events of a backlog sent and marked by a bare loop"`
+	Relay             float64 `json:"relay_per_s" about:"events of a backlog sent by the relay"`
+	BareEndToEnd      float64 `json:"bare_end_to_end_per_s" about:"events of a backlog sent, handled and settled by bare loops"`
+	EndToEnd          float64 `json:"end_to_end_per_s" about:"events of a backlog sent, handled and settled by the mesh"`
 	Events            int     `json:"events" about:"in each phase"`
 	Concurrency       int     `json:"handler_concurrency" about:"handlers of the mesh at once, and messages fetched ahead"`
 	CPUComparison

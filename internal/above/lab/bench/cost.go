@@ -21,7 +21,7 @@ type Cost struct {
 // CPUComparison compares the mesh's CPU time with that of the bare loops. A figure is absent unless both of its phases
 // have run, on Linux.
 type CPUComparison struct {
-	RelayCPU            float64 `json:"relay_total_cpu_us,omitempty" about:"µs of Postgres, NATS and the relay to publish and mark an event"`
+	RelayCPU            float64 `json:"relay_total_cpu_us,omitempty" about:"µs of Postgres, NATS and the relay to send and mark an event"`
 	BareRelayCPU        float64 `json:"bare_relay_total_cpu_us,omitempty" about:"the same with a loop without guarantees"`
 	RelayOfBareByCPU    float64 `json:"relay_of_bare_by_cpu,omitempty" about:"bare_relay_total_cpu_us over relay_total_cpu_us"`
 	EndToEndOfBareByCPU float64 `json:"end_to_end_of_bare_by_cpu,omitempty" about:"total_cpu_us of bare_end_to_end over that of end_to_end"`

@@ -29,7 +29,7 @@
 //	                   Median of 15 pairs of turns. No relay runs.
 //	once_per_s         a backlog of at most 20,000 events, with default settings: from the
 //	ordered_per_s      first handler to the last, or for Duration if that is shorter. Each
-//	                   Once handler inserts one row.
+//	                   transactional handler inserts one row.
 //	once_batch_per_s   as end_to_end_per_s, with OnceBatch handlers in their default settings.
 //	                   They insert the same row for each event, with one statement a batch.
 //	start_s            from connecting to NATS until 20 new subscriptions all pull messages.

@@ -20,7 +20,7 @@ import (
 // Flows holds the results and conditions of RunFlows. Scripts read the JSON keys.
 type Flows struct {
 	Rate    float64 `json:"flows_per_s" about:"flows of three steps, from the backlog to done"`
-	Once    float64 `json:"once_per_s" about:"events handled by empty Once handlers"`
+	Once    float64 `json:"once_per_s" about:"events handled by empty transactional handlers"`
 	Ratio   float64 `json:"flows_ratio" about:"a flow's six handlers a second, over once_per_s"`
 	Beside  float64 `json:"beside_waiting_per_s,omitempty" about:"flows_per_s beside the waiting flows"`
 	Flows   int     `json:"flows" about:"in each backlog"`
@@ -42,7 +42,7 @@ type IdleCost struct {
 
 const flowSteps = 3
 
-// RunFlows compares flows with Once handlers, and measures what waiting flows cost. It needs Events (the flows of a
+// RunFlows compares flows with transactional handlers, and measures what waiting flows cost. It needs Events (the flows of a
 // backlog), Waiting and Duration.
 func RunFlows(ctx context.Context, cfg Config) (Flows, error) {
 	r := Flows{Flows: cfg.Events, Seconds: cfg.Duration.Seconds()}

@@ -5,10 +5,10 @@ import "context"
 // Memory holds the results and conditions of RunMemory. Scripts read the JSON keys.
 type Memory struct {
 	Ratio     float64 `json:"rss_ratio" about:"large_rss_mb over small_rss_mb"`
-	SmallRSS  float64 `json:"small_rss_mb" about:"MiB, largest resident size of a relay that publishes the small backlog"`
+	SmallRSS  float64 `json:"small_rss_mb" about:"MiB, largest resident size of a relay that sends the small backlog"`
 	LargeRSS  float64 `json:"large_rss_mb" about:"MiB, largest resident size with the large backlog"`
-	SmallRate float64 `json:"small_relay_per_s" about:"events of the small backlog published by the relay"`
-	LargeRate float64 `json:"large_relay_per_s" about:"events of the large backlog published by the relay"`
+	SmallRate float64 `json:"small_relay_per_s" about:"events of the small backlog sent by the relay"`
+	LargeRate float64 `json:"large_relay_per_s" about:"events of the large backlog sent by the relay"`
 	Small     int     `json:"small_events" about:"rows of the small backlog"`
 	Large     int     `json:"large_events" about:"rows of the large one"`
 	Conditions

@@ -19,8 +19,8 @@ type Result struct {
 	RawPublish     float64 `json:"raw_publish_per_s" about:"messages published and acked, by a plain asynchronous publisher"`
 	RawConsume     float64 `json:"raw_consume_per_s" about:"messages consumed and acked, by a plain consumer"`
 	Insert         float64 `json:"insert_per_s" about:"transactions that write one event each"`
-	Relay          float64 `json:"relay_per_s" about:"events of a backlog published by the relay"`
-	EndToEnd       float64 `json:"end_to_end_per_s" about:"events of a backlog published, handled and settled"`
+	Relay          float64 `json:"relay_per_s" about:"events of a backlog sent by the relay"`
+	EndToEnd       float64 `json:"end_to_end_per_s" about:"events of a backlog sent, handled and settled"`
 	RelayRatio     float64 `json:"relay_ratio" about:"relay_per_s over raw_publish_per_s"`
 	EndToEndRatio  float64 `json:"end_to_end_ratio" about:"end_to_end_per_s over raw_publish_per_s"`
 	LatencyP50     float64 `json:"latency_p50_ms" about:"from commit to handler, median"`
@@ -37,8 +37,8 @@ type Result struct {
 	Write          float64 `json:"write_per_s,omitempty" about:"transactions with a business row and outbox.Write"`
 	PlainInsert    float64 `json:"plain_insert_per_s,omitempty" about:"the same with a plain insert into the outbox"`
 	WriteCost      float64 `json:"write_cost_ratio,omitempty" about:"time with Write over time with a plain insert"`
-	Once           float64 `json:"once_per_s,omitempty" about:"events handled by Once, which inserts a row for each"`
-	OnceBatch      float64 `json:"once_batch_per_s,omitempty" about:"end_to_end_per_s with OnceBatch, which inserts the same rows"`
+	Once           float64 `json:"once_per_s,omitempty" about:"events handled by a transactional handler, which inserts a row for each"`
+	OnceBatch      float64 `json:"once_batch_per_s,omitempty" about:"end_to_end_per_s with outbox.HandleBatch, which inserts the same rows"`
 	BatchOfOnce    float64 `json:"once_batch_of_once,omitempty" about:"once_batch_per_s over once_per_s"`
 	BatchOfEmpty   float64 `json:"once_batch_of_end_to_end,omitempty" about:"once_batch_per_s over end_to_end_per_s"`
 	Ordered        float64 `json:"ordered_per_s,omitempty" about:"events of one ordered aggregate handled"`

@@ -22,7 +22,7 @@ type Steady struct {
 	Decay        float64 `json:"decay" about:"last_per_s over first_per_s"`
 	P99Ratio     float64 `json:"p99_ratio" about:"last_p99_ms over first_p99_ms"`
 	Rate         int     `json:"rate" about:"events per second, written by a schedule"`
-	FullLoad     float64 `json:"full_load_per_s" about:"events written, published, handled and settled at once, measured before; 0: not asked for"`
+	FullLoad     float64 `json:"full_load_per_s" about:"events written, sent, handled and settled at once, measured before; 0: not asked for"`
 	FirstPerS    float64 `json:"first_per_s" about:"events settled in the first part"`
 	LastPerS     float64 `json:"last_per_s" about:"events settled in the last part"`
 	FirstP50     float64 `json:"first_p50_ms" about:"from commit to handler, median of the first part"`

@@ -20,7 +20,7 @@ const (
 	startupSubscriptions = 20
 )
 
-// once measures Once handlers that insert one row.
+// once measures transactional handlers that insert one row.
 func (b *bench) once(ctx context.Context, p *phase) error {
 	if err := b.createEffects(ctx); err != nil {
 		return err
@@ -32,7 +32,7 @@ func (b *bench) once(ctx context.Context, p *phase) error {
 	})
 }
 
-// emptyOnce measures Once handlers that only record each event in the inbox.
+// emptyOnce measures transactional handlers that only record each event in the inbox.
 func (b *bench) emptyOnce(ctx context.Context, p *phase) error {
 	return b.onceWith(ctx, p, func(context.Context, pgx.Tx, string) error { return nil })
 }
@@ -87,7 +87,7 @@ func (b *bench) onceBatch(ctx context.Context, p *phase) error {
 	return nil
 }
 
-// createEffects creates the table that Once handlers insert into. It goes with the schema at the next phase.
+// createEffects creates the table that transactional handlers insert into. It goes with the schema at the next phase.
 func (b *bench) createEffects(ctx context.Context) error {
 	_, err := b.pool.Exec(ctx, `create table `+b.table("effect")+` (id bigint generated always as identity primary key, order_id text not null)`)
 	if err != nil {

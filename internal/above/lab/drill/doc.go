@@ -13,9 +13,9 @@
 // consumer's events fail until a bulk job replays them, and each admin server runs such jobs throughout. Subscriptions
 // are paused now and then.
 //
-// Both databases also publish events of two types. Subscribers with ordered Once handlers join at seeded times, and in
+// Both databases also publish events of two types. Subscribers with ordered transactional handlers join at seeded times, and in
 // the middle of failovers and wipes. Each writes its effects to a ledger. See subscribers.go and ledger.go.
-// In two of the three handler processes, the Once handlers and these subscribers take batches.
+// In two of the three handler processes, the transactional handlers and these subscribers take batches.
 //
 // Both databases start flows of three requests and an awaited event. The participants are in both databases, and one
 // is a function in SQL. Some refuse, stay silent, or let the undo overtake the request. See flows.go. One admin server

@@ -20,7 +20,7 @@ import (
 type Evidence struct {
 	Orders  []Order          // events that the business committed
 	Rows    []Row            // rows of both outboxes, without commands, copies of published events and events of flows
-	Effects map[string]int   // number of effects of Once handlers, by event id
+	Effects map[string]int   // number of effects of transactional handlers, by event id
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
 	Wipes   []span           // when the stream store was lost
 

@@ -34,7 +34,7 @@ func (f Finding) String() string {
 //	handled    Every committed event that can succeed was handled successfully at least once. Every other event was
 //	           tried as often as its row says, and never succeeded.
 //	phantom    No uncommitted event was handled.
-//	once       A Once handler's event has exactly one effect if it can succeed. Otherwise it has none, although each
+//	once       A transactional handler's event has exactly one effect if it can succeed. Otherwise it has none, although each
 //	           attempt wrote an effect before it failed.
 //	order      Within an ordered aggregate, no handler began before the previous event was handled successfully.
 //	status     Every row has the final status of the event's fate, and no further attempt is planned.
@@ -72,11 +72,11 @@ func (f Finding) String() string {
 //
 // The count rule has exactly three exceptions:
 //
-//   - A database failure also fails a Once handler's attempt. The count is then between the fate's count and
+//   - A database failure also fails a transactional handler's attempt. The count is then between the fate's count and
 //     maxRetries. The delivery log may hold more, because an attempt that ran twice counts as successful if either run
 //     succeeded.
 //   - The stream store was wiped while the event was in flight. An attempt whose outcome had not reached the row is
-//     repeated under its old number. So the count is unchanged, but the delivery log may miss attempts. A Once handler
+//     repeated under its old number. So the count is unchanged, but the delivery log may miss attempts. A transactional handler
 //     that had succeeded need not fail again, so its count may be lower.
 //   - A failover lost the event's outcomes. The event is retried from the start, so earlier failures count twice.
 func Judge(e Evidence) []Finding {
@@ -234,7 +234,7 @@ func (o *oracle) skippedForTruncatedRow(order Order, row Row) bool {
 	})
 }
 
-// alreadyInInbox reports whether a Once handler had handled the event's key before a truncate.
+// alreadyInInbox reports whether a transactional handler had handled the event's key before a truncate.
 func (o *oracle) alreadyInInbox(order Order) bool {
 	return order.Consumer == workload.Once && slices.ContainsFunc(o.byKey[order.Key], func(before Order) bool {
 		return before.Round < order.Round && o.e.Effects[before.EventID] > 0

@@ -193,10 +193,10 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 		}, "handled permanent"},
 		{"success in a later attempt than it takes", func(s *story) { s.note(fine, workload.Succeeded, 2) }, "handled fine"},
 		{"success of what cannot succeed", func(s *story) { s.note(never, workload.Succeeded, 1) }, "handled never"},
-		{"a Once handler's database was away", func(s *story) { s.row(once).RetryCount++; s.row(once).Attempts++ }, ""},
-		{"a Once handler never got to its database", func(s *story) { s.forget(onceNever, workload.Begin, workload.Failed) }, ""},
-		{"of two runs of a Once handler's attempt one failed", func(s *story) { s.row(once).Attempts++ }, ""},
-		{"a Once handler's failure is missing in the log", func(s *story) { s.row(once).Attempts-- }, "count once"},
+		{"a transactional handler's database was away", func(s *story) { s.row(once).RetryCount++; s.row(once).Attempts++ }, ""},
+		{"a transactional handler never got to its database", func(s *story) { s.forget(onceNever, workload.Begin, workload.Failed) }, ""},
+		{"of two runs of a transactional handler's attempt one failed", func(s *story) { s.row(once).Attempts++ }, ""},
+		{"a transactional handler's failure is missing in the log", func(s *story) { s.row(once).Attempts-- }, "count once"},
 		{"the delivery log misses attempts after a wipe", func(s *story) { s.wipe(); s.row(fails).Attempts = 0 }, ""},
 		{"the delivery log has too many attempts after a wipe", func(s *story) { s.wipe(); s.row(fails).Attempts++ }, "count fails"},
 		{"the delivery log misses an attempt of after a wipe", func(s *story) {
@@ -213,7 +213,7 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 		{"one failure too many is counted after a wipe", func(s *story) { s.wipe(); s.row(never).RetryCount++ }, "count never"},
 		{"never handled after a wipe", func(s *story) { s.wipe(); s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff) }, "handled fine"},
 		{"two effects after a wipe", func(s *story) { s.wipe(); s.Effects[s.fated[once]] = 2 }, "once once"},
-		{"a Once handler that had succeeded did not fail again after a wipe", func(s *story) { s.wipe(); s.row(once).RetryCount, s.row(once).Attempts = 0, 0 }, ""},
+		{"a transactional handler that had succeeded did not fail again after a wipe", func(s *story) { s.wipe(); s.row(once).RetryCount, s.row(once).Attempts = 0, 0 }, ""},
 		{"its key was free again, and it is handled", func(s *story) { s.again(fine, workload.Plain); s.note("again", workload.Succeeded, 1) }, ""},
 		{"its key was free again, and it is not handled", func(s *story) { s.again(fine, workload.Plain) }, "handled again"},
 		{"its key was free again, and it is taken for a duplicate", func(s *story) {
@@ -225,10 +225,10 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 			row.Status, row.DuplicateOf = "skipped", s.fated[fails]
 		}, "handled again,status again"},
 		{"it is skipped and its key was not written before", func(s *story) { s.row(fine).Status = "skipped" }, "status fine"},
-		{"a Once handler did the action before a truncate", func(s *story) { s.again(once, workload.Once) }, ""},
-		{"a Once handler did the action before a truncate, and again", func(s *story) { s.again(once, workload.Once); s.Effects[s.fated["again"]] = 1 }, "once again"},
-		{"a Once handler did the action before a truncate, and it is stuck", func(s *story) { s.again(once, workload.Once).Status = "pending" }, "status again"},
-		{"a Once handler failed before a truncate, and does it now", func(s *story) {
+		{"a transactional handler did the action before a truncate", func(s *story) { s.again(once, workload.Once) }, ""},
+		{"a transactional handler did the action before a truncate, and again", func(s *story) { s.again(once, workload.Once); s.Effects[s.fated["again"]] = 1 }, "once again"},
+		{"a transactional handler did the action before a truncate, and it is stuck", func(s *story) { s.again(once, workload.Once).Status = "pending" }, "status again"},
+		{"a transactional handler failed before a truncate, and does it now", func(s *story) {
 			s.again(onceNever, workload.Once)
 			s.note("again", workload.Succeeded, 1)
 			s.Effects[s.fated["again"]] = 1
@@ -265,7 +265,7 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 			s.Commands = nil
 			s.forget(undo, workload.Enqueued, workload.Executing, workload.Executed)
 		}, "command "},
-		{"a Once handler's failure is missing", func(s *story) { s.row(once).RetryCount--; s.row(once).Attempts-- }, "count once"},
+		{"a transactional handler's failure is missing", func(s *story) { s.row(once).RetryCount--; s.row(once).Attempts-- }, "count once"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			s := newStory(t)

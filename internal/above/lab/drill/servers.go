@@ -134,7 +134,7 @@ func (s *servers) awaitCaughtUp(ctx context.Context) error {
 
 // The databases. Each has an outbox.
 const (
-	eventsDB   = "postgres"              // also has the inbox and the effects of Once handlers; the only one that is truncated
+	eventsDB   = "postgres"              // also has the inbox and the effects of transactional handlers; the only one that is truncated
 	secondDB   = workload.SecondDatabase // writes to the same consumers, and to workload.Late
 	platformDB = "platform"
 )

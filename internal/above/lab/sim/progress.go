@@ -55,7 +55,7 @@ func (w *world) waitsItself(f *facts, r *reader, e *event) string {
 	case r.stopped != "":
 		return "is " + r.stopped
 	case f.isDead(r, e):
-		return "is a dead letter"
+		return "is exhausted"
 	case (e.Script == "postpone" && !w.mended.Load() || e.Script == "tomorrow" && w.waitsForTomorrow(r) && !f.hasNoOpenRow(r, e)) && len(f.runsOf(r.name, e.Mark)) > 0:
 		return "is postponed"
 	}

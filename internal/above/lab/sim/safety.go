@@ -81,7 +81,7 @@ func checkAttempts(w *world, f *facts) {
 		if letter.ErrorCode == "crash_loop" && w.kills.Load() < 2 { // it takes five starts without an outcome
 			w.fail("crash", r.name, "%s is a crash loop after %d runs, and %d kills", e.Mark, len(runs), w.kills.Load())
 		} else if len(runs)+w.timesMarked(e.Mark) < maxAttempts && !w.sawHang(f, r, e.Mark) {
-			w.fail("attempts", r.name, "%s is a dead letter after %d of %d runs: %s: %.200s", e.Mark, len(runs), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
+			w.fail("attempts", r.name, "%s is exhausted after %d of %d runs: %s: %.200s", e.Mark, len(runs), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
 		}
 	}
 }

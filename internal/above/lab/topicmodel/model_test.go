@@ -256,7 +256,7 @@ func (d design) insertCopy(s *state, e int) {
 	}
 }
 
-// handle is an ordered Once handler, and the outcome that settles its row.
+// handle is an ordered transactional handler, and the outcome that settles its row.
 func (s *state) handle() {
 	if s.db.copies == 0 {
 		return

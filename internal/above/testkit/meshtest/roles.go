@@ -26,7 +26,7 @@ type Roles struct {
 	denied []string
 }
 
-// firstRelease is the nats.conf of the first release (commit e6ed3ef). Do not update it.
+// firstRelease is the nats.conf of release 0.1 (commit e6ed3ef). Do not update it.
 //
 //go:embed testdata/first-release-nats.conf
 var firstRelease []byte
@@ -37,7 +37,7 @@ func StartRoles(tb testing.TB) *Roles {
 	return startRoles(tb, jetmesh.NATSConf)
 }
 
-// StartFirstReleaseRoles is like StartRoles, with the first release's nats.conf.
+// StartFirstReleaseRoles is like StartRoles, with the nats.conf of release 0.1.
 func StartFirstReleaseRoles(tb testing.TB) *Roles {
 	tb.Helper()
 	return startRoles(tb, firstRelease)

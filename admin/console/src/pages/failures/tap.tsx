@@ -19,7 +19,7 @@ interface Props {
   again: () => void;
 }
 
-/** Failures of taps, webhooks and other outboxes: what they gave up can be replayed from its dead letters; the rest is mended elsewhere, and this leads there. */
+/** Failures of taps, webhooks and other outboxes: their exhausted events can be replayed from dead letters; the rest is mended elsewhere, and this leads there. */
 export function TapRemedies({ group: g, subscription, endpoints, again }: Props): JSX.Element {
   const id = endpointOf(subscription);
   const endpoint = endpoints.get(subscription);

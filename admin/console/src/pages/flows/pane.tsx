@@ -66,7 +66,7 @@ const stepLooks: Record<string, [Shape, string]> = {
 };
 
 const requestLooks: Record<string, [Shape, string]> = {
-  waiting: ['pending', 'is not handled yet'], retrying: ['failed', 'is being retried'], dead_letter: ['dead', 'is a dead letter'], skipped: ['skipped', 'was skipped'],
+  waiting: ['pending', 'is not handled yet'], retrying: ['failed', 'is being retried'], dead_letter: ['dead', 'is exhausted'], skipped: ['skipped', 'was skipped'],
   handled: ['done', 'was handled'],
 };
 

@@ -4,7 +4,7 @@ import { noCounts } from '../../parts/counts';
 import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
 import { stateWord } from '../../words';
 
-/** An event or a command: both are written, tried, and settled or given up. */
+/** An event or a command: both are written, tried, and settled or exhausted. */
 export interface Row {
   id: string;
   /** In a list of all outboxes: the name of its own. */

@@ -29,7 +29,7 @@ export function Life({ moments, end }: { moments: readonly Moment[]; end?: Compo
 
 const first = (t: Told): Moment => ('alike' in t ? (t.alike[0] as Moment) : t);
 const last = (t: Told): Moment => ('alike' in t ? (t.alike.at(-1) as Moment) : t);
-const endOf = (m: Moment): number => m.at + (m.took && m.title !== 'Published' ? m.took : 0);
+const endOf = (m: Moment): number => m.at + (m.took && m.title !== 'Sent to NATS' ? m.took : 0);
 
 function Wait({ children }: { children: ComponentChildren }): JSX.Element {
   return <li class="wait"><span /><span /><span>{children}</span></li>;

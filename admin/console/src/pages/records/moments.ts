@@ -38,7 +38,7 @@ interface Known {
   /** With whole errors and stacks, which a trace shortens. */
   attempts?: readonly Attempt[];
   maxRetries?: number;
-  /** It is given up: its last attempt was the last. */
+  /** It is exhausted: its last attempt was the last. */
   exhausted?: boolean;
 }
 
@@ -86,13 +86,13 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         else add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner || 'subscribers'}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
       case 'published':
-        add(i, { icon: 'stream', title: 'Published', took: since(out.filter(ofIt), i), row: 'Outbox' });
+        add(i, { icon: 'stream', title: 'Sent to NATS', took: since(out.filter(ofIt), i), row: 'Outbox' });
         break;
       case 'message': {
         const text = `as message ${Number(i.details?.['seq']).toLocaleString('en')}`;
-        const first = out.findLast((m) => ofIt(m) && m.title === 'Published' && m.row === 'Outbox' && Math.abs(m.at - Date.parse(i.at)) < 1000);
+        const first = out.findLast((m) => ofIt(m) && m.title === 'Sent to NATS' && m.row === 'Outbox' && Math.abs(m.at - Date.parse(i.at)) < 1000);
         if (first) first.text = text;
-        else add(i, { icon: 'stream', title: number(i, 'generation') ? 'Published again' : 'Published', text, row: 'Outbox' });
+        else add(i, { icon: 'stream', title: number(i, 'generation') ? 'Sent to NATS again' : 'Sent to NATS', text, row: 'Outbox' });
         break;
       }
       case 'attempt':
@@ -203,7 +203,7 @@ function since(out: readonly Moment[], i: Item): number | undefined {
 /** A moment, or attempts that failed alike one after the other: told as one, to be unfolded. */
 export type Told = Moment | { alike: readonly Moment[] };
 
-/** Of attempts that failed alike the first is told whole; what follows is folded, up to the last one if that gave it up. */
+/** Of attempts that failed alike the first is told whole; what follows is folded, up to the last one if that exhausted it. */
 export function folded(moments: readonly Moment[]): Told[] {
   const out: Told[] = [];
   const chains = new Map<string, { error: string; rest: Moment[] }>();

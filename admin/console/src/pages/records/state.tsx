@@ -86,5 +86,5 @@ function waiting(kind: Kind, r: Detail, owner: Subscription | undefined): Compon
     if (away().some((s) => s.name === 'NATS')) return `Pending for ${span(age)} because NATS is down. It is stored in Postgres and will be delivered when NATS is back.`;
     if (kind.noun === 'command') return `Pending for ${span(age)}: ${r.consumer} has no running executor, or its executor is behind.`;
   }
-  return r.status === 'pending' ? 'Written and waiting for delivery.' : `In flight: published, and waiting for a result from ${r.consumer}.`;
+  return r.status === 'pending' ? 'Written and waiting for delivery.' : `In flight: sent to NATS, and waiting for a result from ${r.consumer}.`;
 }

@@ -10,8 +10,8 @@ const mostStretches = 9;
 /** A time in which something went on. Between two of them nothing did: that is folded. */
 interface Stretch { from: number; to: number; moments: Moment[]; x: number; width: number; /** How many before it are left out. */ skipped: number }
 
-const begins = (m: Moment) => (m.title === 'Published' ? m.at - (m.took ?? 0) : m.at);
-const ends = (m: Moment) => (m.title === 'Published' ? m.at : m.at + (m.took ?? 0));
+const begins = (m: Moment) => (m.title === 'Sent to NATS' ? m.at - (m.took ?? 0) : m.at);
+const ends = (m: Moment) => (m.title === 'Sent to NATS' ? m.at : m.at + (m.took ?? 0));
 
 /** The life of a record at a glance: a row for each who had to do with it. The list beside it says the same. */
 export function Strip({ moments, until }: { moments: readonly Moment[]; until?: number | undefined }): JSX.Element | null {
@@ -73,7 +73,7 @@ function put(sign: JSX.Element, x: number, y: number): JSX.Element {
 
 /** From the outbox to those who got the event then. */
 function wires(s: Stretch, rows: readonly string[]): string[] {
-  const published = s.moments.filter((m) => m.title.startsWith('Published'));
+  const published = s.moments.filter((m) => /^(Published|Sent to NATS)/.test(m.title));
   return published.flatMap((p) => {
     const next = s.moments.filter((m) => m.attempt !== undefined && m.about?.id === p.about?.id && m.at >= p.at - 1 && (m.attempt === 1 || published.length > 1));
     const lowest = Math.max(...next.map((m) => rows.indexOf(m.row)), -1);

@@ -113,7 +113,7 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
       say({ text: `Saved ${body.name}` });
     } else {
       const made = await ask(api.POST(base, { params: { header: { 'Idempotency-Key': key } }, body }));
-      say({ text: `Created ${made.name}. It receives events published from now on`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
+      say({ text: `Created ${made.name}. It receives events from now on`, then: { word: 'Send ping', go: () => void ping(made.id, made.name) } });
       go(link('webhooks', made.id));
     }
     again();

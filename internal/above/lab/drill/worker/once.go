@@ -15,7 +15,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// takesBatches reports whether the process's Once handlers take batches. The second process's do not, so that faults
+// takesBatches reports whether the process's transactional handlers take batches. The second process's do not, so that faults
 // move events between the two forms, as a deploy does.
 func (h *handler) takesBatches() bool { return !strings.HasSuffix(h.name, "-2") }
 

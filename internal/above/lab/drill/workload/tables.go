@@ -6,7 +6,7 @@ package workload
 // was committed. An event's key is unique between two truncates of the outbox; each truncate raises the default of
 // round.
 //
-// drill_effect has a row for every effect of a Once handler, written in the handler's transaction. It has no unique
+// drill_effect has a row for every effect of a transactional handler, written in the handler's transaction. It has no unique
 // constraint, so that a duplicate effect is visible.
 //
 // drill_command has a row for every compensation command, written in the transaction that enqueued it.
@@ -50,6 +50,6 @@ update drill_order set cancelled = true where key = $1 and due > clock_timestamp
 const InsertCommand = `
 insert into drill_command (command_id, writer) values ($1, $2) on conflict do nothing`
 
-// InsertEffect is the effect of a Once handler.
+// InsertEffect is the effect of a transactional handler.
 const InsertEffect = `
 insert into drill_effect (event_id, attempt, process) values ($1, $2, $3)`

@@ -24,7 +24,7 @@ const Accounts = "drill-accounts"
 // SubscriberPrefix starts the name of every [Subscriber].
 const SubscriberPrefix = "topic-"
 
-// A Subscriber is the name of a consumer that subscribes with an ordered Once handler. The name says how it subscribes.
+// A Subscriber is the name of a consumer that subscribes with an ordered transactional handler. The name says how it subscribes.
 type Subscriber string
 
 // The ways to subscribe.
