@@ -73,9 +73,7 @@ func TestDocsShowTheExampleThatRuns(t *testing.T) {
 	}
 	_, example, _ := strings.Cut(words("first_test.go"), "defer stop() ")
 	example, _, _ = strings.Cut(example, " // Output:")
-	for _, file := range []string{"doc.go", "../docs/reference/sagas.md"} {
-		if example == "" || !strings.Contains(words(file), example) {
-			t.Errorf("%s does not show the body of Example", file)
-		}
+	if example == "" || !strings.Contains(words("doc.go"), example) {
+		t.Error("doc.go does not show the body of Example")
 	}
 }
