@@ -10,19 +10,7 @@
 //
 // # Layout
 //
-// The code is in the packages under internal. Each imports only packages that are listed after it.
-//
-//	server                    HTTP: limits, authentication, routing, exports
-//	overview, trace           handlers for the mesh's health, and for the timeline of one id
-//	webhooks, bulk, ops       handlers for webhook endpoints, for jobs, and for all other records
-//	hooktaps, sagadeaths      background work for webhook endpoints and dead sagas
-//	snapshot                  the cached state of the mesh
-//	handler                   the dependencies and types that all handlers share
-//	jobs, erase               bulk actions and erasure
-//	audit, access             the audit log; tokens and permissions
-//	idempotency, spec         stored responses; request validation
-//	bucket, redact, render    the bucket mesh-admin; hidden fields; conversions to API types
-//	problem, charts, rawjson  error responses; the charts' table; JSON that keeps payloads unchanged
+// The code is in the packages under internal, each of which docs/developers/architecture.md describes.
 //
 // To add an operation, describe it in openapi.yaml, run `go generate ./admin/client`, write its handler, and add the
 // handler to the table in internal/server/operations.go.

@@ -2,7 +2,8 @@ package docs
 
 import "embed"
 
-// Files are the pages, in Markdown, and their pictures.
+// Files are the pages, in Markdown, and their pictures. The other pages of this folder only forward the links of released
+// programs; the console redirects those itself.
 //
-//go:embed *.md pictures
+//go:embed README.md guide operating reference developers pictures
 var Files embed.FS

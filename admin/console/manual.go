@@ -27,13 +27,19 @@ const manualPage = `<!doctype html>
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <title>%s · jetmesh</title>
 <link rel="icon" href="data:,">
-<link rel="stylesheet" href="manual.css">
-<nav><a href="../">Console</a> · <a href="README.md">Manual</a> · <a href="runbook.md">Runbook</a></nav>
-<main>%s</main>
+<link rel="stylesheet" href="%[2]smanual.css">
+<nav><a href="%[2]s../">Console</a> · <a href="%[2]sREADME.md">Manual</a> · <a href="%[2]soperating/runbook.md">Runbook</a></nav>
+<main>%[3]s</main>
 `
 
-// sourceLink matches links to files of the repository, which the server does not have.
-var sourceLink = regexp.MustCompile(`(?s)<a href="\.\./([^"]*)">(.*?)</a>`)
+// rootOf returns the relative path from a page to the manual's folder. Addresses are relative for a console below a prefix.
+func rootOf(page string) string { return strings.Repeat("../", strings.Count(page, "/")) }
+
+// unlinkSource removes a page's links to files of the repository, which the server does not have.
+func unlinkSource(page, content string) string {
+	link := regexp.MustCompile(`(?s)<a href="` + regexp.QuoteMeta(rootOf(page)+"../") + `([^"]*)">(.*?)</a>`)
+	return link.ReplaceAllString(content, `<span title="$1 in the source">$2</span>`)
+}
 
 // serveManual serves the documentation under the same paths as in the repository, so that links from alerts and from
 // jetmesh doctor work in both places.
@@ -42,9 +48,8 @@ func serveManual(c *fiber.Ctx) error {
 	if name == "manual.css" {
 		return c.Type("css", "utf-8").Send(manualStyle)
 	}
-	if page, moved := movedPages[name]; moved {
-		// The address is relative, for a console below a prefix, and temporary, since a rollback undoes the move.
-		return c.Redirect(page, fiber.StatusTemporaryRedirect)
+	if page, ok := moved[name]; ok {
+		return c.Redirect(rootOf(name)+page, fiber.StatusTemporaryRedirect) // temporary, since a rollback undoes the move
 	}
 	text, err := docs.Files.ReadFile(name)
 	if err != nil {
@@ -59,8 +64,7 @@ func serveManual(c *fiber.Ctx) error {
 		return err
 	}
 	title, _, _ := strings.Cut(strings.TrimPrefix(string(text), "# "), "\n")
-	content := sourceLink.ReplaceAllString(body.String(), `<span title="$1 in the source">$2</span>`)
-	content = addFormerAnchors(name, content)
+	content := addFormerAnchors(name, unlinkSource(name, body.String()))
 	c.Set(fiber.HeaderContentSecurityPolicy, manualPolicy)
-	return c.Type("html", "utf-8").SendString(fmt.Sprintf(manualPage, html.EscapeString(title), content))
+	return c.Type("html", "utf-8").SendString(fmt.Sprintf(manualPage, html.EscapeString(title), rootOf(name), content))
 }

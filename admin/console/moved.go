@@ -1,33 +1,38 @@
 package console
 
-import "strings"
+import (
+	_ "embed"
+	"fmt"
+	"strings"
+)
 
-// movedPages maps the pages that released consoles serve to the pages that have their content now.
-var movedPages = map[string]string{
-	"changes.md":    "changing-services.md",
-	"fetching.md":   "tuning.md",
-	"moves.md":      "backups-and-server-moves.md",
-	"operations.md": "sizing.md",
-	"peers.md":      "benchmarks.md",
-	"recovery.md":   "runbook.md",
-	"relay.md":      "tuning.md",
-	"saga-peers.md": "sagas.md",
-	"speed.md":      "tuning.md",
-}
+//go:embed moved.txt
+var movedText string
 
-// movedSections lists the anchors that released pages link to and whose sections have another title now.
-var movedSections = []struct{ page, former, current string }{
-	{"benchmarks.md", "after-an-hour", "disk"},
-	{"settings.md", "files-of-settings", "files"},
-}
+// moved maps the pages and sections that released consoles serve to the places that have their content now.
+var moved = func() map[string]string {
+	places := map[string]string{}
+	for line := range strings.Lines(movedText) {
+		if former, current, ok := strings.Cut(strings.TrimSpace(line), " "); ok && former != "#" {
+			places[former] = current
+		}
+	}
+	return places
+}()
 
-// addFormerAnchors puts a page's former anchors before their sections. A redirect cannot do this, because browsers do
-// not send the anchor.
+// addFormerAnchors adds the anchors of the pages that redirect to this one. A redirect cannot translate them, because
+// browsers do not send the anchor. A section that is now on another page leaves a link, which shows only as the target.
 func addFormerAnchors(page, content string) string {
-	for _, s := range movedSections {
-		if s.page == page {
-			heading := `<h2 id="` + s.current + `">`
-			content = strings.Replace(content, heading, `<span id="`+s.former+`"></span>`+heading, 1)
+	for former, current := range moved {
+		from, anchor, isSection := strings.Cut(former, "#")
+		if !isSection || moved[from] != page || strings.Contains(content, ` id="`+anchor+`"`) {
+			continue
+		}
+		if to, section, _ := strings.Cut(current, "#"); to != page {
+			content += fmt.Sprintf(`<p class="moved" id="%s">This section has moved to <a href="%s%s">%[3]s</a>.</p>`, anchor, rootOf(page), current)
+		} else if heading := strings.Index(content, ` id="`+section+`"`); heading >= 0 {
+			at := strings.LastIndex(content[:heading], "<")
+			content = content[:at] + `<span id="` + anchor + `"></span>` + content[at:]
 		}
 	}
 	return content

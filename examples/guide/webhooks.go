@@ -20,7 +20,7 @@ func Receiver(secret string, store func(id string, body []byte) error) http.Hand
 			http.Error(w, err.Error(), webhook.Status(err))
 			return
 		}
-		if err := store(r.Header.Get("Webhook-Id"), body); err != nil {
+		if err := store(r.Header.Get(webhook.HeaderEventID), body); err != nil {
 			http.Error(w, "try again later", http.StatusInternalServerError)
 		}
 	}

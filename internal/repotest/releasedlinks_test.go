@@ -55,12 +55,23 @@ func TestConsoleAnswersTheLinksOfReleasedPrograms(t *testing.T) {
 			body, err := io.ReadAll(res.Body)
 			res.Body.Close()
 			if err != nil || res.StatusCode != http.StatusOK {
-				t.Errorf("%s: got status %d, error %v; want 200. Add it to movedPages", name, res.StatusCode, err)
+				t.Errorf("%s: got status %d, error %v; want 200. Add it to admin/console/moved.txt", name, res.StatusCode, err)
 			}
 			pages[name] = string(body)
 		}
 		if section != "" && !strings.Contains(pages[name], ` id="`+section+`"`) {
-			t.Errorf("%s: the page has no such section. Add it to movedSections", link)
+			t.Errorf("%s: the page has no such section. Add it to admin/console/moved.txt", link)
+		}
+	}
+}
+
+func TestMovedPagesAndSectionsExist(t *testing.T) {
+	t.Parallel()
+	_, list, _ := strings.Cut(string(readFile(t, "../../admin/console/moved.txt")), "\n")
+	for line := range strings.Lines(list) {
+		name, section, _ := strings.Cut(strings.Fields(line)[1], "#")
+		if page := readFile(t, "../../docs/"+name); section != "" && !slices.Contains(anchorsOf(string(page)), section) {
+			t.Errorf("admin/console/moved.txt: docs/%s has no heading #%s", name, section)
 		}
 	}
 }

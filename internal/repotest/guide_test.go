@@ -1,0 +1,59 @@
+package repotest
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+)
+
+var (
+	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+	// The short forms are not deprecated, so staticcheck does not find them.
+	shortForm = regexp.MustCompile(`\b(outbox\.(Write|Publish|InTx|Once|Subscribe)|mesh\.(On|Subscribe)|MaxRetries)\b`)
+)
+
+// guide visits the pages of the guide, except the tutorial: cmd/jetmesh has a test that follows it step by step.
+func guide(t *testing.T, visit func(path, text string)) {
+	t.Helper()
+	pages := 0
+	walk(t, ".md", func(path, text string) {
+		if strings.HasPrefix(path, "../../docs/guide/") && !strings.HasSuffix(path, "/tutorial.md") {
+			pages++
+			visit(path, text)
+		}
+	})
+	if pages < 10 {
+		t.Errorf("the guide has only %d pages", pages)
+	}
+}
+
+func TestGuideShowsCodeThatIsCompiled(t *testing.T) {
+	t.Parallel()
+	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
+	var code strings.Builder
+	walk(t, ".go", func(path, text string) {
+		if within(strings.TrimPrefix(path, "../../"), "examples/guide", "examples/recipes") {
+			code.WriteString(words(strings.ReplaceAll(text, "s.Box", "box"))) // the recipes keep their client in a struct
+		}
+	})
+	guide(t, func(path, text string) {
+		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
+			if !strings.Contains(code.String(), words(block[1])) {
+				t.Errorf("%s shows code that neither examples/guide nor examples/recipes has:\n%s", path, block[1])
+			}
+		}
+		for _, name := range shortForm.FindAllString(text, -1) {
+			t.Errorf("%s uses %s: the guide teaches only the client and the four handlers", path, name)
+		}
+	})
+}
+
+func TestGuidePagesBeginWithCodeAndEndWithWhatCanGoWrong(t *testing.T) {
+	t.Parallel()
+	guide(t, func(path, text string) {
+		anchors := anchorsOf(text)
+		if _, body, _ := strings.Cut(text, "\n\n"); !strings.HasPrefix(body, "```") || anchors[len(anchors)-1] != "what-can-go-wrong" {
+			t.Errorf(`%s must begin with code, and end with the section "What can go wrong"`, path)
+		}
+	})
+}
