@@ -1076,7 +1076,7 @@ type AuditEntry struct {
 	// Count requests that the entry stands for, the latest of which it shows: refused ones of an unknown caller, from one address, or without a remote from several; absent: one
 	Count int `json:"count,omitempty,omitzero"`
 
-	// DryRun the request was a preview: one that was refused, or that an earlier release recorded
+	// DryRun the request was a preview: one that was refused, or that an admin server before 0.3 recorded
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
 	// EventId of the event that was replayed or sent again, where target is another thing
@@ -1939,7 +1939,7 @@ type Event struct {
 	Status     EventStatus `json:"status"`
 	TraceId    string      `json:"traceId,omitempty,omitzero"`
 
-	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 }
@@ -2022,7 +2022,7 @@ type EventDetail struct {
 	Status     EventStatus `json:"status"`
 	TraceId    string      `json:"traceId,omitempty,omitzero"`
 
-	// Unowned dispatched to taps alone: no owner has handled it. An owner that starts within its retention gets it
+	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 
@@ -2894,7 +2894,7 @@ type OutboxAnswer struct {
 	// Problems in an overview: this outbox's causes that need a person
 	Problems int `json:"problems,omitempty,omitzero"`
 
-	// Reason timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+	// Reason timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 	Reason OutboxAnswerReason `json:"reason,omitempty,omitzero"`
 
 	// Source the outbox's id
@@ -2904,12 +2904,12 @@ type OutboxAnswer struct {
 	State string `json:"state,omitempty,omitzero"`
 }
 
-// OutboxAnswerReason timeout: no answer within --outbox-timeout. outdated: its admin server is of an earlier release. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
+// OutboxAnswerReason timeout: no answer within --outbox-timeout. outdated: its admin server is from before 0.3. no_admin: none runs. refused: NATS or its admin server denied the request. failed: it answered with an error
 type OutboxAnswerReason string
 
 // OutboxInfo defines model for OutboxInfo.
 type OutboxInfo struct {
-	// Admin running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+	// Admin running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
 	Admin OutboxInfoAdmin `json:"admin"`
 
 	// AdminSeenAt when an admin server last announced itself
@@ -2940,7 +2940,7 @@ type OutboxInfo struct {
 	Version string `json:"version,omitempty,omitzero"`
 }
 
-// OutboxInfoAdmin running: an admin server answers for it. stopped: it had one. outdated: its admin server is of a release that answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
+// OutboxInfoAdmin running: an admin server answers for it. stopped: it had one. outdated: its admin server is from before 0.3, and answers no other. denied: its admin server's NATS user lacks the permission to answer. none: it never had one
 type OutboxInfoAdmin string
 
 // OutboxInfoRelay silent: no relay has read the outbox's outcomes for 30 seconds. unknown: no relay has started yet, or NATS does not answer
@@ -4035,7 +4035,7 @@ type WebhookEndpointInput struct {
 	// Ordered the events of an aggregate are sent one at a time, and a failed one blocks its followers; cannot be changed
 	Ordered bool `json:"ordered,omitempty,omitzero"`
 
-	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 are dead letters, the rest is retried (maxRetries defaults to 10). It cannot be changed
+	// Owner makes the endpoint the handler of this consumer: 2xx is handled, 410 and 422 exhaust the event, the rest is retried (maxRetries defaults to 10). It cannot be changed
 	Owner string `json:"owner,omitempty,omitzero"`
 
 	// RatePerSecond of each process (default: no bound)
@@ -4151,7 +4151,7 @@ type WebhookReplay struct {
 	// FailedOnly only its dead letters
 	FailedOnly bool `json:"failedOnly,omitempty,omitzero"`
 
-	// From events that were written at this time or later; with failedOnly, that were given up then
+	// From events that were written at this time or later; with failedOnly, that were exhausted then
 	From      time.Time `json:"from"`
 	PerSecond int       `json:"perSecond,omitempty,omitzero"`
 
