@@ -114,7 +114,7 @@ func TestWrongSettingsOfThePartsAreFoundBeforeWaiting(t *testing.T) {
 	}
 }
 
-// The test follows "Move to a NATS server" in docs/guide/running.md.
+// The test follows "Move to a NATS server" in docs/operating/embedded.md.
 func TestMoveToARealNATSLosesNothing(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))

@@ -195,7 +195,7 @@ func TestToolsInstallAndRemoveTheSchema(t *testing.T) {
 	})
 }
 
-// Versions 3 and 13 are those of the first two releases. An upgrade from 3 builds indexes outside a transaction.
+// Versions 3 and 13 are those of releases 0.1 and 0.2. An upgrade from 3 builds indexes outside a transaction.
 func TestToolsUpgradeAndGoBack(t *testing.T) {
 	t.Parallel()
 	for _, from := range []int{3, 13} {

@@ -81,8 +81,8 @@ func exercise[Tx any](t *testing.T, env *outboxtest.Env, box outbox.Client[Tx], 
 	bad := env.Write(topic.For("batch").New("known", 1))
 	env.Write(topic.For("batch").New("z", 1))
 	env.Settle()
-	env.RequireGivenUp(ignored, "return that error")
-	env.RequireGivenUp(bad, "duplicate key")
+	env.RequireExhausted(ignored, "return that error")
+	env.RequireExhausted(bad, "duplicate key")
 
 	// A refusal rolls back to a savepoint, and then commits.
 	request := flow.Request[int, flow.None]{Consumer: "orders", Type: "order.store"}

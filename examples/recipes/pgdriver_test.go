@@ -130,9 +130,9 @@ func requireOnlyFailure(t *testing.T, env *outboxtest.Env, sub mesh.Subscription
 	env.Settle()
 	for i, w := range written {
 		if i == bad {
-			env.RequireGivenUp(w.Row.ID, text)
+			env.RequireExhausted(w.Row.ID, text)
 		} else {
-			env.RequireDispatched(w.Row.ID)
+			env.RequireHandled(w.Row.ID)
 		}
 	}
 	if n := scan[int](t, env.Pool, `select count(*) from orders where customer = 'ada'`); n != len(written)-1 {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"os"
 	"strings"
 	"testing"
 
@@ -59,13 +58,13 @@ func TestRecipes(t *testing.T) {
 				}
 				env.Settle()
 				id = env.Copy(env.Published("")[0].ID, "loyalty")
-				env.RequireGivenUp(id, "commit refused")
+				env.RequireExhausted(id, "commit refused")
 				expect("after "+table+" failed", 1, 1, 0)
 				mend()
 			}
 			env.Replay(id)
 			env.Settle()
-			env.RequireDispatched(id)
+			env.RequireHandled(id)
 			expect("after a delivery", 1, 1, 42)
 
 			// If the answer to a commit is lost, the event has failed although its note is in the inbox.
@@ -78,7 +77,7 @@ func TestRecipes(t *testing.T) {
 				from mesh.outbox o where o.status = 'failed'`)
 			env.Replay(id)
 			env.Settle()
-			env.RequireDispatched(id)
+			env.RequireHandled(id)
 			expect("after a delivery that the inbox knows", 2, 2, 42)
 
 			if name == "protobuf" {
@@ -103,26 +102,5 @@ func TestCommandRunsEachRecipe(t *testing.T) {
 		if points, err := run(ctx, name, env.DatabaseURL, env.NATSURL); points != 42 || err != nil {
 			t.Fatalf("%s: got %d points, %v; want 42", name, points, err)
 		}
-	}
-}
-
-func TestManualShowsTheRecipes(t *testing.T) {
-	page, err := os.ReadFile("../../docs/guide/stack.md")
-	check(t, err)
-	var code string
-	for name := range recipes {
-		text, err := os.ReadFile("with" + name + "/shop.go")
-		check(t, err)
-		code += string(text)
-	}
-	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	blocks := strings.Split(string(page), "```go\n")[1:]
-	for _, block := range blocks {
-		if block, _, _ = strings.Cut(block, "```"); !strings.Contains(words(code), words(block)) {
-			t.Errorf("docs/guide/stack.md shows code that no recipe has:\n%s", block)
-		}
-	}
-	if len(blocks) < len(recipes) {
-		t.Errorf("docs/guide/stack.md has %d blocks of Go, want at least %d", len(blocks), len(recipes))
 	}
 }

@@ -91,7 +91,7 @@ func TestImportsPointOneWay(t *testing.T) {
 func TestEachPackageIsDescribed(t *testing.T) {
 	page := string(readFile(t, "../../docs/developers/architecture.md"))
 	for _, pkg := range packages {
-		if link := "](../" + pkg + ")"; !strings.Contains(page, link) {
+		if link := "](../../" + pkg + ")"; !strings.Contains(page, link) {
 			t.Errorf("docs/developers/architecture.md has no line for %s: want a link that ends in %s", pkg, link)
 		}
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))

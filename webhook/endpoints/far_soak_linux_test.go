@@ -104,7 +104,7 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 	return float64(sent) / took.Seconds()
 }
 
-// The benchmark of docs/operating/webhooks.md. It needs an idle machine. Zero aggregates stand for an unordered endpoint.
+// The benchmark of docs/developers/development.md. It needs an idle machine. Zero aggregates stand for an unordered endpoint.
 func TestSoakQueueKeepsUpWithADurableFarFromNATS(t *testing.T) {
 	for _, c := range []struct {
 		aggregates int

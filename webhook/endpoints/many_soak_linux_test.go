@@ -28,7 +28,7 @@ var (
 	manyPhase  = flag.Duration("phase", 20*time.Second, "length of each half of a round")
 )
 
-// The benchmark of docs/operating/webhooks.md. It needs an idle machine. Latency is from before the write to the request's arrival. A tenth of the events
+// The benchmark of docs/developers/development.md. It needs an idle machine. Latency is from before the write to the request's arrival. A tenth of the events
 // go to the 100 endpoints that fall sick, ten times their share.
 func TestSoakTenThousandEndpoints(t *testing.T) {
 	const many, sick, perSecond, perWrite = 10_000, 100, 500, 5

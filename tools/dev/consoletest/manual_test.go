@@ -34,8 +34,13 @@ func TestConsoleServesTheRunbookThatItLinksTo(t *testing.T) {
 	get("/docs/pictures/overview.png", 200, "image/png")
 	get("/docs/missing.md", 404, "")
 	page := get("/docs/operating/runbook.md", 200, "text/html")
-	if !strings.Contains(page, "<table>") || strings.Contains(page, `href="../examples`) {
+	if !strings.Contains(page, "<table>") || strings.Contains(page, `href="../../examples`) {
 		t.Error("the runbook lacks its tables, or links to source files")
+	}
+	for _, link := range []string{`href="../manual.css"`, `href="../../">Console`, `href="../reference/logs.md"`} {
+		if !strings.Contains(page, link) {
+			t.Errorf("the runbook lacks %s", link)
+		}
 	}
 	source, err := os.ReadFile(consoleDir + "/src/runbook.ts")
 	links := regexp.MustCompile(`runbook\.md#([a-z-]+)`).FindAllStringSubmatch(string(source), -1)

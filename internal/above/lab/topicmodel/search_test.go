@@ -94,7 +94,7 @@ func TestEachMechanismIsNeeded(t *testing.T) {
 	})
 }
 
-// The protocol does not cover these cases. docs/reference/testing.md lists them.
+// The protocol does not cover these cases. docs/reference/topics.md lists them.
 func TestKnownLimits(t *testing.T) {
 	check(t, map[string]modelCase{
 		"a start that only NATS knew is lost":               {design{fromNow: true, exitsEarly: true}, "complete"},
