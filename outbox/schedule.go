@@ -22,7 +22,7 @@ import (
 const StatusScheduled = "scheduled"
 
 // ErrNotScheduled is returned when no scheduled event has the given id or key.
-var ErrNotScheduled = errors.New("outbox: no such scheduled event (it may have been cancelled, or be in the outbox already)")
+var ErrNotScheduled = errors.New("outbox: no such scheduled event (it was cancelled, or its time has come)")
 
 // scheduledRows gives table scheduled the columns of the outbox, so that one scanner reads both. next_retry_at carries
 // NotBefore.

@@ -13,13 +13,14 @@ type Total struct {
 
 var OrderPlacedV2 = mesh.Topic[Total]{Type: "order.placed.v2", AggregateType: "order"}
 
-func Bookkeeping(book func(ctx context.Context, orderID string, centsWithTax int64) error) []mesh.Subscription {
-	return []mesh.Subscription{
-		mesh.Handle(OrderPlaced.Subscriber("books", mesh.FromOldest), func(ctx context.Context, d mesh.Delivery[Order]) error {
-			return book(ctx, d.AggregateID, d.Data.Cents*120/100)
-		}),
-		mesh.Handle(OrderPlacedV2.Subscriber("books", mesh.FromOldest), func(ctx context.Context, d mesh.Delivery[Total]) error {
-			return book(ctx, d.AggregateID, d.Data.Cents)
-		}),
-	}
+func Bookkeeping(book func(orderID string, centsWithTax int64) error) []mesh.Subscription {
+	v1 := mesh.Handle(OrderPlaced.Subscriber("books", mesh.FromOldest),
+		func(_ context.Context, d mesh.Delivery[Order]) error {
+			return book(d.AggregateID, d.Data.Cents*120/100)
+		})
+	v2 := mesh.Handle(OrderPlacedV2.Subscriber("books", mesh.FromOldest),
+		func(_ context.Context, d mesh.Delivery[Total]) error {
+			return book(d.AggregateID, d.Data.Cents)
+		})
+	return []mesh.Subscription{v1, v2}
 }

@@ -38,7 +38,8 @@ func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.
 func Shipping(box outbox.Client[pgx.Tx]) mesh.Subscription {
 	return outbox.Handle(box, OrderPlaced.Subscriber("shipping", mesh.FromNow),
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
-			tag, err := tx.Exec(ctx, `insert into parcels select order_id from payments where order_id = $1`, d.Data.ID)
+			tag, err := tx.Exec(ctx, `insert into parcels
+				select order_id from payments where order_id = $1`, d.Data.ID)
 			if err == nil && tag.RowsAffected() == 0 {
 				return mesh.Postpone(time.Second, errors.New("not paid yet"))
 			}

@@ -13,26 +13,36 @@ import (
 
 type Payment struct{ Cents int64 }
 
+// A Purchase is what the flow remembers between its steps.
+type Purchase struct {
+	Cents   int64
+	Receipt string
+}
+
 // The shop shares these with the payment service and the depot.
 var (
-	CollectPayment = flow.Request[Payment, flow.None]{Consumer: "payments", Type: "payment.collect"}
+	CollectPayment = flow.Request[Payment, string]{Consumer: "payments", Type: "payment.collect"}
 	Refund         = flow.Undo[Payment]{Consumer: "payments", Type: "payment.refund"}
 	ParcelShipped  = mesh.Topic[struct{}]{Type: "parcel.shipped", AggregateType: "order"}
 )
 
-var Fulfil = flow.Definition[Order]{Name: "fulfil", Steps: []flow.Step[Order]{
-	flow.Ask(CollectPayment, func(o Order) Payment { return Payment{o.Cents} }).Within(15 * time.Minute).Undo(Refund),
-	flow.Await[Order](ParcelShipped).Within(72 * time.Hour),
+var Fulfil = flow.Definition[Purchase]{Name: "fulfil", Steps: []flow.Step[Purchase]{
+	flow.Ask(CollectPayment, func(p Purchase) Payment { return Payment{p.Cents} }).
+		Apply(func(p *Purchase, receipt string) { p.Receipt = receipt }).
+		Within(15 * time.Minute).Undo(Refund),
+	flow.Await[Purchase](ParcelShipped).Within(72 * time.Hour),
 }}
 
-func Fulfilment(box outbox.Client[pgx.Tx]) flow.Runner[Order, pgx.Tx] {
+func Fulfilment(box outbox.Client[pgx.Tx]) flow.Runner[Purchase, pgx.Tx] {
 	runner := flow.New(box, Fulfil)
-	runner.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[Order]) error {
-		_, err := tx.Exec(ctx, `update orders set status = 'shipped' where id = $1`, f.ID)
+	runner.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[Purchase]) error {
+		_, err := tx.Exec(ctx, `update orders set status = 'shipped', receipt = $2
+			where id = $1`, f.ID, f.Data.Receipt)
 		return err
 	}
-	runner.Undone = func(ctx context.Context, tx pgx.Tx, f flow.Flow[Order]) error {
-		_, err := tx.Exec(ctx, `update orders set status = $2 where id = $1`, f.ID, "cancelled: "+f.Cause.Reason)
+	runner.Undone = func(ctx context.Context, tx pgx.Tx, f flow.Flow[Purchase]) error {
+		status := "cancelled: " + f.Cause.Reason
+		_, err := tx.Exec(ctx, `update orders set status = $2 where id = $1`, f.ID, status)
 		return err
 	}
 	return runner
@@ -40,22 +50,22 @@ func Fulfilment(box outbox.Client[pgx.Tx]) flow.Runner[Order, pgx.Tx] {
 
 func Checkout(ctx context.Context, box outbox.Client[pgx.Tx], o Order) error {
 	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `insert into orders (id, customer, cents) values ($1, $2, $3)`, o.ID, o.Customer, o.Cents)
+		_, err := tx.Exec(ctx, `insert into orders values ($1, $2, $3)`, o.ID, o.Customer, o.Cents)
 		if err != nil {
 			return err
 		}
-		return Fulfilment(box).Start(ctx, tx, o.ID, o)
+		return Fulfilment(box).Start(ctx, tx, o.ID, Purchase{Cents: o.Cents})
 	})
 }
 
 func Payments(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 	collect := flow.Handle(box, CollectPayment,
-		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) (flow.None, error) {
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) (string, error) {
 			if d.Data.Cents > 100_000 {
-				return flow.None{}, flow.Refused("over the limit")
+				return "", flow.Refused("over the limit")
 			}
 			_, err := tx.Exec(ctx, `insert into payments values ($1, $2)`, d.AggregateID, d.Data.Cents)
-			return flow.None{}, err
+			return "R-" + d.AggregateID, err
 		})
 	refund := flow.HandleUndo(box, Refund,
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
@@ -72,7 +82,7 @@ func CancelOrder(ctx context.Context, box outbox.Client[pgx.Tx], id string) erro
 }
 
 // CoolingOff has steps for a flow that may be cancelled only at first.
-var CoolingOff = []flow.Step[Order]{
-	flow.Sleep[Order](30 * time.Minute),
-	flow.NoReturn[Order](),
+var CoolingOff = []flow.Step[Purchase]{
+	flow.Sleep[Purchase](30 * time.Minute),
+	flow.NoReturn[Purchase](),
 }

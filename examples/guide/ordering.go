@@ -12,7 +12,7 @@ import (
 func OrderView(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 	placed := outbox.Handle(box, OrderPlaced.Subscriber("order-view", mesh.FromOldest),
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
-			_, err := tx.Exec(ctx, `insert into order_view values ($1, $2, 'placed')`, d.Data.ID, d.Data.Customer)
+			_, err := tx.Exec(ctx, `insert into order_view values ($1, $2)`, d.Data.ID, d.Data.Customer)
 			return err
 		})
 	paid := outbox.Handle(box, OrderPaid.Subscriber("order-view", mesh.FromOldest),
@@ -29,8 +29,8 @@ func PayOrder(ctx context.Context, box outbox.Client[pgx.Tx], id string) error {
 	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
 		o := Order{ID: id}
 		// The update locks the order's row until the commit.
-		err := tx.QueryRow(ctx, `update orders set status = 'paid' where id = $1 returning customer, cents`, id).
-			Scan(&o.Customer, &o.Cents)
+		err := tx.QueryRow(ctx, `update orders set status = 'paid' where id = $1
+			returning customer, cents`, id).Scan(&o.Customer, &o.Cents)
 		if err != nil {
 			return err
 		}

@@ -167,7 +167,7 @@ func TestRunHandlesEventsUntilItsContextEnds(t *testing.T) {
 func TestBothVersionsAreBookedWithTax(t *testing.T) {
 	s := newShop(t)
 	var sum atomic.Int64
-	s.Handle(Bookkeeping(func(_ context.Context, _ string, cents int64) error { sum.Add(cents); return nil })...)
+	s.Handle(Bookkeeping(func(_ string, cents int64) error { sum.Add(cents); return nil })...)
 	outboxtest.Publish(s.Env, OrderPlaced, "O-1", Order{Cents: 100})
 	outboxtest.Publish(s.Env, OrderPlacedV2, "O-2", Total{Cents: 240})
 	s.Settle()
@@ -223,6 +223,7 @@ func TestOrdersAreShippedRefusedAndCancelled(t *testing.T) {
 	flows.Settle()
 	s.want(`select string_agg(status, ', ' order by id) from orders`, "shipped, cancelled: over the limit, cancelled: the customer asked")
 	s.want(`select order_id from payments`, order.ID)
+	s.want(`select max(receipt) from orders`, "R-O-1")
 	if err := CancelOrder(t.Context(), s.box, order.ID); !errors.Is(err, flow.ErrTooLate) {
 		t.Errorf("got %v, want ErrTooLate", err)
 	}

@@ -19,7 +19,7 @@ var OrderPlaced = mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"
 
 func PlaceOrder(ctx context.Context, box outbox.Client[pgx.Tx], o Order) error {
 	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `insert into orders (id, customer, cents) values ($1, $2, $3)`, o.ID, o.Customer, o.Cents)
+		_, err := tx.Exec(ctx, `insert into orders values ($1, $2, $3)`, o.ID, o.Customer, o.Cents)
 		if err != nil {
 			return err
 		}

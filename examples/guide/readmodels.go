@@ -19,7 +19,8 @@ func Revenue(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 			for _, d := range batch {
 				ids, cents = append(ids, d.Data.ID), append(cents, d.Data.Cents)
 			}
-			_, err := tx.Exec(ctx, `insert into revenue select * from unnest($1::text[], $2::bigint[])`, ids, cents)
+			_, err := tx.Exec(ctx, `insert into revenue
+				select * from unnest($1::text[], $2::bigint[])`, ids, cents)
 			return err
 		})
 	empty := outbox.OnReset(box, "revenue", func(ctx context.Context, tx pgx.Tx) error {

@@ -39,6 +39,14 @@ func Run(ctx context.Context) error {
 	})
 }
 
+func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {
+	return service.Run(ctx, service.Config{
+		DatabaseURL:   os.Getenv("JETMESH_DATABASE_URL"),
+		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
+		Subscriptions: subs,
+	})
+}
+
 func RunAlone(ctx context.Context, db *pgxpool.Pool, subs []mesh.Subscription) error {
 	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
 }

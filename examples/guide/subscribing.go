@@ -12,8 +12,8 @@ import (
 func Loyalty(box outbox.Client[pgx.Tx]) mesh.Subscription {
 	return outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest),
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
-			_, err := tx.Exec(ctx, `insert into members values ($1, $2)
-				on conflict (name) do update set points = members.points + $2`, d.Data.Customer, d.Data.Cents/100)
+			_, err := tx.Exec(ctx, `insert into members values ($1, $2) on conflict (name)
+				do update set points = members.points + $2`, d.Data.Customer, d.Data.Cents/100)
 			return err
 		})
 }

@@ -51,8 +51,8 @@ func TestOrderIsRefundedIfNothingShips(t *testing.T) {
 	env := outboxtest.New(t, outboxtest.Config{})
 	flows := sagatest.RunFlows(t, env, Fulfilment(outbox.New(env.Pool)))
 
-	flows.Start("O-1", Order{ID: "O-1", Cents: 4200})
-	sagatest.Reply(flows, "O-1", CollectPayment, flow.None{})
+	flows.Start("O-1", Purchase{Cents: 4200})
+	sagatest.Reply(flows, "O-1", CollectPayment, "R-1")
 	env.Advance(72 * time.Hour)
 	flows.Settle()
 	sagatest.ReplyToUndo(flows, "O-1", Refund)

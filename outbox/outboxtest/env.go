@@ -49,7 +49,7 @@ type Env struct {
 }
 
 const (
-	poolSize  = 16 // fixed, because pgx's default pool size depends on the machine
+	poolSize  = 20 // above a subscription's default Concurrency; pgx's default depends on the machine
 	drainTime = time.Second
 )
 

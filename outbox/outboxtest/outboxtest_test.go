@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/above/testkit/fataltest"
 	"jetmesh/internal/above/testkit/leaktest"
@@ -94,7 +96,7 @@ func TestFailuresSayWhatTheOutboxHolds(t *testing.T) {
 	id := env.Write(mesh.Event{Consumer: "mail", Type: "sent", MaxRetries: mesh.NoRetries})
 	spy.Fails("sent for mail (test 1): pending", func() { env.RequireExhausted(id, "") })
 	env.Settle()
-	spy.Fails("failed at attempt 1 with handler_error: busy", func() { env.RequireHandled(id) })
+	spy.Fails("exhausted at attempt 1 with handler_error: busy", func() { env.RequireHandled(id) })
 	spy.Fails(`exhausted event with "gone"`, func() { env.RequireExhausted(id, "gone") })
 	spy.Fails("0 events match {Type: snet}, want 1\nevents in the outbox: 1\n  sent for mail", func() { env.RequireEvent(outbox.Filter{Type: "snet"}) })
 	env.RequireDeadLetters(1, "audit")
@@ -115,5 +117,21 @@ func BenchmarkNew(b *testing.B) {
 	outboxtest.New(b, outboxtest.Config{})
 	for b.Loop() {
 		outboxtest.New(b, outboxtest.Config{})
+	}
+}
+
+func TestPoolIsLargeEnoughForADefaultHandler(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	var warned atomic.Bool
+	env.Logger = env.Logger.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) {
+		if strings.Contains(message, "every connection") {
+			warned.Store(true)
+		}
+	}))
+	env.Handle(outbox.Handle(env.Outbox, mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	env.Settle()
+	if warned.Load() {
+		t.Error("the mesh warns that the pool is too small")
 	}
 }

@@ -3,6 +3,7 @@ package consoletest
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -40,4 +41,29 @@ func TestTreeLeadsFromAnEventToItsEffects(t *testing.T) {
 	ann.press("invoice.issued")
 	ann.sees("1 subscriber: 1 exhausted")
 	ann.sees("Causes and effects")
+}
+
+func TestLinesOfADeepTreeStayInTheirColumn(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	box := outbox.New(env.Pool)
+	chain := mesh.Route[int]{Consumer: "chain", Type: "link.added", AggregateType: "chain"}
+	env.Handle(outbox.Handle(box, chain, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) (err error) {
+		if d.Data < 8 {
+			_, err = box.Write(ctx, tx, chain.New("C-1", d.Data+1))
+		}
+		return err
+	}))
+	env.Relay(outbox.RelayConfig{})
+	long, short := chain.New("C-1", 0), chain.New("C-2", 8) // the second event draws a line beside the whole chain
+	long.TraceID, short.TraceID = "request-1", "request-1"
+	env.Write(long, short)
+	env.AwaitCount(outbox.StatusDispatched, 10)
+	ann := newTab(t, serve(t, env).base, phone)
+	ann.open("/find?id=request-1")
+	ann.sees("for chain C-2")
+	const columns = `[...document.querySelectorAll('.tree .step')].map((s) => [...s.children].findIndex((i) => i.classList.contains('on'))).join('')`
+	if got, want := eval[string](ann, columns), strings.Repeat("0", 18)+"-1-1"; got != want {
+		t.Errorf("the line is in the columns %s, want %s", got, want)
+	}
 }

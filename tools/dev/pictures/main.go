@@ -4,14 +4,17 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log"
+	"math"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/chromedp/cdproto/emulation"
@@ -27,9 +30,10 @@ type picture struct {
 }
 
 var pictures = []picture{
+	{name: "tree", path: "/find?id=REQUEST", width: 1440, height: 880},
 	{name: "overview", path: "/", width: 1440, height: 1000},
 	{name: "failures", path: "/failures", width: 1440, height: 900},
-	{name: "event-dark", path: "/events/%s", width: 1440, height: 1000, dark: true},
+	{name: "event-dark", path: "/events/EVENT", width: 1440, height: 1000, dark: true},
 	{name: "map", path: "/map", width: 1440, height: 1000},
 	{name: "phone", path: "/", width: 390, height: 844},
 }
@@ -83,6 +87,10 @@ func take(jetmesh, folder string) error {
 	if err != nil {
 		return err
 	}
+	request, err := handledRequest(console)
+	if err != nil {
+		return err
+	}
 
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true))
 	if os.Geteuid() == 0 { // chromium refuses to start as root otherwise
@@ -93,9 +101,7 @@ func take(jetmesh, folder string) error {
 	tab, closeTab := chromedp.NewContext(browser)
 	defer closeTab()
 	for _, p := range pictures {
-		if p.name == "event-dark" {
-			p.path = fmt.Sprintf(p.path, event)
-		}
+		p.path = strings.NewReplacer("EVENT", event, "REQUEST", request).Replace(p.path)
 		image, err := p.take(tab, console)
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
@@ -122,6 +128,29 @@ func awaitExhaustedEvent(ctx context.Context, console string) (id string, err er
 		case <-time.After(time.Second):
 		}
 	}
+}
+
+// handledRequest returns the trace id of the order with the smallest tree among those that have passed all three outboxes
+// without a failure.
+func handledRequest(console string) (traceID string, err error) {
+	var events struct{ Items []struct{ TraceID string } }
+	if err := get(console, "events?outbox=logistics&consumer=postage&status=dispatched", &events); err != nil {
+		return "", err
+	}
+	least := math.MaxInt
+	for _, e := range events.Items {
+		var tree struct{ Nodes []struct{ State string } }
+		if err := get(console, "trace/"+e.TraceID+"/tree?outbox=*", &tree); err != nil {
+			return "", err
+		}
+		if n := len(tree.Nodes); n > 0 && n < least && tree.Nodes[0].State == "handled" {
+			traceID, least = e.TraceID, n
+		}
+	}
+	if traceID == "" {
+		return "", errors.New("the demo has handled no order without a failure")
+	}
+	return traceID, nil
 }
 
 func get(console, path string, to any) error {

@@ -83,13 +83,19 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
         <tbody>
           {steps.slice(0, most).map((step) => {
             goesOn.splice(step.depth - 1, Infinity, lastChild.get(step.parent) !== step.id);
-            return <Row key={step.id} step={step} request={request} scale={scale} lines={goesOn.slice(-mostIndents)} />;
+            return <Row key={step.id} step={step} request={request} scale={scale} lines={linesOf(goesOn)} />;
           })}
         </tbody>
       </table>
       {steps.length > most && <p class="pager"><button class="link" type="button" onClick={() => setWhole(true)}>Show all {steps.length} steps</button></p>}
     </>
   );
+}
+
+/** The levels beyond the last indent share its line. The lines before it stay in their columns. */
+function linesOf(goesOn: readonly boolean[]): boolean[] {
+  const shared = goesOn.slice(mostIndents - 1);
+  return shared.length === 0 ? [...goesOn] : [...goesOn.slice(0, mostIndents - 1), shared.includes(true)];
 }
 
 function Row({ step, request, scale, lines }: { step: Step; request: Step; scale: Scale; lines: readonly boolean[] }): JSX.Element {
