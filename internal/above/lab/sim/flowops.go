@@ -112,7 +112,7 @@ func answerLater(w *world, l line) bool {
 func restorePayments(w *world, l line) bool {
 	home := w.database(w.settings["home"])
 	rows, _ := all(w.admin(w.databases[0]).Events(call(), client.ListEventsParams{TraceId: l.target(), Consumer: []string{collect.Consumer}}))
-	if len(rows) != 1 || !settled(rows[0]) || !w.calmSince(time.Now()) || len(*stateOf[operatorTraps](w)) > 0 {
+	if len(rows) != 1 || rows[0].EventType != collect.Type || !settled(rows[0]) || !w.calmSince(time.Now()) || len(*stateOf[operatorTraps](w)) > 0 {
 		return false
 	}
 	request, err := w.admin(w.databases[0]).GetEvent(call(), rows[0].Id)
