@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
@@ -26,7 +27,7 @@ const (
 
 // A pauseGate lets a runner start handlers only while it has recent evidence that its durable is not paused. The server
 // does not notify handlers of a pause, but a paused durable delivers nothing, so each delivery is such evidence. The
-// gate queries the server only if a handler is about to start and no message has arrived for a second. Idle and busy
+// gate queries the server only if a handler is about to start and the evidence is a second old. Idle and busy
 // subscriptions never query.
 type pauseGate struct {
 	r         *runner
@@ -42,9 +43,22 @@ func newPauseGate(r *runner) *pauseGate {
 	return &pauseGate{r: r, ask: make(chan struct{}, 1), answered: make(chan struct{})}
 }
 
-// notPaused records fresh evidence that the durable is not paused.
-func (g *pauseGate) notPaused() {
-	g.openUntil.Store(int64(time.Since(g.r.began) + pauseCheckValidity))
+// delivered takes a message as evidence. Its arrival proves nothing, since it may have waited in a stalled connection
+// or a frozen process. But the server sent it after it was requested, and after it was stored.
+func (g *pauseGate) delivered(msg *nats.Msg, requested time.Duration) {
+	g.notPausedAt(requested)
+	if g.timeLeft() < 2*pauseRecheckMargin {
+		if m, err := metadataOf(msg); err == nil {
+			g.notPausedAt(time.Since(g.r.began) - max(g.r.bus.Now().Sub(m.Timestamp), 0))
+		}
+	}
+}
+
+// notPausedAt records that the durable was not paused at a time after the runner began, or later.
+func (g *pauseGate) notPausedAt(at time.Duration) {
+	if until := int64(at + pauseCheckValidity); until > g.openUntil.Load() {
+		g.openUntil.Store(until)
+	}
 	if g.paused.Load() {
 		g.paused.Store(false)
 	}
@@ -97,11 +111,11 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 		var err error
 		if g.timeLeft() < pauseRecheckMargin {
 			var until time.Time
-			switch until, err = g.pausedUntil(ctx); {
+			switch until, err = g.check(ctx); {
 			case err != nil:
 				g.paused.Store(false) // the state is unknown: the next waiting delivery checks again
 			case until.IsZero():
-				g.notPaused()
+				g.notPausedAt(time.Since(g.r.began))
 			default:
 				if !g.paused.Swap(true) {
 					since = time.Now()
@@ -137,6 +151,16 @@ func (g *pauseGate) stopIfIdle() bool {
 		g.paused.Store(false)
 	}
 	return idle
+}
+
+// check asks again if the answer was slow, since it may be outdated. The second answer counts however late it is, so
+// that a slow server does not stop the handlers.
+func (g *pauseGate) check(ctx context.Context) (until time.Time, err error) {
+	asked := time.Now()
+	if until, err = g.pausedUntil(ctx); err == nil && until.IsZero() && time.Since(asked) > pauseRecheckMargin {
+		return g.pausedUntil(ctx)
+	}
+	return until, err
 }
 
 // pausedUntil returns the end of the pause, or zero if there is none. If the durable is missing, it uses the

@@ -38,7 +38,7 @@ func (p Probe) SawPause() bool {
 	return readFirstRunner(p, func(r *runner) bool { return r.gate.paused.Load() })
 }
 
-// AssumeNoPause lets the first subscription start handlers without news from NATS, until its next delivery.
+// AssumeNoPause lets the first subscription start handlers without news from NATS.
 func (p Probe) AssumeNoPause() {
 	readFirstRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
 }

@@ -53,6 +53,7 @@ type puller struct {
 	filled    chan struct{}    // signalled when the current request has brought all its messages
 	due       atomic.Int64     // messages that the current request may still bring
 	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
+	requested atomic.Int64     // when the current request was sent, likewise
 }
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
@@ -137,7 +138,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 			p.r.bus.JS.BeCareful()
 		}
 		p.r.taken.Add(1)
-		p.r.gate.notPaused()
+		p.r.gate.delivered(msg, time.Duration(p.requested.Load()))
 		p.r.slots.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
 			trySend(p.filled, struct{}{})
@@ -218,6 +219,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.batch, p.maxBytes, p.oversized = batch, maxBytes, false
 	p.due.Store(int64(batch))
 	p.markHeard()
+	p.requested.Store(int64(time.Since(p.r.began)))
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
