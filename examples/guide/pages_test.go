@@ -13,7 +13,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -62,6 +61,15 @@ func (s shop) want(query, want string) {
 	}
 }
 
+// await is want for what Settle does not wait for.
+func (s shop) await(query, want string) {
+	s.t.Helper()
+	for end := time.Now().Add(s.Timeout); s.value(query) != want && time.Now().Before(end); {
+		time.Sleep(10 * time.Millisecond)
+	}
+	s.want(query, want)
+}
+
 func TestRepeatedKeyPublishesOnceAndAWrittenEventReachesItsConsumer(t *testing.T) {
 	s := newShop(t)
 	s.Handle(mesh.Handle(PrintInvoice, func(context.Context, mesh.Delivery[Order]) error { return nil }))
@@ -96,7 +104,7 @@ func TestShippingWaitsForThePaymentWithoutAnAttempt(t *testing.T) {
 	s.Handle(Shipping(s.box))
 	s.Settle()
 	s.check(PlaceOrder(t.Context(), s.box, order))
-	meshtest.Await(t, "the event to be postponed", func() bool { return s.value(`select status from mesh.outbox`) == "failed" })
+	s.await(`select status from mesh.outbox`, "failed") // postponed
 	_, err := s.Pool.Exec(t.Context(), `insert into payments values ('O-1', 4200)`)
 	s.check(err)
 	s.Settle()
@@ -161,7 +169,7 @@ func TestRunHandlesEventsUntilItsContextEnds(t *testing.T) {
 	s.check(PlaceOrder(t.Context(), s.box, order))
 	s.Settle()
 	s.Go(Run)
-	meshtest.Await(t, "the points", func() bool { return s.value(`select points from members`) == "42" })
+	s.await(`select points from members`, "42")
 }
 
 func TestBothVersionsAreBookedWithTax(t *testing.T) {
