@@ -13,7 +13,8 @@ import (
 // payloads.
 const lateQueuesInterval = 15 * time.Second
 
-// lateQueues are the webhook queues whose oldest event has waited for [hookqueue.Late].
+// lateQueues are the webhook queues whose oldest event has waited for [hookqueue.LateAfter], or waits for the end
+// of a pause.
 type lateQueues struct {
 	readAt time.Time
 	ByName map[string]lateQueue
@@ -44,7 +45,7 @@ func (c *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error
 	store := hookqueue.Of(c.deps.Mesh)
 	backlogs, err := store.Backlogs(ctx)
 	backlogs = slices.DeleteFunc(backlogs, func(b hookqueue.Backlog) bool {
-		return b.Oldest.IsZero() || c.deps.Mesh.Now().Sub(b.Oldest) < hookqueue.LateAfter
+		return b.Oldest.IsZero() || c.deps.Mesh.Now().Sub(b.Oldest) < lateQueuesInterval // queues that flow need no list
 	})
 	if err != nil || len(backlogs) == 0 {
 		return nil, err
@@ -52,7 +53,9 @@ func (c *Cache) findLateQueues(ctx context.Context) (map[string]lateQueue, error
 	queues, err := store.List(ctx)
 	late := make(map[string]lateQueue, len(backlogs))
 	for _, b := range backlogs {
-		late[b.Queue] = lateQueue{b.Oldest, queues[b.Queue].PausedUntil}
+		if now, until := c.deps.Mesh.Now(), queues[b.Queue].PausedUntil; until.After(now) || now.Sub(b.Oldest) >= hookqueue.LateAfter {
+			late[b.Queue] = lateQueue{b.Oldest, until}
+		}
 	}
 	return late, err
 }

@@ -53,14 +53,14 @@ type refilled struct {
 	at     time.Time
 }
 
-// checkRefills: such an event runs again. Only a lost store can lose a refill, since its row stays settled.
+// checkRefills: such an event runs again, if only by an earlier refill that is still under way. Only a lost store can lose a refill, since its row stays settled.
 func checkRefills(w *world, f *facts) {
 	for _, x := range *stateOf[[]refilled](w) {
 		e, r := w.event(x.mark), x.reader
 		if e == nil || w.phase != repaired || w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || w.rebuilt() || w.history.has("erase") {
 			continue
 		}
-		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.began.After(x.at) && run.succeeded }) {
+		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.ended.After(x.at) && run.succeeded }) {
 			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not succeeded since", x.mark, w.clock(x.at))
 		}
 	}
