@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/above/doctor/overdue"
+	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/clip"
 	"jetmesh/mesh"
@@ -244,6 +245,8 @@ func addLateQueues(o *client.Overview, snap *snapshot.Snapshot) {
 		if q.PausedUntil.After(snap.At) {
 			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.PausedUntil.UTC().Format(time.RFC3339))
 			c.NeedsPerson, c.Command = false, "webhooks show "+e.Id
+		} else if !q.PausedUntil.IsZero() && snap.At.Sub(q.Since) < hookqueue.LateAfter {
+			continue // it was listed for a pause, which has ended
 		}
 		o.Causes = append(o.Causes, c)
 	}

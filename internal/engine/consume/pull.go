@@ -40,6 +40,7 @@ type puller struct {
 	requests          int
 	batch, maxBytes   int  // size of the current request
 	oversized         bool // the next message is larger than the last request allowed
+	unanswered        bool // a request was presumed lost, but its messages may wait in a stalled route
 	link              natsconn.Link
 	readable          int           // a larger payload may close a leaf node's link if it is read again
 	blocked           int           // requests in a row that a message above the link's limit has ended
@@ -53,7 +54,7 @@ type puller struct {
 	filled    chan struct{}    // signalled when the current request has brought all its messages
 	due       atomic.Int64     // messages that the current request may still bring
 	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
-	requested atomic.Int64     // when the current request was sent, likewise
+	requested atomic.Int64     // when the oldest request that may still bring messages was sent, likewise
 }
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
@@ -219,7 +220,9 @@ func (p *puller) request(batch int) (reply string) {
 	p.batch, p.maxBytes, p.oversized = batch, maxBytes, false
 	p.due.Store(int64(batch))
 	p.markHeard()
-	p.requested.Store(int64(time.Since(p.r.began)))
+	if !p.unanswered {
+		p.requested.Store(int64(time.Since(p.r.began)))
+	}
 	p.silence = 2 * heartbeat
 	body := fmt.Appendf(nil, `{"batch":%d,"max_bytes":%d,"expires":%d,"idle_heartbeat":%d}`, batch, maxBytes, expiry.Nanoseconds(), heartbeat.Nanoseconds())
 	if err := p.r.bus.Conn.PublishRequest(p.subject, reply, body); err != nil {
@@ -253,6 +256,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		case <-silence.C:
 			// If the connection is only stalled, the request is still open, and another would bring too many messages.
 			if p.untilSilent() <= 0 && p.answersPing(ctx) && p.untilSilent() <= 0 {
+				p.unanswered = true
 				p.r.recall.Interrupt()
 				return p.checkDurableExists(ctx)
 			}
@@ -266,6 +270,7 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	name := p.r.durableName()
 	switch {
 	case status == "408":
+		p.unanswered = false // earlier messages have arrived before this answer
 		return nil
 	case strings.EqualFold(why, "leadership change"):
 		p.r.recall.Interrupt()
