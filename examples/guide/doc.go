@@ -1,4 +1,4 @@
-// Package guide is the shop that docs/guide shows, with a file for each page. Its tests run the code.
+// Package guide is the shop that docs/guide shows, with a file for each page. Its tests run most of the code.
 package guide
 
 // Tables are the shop's own.

@@ -27,8 +27,8 @@ const (
 
 // A pauseGate lets a runner start handlers only while it has recent evidence that its durable is not paused. The server
 // does not notify handlers of a pause, but a paused durable delivers nothing, so each delivery is such evidence. The
-// gate queries the server only if a handler is about to start and the evidence is a second old. Idle and busy
-// subscriptions never query.
+// gate queries the server only if a handler is about to start and the evidence is a second old, as for a retry in a
+// quiet subscription. New events need no query.
 type pauseGate struct {
 	r         *runner
 	openUntil atomic.Int64 // handlers may start until this time, in nanoseconds after the runner began
