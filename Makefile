@@ -75,7 +75,7 @@ race: setup ## the marked tests, with the race detector
 	@$(GOTEST) -o .cache/race/ -p 2 -race -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/above/lab/drill ./internal/above/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup ## all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
@@ -89,12 +89,12 @@ SEED ?= 1
 CLUSTER ?= 1
 
 soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m SEED=1; with three NATS servers: CLUSTER=3
-	go run ./internal/above/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
+	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup ## the tests that take long
 	$(WORKSPACE) $(WORKSPACE_TEST) -tags soak -run Soak -timeout 30m -count 1 -v $(ALL)
 
-SIM := scripts/scratch.sh go -C internal/above/lab/sim test -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
+SIM := scripts/scratch.sh go -C internal/lab/sim test -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
 
 sim: postgres ## random histories on fake time: make sim DURATION=10m WITH=flows,kills; one history with its logs: HISTORY=file
 	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run 'TestKnown|TestSearch' -known -duration $(DURATION) -with '$(WITH)') $(FLAGS)
@@ -103,13 +103,13 @@ sim-gate: postgres ## puts old faults back, one at a time, and searches for each
 	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)
 
 saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
-	go run ./internal/above/lab/sagagate
+	go run ./internal/lab/sagagate
 
 RUNS ?= 5
 EVENTS ?= 100000
 
 # A module of its own, so that jetmesh does not depend on the other libraries.
-PEERS := internal/above/lab/bench/peers
+PEERS := internal/lab/bench/peers
 
 peers: postgres ## what others reach on this machine, for docs/reference/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
@@ -118,7 +118,7 @@ life: postgres ## what an event costs beside a River job, in about 5 minutes; th
 	go -C $(PEERS) run ./life $(FLAGS)
 
 failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
-	go run ./internal/above/lab/bench/outage $(FLAGS)
+	go run ./internal/lab/bench/outage $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
 VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u

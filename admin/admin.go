@@ -27,7 +27,6 @@ import (
 	"jetmesh/admin/internal/sagadeaths"
 	"jetmesh/admin/internal/server"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
@@ -119,7 +118,6 @@ func (a *Admin) newHandlers() server.Handlers {
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.Handlers{Deps: a.deps},
 		Webhooks: hooks,
-		Topics:   &topicops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Flows:    &flowops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Map:      meshmap.New(a.deps, snapshots),

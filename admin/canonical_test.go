@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestRequestsTakeTimesAndIDsAsPeoplePasteThem(t *testing.T) {

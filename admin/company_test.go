@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestProxysGroupsCountOnlyWithTheHeaderAndItsAddress(t *testing.T) {

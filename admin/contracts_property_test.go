@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 )
 
 // A form is a payload's struct: a value for each of its fields.

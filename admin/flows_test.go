@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/flowshop"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/flowshop"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

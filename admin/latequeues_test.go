@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestOverviewNamesALateWebhookQueue(t *testing.T) {

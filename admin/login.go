@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/oidclogin"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 )
 

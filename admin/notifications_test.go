@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // Rules are made, read, changed at the version that was seen, tested and removed; what changes them is in the audit log, and nobody

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // twoOutboxes are the admin servers of two databases on one NATS. Both accept the first one's token.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/internal/sagadeaths"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

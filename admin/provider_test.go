@@ -16,7 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 const (

@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/upkeep"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 )
 
 // reconcileInterval bounds how long a durable's pause may differ from the operator's setting.

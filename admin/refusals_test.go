@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // Whoever has no token cannot fill the audit log: it has his first request, and then the number of the others.

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/internal/access"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // Every operation is answered, and nothing else is.

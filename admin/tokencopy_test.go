@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // Right after an outage, or if only the revoking command could not reach NATS, the server's watch is current and lacks the revocation.

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

@@ -15,8 +15,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"jetmesh"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // inNetwork tells a test that it runs in a network of its own, and names the release's archive.

@@ -19,9 +19,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // The image's files are all that the relay has: it starts there as nobody, works, and drains on SIGTERM.

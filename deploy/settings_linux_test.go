@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/tooltest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // jetmesh ignores a variable that resembles no setting, so a wrong one in a manifest would go unnoticed.

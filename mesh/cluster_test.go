@@ -15,10 +15,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/promtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"testing"
 
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

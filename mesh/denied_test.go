@@ -10,11 +10,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/lab/delay"
+	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
 )
 

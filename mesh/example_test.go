@@ -7,7 +7,7 @@ import (
 	"log"
 	"time"
 
-	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

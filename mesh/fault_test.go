@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"testing"
 
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

@@ -19,10 +19,10 @@ import (
 	"github.com/rs/zerolog"
 	"go.uber.org/goleak"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

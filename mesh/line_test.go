@@ -10,7 +10,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 

@@ -28,7 +28,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

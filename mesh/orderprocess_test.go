@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 )
 

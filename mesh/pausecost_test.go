@@ -7,9 +7,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

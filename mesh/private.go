@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/jsonx/shape"
 )
 
-// private serves the other packages of this module. Package internal/above/meshaccess describes its methods.
+// private serves the other packages of this module. Package internal/private/meshaccess describes its methods.
 type private struct{}
 
 func init() { sibling.Mesh = private{} }

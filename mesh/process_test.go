@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

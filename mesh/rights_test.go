@@ -7,9 +7,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

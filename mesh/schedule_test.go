@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/faketime"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/mesh"
 )
 

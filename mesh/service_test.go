@@ -15,8 +15,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 )
 

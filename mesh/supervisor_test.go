@@ -13,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -18,10 +18,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -12,10 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/above/testkit/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

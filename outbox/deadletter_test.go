@@ -7,10 +7,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -5,8 +5,8 @@ import (
 	"context"
 	sqldriver "database/sql/driver"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"

@@ -8,7 +8,6 @@ import (
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pooler"
-	"jetmesh/outbox/internal/migratelock"
 )
 
 // A lateIndex is built concurrently after the migrations. On a large outbox the build takes minutes, and inside a
@@ -84,7 +83,7 @@ func (s Schema) buildIndexes(ctx context.Context, conn migrationConn) error {
 	}
 	if session {
 		return conn.inSession(ctx, func() error {
-			return migratelock.Indexes(string(s)).Poll(ctx, conn, func() (done bool, err error) {
+			return indexLock(string(s)).poll(ctx, conn, func() (done bool, err error) {
 				if err := look(); err != nil || len(missing) == 0 {
 					return err == nil, err
 				}
@@ -92,7 +91,7 @@ func (s Schema) buildIndexes(ctx context.Context, conn migrationConn) error {
 			})
 		})
 	}
-	return migratelock.Indexes(string(s)).Poll(ctx, conn, func() (done bool, err error) {
+	return indexLock(string(s)).poll(ctx, conn, func() (done bool, err error) {
 		err = conn.inTransaction(ctx, func() (err error) {
 			if err = look(); err == nil {
 				if done = len(missing) == 0; !done {
@@ -107,11 +106,11 @@ func (s Schema) buildIndexes(ctx context.Context, conn migrationConn) error {
 
 // buildConcurrently builds the indexes without blocking writers, unless another process has the index lock.
 func (s Schema) buildConcurrently(ctx context.Context, conn anydriver.Conn) (tried bool, err error) {
-	if ours, err := migratelock.Indexes(string(s)).Try(ctx, conn, "pg_try_advisory_lock"); !ours {
+	if ours, err := indexLock(string(s)).try(ctx, conn, "pg_try_advisory_lock"); !ours {
 		return false, err
 	}
 	defer func() {
-		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), `select pg_advisory_unlock(`+string(migratelock.Indexes(string(s)))+`)`)
+		_, unlockErr := conn.Exec(context.WithoutCancel(ctx), `select pg_advisory_unlock(`+string(indexLock(string(s)))+`)`)
 		err = errors.Join(err, unlockErr)
 	}()
 	return true, s.createIndexes(ctx, conn, "concurrently ")
@@ -131,7 +130,7 @@ func (s Schema) buildInTransaction(ctx context.Context, conn anydriver.Conn, mis
 		return false, fmt.Errorf("outbox: all migrations are applied, but building %s without blocking writers needs a session, and %w: run %s with a direct URL to Postgres",
 			strings.Join(missing, ", "), pooler.ErrNeedsSession, s.migrateCommand())
 	}
-	if ours, err := migratelock.Indexes(string(s)).Try(ctx, conn, "pg_try_advisory_xact_lock"); !ours {
+	if ours, err := indexLock(string(s)).try(ctx, conn, "pg_try_advisory_xact_lock"); !ours {
 		return false, err
 	}
 	if _, err := conn.Exec(ctx, limitLockWait); err != nil {

@@ -15,11 +15,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/faketime"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

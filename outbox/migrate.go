@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox/internal/migratelock"
 )
 
 // MinPostgresVersion is the oldest supported major version of Postgres, the first with gen_random_uuid and
@@ -236,7 +235,7 @@ func (s Schema) checkServer(ctx context.Context, conn anydriver.Conn) error {
 func (s Schema) inSteps(ctx context.Context, conn migrationConn, step func([]Migration) (done bool, err error)) error {
 	locked := func(do func() error) error {
 		return conn.inTransaction(ctx, func() error {
-			if err := migratelock.Migrations(string(s)).Take(ctx, conn); err != nil {
+			if err := migrationLock(string(s)).take(ctx, conn); err != nil {
 				return err
 			}
 			return do()

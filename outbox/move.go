@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"

@@ -8,7 +8,7 @@ import (
 	"jetmesh/internal/pg/migrationfile"
 )
 
-// private serves the other packages of this module. Package internal/above/outboxaccess describes its methods.
+// private serves the other packages of this module. Package internal/private/outboxaccess describes its methods.
 type private struct{}
 
 func init() { sibling.Outbox = private{} }

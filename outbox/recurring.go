@@ -12,9 +12,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/recurring"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"

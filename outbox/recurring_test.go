@@ -10,9 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/recurring"
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/recurring"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/relay"

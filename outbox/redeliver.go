@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"slices"
 
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

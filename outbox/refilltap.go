@@ -6,10 +6,10 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"

@@ -11,10 +11,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

@@ -3,10 +3,10 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -3,8 +3,8 @@ package outbox
 import (
 	"context"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 )

@@ -3,7 +3,7 @@ package outbox_test
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

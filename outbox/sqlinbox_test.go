@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/inbox"

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/above/upkeep"
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/saga"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/saga"
 )
 

@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/promtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/saga"
 )
 

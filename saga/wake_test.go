@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // The outbox's relay, if it sleeps, is woken right after the commit of a transaction that the executor owns.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
 

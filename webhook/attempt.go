@@ -20,7 +20,7 @@ import (
 	"time"
 	"unicode"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 )
 

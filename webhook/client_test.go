@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/webhook"
 )
 

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strconv"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

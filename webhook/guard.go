@@ -13,7 +13,7 @@ import (
 	"code.dny.dev/ssrf"
 
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 )
 
 // Azure's metadata service has a public address that is in no list of special-purpose ranges, so it is denied

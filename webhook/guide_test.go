@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"jetmesh"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/tooltest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/webhook"
 )
 

@@ -4,8 +4,8 @@ import (
 	"net/http"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/promtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
 )

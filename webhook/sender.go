@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 )
 

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"strings"
 
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 )
 

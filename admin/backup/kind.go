@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -11,9 +11,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/above/health"
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/service"
 )

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/above/natsroles"
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"jetmesh/internal/retry"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

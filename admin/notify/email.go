@@ -13,7 +13,7 @@ import (
 
 	"github.com/wneessen/go-mail"
 
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 	hooks "jetmesh/webhook"
 )

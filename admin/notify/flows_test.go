@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
-	"jetmesh/internal/above/testkit/flowshop"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/testkit/flowshop"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 type jsonObject = map[string]any

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // A Notification reports one failure to a program. Its JSON is the body of webhooks and of messages to subjects. Status

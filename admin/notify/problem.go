@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // A problem is one cause of failures that a survey found. Problems with the same source and key form one incident: a

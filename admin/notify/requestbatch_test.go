@@ -4,8 +4,8 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

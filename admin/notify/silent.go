@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // A dead webhook and a dead mail server delay no other receiver: what the others are told comes while those are still hanging.

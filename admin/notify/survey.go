@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/above/upkeep"
-	"jetmesh/internal/consoleurl"
 	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/consoleurl"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

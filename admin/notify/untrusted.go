@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // Errors, ids and names come from handlers, partners and tenants. This file keeps such untrusted text from being

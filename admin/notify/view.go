@@ -9,9 +9,9 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/mirror"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/mirror"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 

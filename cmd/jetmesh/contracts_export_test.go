@@ -14,9 +14,9 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/tooltest"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // The drill of an operator: what fails is found, looked at, replayed, skipped and marked, over HTTP alone.

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // processesIn lists the processes that work in or below a folder, as Postgres's do in its own.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 func TestEveryDurationFlagTakesDays(t *testing.T) {

@@ -7,12 +7,12 @@ import (
 	"sync"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/above/testkit/tooltest"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // programs is the folder of the programs that tests build; TestMain removes it.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestCommandsWorkThroughAPoolerWithAPlainURL(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/testkit/doctest"
+	"jetmesh/internal/testkit/doctest"
 )
 
 // Each setting is listed once, under the commands that share it.

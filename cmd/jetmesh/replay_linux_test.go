@@ -16,8 +16,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 // A person at a terminal runs the program: what it shows there, and what it answers on stdout.

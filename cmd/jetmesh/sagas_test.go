@@ -7,9 +7,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/above/testkit/flowshop"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/flowshop"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 )
 
 // The admin API answers whoever looks for what is wrong, also if it starts while both servers are away. Then it works with them.

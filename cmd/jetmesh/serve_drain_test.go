@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestPostgresSessionsAreNamedAfterTheCommand(t *testing.T) {

@@ -9,13 +9,13 @@ import (
 	"testing"
 
 	"jetmesh"
-	"jetmesh/internal/above/doctor"
-	"jetmesh/internal/above/natsroles"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

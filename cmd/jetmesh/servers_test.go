@@ -11,11 +11,11 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

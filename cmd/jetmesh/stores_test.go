@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	streams "jetmesh/internal/jsx/streamread"
+	streams "jetmesh/internal/natsx/streamread"
 )
 
 // stores are the contents of every table, catalog, stream and bucket, by name.

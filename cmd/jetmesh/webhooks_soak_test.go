@@ -9,8 +9,8 @@ import (
 	"sync"
 	"testing"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

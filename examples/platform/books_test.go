@@ -7,8 +7,8 @@ import (
 	"jetmesh/examples/platform"
 	"jetmesh/examples/platform/books"
 	"jetmesh/examples/platform/money"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -18,10 +18,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/pressly/goose/v3"
 
-	"jetmesh/internal/above/doctor"
-	"jetmesh/internal/above/outboxaccess"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/pg/migrationfile"
+	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"jetmesh/internal/above/testkit/promtest"
+	"jetmesh/internal/testkit/promtest"
 )
 
 const alertRules = "../../deploy/prometheus/alerts.yaml"

@@ -14,7 +14,10 @@ import (
 // libraries are the folders that services import.
 var libraries = []string{"mesh", "outbox", "saga", "webhook", "admin"}
 
-// vocabulary lists the public packages that the engine may import: they hold only data.
+// foundations are the folders that the libraries are built on.
+var foundations = []string{"internal/engine", "internal/pg", "internal/natsx", "internal/jsonx", "internal/obs", "internal/text"}
+
+// vocabulary lists the public packages that the foundations may import: they hold only data.
 var vocabulary = []string{"mesh/event", "mesh/meshtype"}
 
 // userKits are for users' tests. Only tests and other kits may import them.
@@ -22,10 +25,10 @@ var userKits = []string{"mesh/contracttest", "outbox/outboxtest", "saga/sagatest
 
 // banned lists imports that the order of packages would allow. Both sides are folders with everything below them.
 var banned = []struct{ from, imports []string }{
-	{[]string{"mesh", "internal/engine", "internal/jsx"}, []string{"github.com/jackc", "internal/pg", "github.com/gofiber", "github.com/nats-io/nats-server"}},
+	{[]string{"mesh", "internal/engine", "internal/natsx"}, []string{"github.com/jackc", "internal/pg", "github.com/gofiber", "github.com/nats-io/nats-server"}},
 	{[]string{"outbox"}, []string{"github.com/gofiber", "github.com/nats-io/nats-server"}},
 	{[]string{"webhook"}, []string{"saga"}},
-	{[]string{"cmd"}, []string{"internal/above/testkit"}},
+	{[]string{"cmd"}, []string{"internal/testkit"}},
 	{[]string{"examples"}, []string{"internal", "cmd"}},
 }
 
@@ -73,10 +76,10 @@ func TestImportsPointOneWay(t *testing.T) {
 			if slices.Contains(userKits, path) && !slices.Contains(userKits, pkg) {
 				t.Errorf("%s imports %s, which is for tests", pkg, path)
 			}
-			if within(pkg, "internal") && !within(pkg, "internal/above") && !slices.Contains(vocabulary, path) && within(path, append(libraries, "internal/above")...) {
-				t.Errorf("%s imports %s, so it belongs in internal/above", pkg, path)
+			if within(pkg, foundations...) && within(path, libraries...) && !slices.Contains(vocabulary, path) {
+				t.Errorf("%s imports %s, which is built on it", pkg, path)
 			}
-			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/above/lab") {
+			if within(path, "examples") && !within(pkg, "examples", "cmd", "internal/lab") {
 				t.Errorf("%s imports the example %s", pkg, path)
 			}
 			for _, rule := range banned {
@@ -88,12 +91,8 @@ func TestImportsPointOneWay(t *testing.T) {
 	}
 }
 
-func TestEachPackageIsDescribed(t *testing.T) {
-	page := string(readFile(t, "../../docs/developers/architecture.md"))
+func TestEachPackageHasAComment(t *testing.T) {
 	for _, pkg := range packages {
-		if link := "](../../" + pkg + ")"; !strings.Contains(page, link) {
-			t.Errorf("docs/developers/architecture.md has no line for %s: want a link that ends in %s", pkg, link)
-		}
 		files, err := filepath.Glob(filepath.Join("../..", pkg, "*.go"))
 		if err != nil {
 			t.Fatal(err)

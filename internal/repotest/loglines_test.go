@@ -17,7 +17,7 @@ func TestPageNamesEveryWarning(t *testing.T) {
 	page := string(manual(t))
 	found := 0
 	for _, dir := range packages {
-		if within(dir, "internal/above/lab", "internal/above/testkit", "internal/devserver") {
+		if within(dir, "internal/lab", "internal/testkit", "internal/devserver") {
 			continue
 		}
 		files, err := filepath.Glob("../../" + dir + "/*.go")

@@ -7,9 +7,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.Run(m) })) }
@@ -21,7 +21,7 @@ func TestPackagesWithServersWatchForHangs(t *testing.T) {
 		t.Fatal(err)
 	}
 	watched := 0
-	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/above/testkit/", "")) {
+	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/testkit/", "")) {
 		fields := strings.Fields(line)
 		has := func(name string) bool { return slices.Contains(fields[1:], name) }
 		if has("leaktest") {

@@ -13,7 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/doctest"
+	"jetmesh/internal/testkit/doctest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/input"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 )
 

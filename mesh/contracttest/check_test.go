@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/fataltest"
+	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/mesh/contracttest"
 )

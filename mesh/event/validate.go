@@ -9,8 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/text/clip"
 )
 
 // Validate reports everything that keeps the event from being written, as

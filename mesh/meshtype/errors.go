@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 )
 
 // ErrConflict means that a record or document was changed concurrently. Read it again before deciding.

@@ -3,8 +3,8 @@ package meshtype
 import (
 	"slices"
 
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/natsrights"
 )
 
 // A Role is a kind of client of the NATS server, with a user of its own. [Names.Permissions] lists each role's

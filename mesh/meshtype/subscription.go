@@ -56,7 +56,7 @@ func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }
 
 // A Queue is a tap without a durable, so that there can be many thousands. Its events are copies in the stream
 // MESH_HOOKS, on a subject of its own: a copy that exists is still to be delivered. Failure records and dead letters
-// are those of any tap. Package internal/above/hookqueue stores and schedules the copies.
+// are those of any tap. Package internal/hookqueue stores and schedules the copies.
 //
 // This document is stored under queue.<name> in the bucket mesh-floors.
 type Queue struct {

@@ -14,9 +14,9 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/logtest"
-	"jetmesh/internal/above/testkit/natstest"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/fataltest"
-	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/private/meshaccess"
 )
 
 // advanceScheduled moves scheduled events earlier, but not before 1970, the earliest time that the table accepts.

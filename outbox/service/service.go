@@ -16,11 +16,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/above/health"
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/pg/ownpool"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

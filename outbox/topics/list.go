@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

@@ -8,10 +8,10 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/input"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

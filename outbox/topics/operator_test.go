@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

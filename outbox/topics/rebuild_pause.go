@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

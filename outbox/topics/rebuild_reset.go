@@ -9,9 +9,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

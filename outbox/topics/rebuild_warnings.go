@@ -11,11 +11,11 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

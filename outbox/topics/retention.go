@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/input"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/text/input"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/store"
 )

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

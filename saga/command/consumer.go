@@ -12,11 +12,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/jsx/natsrights"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsrights"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/outboxaccess"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/outbox"
 )
 

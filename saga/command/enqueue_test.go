@@ -12,8 +12,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"go.opentelemetry.io/otel/trace"
 
-	"jetmesh/internal/above/testkit/faketime"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

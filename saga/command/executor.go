@@ -15,11 +15,11 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

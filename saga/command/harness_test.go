@@ -10,10 +10,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/faketime"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )

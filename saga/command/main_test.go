@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestMain(m *testing.M) {

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 )
 

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/above/outboxaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -17,8 +17,8 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/view"
-	"jetmesh/internal/jsx/mirror"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/mirror"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 )
 

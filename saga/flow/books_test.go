@@ -12,9 +12,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"sync"
 
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 )
 

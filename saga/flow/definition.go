@@ -12,9 +12,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

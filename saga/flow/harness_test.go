@@ -10,12 +10,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"

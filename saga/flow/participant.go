@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

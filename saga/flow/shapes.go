@@ -3,9 +3,9 @@ package flow
 import (
 	"reflect"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/meshaccess"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/private/meshaccess"
 )
 
 // shapes replaces the flow's raw handler with what its steps read and write.

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"time"
 
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

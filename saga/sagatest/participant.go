@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"

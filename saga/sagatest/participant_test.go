@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/fataltest"
+	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga/flow"

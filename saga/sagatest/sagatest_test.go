@@ -9,8 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/fataltest"
-	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

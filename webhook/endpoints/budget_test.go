@@ -8,9 +8,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

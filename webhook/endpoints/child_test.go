@@ -7,7 +7,7 @@ import (
 	"os"
 	"os/exec"
 
-	"jetmesh/internal/above/testkit/logtest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 

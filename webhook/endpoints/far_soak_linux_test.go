@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/lab/delay"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

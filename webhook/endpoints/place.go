@@ -7,9 +7,9 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

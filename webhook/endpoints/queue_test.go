@@ -16,9 +16,9 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/promtest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"

@@ -10,7 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

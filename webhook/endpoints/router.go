@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/streamread"
 )
 
 // A Query selects attempts. All fields that are set must match.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/webhook/endpoints"
 )
 

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // A Person is a caller without a token, whom a login outside jetmesh has authenticated. The server stores nothing

@@ -22,7 +22,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )

@@ -17,8 +17,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/clip"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // A namedRecord has the fields that can identify a record of any kind to a person.

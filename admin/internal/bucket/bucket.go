@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 )
 

@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"

@@ -9,7 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/engine/readers"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/shape"
 )
 

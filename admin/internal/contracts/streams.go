@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/mesh/event"
 )

@@ -17,7 +17,7 @@ import (
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"

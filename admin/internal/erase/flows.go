@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
 )
 
 // flows finds the aggregate's flows. A flow with the same id and another aggregate type may be somebody else's, so the

@@ -6,7 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstore"
 )
 
 var (

@@ -6,8 +6,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
 )
 
 func flowOf(r *flowstore.Row) client.Flow {

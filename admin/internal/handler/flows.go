@@ -3,7 +3,7 @@ package handler
 import (
 	"cmp"
 
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstore"
 	"jetmesh/outbox"
 )
 

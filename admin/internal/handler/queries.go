@@ -9,8 +9,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/redact"
-	"jetmesh/internal/above/hookqueue"
 	"jetmesh/internal/engine/view"
+	"jetmesh/internal/hookqueue"
 )
 
 // OwnSources returns the source ids of this server's outbox, the current one first.

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 )
 

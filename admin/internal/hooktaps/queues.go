@@ -6,11 +6,11 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/handler"
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"

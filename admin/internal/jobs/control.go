@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 )
 
 // A Job holds a bulk action's settings and progress. It is stored under job.<id>.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

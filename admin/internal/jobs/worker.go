@@ -11,10 +11,10 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

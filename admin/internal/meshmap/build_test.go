@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/doctor/topicwatch"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/mesh"

@@ -12,8 +12,8 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

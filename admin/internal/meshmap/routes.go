@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/taptypes"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )

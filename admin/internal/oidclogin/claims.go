@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // claims holds what the provider says about a person.

@@ -12,7 +12,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/bucket"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

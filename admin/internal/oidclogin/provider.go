@@ -16,8 +16,8 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/sync/singleflight"
 
-	"jetmesh/internal/clip"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/clip"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // ListNotificationRules returns all notification rules, oldest first.

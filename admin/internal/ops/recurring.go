@@ -9,8 +9,8 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/recurring"
 	"jetmesh/outbox"
 )
 

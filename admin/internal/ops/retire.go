@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 )
 
 // recentlyRegistered covers two of the registrations that an admin server of 0.2 or newer renews once a minute.

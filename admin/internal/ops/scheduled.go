@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/outbox"
 )
 

@@ -8,11 +8,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 )
 

@@ -11,9 +11,9 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

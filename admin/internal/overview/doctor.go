@@ -8,8 +8,8 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/internal/above/doctor"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // maxReportAge is how long a report is reused for further requests.

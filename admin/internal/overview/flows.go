@@ -2,7 +2,7 @@ package overview
 
 import (
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstore"
 )
 
 // flowCauses returns a cause for each group of flows that needs an operator. They reuse the codes of dead sagas and

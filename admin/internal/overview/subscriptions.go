@@ -9,7 +9,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/above/doctor/topicwatch"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/mesh"
 )
 

@@ -13,9 +13,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/text/clip"
 )
 
 // Keys in the bucket mesh-admin. Servers of release 0.2 read outbox.*, which matches only registrations.

@@ -17,7 +17,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 const (

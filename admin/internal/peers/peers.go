@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/redact"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

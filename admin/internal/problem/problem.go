@@ -15,9 +15,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/recurring"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/pgrights"
+	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 )
 
 // flowCheckpointKey is [CheckpointKey] for flows. It is another key, because servers before 0.3 advance that one without

@@ -14,7 +14,7 @@ import (
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/flows/flowstore"
+	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"

@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/clip"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/setting"
 )
 
 // onlyKnownHosts checks the host name on routes that need no token.

@@ -16,7 +16,7 @@ import (
 	"jetmesh/admin/internal/oidclogin"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 )
 
 // These headers tell the console what its login page shows.

@@ -19,7 +19,7 @@ import (
 	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 )
 

@@ -13,11 +13,10 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/admin/internal/topicops"
 	"jetmesh/admin/internal/trace"
 	"jetmesh/admin/internal/typedocs"
 	"jetmesh/admin/internal/webhooks"
-	"jetmesh/internal/above/recurring"
+	"jetmesh/internal/recurring"
 )
 
 // Handlers holds the handlers of all operations, by package.
@@ -25,7 +24,6 @@ type Handlers struct {
 	Ops       *ops.Handlers
 	Bulk      *bulk.Handlers
 	Webhooks  *webhooks.Handlers
-	Topics    *topicops.Handlers
 	Flows     *flowops.Handlers
 	Trace     *trace.Handlers
 	Overview  *overview.Handlers
@@ -123,7 +121,7 @@ func (h Handlers) operations() map[string]route {
 		"listSagas":                  routeTo(h.Ops.ListSagas),
 		"listScheduledEvents":        routeTo(h.Ops.ListScheduledEvents),
 		"listSubscriptions":          routeTo(h.Ops.ListSubscriptions),
-		"listTopics":                 routeTo(h.Topics.ListTopics),
+		"listTopics":                 routeTo(h.Ops.ListTopics),
 		"listWebhookDeliveries":      routeTo(h.Webhooks.ListWebhookDeliveries),
 		"listWebhookEndpoints":       routeTo(h.Webhooks.ListWebhookEndpointsOrCopy),
 		"listWebhookEventTypes":      routeTo(h.Webhooks.ListWebhookEventTypes),
@@ -132,7 +130,7 @@ func (h Handlers) operations() map[string]route {
 		"pauseSubscription":          routeTo(h.Ops.PauseSubscription),
 		"pingWebhookEndpoint":        routeTo(h.Webhooks.PingWebhookEndpoint),
 		"putWebhookEventType":        routeTo(h.Webhooks.PutWebhookEventType),
-		"rebuildSubscriber":          routeTo(h.Topics.RebuildSubscriber),
+		"rebuildSubscriber":          routeTo(h.Ops.RebuildSubscriber),
 		"redeliverToWebhookEndpoint": routeTo(h.Webhooks.RedeliverToWebhookEndpoint),
 		"replaceEvent":               routeTo(h.Ops.ReplaceEvent),
 		"replayCommand":              routeTo(h.Ops.ReplayCommand),
@@ -151,14 +149,14 @@ func (h Handlers) operations() map[string]route {
 		"rotateWebhookSecret":        routeTo(h.Webhooks.RotateWebhookSecret),
 		"runCommand":                 routeTo(h.Ops.RunCommand),
 		"searchWebhookDeliveries":    routeTo(h.Webhooks.SearchWebhookDeliveries),
-		"setTopicRetention":          routeTo(h.Topics.SetTopicRetention),
+		"setTopicRetention":          routeTo(h.Ops.SetTopicRetention),
 		"skipCommand":                routeTo(h.Ops.SkipCommand),
 		"skipCommands":               routeTo(h.Bulk.SkipCommands),
 		"skipEvent":                  routeTo(h.Ops.SkipEvent),
 		"skipEvents":                 routeTo(h.Bulk.SkipEvents),
 		"skipFlowUndo":               routeTo(h.Flows.SkipFlowUndo),
 		"skipSagaStep":               routeTo(h.Ops.SkipSagaStep),
-		"subscribeToTopic":           routeTo(h.Topics.SubscribeToTopic),
+		"subscribeToTopic":           routeTo(h.Ops.SubscribeToTopic),
 		"succeedCommand":             routeTo(h.Ops.SucceedCommand),
 		"succeedCommands":            routeTo(h.Bulk.SucceedCommands),
 		"summarizeCommands":          routeTo(h.Ops.SummarizeCommands),
@@ -167,7 +165,7 @@ func (h Handlers) operations() map[string]route {
 		"trace":                      routeTo(h.Trace.TraceAnyForm),
 		"traceTree":                  routeTo(h.Trace.Tree),
 		"undoFlow":                   routeTo(h.Flows.UndoFlow),
-		"unsubscribeFromTopic":       routeTo(h.Topics.UnsubscribeFromTopic),
+		"unsubscribeFromTopic":       routeTo(h.Ops.UnsubscribeFromTopic),
 		"getContractEvidence":        routeTo(h.Contracts.GetContractEvidence),
 		"pushContracts":              routeTo(h.Contracts.PushContracts),
 		"removeContracts":            routeTo(h.Contracts.RemoveContracts),

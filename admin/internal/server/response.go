@@ -16,7 +16,7 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/rawjson"
 	"jetmesh/admin/internal/redact"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 const (

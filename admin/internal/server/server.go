@@ -22,7 +22,7 @@ import (
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/spec"
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

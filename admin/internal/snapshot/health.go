@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 )
 
 // healthTimeout bounds the reads that only the health of subscriptions needs.

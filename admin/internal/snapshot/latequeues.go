@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/hookqueue"
+	"jetmesh/internal/hookqueue"
 )
 
 // lateQueuesInterval is the minimum time between checks of the queues' oldest events. Each check reads up to 200

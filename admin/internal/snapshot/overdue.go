@@ -7,9 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"jetmesh/internal/above/doctor/overdue"
-	"jetmesh/internal/above/recurring"
+	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/recurring"
 )
 
 const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`

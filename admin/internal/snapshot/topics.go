@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/doctor/topicwatch"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/pg/readcommitted"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // Requests may give times and ids in the forms that people paste. Handlers always get RFC 3339 times and canonical

@@ -8,7 +8,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // decodeStrictly decodes one JSON value. It rejects trailing data, duplicate keys, NUL in strings, and numbers that are

@@ -17,8 +17,8 @@ import (
 
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/clip"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/input"
 )
 
 // fieldErrors collects a request's validation errors.

@@ -14,7 +14,7 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"

@@ -9,9 +9,9 @@ import (
 
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/flowops"
-	"jetmesh/internal/above/flows/flowstate"
-	"jetmesh/internal/above/flows/flowstore"
-	"jetmesh/internal/clip"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/text/clip"
 	"jetmesh/outbox"
 )
 

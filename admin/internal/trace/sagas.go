@@ -8,7 +8,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )

@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 	"jetmesh/outbox"
 )
 

@@ -14,8 +14,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/admin/internal/trace/tree"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // A tree shows the latest maxTraces traces of an id. An outbox adds no further trace once it has found maxRecords.
@@ -69,7 +68,7 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 		return handler.Out{}, nothingFound(r.Id, c.incomplete)
 	}
 	incomplete := slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))
-	return handler.Out{Body: client.TraceTree{Id: r.Id, Nodes: tree.Arrange(steps), Incomplete: incomplete}}, nil
+	return handler.Out{Body: client.TraceTree{Id: r.Id, Nodes: arrangeByCause(steps), Incomplete: incomplete}}, nil
 }
 
 // latest returns the ids of traces, the latest first.
@@ -155,7 +154,7 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 		}
 		whole.Incomplete = append(whole.Incomplete, what)
 	}
-	whole.Nodes, whole.Incomplete = tree.Arrange(steps), slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
+	whole.Nodes, whole.Incomplete = arrangeByCause(steps), slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
 	return handler.Out{Body: whole}, nil
 }
 

@@ -11,10 +11,9 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/render"
-	"jetmesh/admin/internal/trace/tree"
-	"jetmesh/internal/clip"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -58,14 +57,14 @@ func (c *collector) eventNode(e *mesh.Event, at time.Time) client.TraceNode {
 		if cause.ID = id.String(); !bounds.ValidName(cause.Tap, 128) {
 			cause.Tap = ""
 		}
-		n.Parent = tree.HandlerID(cause)
+		n.Parent = handlerNodeID(cause)
 	}
 	return n
 }
 
 // handlerNode returns a step below an event. id is the event's or that of its copy.
 func handlerNode(event *client.TraceNode, id, name, state string) client.TraceNode {
-	return client.TraceNode{Id: tree.HandlerID(lineage.Cause{ID: id}), RecordId: id, Parent: event.Id, Kind: client.TraceNodeHandler, Name: name,
+	return client.TraceNode{Id: handlerNodeID(lineage.Cause{ID: id}), RecordId: id, Parent: event.Id, Kind: client.TraceNodeHandler, Name: name,
 		TraceId: event.TraceId, State: state, OfCommand: event.OfCommand}
 }
 
@@ -110,7 +109,7 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 	for i := range records {
 		if rec := &records[i]; c.s.Failures.IsTap(rec.Subscription) {
 			tap := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
-			tap.Id, tap.Tap, tap.Failures = tree.HandlerID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
+			tap.Id, tap.Tap, tap.Failures = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
 			if rec.Status == mesh.RecordFailed {
 				tap.ErrorCode, tap.Error = rec.ErrorCode, clip.Text(rec.ErrorMessage, maxErrorText)
 			}

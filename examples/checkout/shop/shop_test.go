@@ -17,9 +17,9 @@ import (
 	"jetmesh/examples/checkout/cards"
 	"jetmesh/examples/checkout/shipping"
 	"jetmesh/examples/checkout/stock"
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/saga"
 )
 

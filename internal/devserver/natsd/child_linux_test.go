@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/natstest"
 )
 
 func TestKilledChildKeepsWhatItAcknowledged(t *testing.T) {

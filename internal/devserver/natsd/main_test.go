@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/testkit/leaktest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
 )
 
 // parentOf makes the test binary the parent of a child with these two arguments.

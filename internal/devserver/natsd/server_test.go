@@ -16,9 +16,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/logtest"
 )
 
 func TestStoreIsReusedAfterRestart(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/testkit/leaktest"
 )
 
 // helperDir makes the test binary another owner of a server in that folder.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // BadConsumer returns why s cannot name a consumer, or "". The reason continues a sentence that begins with the field.

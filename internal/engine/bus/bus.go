@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // UntilClosed returns a context that ends with ctx, or when the connection is closed permanently. Call the returned

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

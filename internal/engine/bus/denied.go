@@ -9,7 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/meshtype"
 )

@@ -3,8 +3,8 @@ package bus
 import (
 	"context"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 

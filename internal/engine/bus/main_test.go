@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) {

@@ -9,9 +9,9 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 )
 
 type deadLetterSample struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 )
 
 const (

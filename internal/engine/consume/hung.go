@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 )
 
 // hungCheckInterval is how often a process checks for hung handlers to report.

@@ -6,13 +6,13 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

@@ -7,9 +7,9 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/taptypes"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/meshtype"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/version"
 	"jetmesh/mesh/event"
 )

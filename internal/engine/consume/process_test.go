@@ -7,8 +7,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 )
 
 func TestTwoServicesUnderOneNameAreLogged(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

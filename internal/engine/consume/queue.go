@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

@@ -9,7 +9,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 )
 

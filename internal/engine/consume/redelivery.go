@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh/event"
 )

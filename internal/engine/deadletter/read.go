@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

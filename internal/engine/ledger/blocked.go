@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"slices"
 
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/slowlock"
 )
 

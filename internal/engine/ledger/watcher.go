@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/slowlock"
 )
 

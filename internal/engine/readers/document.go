@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/roster"
 )
 
 const (

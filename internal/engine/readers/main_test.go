@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
+	"jetmesh/internal/testkit/leaktest"
 )
 
 func TestMain(m *testing.M) { os.Exit(leaktest.Run(m.Run)) }

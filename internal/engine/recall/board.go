@@ -12,9 +12,9 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

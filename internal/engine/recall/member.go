@@ -9,8 +9,8 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // Config describes one subscription of a process.

@@ -9,8 +9,8 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 )
 
 // chunkSize is the number of naks sent before the server must confirm them.

@@ -15,9 +15,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 

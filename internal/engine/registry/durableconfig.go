@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -3,7 +3,7 @@ package registry
 import (
 	"context"
 
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
 	"jetmesh/mesh/meshtype"
 )
 

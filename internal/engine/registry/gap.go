@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsrights"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsrights"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

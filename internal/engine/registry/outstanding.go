@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 )
 
 // Outstanding returns the publish time of the oldest message of a consumer and type that the subscription may not have

@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -3,8 +3,8 @@ package registry
 import (
 	"context"
 
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/roster"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh/event"
 )
 

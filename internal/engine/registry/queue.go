@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 

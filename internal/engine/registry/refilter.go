@@ -10,8 +10,8 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

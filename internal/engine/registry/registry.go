@@ -6,7 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/slowlock"
 )
 

@@ -16,9 +16,9 @@ import (
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )

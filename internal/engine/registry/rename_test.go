@@ -7,11 +7,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/natstest"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/roster"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -15,8 +15,8 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"time"
 
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
 )
 
 // Remove unsubscribes a consumer from the given types, or from all types if none is given, and marks them so that no

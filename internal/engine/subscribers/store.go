@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/outboxname"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )

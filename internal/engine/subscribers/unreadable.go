@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/floors"
+	"jetmesh/internal/natsx/floors"
 )
 
 // An UnreadableError names the registrations that are corrupt. The call has done its work for all other consumers.

@@ -14,8 +14,8 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh/meshtype"
 )
 

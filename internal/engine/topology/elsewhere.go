@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/retry"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh/meshtype"
 )
 

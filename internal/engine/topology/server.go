@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh/meshtype"
 )
 

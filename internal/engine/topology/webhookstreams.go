@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh/meshtype"
 )
 

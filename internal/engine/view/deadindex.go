@@ -8,8 +8,8 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/cloudevent"
-	"jetmesh/internal/jsx/mirror"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/mirror"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/floors"
-	"jetmesh/internal/jsx/mirror"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/mirror"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/event"
 )
 

@@ -17,9 +17,9 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/mirror"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/mirror"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
 

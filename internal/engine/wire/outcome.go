@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsonx/jsonscan"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -189,16 +188,16 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 // scanSuccesses is a fast path for the usual batch, which has only successes without earlier failures. It takes 0.4 µs
 // of CPU time per event, where encoding/json takes 2.1 µs. The relay needs 14 µs in all.
 func scanSuccesses(data []byte) (storedBatch, bool) {
-	in, s := jsonscan.Of(data), new(successColumns)
-	instance := in.After(`{"instance":`).Text()
-	s.EventID = jsonscan.List(in.After(`,"ok":{"id":`), 0, in.Text)
+	in, s := newScanner(data), new(successColumns)
+	instance := in.after(`{"instance":`).text()
+	s.EventID = scanList(in.after(`,"ok":{"id":`), 0, in.text)
 	n := len(s.EventID)
-	s.Attempt = jsonscan.List(in.After(`,"att":`), n, func() int { return int(in.Uint(31)) })
-	micros := func() int64 { return int64(in.Uint(63)) }
-	s.StartedAt, s.Duration = jsonscan.List(in.After(`,"start":`), n, micros), jsonscan.List(in.After(`,"dur":`), n, micros)
-	s.StreamSeq = jsonscan.List(in.After(`,"seq":`), n, func() uint64 { return in.Uint(63) })
-	s.PublishedAt = jsonscan.List(in.After(`,"pub":`), n, micros)
-	if !in.After(`}}`).Done() {
+	s.Attempt = scanList(in.after(`,"att":`), n, func() int { return int(in.number(31)) })
+	micros := func() int64 { return int64(in.number(63)) }
+	s.StartedAt, s.Duration = scanList(in.after(`,"start":`), n, micros), scanList(in.after(`,"dur":`), n, micros)
+	s.StreamSeq = scanList(in.after(`,"seq":`), n, func() uint64 { return in.number(63) })
+	s.PublishedAt = scanList(in.after(`,"pub":`), n, micros)
+	if !in.after(`}}`).done() {
 		return storedBatch{}, false
 	}
 	return storedBatch{Instance: instance, Succeeded: s}, true

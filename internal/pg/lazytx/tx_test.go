@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func must[T any](v T, err error) T {

@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"

@@ -10,9 +10,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"

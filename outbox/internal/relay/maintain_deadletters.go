@@ -8,9 +8,9 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

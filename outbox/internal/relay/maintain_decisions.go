@@ -8,8 +8,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
 )

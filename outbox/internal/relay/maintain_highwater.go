@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/private/meshaccess"
 )
 
 // aboveHighWater reports whether a stream holds more than 80% of its MaxBytes.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

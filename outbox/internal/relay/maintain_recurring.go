@@ -9,9 +9,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/recurring"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/recurring"
 	"jetmesh/outbox/internal/progress"
 	"jetmesh/outbox/internal/store"
 )

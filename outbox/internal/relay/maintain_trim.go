@@ -12,9 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"jetmesh/internal/jsx/hookstream"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 )
 

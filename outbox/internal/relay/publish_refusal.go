@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/natsrights"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

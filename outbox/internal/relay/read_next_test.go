@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // A row is settled after the prefetch has read it, so the result shows which read the relay has used.

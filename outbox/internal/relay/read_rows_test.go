@@ -3,8 +3,8 @@ package relay
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox/internal/store"
 )
 

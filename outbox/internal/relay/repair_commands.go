@@ -14,8 +14,8 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/kv"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
 )

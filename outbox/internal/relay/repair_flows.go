@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/above/flows/flowstate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 )
 

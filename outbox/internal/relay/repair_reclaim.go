@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/engine/bounds"
-	"jetmesh/internal/jsx/natsconn"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"

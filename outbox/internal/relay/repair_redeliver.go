@@ -12,10 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/sync/errgroup"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // After a failed disk write, NATS stores nothing more in that stream until it is restarted. It stays connected and

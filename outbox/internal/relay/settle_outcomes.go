@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/jsx/streamread"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/outbox/internal/failover"
 )
 

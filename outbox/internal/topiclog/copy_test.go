@@ -8,8 +8,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/above/testkit/meshtest"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

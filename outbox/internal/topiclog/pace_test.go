@@ -3,8 +3,8 @@ package topiclog
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 func TestPauseFollowsThePagesThatAStepReads(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/jsx/kv"
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/outbox/internal/store"
 )
 

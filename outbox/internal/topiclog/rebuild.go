@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

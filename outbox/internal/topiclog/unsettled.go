@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/above/meshaccess"
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 

@@ -9,8 +9,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/tooltest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestLoginLeadsBackToTheAddress(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/hookqueue"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/tooltest"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

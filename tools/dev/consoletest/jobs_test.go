@@ -6,7 +6,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestJobThatRefusedEverythingIsNoSuccess(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // A company has a provider, and a load balancer that serves the console below /ops/mesh.

@@ -4,9 +4,9 @@ import (
 	"os"
 	"testing"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/pgtest"
 )
 
 // consoleDir holds the console's source and its npm packages.

@@ -8,7 +8,7 @@ import (
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
 
-	"jetmesh/internal/above/testkit/tooltest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestMapLeadsFromServiceToTypeToFailures(t *testing.T) {

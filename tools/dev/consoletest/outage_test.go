@@ -10,11 +10,11 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/lab/delay"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/natstest"
-	"jetmesh/internal/above/testkit/pgtest"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/delay"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

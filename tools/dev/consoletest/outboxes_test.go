@@ -7,8 +7,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/admin"
-	"jetmesh/internal/above/testkit/meshtest"
-	"jetmesh/internal/above/testkit/pgtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestOverviewNamesAnOverdueEvent(t *testing.T) {

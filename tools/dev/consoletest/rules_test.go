@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"jetmesh/admin/notify"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
 

@@ -3,8 +3,8 @@ package consoletest
 import (
 	"testing"
 
-	"jetmesh/internal/above/testkit/flowshop"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/flowshop"
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
 

@@ -19,9 +19,9 @@ import (
 
 	"github.com/gofrs/flock"
 
-	"jetmesh/internal/above/testkit/logtest"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/testkit/logtest"
 )
 
 // patience bounds a wait. It is long because it only runs out in a test that fails.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/lab/bench"
+	"jetmesh/internal/lab/bench"
 )
 
 func newBenchCommits(s *settings.Settings) *cobra.Command {

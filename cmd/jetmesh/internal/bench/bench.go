@@ -13,7 +13,7 @@ import (
 
 	"jetmesh"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/lab/bench"
+	"jetmesh/internal/lab/bench"
 	"jetmesh/outbox"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/lab/bench"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/lab/bench"
 )
 
 // newNATSServer returns the hidden command that runs the benchmark's NATS server as a child process.

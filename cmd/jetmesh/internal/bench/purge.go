@@ -8,8 +8,8 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/lab/bench"
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/lab/bench"
 )
 
 func newBenchPurge(s *settings.Settings) *cobra.Command {

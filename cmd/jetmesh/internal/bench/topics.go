@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/lab/bench"
+	"jetmesh/internal/lab/bench"
 )
 
 func newBenchTopics(s *settings.Settings) *cobra.Command {

@@ -15,9 +15,9 @@ import (
 
 	"jetmesh"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/natsroles"
-	"jetmesh/internal/above/upkeep"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/natsroles"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

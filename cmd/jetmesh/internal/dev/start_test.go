@@ -9,8 +9,8 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/testkit/leaktest"
-	"jetmesh/internal/above/testkit/meshtest"
+	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/meshtest"
 )
 
 func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/doctor"
+	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/retry"
 )
 

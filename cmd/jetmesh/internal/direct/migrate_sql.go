@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/outboxaccess"
 	"jetmesh/internal/pg/migrationfile"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/outbox"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 )
 

@@ -10,8 +10,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/upkeep"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // secrets lists the passwords, tokens and keys found in the settings, longest first.

@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/natsroles"
+	"jetmesh/internal/devserver/natsroles"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/jsx/hookstream"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 )
 
 // Health returns the cell for a verdict. A pipe gets one word. h is nil if the admin server is from before 0.4.

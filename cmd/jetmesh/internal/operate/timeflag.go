@@ -4,7 +4,7 @@ import (
 	"errors"
 	"time"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // A TimeFlag is a flag value that accepts a time or a duration. A duration counts back from now, or forward if Future

@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // ExitCodesHelp is part of the help of every command that calls the admin API.

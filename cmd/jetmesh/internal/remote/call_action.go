@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // maxIDs is the most ids that the API accepts in one batch.

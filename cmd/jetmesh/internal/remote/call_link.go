@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/internal/consoleurl"
+	"jetmesh/internal/text/consoleurl"
 )
 
 // consoleLookupTimeout bounds the request for the console's address.

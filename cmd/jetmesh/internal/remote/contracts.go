@@ -13,8 +13,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/text/input"
 )
 
 func newContracts(s *settings.Settings) *cobra.Command {

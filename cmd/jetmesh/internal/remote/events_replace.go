@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 )
 

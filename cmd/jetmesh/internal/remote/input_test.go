@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 func TestOtherPayloadsKeepTheirByteOrderMark(t *testing.T) {

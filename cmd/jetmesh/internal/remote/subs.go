@@ -13,7 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/subhealth"
+	"jetmesh/internal/diagnose/subhealth"
 )
 
 var subscriptionResource = resource{noun: "subscription", command: "subs", id: "NAME"}

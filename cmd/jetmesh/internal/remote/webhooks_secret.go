@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // secretFlag is the --secret-file flag. Without a file, a new secret is generated.

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // loginSettings holds the flags of the company's login. jetmesh dev lacks them, because it needs no login.

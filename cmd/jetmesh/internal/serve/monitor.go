@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/above/health"
+	"jetmesh/internal/diagnose/health"
 	"jetmesh/outbox"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // notifySettings holds the SMTP flags for notifications.

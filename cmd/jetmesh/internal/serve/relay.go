@@ -8,8 +8,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/above/meshaccess"
-	"jetmesh/internal/above/upkeep"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

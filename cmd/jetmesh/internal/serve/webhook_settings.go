@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )

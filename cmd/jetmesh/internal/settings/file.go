@@ -7,7 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // yamlFile is the parsed settings file, which maps flag names to values or lists. One file serves all commands, and

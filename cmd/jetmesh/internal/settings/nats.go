@@ -16,8 +16,8 @@ import (
 	"github.com/rs/zerolog"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/input"
-	"jetmesh/internal/jsx/natsconn"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // The NATS options in this file reread their files for each connection, so a renewed certificate or credential needs no

@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/setting"
+	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/clip"
+	"jetmesh/internal/text/clip"
 )
 
 // usageError marks a mistake in the command line or a setting, as opposed to a failure at run time.

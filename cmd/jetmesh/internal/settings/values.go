@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // ReadAsTyped makes the flags of cmd and its subcommands read values as people mean them: a duration may have days, and

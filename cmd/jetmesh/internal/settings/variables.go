@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"jetmesh/internal/input"
+	"jetmesh/internal/text/input"
 )
 
 // WarnOfVariable warns if a value seems to hold a variable such as ${SECRET}. It is no error, because a password may

@@ -1,0 +1,45 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/upkeep"
+)
+
+// checkProcessClashes reports subscriptions whose processes run different programs or use different MaxRetries.
+var checkProcessClashes = check{"subscription.programs", func(ctx context.Context, e *examination) ([]Finding, error) {
+	processes, err := upkeep.Processes(ctx, e.m)
+	if err != nil {
+		return nil, err
+	}
+	var findings []Finding
+	for _, c := range roster.Clashes(processes, e.m.Now()) {
+		if c.Programs != nil {
+			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
+				level(Warning, "give each service its own consumer, and write an event for each").fact("programs", c.Programs)
+			f.Subject = c.Subscription
+			findings = append(findings, f)
+		}
+		if c.MaxRetries != nil {
+			f := ok("its processes differ in MaxRetries: %s", strings.Trim(fmt.Sprint(c.MaxRetries), "[]")).
+				level(Warning, "deploy them all with the same setting").fact("maxRetries", c.MaxRetries)
+			f.Check, f.Subject = "subscription.settings", c.Subscription
+			findings = append(findings, f)
+		}
+	}
+	return findings, nil
+}}
+
+// checkUnfinishedChange reports an unfinished operator command that has left subscriptions stopped.
+var checkUnfinishedChange = check{"subscription.change", func(ctx context.Context, e *examination) ([]Finding, error) {
+	command, err := meshaccess.Engine(e.m).Registry.UnfinishedChange(ctx)
+	if command == "" {
+		return nil, err
+	}
+	return []Finding{ok("`%s` has not finished, and its subscriptions take no events", command).
+		level(Warning, "if the command was interrupted, run it again").fact("command", command)}, nil
+}}

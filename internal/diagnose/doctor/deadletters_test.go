@@ -1,0 +1,69 @@
+package doctor_test
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"testing"
+
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
+	t.Parallel()
+	roles := meshtest.StartFirstReleaseRoles(t) // the relay needs no new right
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
+	relay := roles.As(env, mesh.RoleRelay)
+	_, stop := relay.Relay(outbox.RelayConfig{})
+	var fixed atomic.Bool
+	handler := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		if fixed.Load() {
+			return nil
+		}
+		return mesh.Permanent(errors.New("no template"))
+	})
+	roles.As(env, mesh.RoleHandler).Handle(handler)
+	m, err := mesh.New(env.NC, mesh.Config{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var ids []string
+	for _, w := range env.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
+		ids = append(ids, env.AwaitStatus(w.Row.ID, outbox.StatusFailed).ID)
+	}
+	awaitLetters := func(n int) (letters []mesh.DeadLetter) {
+		t.Helper()
+		stop() // a relay sweeps at its start
+		_, stop = relay.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "dead letters to go", func() bool {
+			letters, _, err = m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+			return err == nil && len(letters) == n
+		})
+		return letters
+	}
+
+	fixed.Store(true)
+	op := outbox.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(ids[0], outbox.StatusDispatched)
+	if left := awaitLetters(1); left[0].ID != ids[1] {
+		t.Fatalf("got dead letters %+v, want only that of the failed event %s", left, ids[1])
+	}
+	if _, err := op.Skip(t.Context(), ids[1], outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	awaitLetters(0)
+	_, by := examine(t, doctor.Config{ConnectNATS: connect(roles.URL(mesh.RoleAdmin)), Timeout: meshtest.Patience})
+	expect(t, by, "dead_letters", doctor.OK, "none")
+
+	if _, err := op.Replay(t.Context(), ids[1], outbox.Action{}); err != nil { // the row is enough for it
+		t.Fatal(err)
+	}
+	env.AwaitStatus(ids[1], outbox.StatusDispatched)
+}

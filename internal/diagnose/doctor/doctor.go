@@ -1,0 +1,192 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Config selects the mesh to examine and the thresholds. A zero threshold means the documented default.
+type Config struct {
+	// DatabaseURL is the URL of the outbox's database. Without it or Pool, Postgres is not examined.
+	DatabaseURL string
+	// ConnectNATS opens a connection, which Run closes at the end. Without it or Conn, NATS is not examined.
+	ConnectNATS func(ctx context.Context) (*nats.Conn, error)
+	// Pool and Conn replace DatabaseURL and ConnectNATS in a program that is already connected. Run opens its own small
+	// pool from Pool, and leaves Conn open.
+	Pool *pgxpool.Config
+	Conn *nats.Conn
+
+	Schema outbox.Schema // default "mesh"
+	Prefix string        // default "mesh"
+	Domain string        // the JetStream domain; default: that of the connected server
+	// Timeout bounds each check; default 5s.
+	Timeout time.Duration
+
+	Unpublished time.Duration // warn if an unpublished event is older; default 30s; error at ten times that
+	Unsettled   time.Duration // like Unpublished, for unsettled events; default 15m
+	Transaction time.Duration // warn if an open transaction is older; default 5m; error at twelve times that
+	Lag         uint64        // warn if a subscription lags by more messages; default 10,000; error at ten times that
+	ClockSkew   time.Duration // warn if clocks differ by more; default 2s
+}
+
+func (c Config) withDefaults() Config {
+	setDefault(&c.Schema, outbox.DefaultSchema)
+	setDefault(&c.Timeout, 5*time.Second)
+	setDefault(&c.Unpublished, 30*time.Second)
+	setDefault(&c.Unsettled, 15*time.Minute)
+	setDefault(&c.Transaction, 5*time.Minute)
+	setDefault(&c.Lag, 10_000)
+	setDefault(&c.ClockSkew, 2*time.Second)
+	return c
+}
+
+func setDefault[T comparable](field *T, def T) {
+	var zero T
+	if *field == zero {
+		*field = def
+	}
+}
+
+// A check examines one aspect of the mesh and returns its findings. A returned error is reported as a finding too.
+type check struct {
+	name string
+	run  func(ctx context.Context, e *examination) ([]Finding, error)
+}
+
+// An examination is the state that the checks share. The Postgres checks and the NATS checks run in two goroutines.
+// Until both are done, each field is used by only one of them.
+type examination struct {
+	Config
+	db      *pgxpool.Pool
+	m       *mesh.Mesh
+	sources outbox.Sources // the outbox's ids; set by checkLease for checks that need both servers
+
+	lease    outbox.LeaseState // set by checkLease
+	leaseEnd time.Time         // by this machine's clock
+
+	blockingCheck string // name of the check that found why relays cannot write
+	tableLocked   bool   // a lock blocks reads of an outbox table
+
+	topics *topicwatch.Mesh // the topics' state in NATS; set by checkSubscribers
+
+	disabledTaps map[string]bool // taps that are idle because their webhook endpoint is disabled
+}
+
+// Run runs all checks and returns their findings. Each check has a timeout, so Run returns even if a server hangs.
+func Run(ctx context.Context, cfg Config) Report {
+	e := &examination{Config: cfg.withDefaults()}
+	var postgres, nats []Finding
+	var both sync.WaitGroup
+	both.Go(func() { postgres = e.postgres(ctx) })
+	both.Go(func() { nats = e.nats(ctx) })
+	both.Wait()
+	if e.db != nil {
+		defer e.db.Close()
+	}
+	if e.m != nil && e.Conn == nil {
+		defer e.m.Conn().Close()
+	}
+	findings := append([]Finding{programVersion()}, append(postgres, nats...)...)
+	if e.m != nil {
+		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
+		findings = append(findings, e.run(ctx, checkSubscribers)...)
+	}
+	if e.sources.Source != "" {
+		findings = append(findings, e.run(ctx, checkTopicLog)...)
+	}
+	if e.m != nil && e.sources.Source != "" {
+		findings = append(findings, e.run(ctx, checkOutboxes)...)
+		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
+		e.nameStarvedRelay(ctx, findings)
+	}
+	return newReport(findings)
+}
+
+func (e *examination) postgres(ctx context.Context) []Finding {
+	if e.DatabaseURL == "" && e.Pool == nil {
+		return []Finding{{Check: checkPostgres.name, Level: Warning, Found: "not checked: no database is given", Advice: "give --database-url or set JETMESH_DATABASE_URL"}}
+	}
+	findings := e.run(ctx, checkPostgres)
+	if e.db == nil {
+		return findings
+	}
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkProxy, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkLocks, checkMigrationLock} {
+		findings = append(findings, e.run(ctx, c)...)
+	}
+	if e.tableLocked {
+		return findings
+	}
+	schema := e.run(ctx, checkSchema)
+	findings = append(findings, schema...)
+	for _, f := range schema {
+		if f.Level == Error {
+			return findings // the remaining checks need the schema's tables to be readable and current
+		}
+	}
+	for _, c := range []check{checkIndexes, checkLease, checkBacklog, checkFailedEvents, checkHeldEvents, checkWaitingConsumers, checkStalledEvents, checkScheduled, checkRecurring, checkTable, checkSagas, checkFlows} {
+		findings = append(findings, e.run(ctx, c)...)
+	}
+	return findings
+}
+
+func (e *examination) nats(ctx context.Context) []Finding {
+	if e.ConnectNATS == nil && e.Conn == nil {
+		return []Finding{{Check: checkNATS.name, Level: Warning, Found: "not checked: no NATS server is given", Advice: "give --nats-url or set JETMESH_NATS_URL"}}
+	}
+	findings := e.run(ctx, checkNATS)
+	if e.m == nil {
+		return findings
+	}
+	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkWebhooks, checkSubscriptions, checkProcessClashes, checkHungHandlers, checkHoldingProcesses, checkPoolStarvation, checkUnfinishedChange, checkDeadLetters, checkJobs} {
+		findings = append(findings, e.run(ctx, c)...)
+	}
+	e.nameEndpoints(ctx, findings)
+	return findings
+}
+
+// run runs one check with a timeout, and converts its error to a finding.
+func (e *examination) run(ctx context.Context, c check) []Finding {
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
+	defer cancel()
+	findings, err := c.run(ctx, e)
+	for i := range findings {
+		if findings[i].Check == "" {
+			findings[i].Check = c.name
+		}
+	}
+	// The check streams.configuration reports missing streams.
+	if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		findings = append(findings, errorFinding(c.name, err))
+	}
+	return findings
+}
+
+// read runs do in a short-lived, read-only transaction.
+func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error {
+	return pgx.BeginTxFunc(ctx, e.db, readcommitted.ReadOnly, func(tx pgx.Tx) error {
+		// Forbid full table scans, which the planner might choose if its statistics are wrong.
+		const bounds = `select set_config('statement_timeout', $1, true), set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true)`
+		if _, err := tx.Exec(ctx, bounds, fmt.Sprint(e.Timeout.Milliseconds())); err != nil {
+			return err
+		}
+		return do(tx)
+	})
+}
+
+func newMesh(nc *nats.Conn, prefix, domain string) (*mesh.Mesh, error) {
+	return mesh.New(nc, mesh.Config{Prefix: prefix, Domain: domain, Logger: zerolog.Nop()})
+}

@@ -1,0 +1,73 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+)
+
+// checkFlows reports dead, stalled, overdue and flagged flows by definition. An outbox without flows has no finding.
+var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Finding, error) {
+	store := flowstore.Store{DB: e.db, Schema: e.Schema}
+	sum, err := store.Summary(ctx)
+	if err != nil || len(sum.Counts) == 0 && len(sum.Dropped) == 0 {
+		return nil, err
+	}
+	counts, dropped, atLeast := map[flowstate.State]int64{}, int64(0), ""
+	for _, c := range sum.Counts {
+		if counts[c.State] += c.Flows; c.Flows == flowstore.MaxCount {
+			atLeast = "at least "
+		}
+	}
+	for _, d := range sum.Dropped {
+		dropped += d.Events
+	}
+	running, undoing, dead := counts[flowstate.Running], counts[flowstate.Undoing], counts[flowstate.Dead]
+	findings := []Finding{ok("%s%d running, %d undoing, %d dead; events that found no flow: %d", atLeast, running, undoing, dead, dropped).
+		fact("running", running).fact("undoing", undoing).fact("dead", dead).fact("dropped", dropped)}
+	for _, g := range sum.Groups {
+		findings = append(findings, flowFinding(g))
+	}
+	failovers, err := store.Failovers(ctx)
+	for _, o := range failovers {
+		f := ok("%d flows were open in a failover %s ago, and have checked their steps: see `jetmesh sagas flows --state %s --name %s`",
+			o.Flows, formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition).fact("count", o.Flows)
+		f.Check, f.Subject = "flows.failover", o.Definition
+		findings = append(findings, f)
+	}
+	return findings, err
+}}
+
+// flowFinding leaves out the texts of services and participants: the permission to run doctor does not include them.
+func flowFinding(g flowstore.Group) Finding {
+	found, advice, first := g.Text(), "", &g.Sample
+	switch {
+	case g.Condition == flowstore.Overdue:
+		found += fmt.Sprintf(": %s for %s", g.Why(), formatAge(time.Since(g.Since())))
+		advice = "run a relay, and a process with the definition's Subscription; if both run, retry the flows"
+	case g.Condition == flowstore.Flagged:
+		found += ": something has happened that their result does not account for"
+		advice = "settle what each flow's error names, then resolve it"
+	case first.Problem == flowstate.DataChanged:
+		found += ": a field of their data may have been renamed"
+		advice = "give the definition a Convert, or go back to the earlier type; then retry the flows"
+	case first.Problem == flowstate.UnknownStep:
+		found += ": no process knows step " + first.Step()
+		advice = "run a process whose definition has the step, or undo the flows"
+		if g.Condition == flowstore.Dead {
+			advice = "run a process whose definition has the step and retry the flows, or undo them"
+		}
+	case g.Condition == flowstore.Stalled:
+		found += ": a function of the definition fails"
+		advice = "fix the function: the flows try again, and are dead after MaxAttempts"
+	default:
+		found += ", the first of " + first.Problem
+		advice = "fix the cause and retry the flows, or finish their work by hand and resolve them"
+	}
+	f := ok("%s", found).fact("count", g.Count).fact("flowId", first.ID).level(Warning, "see `jetmesh %s`: %s", g.Command(), advice)
+	f.Check, f.Subject = "flows."+g.Condition, first.Definition
+	return f
+}

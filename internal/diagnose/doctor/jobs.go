@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"cmp"
+	"context"
+
+	"jetmesh/internal/upkeep"
+)
+
+const maxListedJobs = 20
+
+// checkJobs reports bulk jobs, of any outbox, that make no progress. It is skipped unless the NATS user may read jobs,
+// as the admin role may.
+var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
+	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
+	defer cancel()
+	info, unknown := askUserInfo(asking, e.m)
+	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.AllowsAll("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
+		return nil, nil
+	}
+	jobs, err := upkeep.StalledJobs(ctx, e.m, upkeep.JobStalledAfter)
+	var findings []Finding
+	for _, j := range jobs[:min(len(jobs), maxListedJobs)] {
+		f := stalledJobFinding(j).fact("kind", j.Kind).fact("source", j.Outbox).fact("stalledSeconds", seconds(j.StalledFor))
+		f.Subject = j.ID
+		findings = append(findings, f)
+	}
+	if more := len(jobs) - maxListedJobs; more > 0 {
+		findings = append(findings, ok("and %d more jobs", more).level(Warning, "`jetmesh jobs ls` lists all"))
+	}
+	return findings, err
+}}
+
+func stalledJobFinding(j upkeep.StalledJob) Finding {
+	outbox := "its outbox"
+	if j.Outbox != "" {
+		outbox = "outbox " + cmp.Or(j.OutboxName, j.Outbox)
+	}
+	if j.Held {
+		return ok("a %s job has retried one step for %s", j.Kind, formatAge(j.StalledFor)).
+			level(Warning, "see \"job cannot continue\" in the log of the admin server of %s", outbox)
+	}
+	return ok("a %s job has waited for %s: no admin server of %s runs it", j.Kind, formatAge(j.StalledFor), outbox).
+		level(Warning, "run `jetmesh serve` of 0.3 or newer with the role admin on that database; if the database has moved, `jetmesh outbox adopt`; "+
+			"if it is gone, `jetmesh jobs cancel %s`", j.ID)
+}

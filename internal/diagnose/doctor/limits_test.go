@@ -1,0 +1,50 @@
+package doctor_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestMeshWorksWithinLimitsOfNATSAndDoctorNamesThem(t *testing.T) {
+	t.Parallel()
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
+		jetstream { max_file_store: 10GB, limits { max_ack_pending: 200, duplicate_window: "30s", max_request_batch: 2000 } }
+		accounts { APP { users: [{user: app, password: p}]
+			jetstream { max_bytes_required: true, max_ack_pending: 100, disk_max_stream_bytes: 32MB, max_consumers: 50 } } }
+		no_auth_user: app`)})
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+	env.NC, env.Mesh.CreateStreams = nc, true
+	env.Relay(outbox.RelayConfig{})
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed),
+		mesh.Handle(mesh.RawRoute("doomed", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+	if err := m.ApplyTopology(t.Context(), mesh.Topology{}); err != nil {
+		t.Fatal(err)
+	}
+	written := env.Write(meshtest.Event("orders"), meshtest.Event("doomed"))
+	env.AwaitStatus(written[0].Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(written[1].Row.ID, outbox.StatusFailed)
+
+	_, by := examine(t, doctor.Config{ConnectNATS: connect(server.URL()), Timeout: 20 * time.Second})
+	expect(t, by, "streams.configuration", doctor.OK, "")
+	expect(t, by, "nats.limits max_bytes_required", doctor.OK, "size")
+	expect(t, by, "nats.limits disk_max_stream_bytes", doctor.OK, "32.0 MiB")
+	expect(t, by, "nats.limits max_consumers", doctor.OK, "50")
+	expect(t, by, "nats.limits max_ack_pending", doctor.Warning, "100:")
+	expect(t, by, "nats.limits max_request_batch", doctor.OK, "2000")
+	expect(t, by, "nats.limits duplicate_window", doctor.Warning, "30s")
+}

@@ -1,0 +1,46 @@
+package doctor_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+)
+
+func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	m, err := mesh.New(p.NC, mesh.Config{})
+	must(err)
+	_, err = m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20})
+	must(err)
+	store := hookqueue.Of(m)
+	for _, queue := range []string{"hook_late", "hook_late", "hook_full", "hook_paused"} {
+		e := meshtest.Event("webhook")
+		e.ID, e.Source, e.Time = uuid.NewString(), "test", time.Now()
+		must(store.Register(t.Context(), queue, nil))
+		must(store.Enqueue(t.Context(), queue, e, ""))
+	}
+	must(store.AddGap(t.Context(), "hook_full", hookqueue.Gap{Source: "test", Since: time.Now().Add(-3*time.Hour - time.Minute), Events: 40}))
+	_, err = m.PauseSubscription(t.Context(), "hook_paused", time.Now().Add(time.Hour))
+	must(err)
+
+	_, by := examine(t, p.cfg)
+	if f := expect(t, by, "webhooks late", doctor.Warning, "2 events are waiting, the oldest for"); !strings.Contains(f.Advice, "webhooks deliveries late") {
+		t.Errorf("got advice %q, want webhooks deliveries late", f.Advice)
+	}
+	expect(t, by, "webhooks full", doctor.Warning, "41 events are waiting, the oldest for 3h")
+	expect(t, by, "webhooks paused", doctor.Warning, "paused until")
+}

@@ -1,0 +1,178 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/text/setting"
+	"jetmesh/mesh"
+)
+
+// The levels of a finding. They appear in the JSON output, so renaming one breaks scripts.
+const (
+	OK      = "ok"
+	Warning = "warning" // working, but needs attention
+	Error   = "error"   // something is broken, or soon will be
+)
+
+// A Finding is one line of a report. Names of checks and facts are stable.
+type Finding struct {
+	Check   string         `json:"check"`             // such as "postgres.connection"
+	Subject string         `json:"subject,omitempty"` // the stream, subscription or other item that the finding is about
+	Level   string         `json:"level"`
+	Found   string         `json:"found"`
+	Advice  string         `json:"advice,omitempty"` // the suggested remedy
+	Facts   map[string]any `json:"facts,omitempty"`  // the underlying values, for scripts
+
+	Runbook string `json:"runbook,omitempty"` // link to the manual; empty if Level is OK
+}
+
+// A Report holds the findings, in the order of the checks.
+type Report struct {
+	Findings []Finding `json:"findings"`
+	Errors   int       `json:"errors"`
+	Warnings int       `json:"warnings"`
+}
+
+func newReport(findings []Finding) Report {
+	r := Report{Findings: findings}
+	for i, f := range findings {
+		if f.Level != OK {
+			findings[i].Runbook = runbook(f.Check)
+		}
+		switch f.Level {
+		case Error:
+			r.Errors++
+		case Warning:
+			r.Warnings++
+		}
+	}
+	return r
+}
+
+// Write prints the report as a human-readable table.
+func (r Report) Write(w io.Writer) error {
+	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(t, "LEVEL\tCHECK\tFOUND")
+	for _, f := range r.Findings {
+		name := f.Check
+		if f.Subject != "" {
+			name += " " + f.Subject
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s\n", f.Level, oneLine(name), oneLine(f.Found))
+		if f.Advice != "" {
+			fmt.Fprintf(t, "\t\t-> %s\n", oneLine(f.Advice))
+		}
+		if f.Runbook != "" {
+			fmt.Fprintf(t, "\t\t-> %s\n", f.Runbook)
+		}
+	}
+	return t.Flush()
+}
+
+func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
+
+// joinFirstFew joins the first three items and counts the rest. A finding's facts hold the full list.
+func joinFirstFew(all []string, between string) string {
+	const maxShown = 3
+	if len(all) <= maxShown+1 {
+		return strings.Join(all, between)
+	}
+	return fmt.Sprintf("%s%sand %d more", strings.Join(all[:maxShown], between), between, len(all)-maxShown)
+}
+
+// summarizeError returns a short text for a possibly joined error, without duplicate lines.
+func summarizeError(err error) string {
+	var all []string
+	for _, part := range flattenErrors(err) {
+		for line := range strings.Lines(part.Error()) {
+			if line = strings.TrimSpace(line); !slices.Contains(all, line) {
+				all = append(all, line)
+			}
+		}
+	}
+	return joinFirstFew(all, "; ")
+}
+
+func ok(format string, args ...any) Finding {
+	return Finding{Level: OK, Found: fmt.Sprintf(format, args...)}
+}
+
+func (f Finding) level(l, advice string, args ...any) Finding {
+	f.Level, f.Advice = l, fmt.Sprintf(advice, args...)
+	return f
+}
+
+// fact returns a copy of the finding with one more fact.
+func (f Finding) fact(name string, value any) Finding {
+	facts := map[string]any{name: value}
+	for k, v := range f.Facts {
+		facts[k] = v
+	}
+	f.Facts = facts
+	return f
+}
+
+// errorFinding returns the finding for a check that could not be carried out.
+func errorFinding(name string, err error) Finding {
+	f := Finding{Check: name, Level: Error, Found: summarizeError(err), Advice: "see the earlier findings about this server, and the server's log"}
+	var pg *pgconn.PgError
+	switch {
+	case overloadAdvice(err) != "":
+		f.Advice = overloadAdvice(err)
+	case errors.As(err, &pg) && pg.Code == "42501": // SQLSTATE insufficient_privilege
+		f.Found = "could not be checked: " + pg.Message
+		f.Advice = "grant " + databaseUser() + " usage on the outbox's schema, select on its tables, and pg_monitor"
+	case errors.As(err, &pg) && pg.Code == "57014": // SQLSTATE query_canceled
+		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again"+setting.Name("", ", with a longer --timeout")
+	case errors.Is(err, context.DeadlineExceeded):
+		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again"+setting.Name("", " with a longer --timeout")
+	case errors.As(err, new(*mesh.PermissionError)), errors.Is(err, nats.ErrPermissionViolation):
+		f.Level, f.Advice = Warning, "this NATS user lacks the permission: run doctor as the admin user"
+	}
+	return f
+}
+
+// formatAge formats a duration for people to read.
+func formatAge(d time.Duration) string {
+	switch d = max(d, 0); {
+	case d < time.Minute:
+		return d.Round(100 * time.Millisecond).String()
+	case d < 48*time.Hour:
+		text := d.Round(time.Second).String()
+		if strings.HasSuffix(text, "m0s") {
+			text = strings.TrimSuffix(text, "0s")
+		}
+		if strings.HasSuffix(text, "h0m") {
+			text = strings.TrimSuffix(text, "0m")
+		}
+		return text
+	default:
+		return fmt.Sprintf("%d days", int(d.Hours()/24))
+	}
+}
+
+func formatBytes(bytes int64) string {
+	const unit = 1024
+	if bytes < unit {
+		return fmt.Sprintf("%d B", bytes)
+	}
+	value, units := float64(bytes)/unit, "KMGTP"
+	for value >= unit && len(units) > 1 {
+		value, units = value/unit, units[1:]
+	}
+	return fmt.Sprintf("%.1f %ciB", value, units[0])
+}
+
+func seconds(d time.Duration) float64 { return d.Round(time.Millisecond).Seconds() }
+
+func databaseUser() string { return setting.Name("the database user", "the user of --database-url") }

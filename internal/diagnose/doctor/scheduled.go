@@ -1,0 +1,53 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/recurring"
+)
+
+var overdueAdvice = map[string]string{
+	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a new key",
+	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
+	overdue.NotMoved: "run a relay of 0.3 or newer, and see its log: its database user needs insert on table outbox; or end the transaction that moves or cancels the event",
+}
+
+// checkScheduled reports overdue scheduled events. A relay of release 0.1 ignores scheduled events without
+// logging anything.
+var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *examination) ([]Finding, error) {
+	var groups []overdue.Group
+	err := e.read(ctx, func(tx pgx.Tx) (err error) {
+		groups, err = overdue.Find(ctx, tx, e.Schema)
+		return err
+	})
+	if err != nil || len(groups) == 0 {
+		return nil, err
+	}
+	var found, advice, ids []string
+	var late time.Duration
+	for _, g := range groups {
+		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), formatAge(g.Late), g.Why()))
+		advice, ids, late = append(advice, overdueAdvice[g.Reason]), append(ids, g.ID), max(late, g.Late)
+	}
+	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
+		level(Warning, "%s", strings.Join(advice, "; "))}, nil
+}}
+
+var checkRecurring = check{"outbox.recurring", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	var groups []recurring.Group
+	err = e.read(ctx, func(tx pgx.Tx) (err error) {
+		groups, err = recurring.Troubles(ctx, tx, e.Schema)
+		return err
+	})
+	for _, g := range groups {
+		_, advice := g.Explain()
+		findings = append(findings, ok("%s", g.Text()).fact("trouble", g.Trouble).fact("name", g.Name).fact("count", g.Count).level(Warning, "%s", advice))
+	}
+	return findings, err
+}}

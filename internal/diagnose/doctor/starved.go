@@ -1,0 +1,96 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/upkeep"
+)
+
+// checkPoolStarvation reports processes whose transactional handlers cannot get a database connection. Waiting for one fails no
+// attempt, so nothing else reveals the problem.
+var checkPoolStarvation = check{"subscription.pool", func(ctx context.Context, e *examination) ([]Finding, error) {
+	processes, err := upkeep.Processes(ctx, e.m)
+	if err != nil {
+		return nil, err
+	}
+	now := e.m.Now()
+	var findings []Finding
+	for _, p := range processes {
+		if now.Sub(p.SeenAt) > roster.HungReportTTL {
+			continue
+		}
+		for _, s := range p.Starved {
+			waited := max(now.Sub(s.Since), 0)
+			f := ok("transactional handlers in process %s have had no database connection for %s", p.Instance, formatAge(waited)).
+				fact("instance", p.Instance).fact("waitedSeconds", seconds(waited))
+			f.Subject = s.Subscription
+			remedy := "find what holds the connections of that process's pool, or raise pool_max_conns"
+			if s.Outage != "" {
+				remedy = "bring the handlers' Postgres back, or correct its address: " + s.Outage
+			}
+			findings = append(findings, f.level(Warning, "%s", remedy))
+		}
+	}
+	return findings, nil
+}}
+
+// countOnceTransactions counts the transactional handlers that are running: each has written its note, and has not committed.
+const countOnceTransactions = `select count(*) from pg_locks where locktype = 'relation' and mode = 'RowExclusiveLock' and relation = to_regclass($1)
+	and database = (select oid from pg_database where datname = current_database())`
+
+// nameStarvedRelay rewrites the findings that would call a relay killed or outdated, if it is more likely waiting for a
+// connection behind the handlers of its own process. Such a relay reports nothing, so the signs are indirect.
+func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) {
+	expired := e.lease.Holder != "" && !e.lease.Held() && e.blockingCheck == ""
+	silent := slices.IndexFunc(findings, func(f Finding) bool { return f.Facts["reason"] == topicwatch.OldRelay })
+	if !expired && silent < 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
+	defer cancel()
+	processes, _ := upkeep.Processes(ctx, e.m) // other checks report the error
+	i := slices.IndexFunc(processes, func(p roster.Process) bool { return sameProcess(p.Instance, e.lease.Holder) })
+	if i < 0 || !expired && !processes[i].CanRecall { // without CanRecall it is from before 0.3, and indeed too old for topics
+		return
+	}
+	var running int
+	_ = e.read(ctx, func(tx pgx.Tx) error {
+		return tx.QueryRow(ctx, countOnceTransactions, string(e.Schema)+".inbox").Scan(&running)
+	})
+	// A killed process stays listed for minutes, so the entry alone proves nothing.
+	p := processes[i]
+	reportsStarvation := len(p.Starved) > 0 && e.m.Now().Sub(p.SeenAt) <= roster.HungReportTTL
+	outlivedLease := expired && p.SeenAt.After(e.leaseEnd)
+	if running == 0 && !reportsStarvation && !outlivedLease {
+		return
+	}
+	// The running handlers may be those of another process.
+	mayBeKilled := expired && len(processes) > 1 && !reportsStarvation && !outlivedLease
+	for i, f := range findings {
+		if f.Check == checkLease.name && mayBeKilled {
+			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program to 0.4 or newer"
+		} else if i == silent || f.Check == checkLease.name {
+			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d transactional handlers hold a connection",
+				e.lease.Holder, running)
+			findings[i] = f.fact("starved", true).level(Error,
+				"upgrade that program to 0.4 or newer, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
+		}
+	}
+}
+
+// sameProcess reports whether two instances belong to one process. A service's relay and handlers each have an instance,
+// by default host-pid-random.
+func sameProcess(a, b string) bool {
+	process := defaultInstance.FindStringSubmatch(a)
+	return a == b || process != nil && defaultInstance.MatchString(b) && strings.HasPrefix(b, process[1])
+}
+
+var defaultInstance = regexp.MustCompile(`^(.+-\d+-)[0-9a-f]{4}$`)

@@ -1,0 +1,103 @@
+package doctor_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestProcessWhosePoolIsExhaustedIsNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.serve()
+	cfg := p.Pool.Config()
+	cfg.MaxConns, cfg.MinConns = 1, 0
+	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	leaked, err := pool.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer leaked.Release()
+	p.Mesh.Instance = "shop-7"
+	p.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	p.Write(meshtest.Event("orders"))
+	const check = "subscription.pool orders"
+	_, by := examineUntil(t, p.cfg, "the exhausted pool", func(by map[string]doctor.Finding) bool { return by[check].Level != "" })
+	expect(t, by, check, doctor.Warning, "process shop-7")
+	leaked.Release()
+	examineUntil(t, p.cfg, "the free connection", func(by map[string]doctor.Finding) bool { return by[check].Level == "" })
+}
+
+// A relay before 0.4 shares its pool with the handlers. Its lease expires, or it holds the lease in silence.
+func TestStarvedRelayIsNotCalledKilledOrOutdated(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	stopRelay := p.serve()
+	p.Mesh.Instance = "shop-7-ab12"
+	running := make(chan struct{})
+	p.Handle(outbox.Handle(outbox.New(p.Pool), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error {
+		close(running)
+		<-t.Context().Done()
+		return nil
+	}))
+	p.Write(meshtest.Event("orders"))
+	<-running
+	stopRelay()
+	const starved = "shop-7-cd34 is probably starved"
+	p.exec(`update mesh.meta set lease_holder = 'shop-7-cd34', lease_epoch = lease_epoch + 1, lease_until = now()`)
+	_, by := examineUntil(t, p.cfg, "the starved relay", func(by map[string]doctor.Finding) bool { return by["relay.lease"].Facts["starved"] == true })
+	expect(t, by, "relay.lease", doctor.Error, starved)
+
+	p.exec(publishedAnHourAgo)
+	meshtest.Await(t, "an examination within the lease", func() bool {
+		p.exec(`update mesh.meta set lease_until = now() + interval '9 seconds'`)
+		_, by = examine(t, p.cfg)
+		return by["topics.waiting"].Facts["reason"] != "topic_no_relay"
+	})
+	expect(t, by, "topics.waiting", doctor.Error, starved)
+
+	beside := meshtest.On(t, p.Pool, p.NC)
+	beside.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	meshtest.Await(t, "doubt about whose handlers are running", func() bool {
+		p.exec(`update mesh.meta set lease_until = now()`)
+		_, by = examine(t, p.cfg)
+		return strings.Contains(by["relay.lease"].Advice, "if its process still runs")
+	})
+	expect(t, by, "relay.lease", doctor.Error, "was killed")
+
+	p.exec(`update mesh.meta set lease_holder = 'shop-8-cd34', lease_until = now()`)
+	_, by = examine(t, p.cfg)
+	expect(t, by, "relay.lease", doctor.Error, "was killed")
+}
+
+func TestProcessThatCannotReachItsPostgresIsNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.serve()
+	cfg := p.Pool.Config()
+	cfg.MinConns, cfg.ConnConfig.Fallbacks, cfg.ConnConfig.Host = 0, nil, t.TempDir() // a folder without a socket
+	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	p.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("orders", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	p.Write(meshtest.Event("orders"))
+	const check = "subscription.pool orders"
+	_, by := examineUntil(t, p.cfg, "the outage", func(by map[string]doctor.Finding) bool { return by[check].Level != "" })
+	if remedy := by[check].Advice; !strings.Contains(remedy, "Postgres back") || !strings.Contains(remedy, cfg.ConnConfig.Host) {
+		t.Errorf("the remedy is %q, want the outage and its error", remedy)
+	}
+}

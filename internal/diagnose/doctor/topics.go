@@ -1,0 +1,98 @@
+package doctor
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
+)
+
+// maxListedSubscribers bounds the findings of each check about subscribers.
+const maxListedSubscribers = 20
+
+var checkNameByReason = map[string]string{
+	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped", topicwatch.Behind: "topics.stopped",
+	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention",
+	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
+}
+
+// checkSubscribers reports the subscribers that need an operator, and the types that have no subscriber.
+var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	if e.topics, err = topicwatch.ReadMesh(ctx, e.m); err != nil {
+		return nil, err
+	}
+	if types := e.topics.Unheard(); len(types) > 0 {
+		f := ok("no subscriber takes %s; the events are kept for their retention", joinFirstFew(types, ", ")).fact("types", types)
+		f.Check = "topics.no_subscriber"
+		findings = append(findings, f)
+	}
+	for _, r := range e.topics.Reports {
+		if r.OmittedTypes > 0 {
+			f := ok("%d of its %d published types do not fit into its report; they are delivered, but not listed or watched", r.OmittedTypes, r.OmittedTypes+len(r.Types)).
+				fact("omittedTypes", r.OmittedTypes).level(Warning, "publish fewer types: put ids and other values into the payload")
+			f.Check, f.Subject = "topics.types", r.Name
+			findings = append(findings, f)
+		}
+	}
+	if len(e.topics.Subscribers) == 0 {
+		return findings, nil
+	}
+	durables, err := e.m.Durables(ctx)
+	if _, unanswered := errors.AsType[*mesh.UnansweredError](err); unanswered {
+		return findings, nil // checkSubscriptions reports the error; without durables, owners would seem missing
+	} else if err != nil {
+		return findings, err
+	}
+	processes, err := upkeep.Processes(ctx, e.m)
+	if err != nil {
+		return findings, err
+	}
+	listed, more := map[string]int{}, 0
+	for _, p := range e.topics.Problems(durables, processes, e.m.Now()) {
+		f := problemFinding(p)
+		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
+			f.Level = Error
+		}
+		f.Check, f.Subject = checkNameByReason[p.Reason], p.Consumer
+		if listed[f.Check]++; listed[f.Check] > maxListedSubscribers {
+			more++
+			continue
+		}
+		findings = append(findings, f)
+	}
+	if more > 0 {
+		findings = append(findings, ok("and %d more problems of subscribers", more).level(Warning, "`jetmesh topics ls` lists all subscribers"))
+	}
+	return findings, nil
+}}
+
+// checkTopicLog reports published events that wait for the relay. A relay before 0.3 ignores them without logging anything.
+var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
+	var log topicwatch.Log
+	err := e.read(ctx, func(tx pgx.Tx) (err error) {
+		log, err = topicwatch.ReadLog(ctx, tx, e.Schema)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	p, stalled := log.Stall(e.topics, e.Unpublished)
+	if !stalled {
+		return nil, nil
+	}
+	waited := time.Since(p.Since)
+	f := problemFinding(p).fact("oldestSeconds", seconds(waited))
+	if f.Found += "; the oldest has waited for " + formatAge(waited); waited > 10*e.Unpublished {
+		f.Level = Error
+	}
+	return []Finding{f}, nil
+}}
+
+func problemFinding(p topicwatch.Problem) Finding {
+	return ok("%s", p.Text).fact("reason", p.Reason).fact("events", p.Events).level(Warning, "%s", p.Advice)
+}

@@ -1,0 +1,37 @@
+package doctor_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestUnownedEventsAreReported(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.cfg.Unpublished = time.Nanosecond
+	m, _ := p.Handle(mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)))
+	p.serve()
+	p.Write(meshtest.Event("orders"), meshtest.Event("orders"))
+	p.AwaitCount(outbox.StatusDispatched, 2)
+	const check = "outbox.unowned orders"
+	_, by := examine(t, p.cfg)
+	expect(t, by, check, doctor.OK, "2 events went to taps only")
+
+	owner := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed)
+	if err := m.Place(t.Context(), owner); err != nil {
+		t.Fatal(err)
+	}
+	_, by = examine(t, p.cfg)
+	if f := expect(t, by, check, doctor.Warning, "handover to orders"); !strings.Contains(f.Advice, "run a process of orders") {
+		t.Errorf("got advice %q, want it to suggest a process of orders", f.Advice)
+	}
+
+	p.Handle(owner)
+	examineUntil(t, p.cfg, "the handover", func(by map[string]doctor.Finding) bool { return by[check].Found == "" })
+}

@@ -1,0 +1,282 @@
+package topicwatch
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/mesh"
+)
+
+const (
+	abandonedAfter = 7 * 24 * time.Hour
+	purgeSlack     = time.Hour // allowance for a subscriber that briefly keeps the oldest events from the purge
+)
+
+// A Mesh is what NATS knows about the topics of all outboxes.
+type Mesh struct {
+	Subscribers []subscribers.Subscriber
+	Reports     []subscribers.Report
+	unreadable  *subscribers.UnreadableError // nil if no registration is corrupt
+	idle        map[string]subscribers.Idle
+	rebuilds    map[string]time.Time // by consumer: the end of the pause that its latest rebuild has set
+}
+
+// ReadMesh reads the subscribers and the outboxes' reports.
+func ReadMesh(ctx context.Context, m *mesh.Mesh) (*Mesh, error) {
+	store := subscribers.Open(m.JetStream(), m.Names)
+	all, err := store.All(ctx)
+	unreadable, err := subscribers.SplitUnreadable(err)
+	if err != nil {
+		return nil, err
+	}
+	known := &Mesh{Subscribers: all, unreadable: unreadable, rebuilds: map[string]time.Time{}}
+	if known.Reports, err = store.NamedReports(ctx); err == nil && len(all) > 0 {
+		known.idle, err = store.Idle(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range all {
+		if s.Run == 0 {
+			continue
+		}
+		var note struct{ PausedUntil time.Time } // stored by topics.Operator.Rebuild
+		if _, _, err := kv.Open(m.JetStream(), m.Names.FloorsBucket()).Load(ctx, floors.Rebuild.Key(s.Consumer), &note); err != nil {
+			return nil, err
+		}
+		known.rebuilds[s.Consumer] = note.PausedUntil
+	}
+	return known, nil
+}
+
+// Unheard returns the sorted types that have events in a log, and no subscriber.
+func (m *Mesh) Unheard() []string {
+	types := map[string]bool{}
+	for _, r := range m.Reports {
+		for eventType, t := range r.Types {
+			if t.Kept > 0 {
+				types[eventType] = true
+			}
+		}
+	}
+	for _, s := range m.Subscribers {
+		for _, eventType := range s.Active() {
+			delete(types, eventType)
+		}
+	}
+	return slices.Sorted(maps.Keys(types))
+}
+
+// AwaitingEmptying returns those of the consumers whose rebuilds wait for a resume. m may be nil.
+func (m *Mesh) AwaitingEmptying(consumers []string) (waiting []string) {
+	if m == nil {
+		return nil
+	}
+	for _, consumer := range consumers {
+		i, found := slices.BinarySearchFunc(m.Subscribers, consumer, func(s subscribers.Subscriber, name string) int { return strings.Compare(s.Consumer, name) })
+		if found && m.Subscribers[i].AwaitsEmptying() {
+			waiting = append(waiting, consumer)
+		}
+	}
+	return waiting
+}
+
+// Problems returns the problems of all subscribers, sorted by consumer.
+func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now time.Time) (problems []Problem) {
+	owners, tapped := map[string]mesh.Durable{}, map[string]bool{}
+	for _, d := range durables {
+		for _, consumer := range d.Consumers {
+			if d.Kind == mesh.KindOwner {
+				owners[consumer] = d
+			} else {
+				tapped[consumer] = true
+			}
+		}
+	}
+	running := map[string][]roster.SubscriptionInfo{}
+	for _, p := range processes {
+		for _, s := range p.Subscriptions {
+			running[s.Name] = append(running[s.Name], s)
+		}
+	}
+	for _, registered := range m.Subscribers {
+		s := subscriber{Subscriber: registered, mesh: m, now: now, owner: owners[registered.Consumer], tapped: tapped[registered.Consumer]}
+		s.running = running[s.owner.Subscription]
+		checks := []func() Problem{s.corrupt, s.unsubscribed}
+		if len(s.Active()) > 0 {
+			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.rebuilding)
+		}
+		for _, check := range checks {
+			if p := check(); p.Reason != "" {
+				p.Consumer = s.Consumer
+				problems = append(problems, p)
+			}
+		}
+	}
+	return problems
+}
+
+// A subscriber is a registration with all that is known about it. Its checks return the zero Problem if all is well.
+type subscriber struct {
+	subscribers.Subscriber
+	mesh    *Mesh
+	now     time.Time
+	owner   mesh.Durable // the durable of the consumer's owner; zero if there is none
+	tapped  bool
+	running []roster.SubscriptionInfo // the owning subscription, as each running process reports it
+}
+
+func (s subscriber) lag() (events int64) {
+	for _, r := range s.mesh.Reports {
+		for _, n := range r.Consumers[s.Consumer].Lag {
+			events += n
+		}
+	}
+	return events
+}
+
+// outboxes returns the names of the outboxes whose progress matches.
+func (s subscriber) outboxes(match func(subscribers.Progress) bool) (names []string) {
+	for _, r := range s.mesh.Reports {
+		if match(r.Consumers[s.Consumer]) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+func (s subscriber) corrupt() Problem {
+	unreadable := s.mesh.unreadable
+	if !unreadable.Has(s.Consumer) {
+		return Problem{}
+	}
+	return Problem{
+		Reason: Corrupt, Events: s.lag(), Advice: unreadable.Remedy(s.Consumer),
+		Text: fmt.Sprintf("its registration in NATS is corrupt (%.200s), so its processes cannot start and no log is purged", unreadable.Causes[s.Consumer]),
+	}
+}
+
+func (s subscriber) stopped() Problem {
+	stoppedIn := func(why string) string {
+		return joinFirstFew(s.outboxes(func(p subscribers.Progress) bool { return p.Stopped == why }))
+	}
+	p := Problem{Events: s.lag()}
+	behind := "; " + formatCount(p.Events, "published event") + " not copied"
+	if names := stoppedIn(subscribers.StoppedExhausted); names != "" {
+		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies have failed or are postponed, or wait behind such a copy"+behind
+		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
+	} else if names := stoppedIn(subscribers.StoppedFailing); names != "" {
+		p.Reason, p.Text = Failing, "copying fails in "+names+behind
+		p.Advice = "see the relay's log; an open transaction may have written the copy's key"
+	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
+		p.Reason, p.Text = TapsOnly, "it has taps and no owner, so nothing is copied"+behind
+		p.Advice = "start the consumer's handler, or run " + s.unsubscribeCommand(s.Active()[0])
+	} else if names := stoppedIn(subscribers.StoppedUnsettled); names != "" {
+		p.Reason, p.Text = Behind, "copying waits in "+names+" until it has handled its earlier copies"+behind
+		p.Advice = "see that its subscription runs and is not paused; if its handler is slow, raise its Concurrency"
+	}
+	return p
+}
+
+func (s subscriber) unsubscribeCommand(eventType string) string {
+	return fmt.Sprintf("`jetmesh topics unsubscribe %s %s`", s.Consumer, eventType)
+}
+
+func (s subscriber) abandoned() Problem {
+	idle, known := s.mesh.idle[s.Consumer]
+	if !known || s.now.Sub(idle.Since) < abandonedAfter || len(s.running) > 0 || s.owner.Waiting > 0 {
+		return Problem{}
+	}
+	days := int64(s.now.Sub(idle.Since) / (24 * time.Hour))
+	return Problem{
+		Reason: Abandoned, Since: idle.Since, Events: s.lag(),
+		Text:   fmt.Sprintf("no process has run it for %s; it subscribes to %s", formatCount(days, "day"), joinFirstFew(s.Active())),
+		Advice: "start its service; if that is gone, run " + s.unsubscribeCommand(s.Active()[0]) + ", and the same for each type",
+	}
+}
+
+func (s subscriber) holdsLog() (p Problem) {
+	var types []string
+	for _, r := range s.mesh.Reports {
+		for eventType, lag := range r.Consumers[s.Consumer].Lag {
+			t := r.Types[eventType]
+			if t.Retention == 0 || t.Kept == 0 || lag < t.Kept || s.now.Sub(t.Oldest) < t.Retention+purgeSlack {
+				continue
+			}
+			if types, p.Events = append(types, eventType), p.Events+lag; p.Since.IsZero() || t.Oldest.Before(p.Since) {
+				p.Since = t.Oldest
+			}
+		}
+	}
+	if slices.Sort(types); len(types) > 0 {
+		p.Reason = HoldsLog
+		p.Text = fmt.Sprintf("it holds the log of %s past its retention: %s not copied, the oldest from %s",
+			joinFirstFew(slices.Compact(types)), formatCount(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
+		p.Advice = "let it catch up, or give up those events with " + s.unsubscribeCommand(types[0])
+	}
+	return p
+}
+
+func (s subscriber) unsubscribed() Problem {
+	var types []string
+	for eventType, t := range s.Topics {
+		handles := func(info roster.SubscriptionInfo) bool {
+			if info.Routes == nil { // without routes, only the types are known
+				return slices.Contains(info.Types, eventType)
+			}
+			return slices.Contains(info.Routes[s.Consumer], eventType)
+		}
+		if t.Removed && slices.ContainsFunc(s.running, handles) {
+			types = append(types, eventType)
+		}
+	}
+	if slices.Sort(types); len(types) == 0 {
+		return Problem{}
+	}
+	return Problem{
+		Reason: Unsubscribed, Since: s.Topics[types[0]].ChangedAt,
+		Text:   fmt.Sprintf("a handler runs for %s, but an operator has unsubscribed: it gets only written events", joinFirstFew(types)),
+		Advice: fmt.Sprintf("remove the handler, or run `jetmesh topics subscribe %s %s --from TIME`", s.Consumer, types[0]),
+	}
+}
+
+func (s subscriber) rebuilding() Problem {
+	behind := s.outboxes(func(p subscribers.Progress) bool { return p.Run < s.Run })
+	switch {
+	case s.Reset.IsOpen(s.now) && s.Reset.Error != "":
+		return Problem{
+			Reason: Rebuilding, Text: "its processes fail to empty the read model: " + s.Reset.Error,
+			Advice: "fix the cause; they try until " + s.Reset.Until.UTC().Format(time.RFC3339) + ", and nothing is changed meanwhile",
+		}
+	case s.Marks.Lost > 0 && s.Marks.Lost == s.Marks.Emptied:
+		return Problem{
+			Reason: Rebuilding, Text: fmt.Sprintf("its database has lost rebuild %d, as in a failover or a restore, so its events wait", s.Marks.Lost),
+			Advice: fmt.Sprintf("run `jetmesh topics rebuild %s --from oldest --reset` again", s.Consumer),
+		}
+	case len(behind) > 0 && s.Marks.Emptied == s.Run:
+		return Problem{
+			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for the history of %s", s.Run, joinFirstFew(behind)),
+			Advice: "run a relay there; if the outbox is gone for good, run `jetmesh outbox forget`",
+		}
+	case len(behind) > 0:
+		return Problem{
+			Reason: Rebuilding, Text: fmt.Sprintf("rebuild %d waits for %s to end the earlier run", s.Run, joinFirstFew(behind)),
+			Advice: "run a relay of 0.4 or newer there, then repeat `jetmesh topics rebuild`; keep the subscription paused until it ends",
+		}
+	case s.AwaitsEmptying(), s.owner.Paused && s.owner.PausedUntil.Equal(s.mesh.rebuilds[s.Consumer]): // the command of release 0.3 sets no mark
+		return Problem{
+			Reason: Rebuilding, Events: s.lag(), Text: fmt.Sprintf("rebuild %d is ready in every outbox, and waits for a resume", s.Run),
+			Advice: fmt.Sprintf("empty its read model, then run `jetmesh subs resume %s`", cmp.Or(s.owner.Subscription, s.Consumer)),
+		}
+	}
+	return Problem{}
+}

@@ -1,0 +1,158 @@
+package flowstate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/text/clip"
+)
+
+const (
+	maxText    = 1000
+	maxHistory = 500
+	maxIgnored = 50 // entries of messages that changed nothing
+	maxPause   = 5 * time.Minute
+)
+
+// Start begins a flow, of which the caller has set ID, AggregateID, TraceID, BeganAt and Data. It fails if the first step
+// cannot begin.
+func Start(def *Definition, f Flow, now time.Time) (Result, error) {
+	f.Definition, f.AggregateType, f.State, f.StartedAt, f.Version = def.Name, def.AggregateType, Running, now, 1
+	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
+	for i := range def.Steps {
+		f.Steps = append(f.Steps, def.Steps[i].stored())
+	}
+	if def.needsFormat() {
+		f.Format = 1
+	}
+	t := transition{Flow: f, def: def, m: Message{Now: now}, starting: true, read: true}
+	t.noteBlank()
+	t.log(Entry{Kind: EntryStarted})
+	if t.advance(); t.Problem != "" {
+		return Result{}, errors.New(t.Error)
+	}
+	return t.result(), nil
+}
+
+// Next applies a message to a flow, and does not modify its arguments. def is nil for an operator's process, which then
+// leaves to a timer whatever needs the definition. An action that the flow does not allow changes nothing.
+func Next(def *Definition, f Flow, m Message) Result {
+	switch {
+	case m.Type == TypeTimer && (m.Timer != f.Timer || f.DueAt.IsZero()), m.Action != "" && f.Allows(m.Action) != nil:
+		return Result{Flow: f}
+	case m.Type == TypeTimer && f.State.Finished():
+		return Result{Flow: f, Purge: true}
+	}
+	t := begin(def, f, m)
+	switch m.Type {
+	case "":
+		t.act()
+	case TypeTimer:
+		t.timer()
+	case TypeReplied:
+		t.reply()
+	case TypeRefused:
+		t.refusal()
+	case TypeUndone, TypeUndoRefused:
+		t.undoReply()
+	default:
+		t.event()
+	}
+	return t.result()
+}
+
+// A transition is the work of one call of Start or Next.
+type transition struct {
+	Flow
+	def      *Definition
+	m        Message
+	starting bool
+	read     bool // Data is known to fit the definition's type
+	call     State
+	late     []LooseEnd
+	send     []Send
+}
+
+func begin(def *Definition, f Flow, m Message) *transition {
+	f.Steps, f.History, f.LooseEnds, f.Version = slices.Clone(f.Steps), slices.Clone(f.History), slices.Clone(f.LooseEnds), f.Version+1
+	return &transition{Flow: f, def: def, m: m}
+}
+
+func (t *transition) result() Result {
+	if len(t.LooseEnds) > 0 || t.Ended != "" {
+		t.Format = 1
+	}
+	return Result{Flow: t.Flow, Changed: true, Call: t.call, Late: t.late, Send: t.send}
+}
+
+func (t *transition) timer() {
+	switch i := t.Current(); {
+	case i >= 0 && t.Steps[i].Status == StepWaiting && t.Steps[i].Kind == KindSleep:
+		t.Steps[i].Status = StepDone
+		t.advance()
+	case i >= 0 && t.Steps[i].Status == StepWaiting:
+		t.timeOut(&t.Steps[i])
+	case i >= 0 && t.Steps[i].Status == StepUndoing:
+		s := t.Steps[i]
+		t.die(UndoTimedOut, fmt.Sprintf("consumer %s did not answer %s within %s", s.Undo.To.Consumer, s.Undo.To.Type, s.Undo.Within))
+	default:
+		t.advance()
+	}
+}
+
+func (t *transition) wait(d time.Duration) {
+	t.Problem, t.Error, t.Attempts, t.Since = "", "", 0, t.m.Now
+	t.setTimer(d)
+}
+
+// stall schedules another attempt after 1 s, 2 s, 4 s and so on, or gives up.
+func (t *transition) stall(problem, text string) {
+	if t.Attempts++; t.Attempts >= t.def.MaxAttempts {
+		t.die(problem, text)
+		return
+	}
+	if t.Attempts == 1 {
+		t.log(Entry{Kind: EntryStalled, Step: t.Step(), Text: text})
+	}
+	t.Problem, t.Error = problem, clean(text)
+	t.setTimer(min(time.Second<<min(t.Attempts-1, 10), maxPause))
+}
+
+func (t *transition) die(problem, text string) {
+	t.State, t.Problem, t.Error, t.Since = Dead, problem, clean(text), t.m.Now
+	t.Timer, t.DueAt = t.Timer+1, time.Time{}
+	t.log(Entry{Kind: string(Dead), Step: t.Step(), Text: text})
+}
+
+func (t *transition) setTimer(d time.Duration) { t.Timer, t.DueAt = t.Timer+1, t.m.Now.Add(d) }
+
+// ignore records a message that changes nothing. It keeps none of the sender's text, which could follow an erasure.
+func (t *transition) ignore(kind, step string) {
+	ignored := 0
+	for _, e := range t.History {
+		if e.Kind == EntryDuplicate || e.Kind == EntryLate || e.Kind == EntryForeign {
+			ignored++
+		}
+	}
+	if ignored >= maxIgnored {
+		t.Omitted++
+		return
+	}
+	t.log(Entry{Kind: kind, Step: step, Text: t.m.Type, EventID: t.m.EventID})
+}
+
+func (t *transition) log(e Entry) {
+	if len(t.History) >= maxHistory {
+		t.History, t.Omitted = slices.Delete(t.History, 1, 2), t.Omitted+1
+	}
+	e.At, e.Text = t.m.Now, clean(e.Text)
+	t.History = append(t.History, e)
+}
+
+// clean shortens a text, and removes what Postgres cannot store.
+func clean(text string) string {
+	return clip.Text(strings.ReplaceAll(text, "\x00", ""), maxText)
+}

@@ -1,0 +1,60 @@
+package hookqueue
+
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// maxErrorBackoff is the longest pause after a NATS error.
+const maxErrorBackoff = 5 * time.Second
+
+// A Handler configures the delivery of one queue's events.
+type Handler struct {
+	// Handle must return when its context ends. [mesh.Postpone] holds back the whole queue, not just the event.
+	Handle      mesh.Handler
+	MaxRetries  int
+	Backoff     mesh.Backoff
+	Concurrency int  // maximum concurrent requests; at least 1
+	Batch       int  // calls of Handle that share one request; at least 1
+	Ordered     bool // deliver an aggregate's events one at a time; a failed event blocks later ones
+}
+
+// deliver processes one event once. The event's failure record and dead letter are stored before its copy is removed,
+// so a crash in between repeats a step and loses nothing.
+func (r *Runner) deliver(accepting, ctx context.Context, queue string, h *Handler, c *eventCopy) sibling.QueueResult {
+	q := &sibling.Queued{
+		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded,
+		Stopping: accepting.Done(), Persist: r.persist, Log: r.log,
+		MayStart: func() bool {
+			_, wait := r.queueState(queue)
+			return wait <= 0 && accepting.Err() == nil
+		},
+	}
+	ctx = sibling.WithPaused(ctx, func(context.Context) bool { return r.isPaused(queue) })
+	result, err := meshaccess.Engine(r.m).Pool.HandleQueued(ctx, q, c.event, meshaccess.Private.Handler(h.Handle), h.Backoff)
+	if err != nil {
+		r.logError(err)
+		result.Delay = max(result.Delay, maxErrorBackoff)
+	}
+	return result
+}
+
+// persist retries step until it succeeds, ctx ends or the connection closes, and reports success. It is for the steps
+// after a webhook request, where giving up would repeat the request.
+func (r *Runner) persist(ctx context.Context, step func() error) bool {
+	for b := retry.Start(50*time.Millisecond, maxErrorBackoff); ctx.Err() == nil && !r.m.Conn().IsClosed(); b.Wait(ctx) {
+		err := step()
+		if err == nil {
+			return true
+		}
+		if b.Pause > time.Second {
+			r.logError(err)
+		}
+	}
+	return false
+}

@@ -1,0 +1,115 @@
+package hookqueue
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+)
+
+// A Gap is a period in which a queue was full. The events of that period are still in their outbox.
+type Gap struct {
+	Consumer string    `json:"consumer"`
+	Source   string    `json:"source"` // source id of the outbox
+	Since    time.Time `json:"since"`
+	Until    time.Time `json:"until"`
+	After    int64     `json:"after,omitempty"`    // rows up to this seq are already refilled
+	Refusals int       `json:"refusals,omitempty"` // refills rejected because the queue was full
+	Events   int       `json:"events,omitempty"`   // estimated waiting events; too low if a process before 0.3 wrote the gap
+}
+
+func (g Gap) sameOrigin(o Gap) bool {
+	return g.Consumer == o.Consumer && g.Source == o.Source
+}
+
+func (g Gap) covers(o Gap) bool {
+	return g.sameOrigin(o) && !o.Since.Before(g.Since) && !o.Until.After(g.Until)
+}
+
+// Gaps returns the periods in which each queue was full and that are not refilled yet, oldest first. Queues without any
+// are omitted.
+func (s Store) Gaps(ctx context.Context) (map[string][]Gap, error) {
+	gaps, err := kv.Under[[]Gap](ctx, s.floors, floors.QueueGaps.Key(""))
+	maps.DeleteFunc(gaps, func(_ string, list []Gap) bool { return len(list) == 0 })
+	return gaps, err
+}
+
+// AddGap stores a gap, merging it with an overlapping earlier gap where possible.
+func (s Store) AddGap(ctx context.Context, name string, g Gap) error {
+	return s.addGap(ctx, name, g, false)
+}
+
+// maxOverflowGaps bounds the stored periods in which a queue was full. At this limit a new period is merged into the
+// latest one, and the events between the two are sent twice.
+const maxOverflowGaps = 50
+
+// addGap appends g, or extends the latest gap of the same origin if no refill of that gap has begun and either they
+// overlap or the queue stayed full in between (fullSince).
+func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) error {
+	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, _ bool) bool {
+		for i, old := range slices.Backward(*gaps) {
+			if !old.sameOrigin(g) {
+				continue
+			}
+			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxOverflowGaps {
+				if old.After = 0; g.Since.Before(old.Since) {
+					old.Since = g.Since
+				}
+				if g.Until.After(old.Until) {
+					old.Until = g.Until
+				}
+				(*gaps)[i] = old
+				return true
+			}
+			break
+		}
+		*gaps = append(*gaps, g)
+		return true
+	})
+	return err
+}
+
+// countInGap adds to the number of events that found the queue full, in o's latest [Gap] if one is still open.
+func (s Store) countInGap(ctx context.Context, o overflowKey, events int) error {
+	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(o.queue), func(gaps *[]Gap, _ bool) bool {
+		for i, g := range slices.Backward(*gaps) {
+			if g.Consumer == o.consumer && g.Source == o.source {
+				(*gaps)[i].Events += events
+				return true
+			}
+		}
+		return false
+	})
+	return err
+}
+
+// AdvanceGap records the progress of a refill: up to row g.After, or the whole gap if done. Events that were added to
+// the gap in the meantime remain to be refilled.
+func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int, done bool) error {
+	_, err := kv.Change(ctx, s.floors, floors.QueueGaps.Key(name), func(gaps *[]Gap, _ bool) bool {
+		i := slices.IndexFunc(*gaps, func(old Gap) bool { return old.covers(g) && old.Since.Equal(g.Since) })
+		if i < 0 {
+			return false
+		}
+		rest, added := g, (*gaps)[i]
+		extended := added.Until.After(g.Until)
+		if !extended {
+			rest.Events = added.Events
+		}
+		rest.Events = max(rest.Events-refilled, 0)
+		var left []Gap
+		if !done {
+			left = append(left, rest)
+		}
+		if extended {
+			added.Since, added.After, added.Events = g.Until, 0, max(added.Events-g.Events, 0)
+			left = append(left, added)
+		}
+		*gaps = slices.Replace(*gaps, i, i+1, left...)
+		return true
+	})
+	return err
+}

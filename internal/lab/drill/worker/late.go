@@ -1,0 +1,38 @@
+//go:build unix
+
+package main
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"jetmesh/internal/lab/drill/workload"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// tap listens to the consumer whose owner starts late.
+func (h *handler) tap() mesh.Subscription {
+	return mesh.Tap("drill-tap", mesh.Handle(mesh.RawRoute(workload.Late, workload.EventType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		h.journal.Append(workload.Tapped, d.ID, d.Attempt)
+		return nil
+	}))
+}
+
+// runLateOwner waits until the drill creates ownerFile, then runs the owner of the tapped consumer.
+func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
+	for _, err := os.Stat(h.ownerFile); err != nil; _, err = os.Stat(h.ownerFile) {
+		if retry.Sleep(ctx, 200*time.Millisecond); ctx.Err() != nil {
+			return nil
+		}
+	}
+	m, err := h.newMesh(nc)
+	if err != nil {
+		return err
+	}
+	m.Handle(withShortWaits(h.ordered(workload.Late))...)
+	return m.Run(ctx)
+}

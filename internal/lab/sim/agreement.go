@@ -1,0 +1,105 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/diagnose/doctor"
+)
+
+// checkRows: the rows tell what the handlers saw, and the overview, doctor and the metrics tell what the rows do.
+func checkRows(w *world, f *facts) {
+	dead := 0
+	for db, rows := range f.rows {
+		dead += len(filter(rows, exhausted))
+		for _, row := range rows {
+			checkRow(w, f, db, row)
+		}
+	}
+	if len(f.unmet) > 0 {
+		return
+	}
+	needsPerson := slices.IndexFunc(f.waiting, func(why string) bool { return !strings.HasSuffix(why, "is postponed") })
+	overview, err := w.admin(w.databases[0]).GetOverview(client.WithOutbox(call(), "*"))
+	switch {
+	case err != nil:
+		f.expect("answer", "overview", "%v", err)
+	case needsPerson >= 0 && overview.State == client.OverviewStateOk:
+		f.expect("silent", "overview", "%s, but it says %q", f.waiting[needsPerson], overview.Verdict)
+	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention():
+		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, overview.Causes[0].Text)
+	}
+	checkHealth(w, f)
+	if needsPerson >= 0 && len(f.unmet) == 0 && len(f.findings()) == 0 {
+		f.expect("silent", "doctor", "%s, but doctor finds nothing", f.waiting[needsPerson])
+	}
+	for db, rows := range f.rows {
+		if got, want := w.gauge(db, "jetmesh_outbox_exhausted_events"), len(filter(rows, exhausted)); got != want && !w.lacksRelay(db) {
+			f.expect("miscounted", "metrics", "%s has %d exhausted events, but its relay says %d", db.name, want, got)
+		}
+	}
+}
+
+func checkRow(w *world, f *facts, db *database, row client.Event) {
+	r, e := w.reader(row.Consumer), w.event(row.TraceId)
+	if r == nil || e == nil {
+		if w.phase == repaired && !settled(row) {
+			f.expect("unsettled", row.Consumer, "%s of %s in %s stays %s %s", row.EventType, row.TraceId, db.name, row.Status, row.ErrorCode)
+		}
+		return
+	}
+	runs := filter(f.runsOf(r.name, e.Mark), func(r run) bool { return r.succeeded })
+	switch {
+	case row.Status == client.EventStatusDispatched && len(runs) == 0 && len(w.twins(r, e)) == 0 && r.excused[e.Mark] == "" && !row.Unowned && !w.isSuperseded(db, row):
+		f.expect("not-handled", r.name, "the row of %s is dispatched, but its handler never succeeded", e.Mark)
+	case !settled(row) && (w.phase == repaired || w.waits(f, r, e) == ""):
+		f.expect("unsettled", r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))
+	}
+}
+
+// findings lists what doctor says about the work of all outboxes, without its remarks on the servers.
+func (w *world) findings() (found []doctor.Finding) {
+	nc := w.nats.Conn()
+	defer nc.Close()
+	for _, db := range w.databases {
+		for _, finding := range doctor.Run(call(), doctor.Config{Pool: db.pool.Config(), Conn: nc}).Findings {
+			if area, _, _ := strings.Cut(finding.Check, "."); finding.Level != doctor.OK && !slices.Contains([]string{"postgres", "nats", "clock"}, area) {
+				w.log.Info().Msgf("doctor: %s: %s", finding.Check, finding.Found)
+				found = append(found, finding)
+			}
+		}
+	}
+	return found
+}
+
+// gauge returns the value that an outbox's relays export, or -1.
+func (w *world) gauge(db *database, name string) int {
+	for _, relay := range w.instances("relay-" + db.name) {
+		registry := prometheus.NewRegistry()
+		if collector, ok := relay.serving.Load().(prometheus.Collector); ok {
+			registry.MustRegister(collector)
+		}
+		for _, family := range must(registry.Gather()) {
+			if family.GetName() == name {
+				return int(family.Metric[0].GetGauge().GetValue())
+			}
+		}
+	}
+	return -1
+}
+
+// checkTraces: the trace of a mark names each of its rows.
+func checkTraces(w *world) {
+	f := w.gather()
+	for db, rows := range f.rows {
+		for _, row := range rows[:min(len(rows), 3)] {
+			trace, err := w.admin(w.databases[0]).Trace(client.WithOutbox(call(), "*"), row.TraceId)
+			if _, gone := w.admin(db).GetEvent(call(), row.Id); gone == nil && !names(trace, row.Id) {
+				w.fail("incomplete", "trace", "the trace of %s lacks its event for %s in %s (%v)", row.TraceId, row.Consumer, db.name, err)
+			}
+		}
+	}
+}

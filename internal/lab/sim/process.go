@@ -1,0 +1,188 @@
+package sim
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
+)
+
+// A process is a program of the world: a relay, an admin server, a service with handlers, or a sender of webhooks.
+type process struct {
+	name    string
+	run     func(context.Context, *instance) error
+	running *instance // nil while it is down
+	down    *span     // the present time of being down
+}
+
+// An instance is one life of a process: a set of goroutines with connections of their own.
+type instance struct {
+	world    *world
+	name     string
+	settings settings // as they were deployed at its start
+	log      zerolog.Logger
+	wire     *wire
+	cancel   context.CancelFunc
+	done     chan struct{}
+	pools    map[*database]*pgxpool.Pool
+
+	crashed atomic.Pointer[span] // set by the trap that kills it
+	serving atomic.Value         // an admin server's http.Handler, or a relay's prometheus.Collector
+}
+
+func (w *world) addProcess(name string, run func(context.Context, *instance) error) {
+	w.processes = append(w.processes, &process{name: name, run: run})
+}
+
+// process returns nil if the world has no such process.
+func (w *world) process(name string) *process {
+	if i := slices.IndexFunc(w.processes, func(p *process) bool { return p.name == name }); i >= 0 {
+		return w.processes[i]
+	}
+	return nil
+}
+
+// instances lists the running processes whose names have a prefix.
+func (w *world) instances(prefix string) (list []*instance) {
+	for _, p := range w.processes {
+		if p.running != nil && !p.running.wire.isDead() && strings.HasPrefix(p.name, prefix) {
+			list = append(list, p.running)
+		}
+	}
+	return list
+}
+
+func (w *world) newInstance(name string) *instance {
+	i := &instance{
+		world: w, name: name, settings: maps.Clone(w.settings), wire: &wire{links: map[*link]bool{}},
+		done: make(chan struct{}), pools: map[*database]*pgxpool.Pool{},
+	}
+	i.log = w.log.With().Str("process", name).Logger().Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
+		if i.wire.isDead() {
+			e.Discard()
+		}
+	}))
+	for _, db := range w.databases {
+		cfg := db.pool.Config()
+		dial := cfg.ConnConfig.DialFunc
+		cfg.MaxConns = int32(number(w.settings["pool"]))
+		cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			return i.wire.dial(postgresProtocol, func() (net.Conn, error) { return dial(ctx, network, address) })
+		}
+		i.pools[db] = must(pgxpool.NewWithConfig(context.Background(), cfg))
+	}
+	return i
+}
+
+// start starts a process that is down. Like a service manager, it restarts a process that exits.
+func (w *world) start(p *process) bool {
+	if p.running != nil && !p.running.wire.isDead() || p == stateOf[lastingState](w).abandoned {
+		return false
+	}
+	w.kill(p) // a trap may have killed it
+	p.down.end()
+	i := w.newInstance(p.name)
+	ctx, cancel := context.WithCancel(context.Background())
+	p.running, i.cancel = i, cancel
+	go func() {
+		defer close(i.done)
+		for {
+			err := p.run(ctx, i)
+			if ctx.Err() != nil {
+				return
+			}
+			i.log.Error().Err(err).Msg("the process exits")
+			if !w.troubled(time.Now(), time.Now()) {
+				w.fail("exit", p.name, "it exits without a fault: %v", err)
+			}
+			w.trouble(p.name).endIn(2 * time.Second)
+			time.Sleep(2 * time.Second)
+		}
+	}()
+	return true
+}
+
+// stop lets a process drain. If that takes more than two minutes, it is killed.
+func (w *world) stop(p *process) bool {
+	i, began := p.running, time.Now()
+	if i == nil || i.wire.isDead() {
+		return false
+	}
+	troubled := w.troubled(began, began)
+	p.down = w.trouble(p.name)
+	i.cancel()
+	select {
+	case <-i.done:
+		time.Sleep(time.Millisecond) // its last writes are on their way
+	case <-time.After(2 * time.Minute):
+		if !troubled {
+			w.fail("stop", p.name, "it has not stopped after two minutes")
+		}
+	}
+	i.wire.cut(true)
+	p.running = nil
+	return true
+}
+
+// kill cuts the connections first, so that the process cannot say goodbye.
+func (w *world) kill(p *process) bool {
+	i := p.running
+	if i == nil {
+		return false
+	}
+	i.die()
+	i.crashed.Load().end()
+	p.running, p.down = nil, w.trouble(p.name)
+	return true
+}
+
+func (i *instance) die() {
+	i.wire.cut(true)
+	i.noteKill()
+}
+
+// noteKill ends the goroutines of a process that is killed.
+func (i *instance) noteKill() {
+	i.cancel()
+	if strings.HasPrefix(i.name, "handler") || i.name == "sender1" {
+		i.world.kills.Add(1)
+	}
+}
+
+// Dial implements [nats.CustomDialer].
+func (i *instance) Dial(string, string) (net.Conn, error) {
+	return i.wire.dial(natsProtocol, i.world.nats.InProcessConn)
+}
+
+func (i *instance) connect() (*nats.Conn, error) {
+	return mesh.Connect("nats://sim", nats.SetCustomDialer(i), nats.SkipHostLookup(), nats.ReconnectErrHandler(func(*nats.Conn, error) {}))
+}
+
+func (i *instance) meshConfig(role mesh.Role) mesh.Config {
+	return mesh.Config{
+		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second,
+		Topology: mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
+	}
+}
+
+// withMesh runs a role as `jetmesh serve` does.
+func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(context.Context, *mesh.Mesh) error) error {
+	return mesh.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
+		m := must(mesh.New(nc, i.meshConfig(role)))
+		t := &meshaccess.Engine(m).Bus.Tuning
+		t.MaxConns, t.NewBucketGrace = 3, 3*time.Minute
+		t.MaxUnsettled = number(i.settings["copies"])
+		t.CopyBatch = max(t.MaxUnsettled/10, 1)
+		return run(ctx, m)
+	})
+}

@@ -1,0 +1,74 @@
+package sim
+
+import (
+	"slices"
+	"time"
+
+	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/mesh"
+)
+
+// taps adds the tap audit, at the start or later. The owner of orders may come after it.
+var taps = feature{
+	name:     "taps",
+	settings: map[string]string{"tap": "no yes yes yes", "tapped": "orders orders mail", "owner": "orders orders orders absent", "tap-ordered": "no yes"},
+	words:    map[string]string{"subscription": "audit"},
+	ops: []op{
+		{"add-tap", 1, func(w *world, _ line) bool { return w.deploy("tap", "yes") }},
+		{"add-owner", 1, addOwner},
+	},
+	start: func(w *world) {
+		if w.settings["tapped-copies"] == "yes" {
+			w.settings["tapped"] = "report"
+		}
+		consumer := w.settings["tapped"]
+		w.addReader(&reader{name: "audit", once: true, owner: func() string { return consumer }, owes: func(f *facts, e *event) duty {
+			start, ok := f.firstStart(func(s settings) bool { return s["tap"] == "yes" })
+			if ok && len(f.runsOf("audit", e.Mark)) > 0 {
+				w.acted("taps")
+			}
+			d := w.ownerOf(consumer)(f, e)
+			if !ok || e.committed.Before(start.started) || w.mayHaveGap(f, e) || len(w.twins(w.reader(consumer), e)) > 0 {
+				return min(d, may)
+			}
+			return d
+		}})
+	},
+	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
+		if i.settings["tap"] == "yes" {
+			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
+				s.HoldOnFailure, s.Ordered = false, s.Ordered || i.settings["tap-ordered"] == "yes"
+				subs = append(subs, mesh.Tap("audit", s))
+			}
+		}
+		return subs
+	},
+	heal: func(w *world) { addOwner(w, nil) },
+}
+
+func addOwner(w *world, _ line) bool {
+	if w.settings["owner"] != "absent" {
+		return false
+	}
+	w.deploy("owner", "orders")
+	return true
+}
+
+// mayHaveGap reports whether the tap may have missed an event. Unless NATS has lost its store, doctor must say so.
+func (w *world) mayHaveGap(f *facts, e *event) bool {
+	if w.wipedSince(e.written) {
+		return true
+	}
+	return w.settings.duration("stream-retention") < time.Hour && len(f.effectsOf("audit", e.Mark)) == 0 && (w.history.has("refill+audit") ||
+		slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool { return found.Check == "subscription.gap" && found.Subject == "audit" }))
+}
+
+// mayPrecedeOwner reports whether an event's row may have been purged while its consumer had only taps.
+func (w *world) mayPrecedeOwner(f *facts, e *event) bool {
+	start, ok := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
+	if w.wipedSince(w.began) && !w.calmSince(e.written) { // the owner's durable may have come back late
+		start.started = time.Now()
+	}
+	tapped := w.history.has("tap") || w.history.has("add-tap") || w.history.has("hooked")
+	return tapped && (!ok || start.started.Add(aftermath).Sub(e.written) > w.settings.duration("retention"))
+}

@@ -1,0 +1,83 @@
+package hookstream
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/natsx/natsconn"
+)
+
+// QueuePrefix, followed by the id of a webhook endpoint, is the name of the endpoint's queue.
+const QueuePrefix = "hook_"
+
+// RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
+const RouterPrefix = "webhook-router_"
+
+// Names builds the stream names and subjects of one mesh. NATS stores them, so changing one orphans the queued events.
+type Names struct{ prefix string }
+
+// Of returns the Names that belong to a mesh.Names.
+func Of(mesh interface{ Prefix() string }) Names { return Names{mesh.Prefix()} }
+
+// Queues returns the name of the stream that holds the events of all queues.
+func (n Names) Queues() string { return strings.ToUpper(n.prefix) + "_HOOKS" }
+
+// QueueSubject returns the subject that holds the events of the named queue.
+func (n Names) QueueSubject(name string) string {
+	return n.prefix + ".hooks." + strings.TrimPrefix(name, QueuePrefix)
+}
+
+// Failures returns the name of the stream that logs failed requests. It is separate so that successful requests cannot
+// evict them.
+func (n Names) Failures() string { return strings.ToUpper(n.prefix) + "_WEBHOOK_FAILURES" }
+
+// FailureSubject returns the subject that logs the failed requests to an endpoint.
+func (n Names) FailureSubject(endpoint string) string {
+	return n.prefix + ".webhook-failures." + endpoint
+}
+
+const api = jetstream.DefaultAPIPrefix
+
+// SenderRights returns the subjects that the webhook role must be allowed to publish to.
+func (n Names) SenderRights() []string {
+	q := n.Queues()
+	return []string{
+		n.QueueSubject("*"), n.FailureSubject("*"),
+		api + "STREAM.INFO." + n.Failures(), api + "STREAM.INFO." + q, api + "STREAM.MSG.GET." + q, api + "STREAM.MSG.DELETE." + q,
+		api + "CONSUMER.CREATE." + q + ".>", api + "CONSUMER.INFO." + q + ".*", api + "CONSUMER.MSG.NEXT." + q + ".*", api + "CONSUMER.DELETE." + q + ".*",
+	}
+}
+
+// AdminRights returns the subjects that the admin role must be allowed to publish to.
+func (n Names) AdminRights() []string {
+	rights := []string{n.QueueSubject("*"), n.FailureSubject("*")}
+	for _, s := range []string{n.Queues(), n.Failures()} {
+		rights = append(rights, api+"STREAM.*."+s, api+"STREAM.MSG.*."+s, api+"STREAM.LEADER.*."+s,
+			api+"CONSUMER.*."+s, api+"CONSUMER.*."+s+".>", api+"CONSUMER.MSG.NEXT."+s+".*")
+	}
+	return rights
+}
+
+// IsRight reports whether subject is in SenderRights or AdminRights.
+func (n Names) IsRight(subject string) bool {
+	return slices.Contains(n.SenderRights(), subject) || slices.Contains(n.AdminRights(), subject)
+}
+
+// Usable reports whether the stream exists and the NATS user may access it. js must come from mesh.Mesh.JetStream.
+func Usable(ctx context.Context, js jetstream.JetStream, stream string) (bool, error) {
+	_, err := natsconn.Of(js).StreamIfAllowed(ctx, stream)
+	if IsMissingOrDenied(err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// IsMissingOrDenied reports whether a lookup failed because the stream is missing or denied.
+func IsMissingOrDenied(err error) bool {
+	return errors.Is(err, jetstream.ErrStreamNotFound) || errors.Is(err, nats.ErrPermissionViolation)
+}

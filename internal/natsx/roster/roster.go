@@ -1,0 +1,95 @@
+package roster
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+)
+
+const (
+	HeartbeatInterval = time.Minute // how often a process rewrites its record
+	// StaleAfter is the age at which a record is stale, and its process is presumed dead.
+	StaleAfter = 3 * HeartbeatInterval
+)
+
+// A Process is the self-description of a process that runs subscriptions.
+type Process struct {
+	Instance      string             `json:"instance"`
+	Version       string             `json:"version"`           // jetmesh version
+	Program       string             `json:"program,omitempty"` // main module path, which identifies the service
+	StartedAt     time.Time          `json:"startedAt"`
+	SeenAt        time.Time          `json:"seenAt"`
+	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers
+	Subscriptions []SubscriptionInfo `json:"subscriptions"`
+	SkipsUnowned  bool               `json:"skipsUnowned,omitempty"` // owning subscriptions skip tap-only messages; false before 0.3
+	CanHold       bool               `json:"canHold,omitempty"`      // false before 0.3
+	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false before 0.3
+	Hung          []Hung             `json:"hung,omitempty"`
+	Starved       []Starved          `json:"starved,omitempty"`
+
+	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
+	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
+}
+
+// SubscriptionInfo describes one subscription that a [Process] runs.
+type SubscriptionInfo struct {
+	Name        string              `json:"name"`
+	Title       string              `json:"title,omitempty"`
+	Types       []string            `json:"types"` // event types with a handler; "*" means all
+	MaxRetries  int                 `json:"maxRetries"`
+	Concurrency int                 `json:"concurrency"`
+	Ordered     bool                `json:"ordered,omitempty"` // the program declares the subscription as ordered
+	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
+
+	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
+	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
+	Readers string `json:"readers,omitempty"`
+	// ReadModels lists the consumers whose read models the process can empty.
+	ReadModels []string `json:"readModels,omitempty"`
+}
+
+// Subscription returns the named subscription, or nil if the process does not run it.
+func (p *Process) Subscription(name string) *SubscriptionInfo {
+	if i := slices.IndexFunc(p.Subscriptions, func(s SubscriptionInfo) bool { return s.Name == name }); i >= 0 {
+		return &p.Subscriptions[i]
+	}
+	return nil
+}
+
+// List returns the processes that run subscriptions, the longest running first. A killed process stays listed for a few
+// minutes.
+func List(ctx context.Context, bucket *kv.Bucket, now time.Time) ([]Process, error) {
+	var list []Process
+	err := bucket.All(ctx, floors.Process.Key("*"), func(_ string, data []byte, _ uint64) {
+		var p Process
+		if json.Unmarshal(data, &p) == nil && now.Sub(p.SeenAt) < StaleAfter {
+			list = append(list, p)
+		}
+	})
+	slices.SortFunc(list, func(a, b Process) int { return a.StartedAt.Compare(b.StartedAt) })
+	return list, err
+}
+
+// DeleteStale removes the records of killed processes.
+func DeleteStale(ctx context.Context, bucket *kv.Bucket, now time.Time) error {
+	var gone []string
+	err := bucket.All(ctx, floors.Process.Key("*"), func(key string, data []byte, _ uint64) {
+		var p Process
+		if json.Unmarshal(data, &p) != nil || now.Sub(p.SeenAt) > 10*StaleAfter {
+			gone = append(gone, key)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	for _, key := range gone {
+		if err := kv.DeleteUnless(ctx, bucket, key, func(p Process) bool { return now.Sub(p.SeenAt) < StaleAfter }); err != nil {
+			return err
+		}
+	}
+	return nil
+}

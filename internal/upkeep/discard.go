@@ -1,0 +1,50 @@
+package upkeep
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
+)
+
+// Discard deletes a dead letter for an operator. A tap has no row that could be skipped, so its event counts as skipped
+// from then on. An owner's event stays failed.
+func Discard(ctx context.Context, m *mesh.Mesh, seq uint64, by string) error {
+	letter, err := m.DeadLetter(ctx, seq)
+	if err != nil {
+		return err
+	}
+	if letter.ID != "" {
+		if err := skipAtTap(ctx, m, &letter, by); err != nil {
+			return err
+		}
+	}
+	return m.DiscardDeadLetter(ctx, seq)
+}
+
+func skipAtTap(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by string) error {
+	engine := meshaccess.Engine(m)
+	to, err := engine.Registry.Destination(ctx, letter.Subscription)
+	for hops := 0; err == nil && to.Durable == nil && to.Floor != nil && to.Floor.RenamedTo != "" && hops < 10; hops++ {
+		to, err = m.Subscription(ctx, to.Floor.RenamedTo)
+	}
+	if errors.Is(err, mesh.ErrNoSubscription) || err == nil && to.Kind != mesh.KindTap {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	rec, revision, err := engine.Ledger.Record(ctx, to.Name, letter.ID)
+	if err != nil || rec == nil || rec.Status != mesh.RecordFailed || !rec.Exhausted || rec.Generation != letter.Generation {
+		return err
+	}
+	rec.Generation++ // so that a redelivery does not run the handler
+	rec.Status, rec.Exhausted, rec.NextRetryAt = mesh.RecordSkipped, false, time.Time{}
+	rec.DecidedBy, rec.Reason, rec.UpdatedAt = by, "its dead letter was discarded", m.Now()
+	if err := engine.Ledger.DecideAt(ctx, &to, rec, revision); !errors.Is(err, mesh.ErrConflict) { // somebody has just replayed it
+		return err
+	}
+	return nil
+}

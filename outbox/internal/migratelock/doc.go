@@ -1,2 +1,0 @@
-// Package migratelock takes the advisory locks of migrations, and names their holder while it waits.
-package migratelock

@@ -1,0 +1,117 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/retry"
+)
+
+// An advisoryLock is the SQL expression of an advisory lock's key. Programs before 0.4 take the same keys for their session, which
+// excludes a transaction's lock too.
+type advisoryLock string
+
+// migrationLock returns the lock that a schema's migrations take.
+func migrationLock(schema string) advisoryLock {
+	return advisoryLock(`hashtextextended('jetmesh.migrate.` + schema + `', 0)`)
+}
+
+// indexLock returns the lock that the builder of a schema's indexes takes.
+func indexLock(schema string) advisoryLock {
+	return advisoryLock(`hashtextextended('jetmesh.index.` + schema + `', 0)`)
+}
+
+// A wait for a lock is logged after firstLockReport, and then once per lockReportInterval.
+const (
+	firstLockReport    = time.Second
+	lockReportInterval = time.Minute
+)
+
+// queueForLock waits for a lock until lock_timeout, without failing the transaction. It then drops the
+// transaction's copy of pg_stat_activity, which may not show the current holder.
+const queueForLock = `set local lock_timeout = %d;
+do $$ begin perform pg_advisory_xact_lock(%s); exception when lock_not_available then null; end $$;
+set local lock_timeout = 0;
+select pg_stat_clear_snapshot()`
+
+// take waits for the lock, and holds it until the open transaction ends.
+func (l advisoryLock) take(ctx context.Context, conn anydriver.Conn) error {
+	w := lockWait{lock: l}
+	for patience := firstLockReport; ; patience = lockReportInterval {
+		if _, err := conn.Exec(ctx, fmt.Sprintf(queueForLock, patience.Milliseconds(), l)); err != nil {
+			return w.failed(err)
+		}
+		if ours, err := l.try(ctx, conn, "pg_try_advisory_xact_lock"); ours || err != nil {
+			return w.failed(err)
+		}
+		w.report(ctx, conn)
+	}
+}
+
+// poll calls attempt until it is done. Unlike take, it holds no snapshot while it waits.
+func (l advisoryLock) poll(ctx context.Context, conn anydriver.Conn, attempt func() (done bool, err error)) error {
+	w := lockWait{lock: l}
+	for reportAt := time.Now().Add(firstLockReport); ; {
+		done, err := attempt()
+		if done || err != nil && ctx.Err() == nil {
+			return err
+		}
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return w.failed(err)
+		}
+		if time.Now().After(reportAt) {
+			w.report(ctx, conn)
+			reportAt = time.Now().Add(lockReportInterval)
+		}
+	}
+}
+
+// try calls one of Postgres' functions that take the lock if it is free.
+func (l advisoryLock) try(ctx context.Context, conn anydriver.Conn, function string) (ours bool, err error) {
+	err = anydriver.QueryRow(ctx, conn, `select `+function+`(`+string(l)+`)`, nil, &ours)
+	return ours, err
+}
+
+// A lockWait remembers who held the lock last.
+type lockWait struct {
+	lock   advisoryLock
+	holder string
+}
+
+const selectLockHolder = `
+select l.pid, coalesce(a.usename::text, ''), coalesce(a.application_name, ''), coalesce(a.state, 'state hidden')
+from pg_locks l left join pg_stat_activity a on a.pid = l.pid
+where l.locktype = 'advisory' and l.granted and l.objsubid = 1 and (l.classid::bigint << 32 | l.objid::bigint) = %s
+	and l.database = (select oid from pg_database where datname = current_database())`
+
+// report logs the lock's holder, if there still is one.
+func (w *lockWait) report(ctx context.Context, conn anydriver.Conn) {
+	var pid int
+	var user, application, state string
+	if anydriver.QueryRow(ctx, conn, fmt.Sprintf(selectLockHolder, w.lock), nil, &pid, &user, &application, &state) != nil {
+		return
+	}
+	w.holder = fmt.Sprintf("process %d (user %s, application %q, %s)", pid, user, application, state)
+	log := *zerolog.Ctx(ctx)
+	if zerolog.Ctx(ctx) == zerolog.Ctx(context.Background()) && zerolog.DefaultContextLogger == nil {
+		log = logging.Default()
+	}
+	log.Warn().Str("holder", w.holder).Str("remedy", fmt.Sprintf("if it stays idle, end it: select pg_terminate_backend(%d)", pid)).
+		Msg("waiting for the lock of another migration")
+}
+
+// failed names the holder in the error of a wait. It returns nil for nil.
+func (w *lockWait) failed(err error) error {
+	switch {
+	case err == nil:
+		return nil
+	case w.holder == "":
+		return fmt.Errorf("outbox: wait for other migrations: %w", err)
+	}
+	return fmt.Errorf("outbox: wait for the migration lock, which %s holds: %w", w.holder, err)
+}
