@@ -24,7 +24,8 @@ func timeRequests(s *server, path string, n int, pause time.Duration) (median, l
 		time.Sleep(pause)
 		began := time.Now()
 		r := s.raw("GET", base+path, "", []string{"Authorization: Bearer " + s.token})
-		if times[i] = time.Since(began); r.status != 200 {
+		times[i] = time.Since(began)
+		if r.status != 200 {
 			s.t.Fatalf("%s: got %s, want 200", path, r)
 		}
 	}

@@ -58,7 +58,8 @@ func decoded[T any](s *server, method, path, body string) (v T) {
 
 func orderEvent(consumer, order string) mesh.Event {
 	e := meshtest.Event(consumer)
-	e.AggregateType, e.AggregateID = "order", order
+	e.AggregateType = "order"
+	e.AggregateID = order
 	return e
 }
 
@@ -80,7 +81,8 @@ func TestSearchAndTraceCoverAllOutboxesAndNameTheMissing(t *testing.T) {
 	outboxOf := map[string]string{}
 	for _, i := range []int{0, 1, 1, 2, 0, 0, 0, 0, 1, 2, 0} {
 		id := servers[i].env.Write(orderEvent("mail", "O/2"))[0].Row.ID
-		want, outboxOf[id] = slices.Insert(want, 0, id), names[i]
+		want = slices.Insert(want, 0, id)
+		outboxOf[id] = names[i]
 	}
 
 	var got []string
@@ -91,11 +93,13 @@ func TestSearchAndTraceCoverAllOutboxesAndNameTheMissing(t *testing.T) {
 		}
 		page := decoded[client.EventPage](shop, "GET", path, "")
 		for _, e := range page.Items {
-			if got = append(got, e.Id); e.Outbox != outboxOf[e.Id] {
+			got = append(got, e.Id)
+			if e.Outbox != outboxOf[e.Id] {
 				t.Errorf("event %s: got outbox %q, want %q", e.Id, e.Outbox, outboxOf[e.Id])
 			}
 		}
-		if cursor = page.NextCursor; first { // a new event must not shift the later pages
+		cursor = page.NextCursor
+		if first { // a new event must not shift the later pages
 			id := shop.env.Write(orderEvent("mail", "O/2"))[0].Row.ID
 			outboxOf[id] = "shop"
 		}
@@ -186,7 +190,8 @@ func TestOverviewOfAllOutboxesShowsEachProblemOnceUntilRetired(t *testing.T) {
 	var report client.DoctorReport
 	var checks map[string][]string
 	meshtest.Await(t, "both outboxes to answer in time", func() bool {
-		report, checks = decoded[client.DoctorReport](shop, "GET", "/doctor?outbox=*", ""), map[string][]string{}
+		report = decoded[client.DoctorReport](shop, "GET", "/doctor?outbox=*", "")
+		checks = map[string][]string{}
 		for _, f := range report.Findings {
 			checks[f.Check] = append(checks[f.Check], f.Outbox)
 		}

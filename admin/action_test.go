@@ -399,7 +399,10 @@ func TestPostgresAwayIsNamedAndComesBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(pool.Close)
-	s := serve(t, env, func(c *admin.Config) { c.DB, c.RequestTimeout = pool, 3*time.Second })
+	s := serve(t, env, func(c *admin.Config) {
+		c.DB = pool
+		c.RequestTimeout = 3 * time.Second
+	})
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	command, _ := serve(t, env).enqueue("k") // by a server whose requests have time
 	works := func() bool {

@@ -58,11 +58,15 @@ func New(cfg Config) (*Admin, error) {
 	proxies, errs := cfg.prepare()
 	apiSpec, err := loadSpec()
 	errs = append(errs, err)
-	cfg.Notify.Mesh, cfg.Notify.Logger, cfg.Notify.Slog, cfg.Notify.ConsoleURL = cfg.Mesh, cfg.Logger, nil, cfg.ConsoleURL
+	cfg.Notify.Mesh = cfg.Mesh
+	cfg.Notify.Logger = cfg.Logger
+	cfg.Notify.Slog = nil
+	cfg.Notify.ConsoleURL = cfg.ConsoleURL
 	var notifier *notify.Notifier
 	if cfg.Mesh != nil {
 		cfg.Notify.DB, cfg.Notify.Schema = cfg.DB, cfg.Schema
-		cfg.Notify.Failures, cfg.Notify.Commands = mesh.NewView(cfg.Mesh), command.NewView(cfg.Mesh, cfg.Logger)
+		cfg.Notify.Failures = mesh.NewView(cfg.Mesh)
+		cfg.Notify.Commands = command.NewView(cfg.Mesh, cfg.Logger)
 		notifier, err = notify.New(cfg.Notify)
 		errs = append(errs, err)
 	}
@@ -133,7 +137,8 @@ func (a *Admin) newHandlers() server.Handlers {
 
 func (a *Admin) currentDeps() *handler.Deps {
 	d, cfg := a.Service.deps(), &a.cfg
-	d.Bucket, d.Peers = bucket.New(cfg.Mesh), a.peers
+	d.Bucket = bucket.New(cfg.Mesh)
+	d.Peers = a.peers
 	d.Console = handler.ConsoleSettings{
 		URL: cfg.ConsoleURL, TraceURL: cfg.TraceURL, RunbookURL: cfg.RunbookURL, HiddenFields: cfg.HiddenFields, Environment: cfg.Environment,
 		LogoutURL: cfg.LogoutURL,
@@ -179,7 +184,8 @@ func (a *Admin) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i, part := range parts {
 		wg.Go(func() {
-			if errs[i] = part(ctx); errs[i] != nil {
+			errs[i] = part(ctx)
+			if errs[i] != nil {
 				cancel()
 			}
 		})

@@ -30,7 +30,9 @@ func init() { sibling.Admin = private{} }
 // Record writes an audit entry, runs the action, and writes a second entry with its outcome. If the first entry cannot
 // be stored, the action does not run.
 func (private) Record(ctx context.Context, a *Audit, e client.AuditEntry, action func() (refused bool, err error)) error {
-	e.At, e.RequestId, e.Outcome = time.Now().UTC(), uuid.NewString(), audit.OutcomeBegun
+	e.At = time.Now().UTC()
+	e.RequestId = uuid.NewString()
+	e.Outcome = audit.OutcomeBegun
 	if err := a.log.Write(ctx, e); err != nil {
 		return err
 	}

@@ -181,7 +181,9 @@ func TestCursorOfAnotherFilterIsRefused(t *testing.T) {
 			t.Errorf("%s with its own cursor: got %s; want status 200", path, r)
 		}
 		if filter == "" {
-			path, filter = "/audit", "limit=1" // another list
+			// Another list.
+			path = "/audit"
+			filter = "limit=1"
 		}
 		if r := s.ask("GET", base+path+"?limit=1&cursor="+cursor+"&"+strings.TrimPrefix(filter, "limit=1"), ""); !r.is(422, "invalid_cursor") {
 			t.Errorf("%s?%s with a cursor of another list: %s", path, filter, r)

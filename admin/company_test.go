@@ -19,7 +19,9 @@ func TestProxysGroupsCountOnlyWithTheHeaderAndItsAddress(t *testing.T) {
 	env := meshtest.New(t)
 	behind := func(network, header string) *server {
 		return serve(t, env, func(c *admin.Config) {
-			c.ProxyUserHeader, c.TrustedProxies, c.ProxyGroupsHeader = "X-User", []string{network}, header
+			c.ProxyUserHeader = "X-User"
+			c.TrustedProxies = []string{network}
+			c.ProxyGroupsHeader = header
 			if header != "" {
 				c.Groups = map[string][]string{"sre": {"operator"}, "dev": {"viewer"}}
 			}
@@ -56,12 +58,15 @@ func TestProxysGroupsCountOnlyWithTheHeaderAndItsAddress(t *testing.T) {
 func TestAClientCannotAddToTheProxysHeaders(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t), func(c *admin.Config) {
-		c.ProxyUserHeader, c.ProxyGroupsHeader, c.TrustedProxies = "X-User", "X-Groups", []string{"10.0.7.0/28"}
+		c.ProxyUserHeader = "X-User"
+		c.ProxyGroupsHeader = "X-Groups"
+		c.TrustedProxies = []string{"10.0.7.0/28"}
 		c.Groups = map[string][]string{"sre": {"admin"}, "dev": {"viewer"}}
 	})
 	request := func(users, groups []string) *http.Request {
 		r := httptest.NewRequest("GET", "/mesh"+base+"/me", nil)
-		r.Host, r.RemoteAddr = "localhost", "10.0.7.1:1"
+		r.Host = "localhost"
+		r.RemoteAddr = "10.0.7.1:1"
 		r.Header = http.Header{"X-User": users, "X-Groups": groups, "X-Real-Ip": {"10.0.7.1"}}
 		return r
 	}
@@ -94,11 +99,15 @@ func TestFibersProxyHeaderDoesNotMakeAClientAProxy(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	for network, want := range map[string]string{"10.0.7.0/28": "root", "0.0.0.0/32": "boss"} { // Fiber's test connection has the second address
-		s := serve(t, env, func(c *admin.Config) { c.ProxyUserHeader, c.TrustedProxies = "X-User", []string{network} })
+		s := serve(t, env, func(c *admin.Config) {
+			c.ProxyUserHeader = "X-User"
+			c.TrustedProxies = []string{network}
+		})
 		app := fiber.New(fiber.Config{ProxyHeader: "X-Real-Ip"})
 		app.Use("/mesh", s.admin.FiberHandler("/mesh"))
 		r := httptest.NewRequest("POST", "http://localhost/mesh"+base+"/session", nil)
-		r.RequestURI, r.Header = r.URL.Path, http.Header{"Authorization": {"Bearer " + s.token}, "X-User": {"boss"}, "X-Real-Ip": {"10.0.7.1"}}
+		r.RequestURI = r.URL.Path
+		r.Header = http.Header{"Authorization": {"Bearer " + s.token}, "X-User": {"boss"}, "X-Real-Ip": {"10.0.7.1"}}
 		got, err := app.Test(r, -1)
 		if err != nil {
 			t.Fatal(err)
@@ -117,8 +126,11 @@ func TestProxysGroupsHaveOneSeparator(t *testing.T) {
 		{"X-Groups", "", "dev,sre", "dev|sre"}, {"X-authentik-groups", "", "dev|sre", "dev,sre"}, {"X-Groups", "|", "dev|sre", "dev,sre"},
 	} {
 		s := serve(t, env, func(cfg *admin.Config) {
-			cfg.ProxyUserHeader, cfg.TrustedProxies, cfg.Groups = "X-User", []string{"127.0.0.0/8"}, map[string][]string{"sre": {"viewer"}}
-			cfg.ProxyGroupsHeader, cfg.ProxyGroupsSeparator = c.header, c.separator
+			cfg.ProxyUserHeader = "X-User"
+			cfg.TrustedProxies = []string{"127.0.0.0/8"}
+			cfg.Groups = map[string][]string{"sre": {"viewer"}}
+			cfg.ProxyGroupsHeader = c.header
+			cfg.ProxyGroupsSeparator = c.separator
 		})
 		for groups, want := range map[string]int{c.admitted: 200, c.refused: 401} {
 			if r := s.raw("GET", base+"/me", "", []string{"X-User: ann", c.header + ": " + groups}); r.status != want {

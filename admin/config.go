@@ -114,7 +114,8 @@ func (cfg *Config) prepare() (proxies []*net.IPNet, errs []error) {
 	if cfg.Mesh == nil {
 		wrong("mesh", "is missing")
 	} else {
-		cfg.Logger, cfg.Slog = logging.Or(log, *cfg.Mesh.Logger()), nil
+		cfg.Logger = logging.Or(log, *cfg.Mesh.Logger())
+		cfg.Slog = nil
 	}
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.RequestTimeout = cmp.Or(cfg.RequestTimeout, 10*time.Second)

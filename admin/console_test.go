@@ -29,7 +29,9 @@ func answer[T any](t *testing.T, r reply) (value T) {
 func TestBrowserHasASession(t *testing.T) {
 	t.Parallel()
 	s := serve(t, meshtest.New(t), func(c *admin.Config) {
-		c.ConsoleURL, c.HiddenFields, c.TraceURL = "https://mesh.example.com/", []string{"card"}, "https://traces.example.com/{traceId}"
+		c.ConsoleURL = "https://mesh.example.com/"
+		c.HiddenFields = []string{"card"}
+		c.TraceURL = "https://traces.example.com/{traceId}"
 	})
 	viewer := s.newToken("ann", "outbox:event:view")
 	in := s.raw("POST", base+"/session", "", []string{"Authorization: Bearer " + viewer})
@@ -77,7 +79,10 @@ func TestTrustedProxyNamesTheUser(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	for network, actor := range map[string]string{"127.0.0.0/8": "ann", "10.0.0.0/8": "root"} {
-		s := serve(t, env, func(c *admin.Config) { c.ProxyUserHeader, c.TrustedProxies = "X-Forwarded-User", []string{network} })
+		s := serve(t, env, func(c *admin.Config) {
+			c.ProxyUserHeader = "X-Forwarded-User"
+			c.TrustedProxies = []string{network}
+		})
 		if r := s.ask("POST", base+"/session", "", "X-Forwarded-User: ann"); r.status != 200 {
 			t.Fatalf("got %v; want status 200", r)
 		}
@@ -92,7 +97,8 @@ func TestFieldsAreHiddenInPayloads(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env, func(c *admin.Config) { c.HiddenFields = []string{"Card"} })
 	with, without := meshtest.Event("orders"), meshtest.Event("orders")
-	with.Payload, without.Payload = []byte(`{"items":[{"card":{"number":4111},"n":12345678901234567890}]}`), []byte(`{ "n" : 1.0 }`)
+	with.Payload = []byte(`{"items":[{"card":{"number":4111},"n":12345678901234567890}]}`)
+	without.Payload = []byte(`{ "n" : 1.0 }`)
 	for i, want := range []string{`"payload":{"items":[{"card":"…","n":12345678901234567890}]}`, `"payload":{ "n" : 1.0 }`} {
 		id := env.Write([]mesh.Event{with, without}[i])[0].Row.ID
 		if r := s.ask("GET", base+"/events/"+id, ""); !strings.Contains(string(r.body), want) {

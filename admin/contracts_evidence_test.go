@@ -84,7 +84,8 @@ func fileOf(service string, subs []mesh.Subscription, writers ...shape.Writer) s
 	f := shape.File{Service: service, Writers: writers}
 	for _, sub := range subs {
 		r, w := meshaccess.Private.Shapes(sub)
-		f.Readers, f.Writers = append(f.Readers, r...), append(f.Writers, w...)
+		f.Readers = append(f.Readers, r...)
+		f.Writers = append(f.Writers, w...)
 	}
 	return f
 }
@@ -175,7 +176,8 @@ func TestPayloadsThatOnlyNATSOrAFlowHoldsAreTried(t *testing.T) {
 	w.env.Handle(handlerOf[inCents]("loyalty", "order.placed"))
 	w.deploy(mesh.Tap("audit", handlerOf[inCents]("loyalty", "order.placed")))
 	e := meshtest.Event("loyalty")
-	e.Type, e.Payload = "order.placed", []byte(`{"cents":1}`)
+	e.Type = "order.placed"
+	e.Payload = []byte(`{"cents":1}`)
 	w.env.AwaitStatus(w.env.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed"), writtenFor[inBoth]("bank", "refund")))
 	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inAmount]("loyalty", "order.placed"))), "breaks",
@@ -348,7 +350,8 @@ func TestPayloadsInNATSKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
 	depot.Handle(handlerOf[inCents]("loyalty", "order.placed"))
 	w.deploy(mesh.Tap("audit", handlerOf[inCents]("loyalty", "order.placed")))
 	e := meshtest.Event("loyalty")
-	e.Type, e.Payload = "order.placed", []byte(`{"cents":1,"amount":"s3cret"}`)
+	e.Type = "order.placed"
+	e.Payload = []byte(`{"cents":1,"amount":"s3cret"}`)
 	depot.AwaitStatus(depot.Write(e)[0].Row.ID, outbox.StatusDispatched)
 	const hidden = `order.placed: audit reads "amount", a hidden field, whose values are not tried [1 in `
 	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inBoth]("loyalty", "order.placed"))), "cannot_tell", hidden+"]", hidden+"depot]")

@@ -106,7 +106,8 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 			loses = slices.ContainsFunc(deployed, func(reader form) bool { return len(reader.empty(next)) > 0 })
 		} else {
 			next := deployed[0].vary(r)
-			if file.Readers = append(file.Readers, readerOf(0, next)); file.Readers[0].Hash() == readerOf(0, deployed[0]).Hash() {
+			file.Readers = append(file.Readers, readerOf(0, next))
+			if file.Readers[0].Hash() == readerOf(0, deployed[0]).Hash() {
 				continue
 			}
 			store := func(how string, f form, set string) {
@@ -133,7 +134,8 @@ func TestVerdictAgreesWithDecodingEverything(t *testing.T) {
 			switch writer := common.vary(r); r.IntN(4) {
 			case 0: // it is undeclared, and has just written
 				store("write(", writer, `status = 'dispatched'`)
-				loses, doubt = loses || lost(writer), len(next.empty(writer)) > 0
+				loses = loses || lost(writer)
+				doubt = len(next.empty(writer)) > 0
 			default:
 				for i, writer := range []form{writer, common.vary(r)}[:1+r.IntN(2)] {
 					w.push(writerOf(i, writer))

@@ -70,7 +70,8 @@ func (s *server) awaitCheck(r client.ContractCheckRequest, want ...string) (chec
 	meshtest.Await(s.t, "the check", func() bool {
 		check = client.ContractCheck{}
 		reply := s.ask("POST", base+"/contracts/check", string(body), bearer)
-		if got = []string{reply.String()}; reply.status == 200 && json.Unmarshal(reply.body, &check) == nil {
+		got = []string{reply.String()}
+		if reply.status == 200 && json.Unmarshal(reply.body, &check) == nil {
 			got = []string{string(check.Verdict)}
 		}
 		for _, f := range check.Findings {
@@ -285,7 +286,8 @@ func TestReadersThatNATSLostOrThatMovedAreNeverSafe(t *testing.T) {
 	raw := func(context.Context, mesh.Delivery[[]byte]) error { return nil }
 	must(m.Place(t.Context(), mesh.Handle(mesh.RawRoute("flow-checkout", mesh.AnyType), raw)))
 	reply := writerOf[inAmount]("stock.reserve")
-	reply.Consumer, reply.Reply = "stock", true
+	reply.Consumer = "stock"
+	reply.Reply = true
 	s.awaitCheck(writing(reply), "cannot_tell", "the reply to stock.reserve: flow-checkout has no running process, and no stored shapes")
 }
 

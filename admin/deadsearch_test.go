@@ -39,7 +39,8 @@ func TestSearchOfDeadLettersPagesThroughSparseMatches(t *testing.T) {
 		for cursor := ""; ; {
 			page := as[client.DeadLetterPage](s, s.token, "GET", "/dead-letters?limit=2&errorText="+text+cursor, "", 200)
 			found += len(page.Items)
-			if cursor = "&cursor=" + page.NextCursor; page.NextCursor == "" {
+			cursor = "&cursor=" + page.NextCursor
+			if page.NextCursor == "" {
 				break
 			}
 		}

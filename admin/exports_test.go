@@ -53,7 +53,8 @@ func TestExports(t *testing.T) {
 	rows := rowsOf(t, get("/events/export?format=csv&consumer=payouts", s.token))
 	ids := map[string]bool{}
 	for _, row := range rows {
-		if ids[row["id"]] = true; !slices.Contains(formulas, row["aggregateId"][1:]) || row["aggregateId"][0] != '\'' || row["retryCount"] != "0" || row["settledAt"] != "" {
+		ids[row["id"]] = true
+		if !slices.Contains(formulas, row["aggregateId"][1:]) || row["aggregateId"][0] != '\'' || row["retryCount"] != "0" || row["settledAt"] != "" {
 			t.Fatalf("got %q; want an aggregateId escaped with ', retryCount 0 and no settledAt", row)
 		}
 	}

@@ -39,7 +39,8 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 	})
 	for i := range 12 {
 		e := meshtest.Event("orders")
-		e.Type, e.AggregateID = []string{"order.made", "order.later"}[i%2], fmt.Sprintf("O-%d", 1000+i)
+		e.Type = []string{"order.made", "order.later"}[i%2]
+		e.AggregateID = fmt.Sprintf("O-%d", 1000+i)
 		env.Write(e)
 	}
 	var list client.FailureGroupList
@@ -49,7 +50,8 @@ func TestFailureGroupsCountRowsRecordsAndWhatIsHeld(t *testing.T) {
 		if r.status != 200 {
 			t.Fatalf("got %v; want status 200", r)
 		}
-		list, seen = decode[client.FailureGroupList](t, r.body), map[string]client.FailureGroup{}
+		list = decode[client.FailureGroupList](t, r.body)
+		seen = map[string]client.FailureGroup{}
 		total := 0
 		for _, g := range list.Groups {
 			seen[g.Subscription+" "+g.EventType+" "+string(g.Status)] = g

@@ -71,7 +71,8 @@ func newAdmin(t *testing.T, env *meshtest.Env, cfg admin.Config) *admin.Admin {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cfg.DB, cfg.Mesh = env.Pool, m
+	cfg.DB = env.Pool
+	cfg.Mesh = m
 	a, err := admin.New(cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -142,7 +143,11 @@ func TestHandlerServesBelowItsPrefix(t *testing.T) {
 
 func TestHostsLoginNamesTheUser(t *testing.T) {
 	t.Parallel()
-	inEachHost(t, func(c *admin.Config) { c.Login, c.LoginURL, c.LogoutURL = cookieLogin, "/login", "/logout" }, func(t *testing.T, s *server) {
+	inEachHost(t, func(c *admin.Config) {
+		c.Login = cookieLogin
+		c.LoginURL = "/login"
+		c.LogoutURL = "/logout"
+	}, func(t *testing.T, s *server) {
 		as := func(user, method, path, body string, headers ...string) reply {
 			t.Helper()
 			return s.raw(method, base+path, body, append(headers, "Cookie: user="+user))

@@ -42,7 +42,8 @@ func serve(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *serv
 		t.Fatal(err)
 	}
 	cfg := admin.Config{DB: env.Pool, Mesh: m, Logger: env.Log, RequestTimeout: 25 * time.Second} // on a busy machine
-	cfg.Webhooks.Resolver, cfg.Webhooks.AllowedHosts = meshtest.NoNames{}, []string{"127.0.0.1"}
+	cfg.Webhooks.Resolver = meshtest.NoNames{}
+	cfg.Webhooks.AllowedHosts = []string{"127.0.0.1"}
 	for _, c := range change {
 		c(&cfg)
 	}

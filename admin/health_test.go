@@ -18,7 +18,8 @@ import (
 // awaitReadyz waits until /readyz answers with a status and a text.
 func awaitReadyz(t *testing.T, h *admin.Health, status int, text string) {
 	t.Helper()
-	h.Schema, h.Gatherer = outbox.DefaultSchema, prometheus.NewRegistry()
+	h.Schema = outbox.DefaultSchema
+	h.Gatherer = prometheus.NewRegistry()
 	app := fiber.New()
 	h.Mount(app)
 	last := ""

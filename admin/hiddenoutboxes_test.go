@@ -33,7 +33,8 @@ func failCardEvent(t *testing.T, env *meshtest.Env) (source string) {
 		return mesh.Permanent(fmt.Errorf("rejected %s", d.Event.Payload))
 	}))
 	event := meshtest.Event("orders")
-	event.Payload, event.Headers = []byte(cardPayload), map[string]string{"card": "topsecret"}
+	event.Payload = []byte(cardPayload)
+	event.Headers = map[string]string{"card": "topsecret"}
 	env.AwaitStatus(env.Write(event)[0].Row.ID, outbox.StatusFailed)
 	sources, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
 	if err != nil {
@@ -169,7 +170,10 @@ func TestCommandsAndWebhookAnswersHideTheFieldsOfAllOutboxes(t *testing.T) {
 
 func TestNotificationsHideTheFieldsOfTheEventsOutbox(t *testing.T) {
 	t.Parallel()
-	sending := func(c *admin.Config) { c.OutboxName, c.Notify.HTTP = "shop", &asker }
+	sending := func(c *admin.Config) {
+		c.OutboxName = "shop"
+		c.Notify.HTTP = &asker
+	}
 	shop := serve(t, meshtest.New(t), sending)
 	billing := shop.beside(outboxNamed("billing", "card"))
 	billing.env.Relay(outbox.RelayConfig{})

@@ -53,7 +53,8 @@ func TestFailedAgainOutlivesLaterDecisions(t *testing.T) {
 		for _, item := range page.Items {
 			listed[item.EventId] = true
 		}
-		if query = "&cursor=" + page.NextCursor; page.NextCursor == "" {
+		query = "&cursor=" + page.NextCursor
+		if page.NextCursor == "" {
 			break
 		}
 	}
@@ -177,7 +178,8 @@ func TestTraceFindsScheduledEventsByAnyTraceID(t *testing.T) {
 	env := meshtest.New(t)
 	s := serve(t, env)
 	e := meshtest.Event("mail")
-	e.TraceID, e.NotBefore = "checkout-17", time.Now().Add(time.Hour)
+	e.TraceID = "checkout-17"
+	e.NotBefore = time.Now().Add(time.Hour)
 	id := env.Write(e)[0].Row.ID
 	if items := as[client.Trace](s, s.token, "GET", "/trace/checkout-17", "", 200).Items; len(items) != 1 || items[0].EventId != id {
 		t.Errorf("got trace %+v; want one item, for event %s", items, id)

@@ -173,7 +173,9 @@ func TestJobWithoutAnAdminServerIsFoundAndCanBeCancelled(t *testing.T) {
 		t.Errorf("a new job is stalled: got %+v; want no stalled jobs", list)
 	}
 	doc, revision, err := gone.Jobs.Load(ctx, id)
-	if doc.Holder, doc.UpdatedAt = "killed", doc.UpdatedAt.Add(-time.Hour); err == nil {
+	doc.Holder = "killed"
+	doc.UpdatedAt = doc.UpdatedAt.Add(-time.Hour)
+	if err == nil {
 		_, err = gone.Jobs.Put(ctx, jobs.Key(id), doc, revision, 0)
 	}
 	if list := stalled(); err != nil || len(list) != 1 || list[0].ID != id || list[0].OutboxName != doc.OutboxName || list[0].Held {
@@ -190,7 +192,10 @@ func TestCancelledJobOfADeadServerIsFoundAndEnds(t *testing.T) {
 	gone, ctx := newJobsOutbox(t, meshtest.New(t)), t.Context()
 	id := gone.skip(gone.pending())
 	doc, revision, err := gone.Jobs.Load(ctx, id)
-	if doc.Holder, doc.Canceled, doc.UpdatedAt = "killed", true, doc.UpdatedAt.Add(-35*time.Second); err == nil {
+	doc.Holder = "killed"
+	doc.Canceled = true
+	doc.UpdatedAt = doc.UpdatedAt.Add(-35 * time.Second)
+	if err == nil {
 		_, err = gone.Jobs.Put(ctx, jobs.Key(id), doc, revision, 0)
 	}
 	if err != nil {

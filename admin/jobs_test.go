@@ -57,7 +57,8 @@ func init() {
 		// It never gets to the end of its job, however late it is killed.
 		steps, sleep := 0, a.Service.Jobs.runner.Sleep
 		a.Service.Jobs.runner.Sleep = func(ctx context.Context, d time.Duration) {
-			if steps++; steps > 6 {
+			steps++
+			if steps > 6 {
 				<-ctx.Done()
 			}
 			sleep(ctx, d)
@@ -96,7 +97,8 @@ func (h *firstFails) on(consumer string) mesh.Subscription {
 		if h.got == nil {
 			h.got = map[string]int{}
 		}
-		if h.got[d.ID]++; d.Generation == 0 {
+		h.got[d.ID]++
+		if d.Generation == 0 {
 			return mesh.Permanent(errors.New("down"))
 		}
 		return nil
@@ -326,7 +328,8 @@ func TestJobsKeepTheirPaceAndEndWhenCancelled(t *testing.T) {
 	steps := 0
 	s.Jobs.runner.Sleep = func(_ context.Context, d time.Duration) {
 		longest.Store(max(longest.Load(), int64(time.Since(began)+d)))
-		if steps++; steps == 40 {
+		steps++
+		if steps == 40 {
 			close(halted)
 			<-halt
 		}
@@ -371,7 +374,8 @@ func TestPausedJobGoesOnWhereItStood(t *testing.T) {
 	halt, halted := make(chan struct{}), make(chan struct{})
 	steps := 0
 	s.Jobs.runner.Sleep = func(context.Context, time.Duration) {
-		if steps++; steps == 10 {
+		steps++
+		if steps == 10 {
 			close(halted)
 			<-halt
 		}

@@ -80,7 +80,8 @@ func (cfg *Config) prepareLogin(proxies []*net.IPNet) (errs []error) {
 		}
 		return errs
 	}
-	o.GroupsClaim, o.SessionLifetime = cmp.Or(o.GroupsClaim, "groups"), cmp.Or(o.SessionLifetime, 8*time.Hour)
+	o.GroupsClaim = cmp.Or(o.GroupsClaim, "groups")
+	o.SessionLifetime = cmp.Or(o.SessionLifetime, 8*time.Hour)
 	if !validIssuer(o.Issuer) {
 		wrong("oidc.issuer", "admin-oidc-issuer", "must look like https://id.example.com; http is allowed only on loopback")
 	}

@@ -42,7 +42,8 @@ func TestStrangersLeaveRoomForOthers(t *testing.T) {
 	}
 	inARow := 0
 	meshtest.Await(t, "20 answers in a row", func() bool {
-		if inARow++; s.raw("GET", "/openapi.json", "", nil).status != 200 {
+		inARow++
+		if s.raw("GET", "/openapi.json", "", nil).status != 200 {
 			inARow = 0
 		}
 		return inARow == 20

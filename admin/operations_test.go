@@ -26,7 +26,10 @@ type desk struct{ *server }
 
 func openDesk(t *testing.T, env *meshtest.Env) *desk {
 	t.Helper()
-	return &desk{serve(t, env, func(cfg *admin.Config) { cfg.Anonymous, cfg.MaxInFlight = true, 256 })}
+	return &desk{serve(t, env, func(cfg *admin.Config) {
+		cfg.Anonymous = true
+		cfg.MaxInFlight = 256
+	})}
 }
 
 // ask returns status, ETag and body; a problem's code stands in the body.
@@ -318,7 +321,8 @@ func TestTraceTellsAWholeLifeInOrder(t *testing.T) {
 	w := newWorker()
 	env.Handle(w.on("orders"))
 	e := about("orders", "down")
-	e.IdempotencyKey, e.TraceID = "shop:order:create:7", "trace-of-7"
+	e.IdempotencyKey = "shop:order:create:7"
+	e.TraceID = "trace-of-7"
 	id := env.Write(e)[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
 	meshtest.Await(t, "the dead letter in the trace", func() bool { // the relay removes it once the event is settled

@@ -120,7 +120,8 @@ func TestLoginsWhileNATSIsDown(t *testing.T) {
 		if e.Action != "createSession" {
 			continue
 		}
-		if actors = append(actors, e.Actor); !e.Late || e.At.After(back) {
+		actors = append(actors, e.Actor)
+		if !e.Late || e.At.After(back) {
 			t.Errorf("the audit log has %+v; want a late entry from before NATS came back", e)
 		}
 	}

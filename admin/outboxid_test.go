@@ -30,7 +30,9 @@ func TestCopyTakesOverNothingBeforeItsAdoption(t *testing.T) {
 	copied, m := newJobsOutbox(t, original.Copy()), original.Deps.Mesh
 
 	later := meshtest.Event("crm")
-	later.ID, later.Source, later.AggregateID = uuid.NewString(), id.Source, "later"
+	later.ID = uuid.NewString()
+	later.Source = id.Source
+	later.AggregateID = "later"
 	_, err = m.JetStream().PublishMsg(ctx, later.Message("mesh.events.crm."+later.Type, later.ID))
 	must(err)
 	report, err := Eraser{DB: copied.Pool, Mesh: m, DryRun: true}.Erase(ctx, later.AggregateType, later.AggregateID)

@@ -15,7 +15,9 @@ func TestOverviewNamesADueEventWhoseKeyIsTaken(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	due, other := meshtest.Event("mail"), meshtest.Event("billing")
-	due.IdempotencyKey, due.NotBefore, other.IdempotencyKey = "k", time.Now().Add(-time.Second).Truncate(time.Second), "k"
+	due.IdempotencyKey = "k"
+	due.NotBefore = time.Now().Add(-time.Second).Truncate(time.Second)
+	other.IdempotencyKey = "k"
 	id, holder := env.Write(due)[0].Row.ID, env.Write(other)[0].Row.ID
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the relay to try", func() (tried bool) {

@@ -79,7 +79,8 @@ func TestPayloadsThatCannotBeSearchedStaySafe(t *testing.T) {
 	copyID := answer[client.PublishedEvent](t, s.ask("GET", base+"/published-events/"+publishedID, "")).Subscribers[0].CopyId
 	write := func(contentType string) string {
 		e := meshtest.Event("orders")
-		e.ContentType, e.Payload = contentType, []byte(payload)
+		e.ContentType = contentType
+		e.Payload = []byte(payload)
 		return env.Write(e)[0].Row.ID
 	}
 	written := write("application/protobuf")

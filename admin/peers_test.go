@@ -26,7 +26,10 @@ import (
 )
 
 func outboxNamed(name string, hidden ...string) func(*admin.Config) {
-	return func(cfg *admin.Config) { cfg.OutboxName, cfg.HiddenFields = name, hidden }
+	return func(cfg *admin.Config) {
+		cfg.OutboxName = name
+		cfg.HiddenFields = hidden
+	}
 }
 
 // beside serves another database on the same NATS, with the same token.

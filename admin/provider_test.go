@@ -93,7 +93,8 @@ func (p provider) start(t *testing.T) provider {
 }
 
 func (p provider) configure(c *admin.Config) {
-	c.ConsoleURL, c.Groups = consoleURL, map[string][]string{"sre": {"operator"}}
+	c.ConsoleURL = consoleURL
+	c.Groups = map[string][]string{"sre": {"operator"}}
 	c.OIDC = admin.OIDC{Issuer: p.url, ClientID: "jetmesh", ClientSecret: clientSecret}
 }
 
@@ -170,7 +171,9 @@ func TestLoginAtProvidersAsTheyComeOutOfTheBox(t *testing.T) {
 			t.Parallel()
 			var log lockedLog
 			s := serve(t, meshtest.On(t, env.Pool, env.NC), c.provider.start(t).configure, func(cfg *admin.Config) {
-				cfg.OIDC.GroupsClaim, cfg.OIDC.Scopes, cfg.Logger = c.claim, c.scopes, log.logger()
+				cfg.OIDC.GroupsClaim = c.claim
+				cfg.OIDC.Scopes = c.scopes
+				cfg.Logger = log.logger()
 			})
 			page, session := s.logInAtProvider()
 			if page != "/events"+c.page || !strings.Contains(log.String(), c.logged) {

@@ -20,7 +20,8 @@ func TestReplaceEventAndTheConflictsItCauses(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("payouts", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
 	e := meshtest.Event("payouts")
-	e.Payload, e.TraceID = []byte(`{"card":4111111111111111111,"amount":10.50}`), "trace-1"
+	e.Payload = []byte(`{"card":4111111111111111111,"amount":10.50}`)
+	e.TraceID = "trace-1"
 	written := env.Write(e, meshtest.Event("payouts"))
 	id, other := written[0].Row.ID, written[1].Row.ID
 	env.AwaitCount("failed", 2)

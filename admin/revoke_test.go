@@ -36,7 +36,8 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	revoked := access.Actor{Name: token.Name, TokenID: token.ID}
 	midst, steps := make(chan struct{}), 0
 	s.Jobs.runner.Sleep = func(ctx context.Context, _ time.Duration) {
-		if steps++; steps != 5 {
+		steps++
+		if steps != 5 {
 			return
 		}
 		close(midst)

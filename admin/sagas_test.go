@@ -58,7 +58,8 @@ func TestSagas(t *testing.T) {
 	r := s.ask("GET", sagas+"?limit=1", "", viewer)
 	_ = json.Unmarshal(r.body, &first)
 	r = s.ask("GET", sagas+"?limit=1&cursor="+first.NextCursor, "", viewer)
-	if _ = json.Unmarshal(r.body, &second); len(first.Items) != 1 || len(second.Items) != 1 || first.Items[0].Id != other || second.Items[0].Id != id || second.NextCursor != "" {
+	_ = json.Unmarshal(r.body, &second)
+	if len(first.Items) != 1 || len(second.Items) != 1 || first.Items[0].Id != other || second.Items[0].Id != id || second.NextCursor != "" {
 		t.Errorf("got pages %+v, %+v; want 1 Items, 1 Items, Items[0].Id %v, Items[0].Id %v, NextCursor \"\"", first, second, other, id)
 	}
 

@@ -75,7 +75,8 @@ func (s *Service) deps() *handler.Deps {
 		WebhookClient: func() webhook.ClientConfig { return s.WebhookClient },
 	}
 	if s.Jobs != nil && s.Jobs.runner != nil {
-		d.Jobs, d.Outbox = s.Jobs.runner, s.Jobs.runner.Outbox
+		d.Jobs = s.Jobs.runner
+		d.Outbox = s.Jobs.runner.Outbox
 	}
 	if s.Audit != nil {
 		d.Audit = s.Audit.log

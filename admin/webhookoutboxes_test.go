@@ -44,7 +44,8 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		must(err)
 		o.Bucket = bucket.New(m)
 		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own[0]}})
-		ids, taps = append(ids, id), append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
+		ids = append(ids, id)
+		taps = append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
 	}
 	gap := mesh.Gap{Open: []string{"orders"}, Since: time.Now().Add(-time.Hour), Until: time.Now()}
 

@@ -205,7 +205,9 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 	for _, op := range s.spec.operations {
 		path, body, want := op.example(), "", 403
 		if rest, ok := strings.CutPrefix(op.path, base+hooks+"/{id}"); ok {
-			path, body, want = base+hooks+"/"+foreign.Id+rest, bodies[op.method+rest], 404
+			path = base + hooks + "/" + foreign.Id + rest
+			body = bodies[op.method+rest]
+			want = 404
 		} else if op.path == base+hooks || op.method == "GET" && (strings.Contains(op.path, "/webhook-") || strings.HasSuffix(op.path, "/me")) {
 			continue
 		}

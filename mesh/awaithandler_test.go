@@ -16,10 +16,14 @@ func TestShortAwaitHandlerExpires(t *testing.T) {
 			e := start(t)
 			_, fn := script()
 			sub := orders(fn)
-			sub.AwaitHandler, sub.MaxRetries, sub.Ordered = soon, mesh.NoRetries, inOrder
+			sub.AwaitHandler = soon
+			sub.MaxRetries = mesh.NoRetries
+			sub.Ordered = inOrder
 			e.handle(sub)
 			ev := e.event("orders")
-			ev.Type, ev.Source = "order.unknown", "" // without a row, NATS redelivers it
+			// Without a row, NATS redelivers it.
+			ev.Type = "order.unknown"
+			ev.Source = ""
 			e.publish(ev)
 			if rec := e.awaitRecord("orders", ev.ID, 1); rec.ErrorCode != mesh.CodeNoHandler || !rec.Exhausted {
 				t.Errorf("record: %+v", rec)

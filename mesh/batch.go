@@ -102,16 +102,19 @@ func (s *merged) completeBatches() error {
 		return nil
 	}
 	var errs []error
-	if b.Wait = cmp.Or(b.Wait, defaultBatchWait); b.Wait < 0 || b.Wait > maxBatchWait {
+	b.Wait = cmp.Or(b.Wait, defaultBatchWait)
+	if b.Wait < 0 || b.Wait > maxBatchWait {
 		errs = append(errs, check.Errorf("batchWait", "of subscription %s must be positive, at most %s, not %s", s.Name, maxBatchWait, b.Wait))
 	}
-	if b.Size = cmp.Or(b.Size, defaultBatchSize); b.Size < 0 || b.Size > maxConcurrency {
+	b.Size = cmp.Or(b.Size, defaultBatchSize)
+	if b.Size < 0 || b.Size > maxConcurrency {
 		return errors.Join(append(errs, check.Errorf("batchSize", "of subscription %s must be between 1 and 10,000, not %d", s.Name, b.Size))...)
 	}
 	if limit := s.Limit.Concurrency; limit > 0 { // a larger batch could never fill
 		b.Size = min(b.Size, limit)
 	}
-	switch b.Calls = cmp.Or(s.Concurrency, min(defaultBatchCalls, maxConcurrency/b.Size)); {
+	b.Calls = cmp.Or(s.Concurrency, min(defaultBatchCalls, maxConcurrency/b.Size))
+	switch {
 	case b.Calls < 0 || b.Calls > maxConcurrency: // complete reports it
 	case b.Calls*b.Size > maxConcurrency:
 		errs = append(errs, check.Errorf("concurrency", "of subscription %s times its batchSize must be at most 10,000, not %d × %d: lower one of them", s.Name, b.Calls, b.Size))

@@ -107,7 +107,9 @@ func TestDurableThatIsMadeAgainGoesOnBehindItsCheckpoint(t *testing.T) {
 		sub, name := mesh.OnRaw("orders", mesh.AnyType, fn), "own_orders"
 		other := mesh.OnRaw("orders", "failing", fails)
 		if kind == mesh.KindTap {
-			sub, other, name = mesh.Tap("orders", sub), mesh.Tap("orders", other), "tap_orders"
+			sub = mesh.Tap("orders", sub)
+			other = mesh.Tap("orders", other)
+			name = "tap_orders"
 			sub.Start.New = true // counts once
 		}
 		p := e.handleOn(e.mesh(often), sub, other)
@@ -175,10 +177,16 @@ func TestDurableOutOfPlaceIsPutRight(t *testing.T) {
 	t.Parallel()
 	type config = jetstream.ConsumerConfig
 	at := func(seq uint64) func(*config) {
-		return func(c *config) { c.DeliverPolicy, c.OptStartSeq = jetstream.DeliverByStartSequencePolicy, seq }
+		return func(c *config) {
+			c.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+			c.OptStartSeq = seq
+		}
 	}
 	hour := func(hours int) func(*mesh.Checkpoint) {
-		return func(f *mesh.Checkpoint) { f.Seq, f.At = 4, f.At.Add(time.Duration(hours)*time.Hour) }
+		return func(f *mesh.Checkpoint) {
+			f.Seq = 4
+			f.At = f.At.Add(time.Duration(hours) * time.Hour)
+		}
 	}
 	same := func(*mesh.Checkpoint) {}
 	for name, c := range map[string]struct {

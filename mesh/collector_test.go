@@ -37,7 +37,8 @@ func TestMetricsTellWhatHandlersDid(t *testing.T) {
 	p := e.handle(s, mesh.OnRaw("orders", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	publish := func(aggregate, eventType string) {
 		ev := e.event("orders")
-		ev.AggregateID, ev.Type = aggregate, eventType
+		ev.AggregateID = aggregate
+		ev.Type = eventType
 		e.publish(ev)
 	}
 	for range 3 {
@@ -94,7 +95,8 @@ func TestMetricsTellLagAndTheActiveProcess(t *testing.T) {
 		<-ctx.Done()
 		return ctx.Err()
 	})
-	s.Ordered, s.Concurrency = true, 1
+	s.Ordered = true
+	s.Concurrency = 1
 	a := e.mesh(mesh.Config{DrainTimeout: time.Millisecond})
 	p := e.handleOn(a, s)
 	for range 20 {
@@ -115,7 +117,8 @@ func TestEventsMakeNoSeries(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	s := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	s.Backoff, s.AwaitHandler = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}, 1
+	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+	s.AwaitHandler = 1
 	p := e.handle(s, mesh.OnRaw("mails", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	before := 0
 	const types = 2000

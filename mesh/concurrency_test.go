@@ -134,7 +134,8 @@ func TestHandlersLongerThanAckWaitRunOnce(t *testing.T) {
 	bubble(t, func(t *testing.T, e *env) {
 		g := newGate()
 		sub := orders(g.handle)
-		sub.Concurrency, sub.AckWait = 2, ackWait
+		sub.Concurrency = 2
+		sub.AckWait = ackWait
 		e.handle(sub)
 		events := e.publishMany(8, "orders")
 		began := time.Now()

@@ -113,7 +113,8 @@ func TestPullRequestsGrowWithTheDistanceAndAreBoundedInBytes(t *testing.T) {
 		}
 		inboxes[msg.Reply[:len(nats.NewInbox())]] = true
 		if pull.Batch > 9*sub.Concurrency {
-			if grown++; pull.MaxBytes != 8<<20 || pull.Expires != time.Second {
+			grown++
+			if pull.MaxBytes != 8<<20 || pull.Expires != time.Second {
 				t.Errorf("a large request is not bounded: %s", msg.Data)
 			}
 		}
@@ -137,7 +138,8 @@ func TestDistantHandlersThatBecomeSlowHandTheirSurplusBack(t *testing.T) {
 		}
 		return nil
 	})
-	sub.Concurrency, sub.AckWait = 1, time.Hour
+	sub.Concurrency = 1
+	sub.AckWait = time.Hour
 	e.handleOn(e.distant(100*time.Millisecond), sub)
 	receive(t, "the slow handler", g.started)
 	e.handle(with(orders(nothing), func(s *mesh.Subscription) { s.AckWait = time.Hour }))

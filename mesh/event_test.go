@@ -93,8 +93,14 @@ func TestBadEventIsRefusedByTheFieldsName(t *testing.T) {
 		{"invalid JSON", func(e *event) { e.Payload = []byte(`{"a":`) }, "payload"},
 		{"two JSON values", func(e *event) { e.Payload = []byte(`{} {}`) }, "payload"},
 		{"JSON behind a byte order mark", func(e *event) { e.Payload = []byte("\ufeff{}") }, "payload"},
-		{"invalid JSON of a derived type", func(e *event) { e.ContentType, e.Payload = "application/vnd.order+json", []byte("x") }, "payload"},
-		{"invalid JSON, type in capitals", func(e *event) { e.ContentType, e.Payload = "Application/JSON; charset=utf-8", []byte("x") }, "payload"},
+		{"invalid JSON of a derived type", func(e *event) {
+			e.ContentType = "application/vnd.order+json"
+			e.Payload = []byte("x")
+		}, "payload"},
+		{"invalid JSON, type in capitals", func(e *event) {
+			e.ContentType = "Application/JSON; charset=utf-8"
+			e.Payload = []byte("x")
+		}, "payload"},
 		{"payload of 2 MB", func(e *event) { e.Payload = []byte(`"` + strings.Repeat("x", 2<<20) + `"`) }, "payload"},
 
 		{"content type without a slash", func(e *event) { e.ContentType = "json" }, "contentType"},
@@ -189,7 +195,11 @@ func TestForeignRowThatNoServerTakesIsRefused(t *testing.T) {
 	}
 	// Texts that travel encoded may hold what a writer may not.
 	e = valid()
-	e.ID, e.AggregateID, e.TraceID, e.ContentType, e.Payload = uuid.NewString(), "a\nb", "a b", "no type", []byte("no JSON")
+	e.ID = uuid.NewString()
+	e.AggregateID = "a\nb"
+	e.TraceID = "a b"
+	e.ContentType = "no type"
+	e.Payload = []byte("no JSON")
 	if err := e.CheckWire(1 << 20); err != nil {
 		t.Error(err)
 	}
@@ -200,7 +210,9 @@ func extremes(maxPayload int) map[string]mesh.Event {
 	made := map[string]mesh.Event{}
 	add := func(name string, change func(*mesh.Event)) {
 		e := valid()
-		e.ID, e.Source, e.TraceID = uuid.NewString(), uuid.NewString(), "t"
+		e.ID = uuid.NewString()
+		e.Source = uuid.NewString()
+		e.TraceID = "t"
 		e.Time = time.Date(2026, 2, 3, 4, 5, 6, 789_123_456, time.UTC)
 		change(&e)
 		made[name] = e
@@ -241,7 +253,10 @@ func extremes(maxPayload int) map[string]mesh.Event {
 			e.Payload = append(e.Payload, byte(i))
 		}
 	})
-	add("empty payload", func(e *mesh.Event) { e.ContentType, e.Payload = "text/plain; charset=utf-8", nil })
+	add("empty payload", func(e *mesh.Event) {
+		e.ContentType = "text/plain; charset=utf-8"
+		e.Payload = nil
+	})
 	add("retries never", func(e *mesh.Event) { e.MaxRetries = mesh.NoRetries })
 	add("retries 1000", func(e *mesh.Event) { e.MaxRetries = 1000 })
 	add("the last second of the year 9999", func(e *mesh.Event) { e.Time = time.Date(9999, 12, 31, 23, 59, 59, 999_999_999, time.UTC) })
@@ -272,7 +287,9 @@ func TestExtremeEventsMakeTheWholeTripByteForByte(t *testing.T) {
 		if !bytes.Equal(got.Data, want.Payload) || !bytes.Equal(got.Payload, want.Payload) {
 			t.Errorf("%s: another payload", name)
 		}
-		got.Payload, want.Payload = nil, nil // compared: a megabyte takes cmp seconds
+		// The payloads are compared above: cmp takes seconds for a megabyte.
+		got.Payload = nil
+		want.Payload = nil
 		if diff := cmp.Diff(want, got.Event); diff != "" {
 			t.Errorf("%s: %.2000s", name, diff)
 		}

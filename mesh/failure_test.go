@@ -76,13 +76,15 @@ func TestFailureIsRecordedAndRetriedUntilItSucceeds(t *testing.T) {
 		if a := &r.Attempts[i]; a.StartedAt.Before(began) || a.Duration <= 0 {
 			t.Errorf("attempt %+v", a)
 		} else {
-			a.StartedAt, a.Duration = time.Time{}, 0
+			a.StartedAt = time.Time{}
+			a.Duration = 0
 		}
 	}
 	if r.CreatedAt.Before(began) || r.UpdatedAt.Before(r.CreatedAt) {
 		t.Errorf("created %s, updated %s", r.CreatedAt, r.UpdatedAt)
 	}
-	r.CreatedAt, r.UpdatedAt = time.Time{}, time.Time{}
+	r.CreatedAt = time.Time{}
+	r.UpdatedAt = time.Time{}
 	if diff := cmp.Diff(wantRecord, *r); diff != "" {
 		t.Errorf("mismatch (-want +got):\n%s", diff)
 	}
@@ -138,7 +140,10 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		}, code: mesh.CodeTimeout, dead: true},
 		{name: "undecodable payload", spoil: func(e *mesh.Event) { e.Payload = []byte(`{"Total":12}`) }, code: mesh.CodeUndecodable,
 			text: []string{"payload does not decode into mesh_test.decoded", "Total"}, dead: true},
-		{name: "payload of another content type", spoil: func(e *mesh.Event) { e.Payload, e.ContentType = []byte("<xml/>"), "text/xml" }, code: mesh.CodeUndecodable, dead: true},
+		{name: "payload of another content type", spoil: func(e *mesh.Event) {
+			e.Payload = []byte("<xml/>")
+			e.ContentType = "text/xml"
+		}, code: mesh.CodeUndecodable, dead: true},
 		{name: "unknown type", spoil: func(e *mesh.Event) { e.Type = "order.unheard-of" }, fn: gives(nil), code: mesh.CodeNoHandler,
 			text: []string{"no handler for event type order.unheard-of"}},
 	} {
@@ -188,9 +193,13 @@ func TestPermanentFailureIsDeadLetteredWithEverythingAboutIt(t *testing.T) {
 	h, fn := script(errBoom, mesh.Permanent(errors.New("no such\tshop: 订单 100%")))
 	p := e.handle(orders(fn))
 	ev := e.event("orders")
-	ev.IdempotencyKey, ev.ContentType, ev.Payload = "key-1", "application/octet-stream", []byte{0, 1, 255, '\r', '\n'}
+	ev.IdempotencyKey = "key-1"
+	ev.ContentType = "application/octet-stream"
+	ev.Payload = []byte{0, 1, 255, '\r', '\n'}
 	ev.Headers = map[string]string{"X-Shop": "Zoë 100%", "webhook.endpoint-key": "k"}
-	ev.TraceParent, ev.TraceState, ev.MaxRetries = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "a=1", 7
+	ev.TraceParent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+	ev.TraceState = "a=1"
+	ev.MaxRetries = 7
 	seq := e.publish(ev)
 	e.awaitSettled("orders", seq)
 
@@ -255,7 +264,8 @@ func TestRetriesAreTheEventsElseTheSubscriptionsElseTen(t *testing.T) {
 			consumer := fmt.Sprint("c", i)
 			h, fn := script(errBoom)
 			sub := mesh.OnRaw(consumer, ordered, fn)
-			sub.MaxRetries, sub.Backoff = c.subscription, orders(nil).Backoff
+			sub.MaxRetries = c.subscription
+			sub.Backoff = orders(nil).Backoff
 			e := &env{t: t, Names: e.Names, js: e.js, source: e.source, connect: e.connect}
 			e.handle(sub)
 			ev := e.event(consumer)
@@ -283,7 +293,8 @@ func TestRecordKeepsTheLatestAttempts(t *testing.T) {
 	e := start(t)
 	_, fn := script(errBoom)
 	e.handle(with(orders(fn), func(s *mesh.Subscription) {
-		s.MaxRetries, s.Backoff = 25, mesh.Backoff{Base: 1, Cap: 1}
+		s.MaxRetries = 25
+		s.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 	}))
 	ev := e.event("orders")
 	e.publish(ev)
@@ -400,7 +411,8 @@ func TestLargestEventsCanBeDeadLettered(t *testing.T) {
 	} {
 		_, fn := script(errors.New(c.text))
 		sub := with(mesh.OnRaw("orders", mesh.AnyType, fn), func(s *mesh.Subscription) {
-			s.MaxRetries, s.Backoff = 6, mesh.Backoff{Base: 1, Cap: 1}
+			s.MaxRetries = 6
+			s.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 		})
 		p := e.handleOn(e.mesh(mesh.Config{Instance: c.instance}), sub)
 		ev := extremes(int(e.js.Conn().MaxPayload()))[c.name]
@@ -427,7 +439,9 @@ func TestSmallestServerTakesWhatTheMeshWrites(t *testing.T) {
 		<-release
 		return nil
 	})
-	sub.MaxRetries, sub.Concurrency, sub.Backoff = 25, 600, mesh.Backoff{Base: 1, Cap: 1}
+	sub.MaxRetries = 25
+	sub.Concurrency = 600
+	sub.Backoff = mesh.Backoff{Base: 1, Cap: 1}
 	e.handle(sub)
 	bad := e.event("orders")
 	bad.AggregateID = "bad"

@@ -62,7 +62,8 @@ func TestServerThatIsKilledAndRestartedLosesNothing(t *testing.T) {
 		}
 		return g.handle(ctx, d)
 	})
-	sub.AckWait, sub.Backoff = 2*time.Second, mesh.Backoff{Base: 500 * time.Millisecond, Cap: 500 * time.Millisecond}
+	sub.AckWait = 2 * time.Second
+	sub.Backoff = mesh.Backoff{Base: 500 * time.Millisecond, Cap: 500 * time.Millisecond}
 	e.handle(sub)
 	retried := e.publishBad(5)
 	running := e.publishMany(5, "orders")

@@ -76,7 +76,10 @@ func TestNewFailuresWaitForRoomInTheirBucket(t *testing.T) {
 	tapped, tap := script(results...)
 	mailed, mail := script(results...)
 	one := func(s *mesh.Subscription) { s.Concurrency = 1 }
-	letters := with(mesh.OnRaw("mail", ordered, mail), func(s *mesh.Subscription) { s.Ordered, s.Backoff = true, orders(nil).Backoff })
+	letters := with(mesh.OnRaw("mail", ordered, mail), func(s *mesh.Subscription) {
+		s.Ordered = true
+		s.Backoff = orders(nil).Backoff
+	})
 	e.handleOn(m, with(orders(nothing), one), with(mesh.Tap("watch", orders(tap)), one), with(letters, one))
 	bad, first := e.eventOf("bad"), e.event("mail")
 	e.publish(bad)

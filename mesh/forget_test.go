@@ -27,7 +27,8 @@ func TestForgottenSubscriptionLeavesNoFailures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec.Generation, rec.Status = 1, mesh.RecordSkipped
+	rec.Generation = 1
+	rec.Status = mesh.RecordSkipped
 	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}

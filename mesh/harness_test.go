@@ -114,7 +114,8 @@ func on(t testing.TB, topology mesh.Topology, connect func(...nats.Option) (*nat
 	t.Helper()
 	e := &env{t: t, connect: connect, source: uuid.NewString()}
 	m := e.mesh(mesh.Config{})
-	e.Names, e.js = m.Names, m.JetStream()
+	e.Names = m.Names
+	e.js = m.JetStream()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := m.ApplyTopology(ctx, topology); err != nil {

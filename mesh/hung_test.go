@@ -48,7 +48,9 @@ func TestHandlerThatIgnoresItsTimeoutIsGivenUpAndOthersGoOn(t *testing.T) {
 		h, succeed := script()
 		fn, _, release := hung(t, succeed)
 		sub := orders(fn)
-		sub.Concurrency, sub.Timeout, sub.Backoff = 2, 100*time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+		sub.Concurrency = 2
+		sub.Timeout = 100 * time.Millisecond
+		sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 		p := e.handle(sub)
 		bad := e.publishBad(2) // both slots
 		good := e.publishMany(20, "orders")
@@ -86,7 +88,9 @@ func TestMoreHungHandlersThanAreTolerated(t *testing.T) {
 		fn, started, release := hung(t, succeed)
 		short := func(s *mesh.Subscription) { s.AckWait = ackWait }
 		sub := with(orders(fn), short)
-		sub.Concurrency, sub.Timeout, sub.Backoff = 1, time.Millisecond, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+		sub.Concurrency = 1
+		sub.Timeout = time.Millisecond
+		sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 		sick := e.handle(sub)
 		left := map[string]bool{}
 		for _, ev := range e.publishBad(3) {
@@ -121,7 +125,8 @@ func TestMessageThatWaitsForASlotGoesToAnotherProcess(t *testing.T) {
 		_, succeed := script()
 		fn, started, release := hung(t, succeed)
 		sub := orders(fn)
-		sub.Concurrency, sub.AckWait = 1, ackWait
+		sub.Concurrency = 1
+		sub.AckWait = ackWait
 		e.handle(sub)
 		e.publishBad(1)
 		receive(t, "the hung handler", started)
@@ -130,7 +135,8 @@ func TestMessageThatWaitsForASlotGoesToAnotherProcess(t *testing.T) {
 		await(t, "the next event to be fetched ahead", func() bool { return e.durable("orders").NumAckPending == 2 })
 		h, fine := script()
 		other := orders(fine)
-		other.Concurrency, other.AckWait = 1, ackWait
+		other.Concurrency = 1
+		other.AckWait = ackWait
 		e.handle(other)
 		if d := receive(t, "the event at the other process", h.calls); d.ID != ev.ID || d.Attempt != 1 {
 			t.Errorf("event %s, attempt %d", d.ID, d.Attempt)

@@ -226,7 +226,9 @@ func TestEventsThatWaitForARetrySurviveAKillOfTheServer(t *testing.T) {
 		return mesh.RetryAfter(10*time.Second, errBoom)
 	}), func(s *mesh.Subscription) {
 		// A nak that the server took with it is made up for after AckWait.
-		s.Concurrency, s.AckWait, s.MaxRetries = 100, 2*time.Second, 1000
+		s.Concurrency = 100
+		s.AckWait = 2 * time.Second
+		s.MaxRetries = 1000
 	}))
 	const n = 1000
 	events := e.publishAtOnce(n, func(int) mesh.Event { return e.event("orders") })
@@ -269,7 +271,8 @@ func TestPoisonEventCostsTheOthersNothing(t *testing.T) {
 	}))
 	good := e.publishMany(50, "orders")
 	poison := e.event("orders")
-	poison.AggregateID, poison.MaxRetries = "poison", 3
+	poison.AggregateID = "poison"
+	poison.MaxRetries = 3
 	e.publish(poison)
 	good = append(good, e.publishMany(50, "orders")...)
 	e.awaitSettled("orders", 101)
@@ -309,7 +312,8 @@ func (e *env) publishAtOnce(n int, make func(i int) mesh.Event) []mesh.Event {
 		if err != nil {
 			e.t.Fatal(err)
 		}
-		events, acks = append(events, ev), append(acks, ack)
+		events = append(events, ev)
+		acks = append(acks, ack)
 	}
 	for _, ack := range acks {
 		select {

@@ -49,7 +49,8 @@ func TestKeepConnectedWaitsForLostStreams(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		switch runs++; runs {
+		runs++
+		switch runs {
 		case 1:
 			defer nc.Close()
 			return e.js.DeleteStream(ctx, e.Names.EventsStream())

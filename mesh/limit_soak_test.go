@@ -37,7 +37,8 @@ func BenchmarkLimitAtADistance(b *testing.B) {
 				return nil
 			}
 			sub := orders(handle)
-			sub.Limit, sub.Ordered = mesh.Limit{Concurrency: 3}, c.ordered
+			sub.Limit = mesh.Limit{Concurrency: 3}
+			sub.Ordered = c.ordered
 			e.bind(sub)
 			e.publishAtOnce(6000, func(int) mesh.Event { return e.event("orders") })
 			var processes []*process

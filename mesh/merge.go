@@ -93,7 +93,9 @@ func (s *merged) add(other Subscription) error {
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
-	s.Title, s.Until, s.Budget = cmp.Or(s.Title, other.Title), cmp.Or(s.Until, other.until), cmp.Or(s.Budget, other.budget)
+	s.Title = cmp.Or(s.Title, other.Title)
+	s.Until = cmp.Or(s.Until, other.until)
+	s.Budget = cmp.Or(s.Budget, other.budget)
 	if other.MaxAttempts < 0 || other.MaxAttempts > 1000 {
 		errs = append(errs, check.Errorf("maxAttempts", "of subscription %s must be between 1 and 1000, not %d", s.Name, other.MaxAttempts))
 	} else if other.MaxAttempts != 0 {

@@ -109,7 +109,8 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
 	}
-	if cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100); cfg.MetricEventTypes < 0 {
+	cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100)
+	if cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
 	log, err := check.Logger(cfg.Logger, cfg.Slog)

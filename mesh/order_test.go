@@ -20,7 +20,8 @@ import (
 // inOrder is the subscription of these tests.
 func inOrder(fn mesh.Handler) mesh.Subscription {
 	s := orders(fn)
-	s.Ordered, s.AckWait = true, ackWait
+	s.Ordered = true
+	s.AckWait = ackWait
 	return s
 }
 
@@ -48,7 +49,8 @@ func (r *runs) around(fn mesh.Handler) mesh.Handler {
 	return func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		r.mu.Lock()
 		r.starts[d.ID]++
-		if r.running[d.AggregateID]++; r.running[d.AggregateID] > 1 {
+		r.running[d.AggregateID]++
+		if r.running[d.AggregateID] > 1 {
 			r.overlaps++
 		}
 		r.mu.Unlock()
@@ -132,7 +134,8 @@ func TestBlockedAggregateWithManyFollowers(t *testing.T) {
 		}
 		return nil
 	}))
-	sub.AckWait, sub.Backoff = 30*time.Second, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+	sub.AckWait = 30 * time.Second
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	p := e.handle(sub)
 	head := e.eventOf("blocked")
 	head.Payload = []byte("1")
@@ -172,7 +175,10 @@ func TestBlockedAggregateWithManyFollowers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec.Generation, rec.Status, rec.NextRetryAt, rec.UpdatedAt = rec.Generation+1, mesh.RecordSkipped, time.Time{}, time.Now()
+	rec.Generation = rec.Generation + 1
+	rec.Status = mesh.RecordSkipped
+	rec.NextRetryAt = time.Time{}
+	rec.UpdatedAt = time.Now()
 	if err := meshaccess.Engine(observer).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +219,8 @@ func TestExhaustedHeadLetsItsFollowersGoOn(t *testing.T) {
 		}
 		return nil
 	}))
-	sub.MaxRetries, sub.Backoff = 4, mesh.Backoff{Base: soon, Cap: soon}
+	sub.MaxRetries = 4
+	sub.Backoff = mesh.Backoff{Base: soon, Cap: soon}
 	sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 	e.bind(sub)
 	head = e.eventOf("o")
@@ -233,7 +240,8 @@ func TestNoFollowerRunsBesideAHandlerThatWasGivenUp(t *testing.T) {
 		r := newRuns()
 		fn, started, release := hung(t, succeed)
 		sub := inOrder(r.around(fn))
-		sub.Timeout, sub.MaxRetries = 100*time.Millisecond, mesh.NoRetries
+		sub.Timeout = 100 * time.Millisecond
+		sub.MaxRetries = mesh.NoRetries
 		sub.AckWait = time.Hour // a failure after a stall of AckWait does not count
 		e.handle(sub)
 		bad := e.publishBad(2)
@@ -269,7 +277,8 @@ func TestOrderedSubscriptionIsHandedOverInGoodOrder(t *testing.T) {
 		}
 		return nil
 	}))
-	sub.AckWait, sub.Backoff = time.Hour, mesh.Backoff{Base: 100 * time.Millisecond, Cap: 100 * time.Millisecond}
+	sub.AckWait = time.Hour
+	sub.Backoff = mesh.Backoff{Base: 100 * time.Millisecond, Cap: 100 * time.Millisecond}
 	sub.MaxRetries = 1000 // the head would use up the default in half a second
 	one := e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
@@ -416,7 +425,8 @@ func BenchmarkOrdered(b *testing.B) {
 			var left sync.WaitGroup
 			left.Add(b.N)
 			sub := inOrder(func(context.Context, mesh.Delivery[[]byte]) error { left.Done(); return nil })
-			sub.Ordered, sub.AckWait = c.ordered, 0
+			sub.Ordered = c.ordered
+			sub.AckWait = 0
 			e.bind(sub)
 			e.publishAtOnce(b.N, func(i int) mesh.Event { return e.eventOf(fmt.Sprint("o-", i%c.aggregates)) })
 			b.ResetTimer()
@@ -440,7 +450,8 @@ func TestHeadThatIsLostWithItsStreamDoesNotFreeItsFollowers(t *testing.T) {
 			}
 			return nil
 		}))
-		sub.AckWait, sub.Backoff = ackWait, mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
+		sub.AckWait = ackWait
+		sub.Backoff = mesh.Backoff{Base: 300 * time.Millisecond, Cap: 300 * time.Millisecond}
 		sub.MaxRetries = 1000 // the head would use up the default in a second or two
 		e.handle(sub)
 		await(t, "the durable", func() bool { return e.durable("orders") != nil })

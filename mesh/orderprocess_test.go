@@ -95,7 +95,10 @@ func (p orderProcess) main() error {
 		say("ok")
 		return nil
 	})
-	sub.Ordered, sub.AckWait, sub.Concurrency, sub.MaxRetries = true, 2*time.Second, 8, 100
+	sub.Ordered = true
+	sub.AckWait = 2 * time.Second
+	sub.Concurrency = 8
+	sub.MaxRetries = 100
 	sub.Backoff = mesh.Backoff{Base: 20 * time.Millisecond, Cap: 2 * time.Second}
 	m.Handle(sub)
 	return m.Run(ctx)

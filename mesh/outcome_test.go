@@ -135,7 +135,8 @@ func TestRunEndsWhileOutcomesCannotBeStored(t *testing.T) {
 	var since time.Time
 	await(t, "handlers to be held up", func() bool {
 		if n := calls.Load(); n != last {
-			last, since = n, time.Now()
+			last = n
+			since = time.Now()
 		}
 		return last > 0 && time.Since(since) > 10*soon
 	})

@@ -105,7 +105,10 @@ func TestTapWithAwaitHandlerFailsUnknownTypes(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	_, fn := script()
-	e.handle(with(search(ordered, fn), func(s *mesh.Subscription) { s.AwaitHandler, s.MaxRetries = 1, mesh.NoRetries }))
+	e.handle(with(search(ordered, fn), func(s *mesh.Subscription) {
+		s.AwaitHandler = 1
+		s.MaxRetries = mesh.NoRetries
+	}))
 	e.publishType(paid)
 	if code := e.awaitDeadLetter().Header.Get("mesh-error-code"); code != mesh.CodeNoHandler {
 		t.Errorf("dead letter with code %s", code)

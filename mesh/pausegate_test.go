@@ -41,9 +41,15 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 	}{
 		"prefetch":  {2, func(s *mesh.Subscription) { s.Concurrency = 1 }},
 		"followers": {40, func(s *mesh.Subscription) { s.Ordered = true }},
-		"retry":     {3, func(s *mesh.Subscription) { s.Ordered, s.MaxRetries = true, 2 }},
-		"limit":     {6, func(s *mesh.Subscription) { s.Limit.Concurrency, s.Concurrency = 1, 4 }},
-		"suspects":  {4, func(*mesh.Subscription) {}},
+		"retry": {3, func(s *mesh.Subscription) {
+			s.Ordered = true
+			s.MaxRetries = 2
+		}},
+		"limit": {6, func(s *mesh.Subscription) {
+			s.Limit.Concurrency = 1
+			s.Concurrency = 4
+		}},
+		"suspects": {4, func(*mesh.Subscription) {}},
 	} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
@@ -57,7 +63,8 @@ func TestPauseStartsNothingThatAProcessHolds(t *testing.T) {
 			}
 			e := &env{t: t, connect: as(mesh.RoleHandler)}
 			m := e.mesh(mesh.Config{})
-			e.Names, e.js = m.Names, m.JetStream()
+			e.Names = m.Names
+			e.js = m.JetStream()
 			relay := &env{t: t, Names: m.Names, connect: as(mesh.RoleRelay)}
 			relay.js = relay.mesh(mesh.Config{}).JetStream()
 

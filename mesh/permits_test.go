@@ -31,7 +31,8 @@ func TestOnlyAHandlerThatStartsUsesUpTheRate(t *testing.T) {
 			e := start(t)
 			h, fn := script()
 			sub := withoutAckWait(orders(fn))
-			sub.Concurrency, sub.Limit = 16, mesh.Limit{Concurrency: 1, Rate: 1, Per: time.Hour}
+			sub.Concurrency = 16
+			sub.Limit = mesh.Limit{Concurrency: 1, Rate: 1, Per: time.Hour}
 			limit := "$KV." + e.FloorsBucket() + ".limit.orders"
 			e.publishRaw(limit, nil, []byte(`{"queue":[{"id":"other","running":1,"seen":"`+time.Now().UTC().Format(time.RFC3339)+`"}]}`))
 			skipped := e.publishMany(5, "orders")
@@ -76,7 +77,8 @@ func TestDistantProcessPassesItsSlotsOnWithoutAskingNATS(t *testing.T) {
 		time.Sleep(time.Millisecond)
 		return nil
 	}))
-	sub.Limit.Concurrency, sub.Concurrency = 3, events
+	sub.Limit.Concurrency = 3
+	sub.Concurrency = events
 	e.handleOn(e.distant(30*time.Millisecond), sub)
 	e.awaitSettled("orders", events)
 	n := 0
@@ -100,7 +102,8 @@ func TestBusyProcessYieldsItsSlot(t *testing.T) {
 		time.Sleep(soon)
 		return mesh.Postpone(0, errBoom)
 	}))
-	busy.Limit.Concurrency, busy.Concurrency = 1, 2
+	busy.Limit.Concurrency = 1
+	busy.Concurrency = 2
 	e.publishAtOnce(20, func(int) mesh.Event {
 		ev := e.event("orders")
 		ev.Source = "" // without a row, NATS redelivers it
@@ -120,7 +123,8 @@ func TestProcessThatGetsNoSlotHandsItsEventsBack(t *testing.T) {
 		g := newGate()
 		defer close(g.open)
 		sub := orders(g.handle)
-		sub.Limit.Concurrency, sub.AckWait = 1, ackWait
+		sub.Limit.Concurrency = 1
+		sub.AckWait = ackWait
 		e.publishMany(2, "orders")
 		e.handle(sub)
 		await(t, "the waiting event to be delivered again", func() bool { c := e.durable("orders"); return c != nil && c.NumRedelivered > 0 })

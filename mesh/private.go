@@ -31,7 +31,8 @@ func (private) Check(subs []Subscription) error {
 func (private) Reusable(subs []Subscription) (reusable []Subscription, end func()) {
 	var ends []func()
 	for _, s := range subs {
-		ends, s.atEnd = append(ends, s.atEnd...), nil
+		ends = append(ends, s.atEnd...)
+		s.atEnd = nil
 		reusable = append(reusable, s)
 	}
 	return reusable, func() {
@@ -90,7 +91,9 @@ func (private) AlsoSubscribed(s Subscription, consumer, eventType string, find f
 	all, r := consume.Route{Consumer: consumer, EventType: AnyType}, consume.Route{Consumer: consumer, EventType: eventType}
 	topics := map[consume.Route]consume.From{r: {Find: &find}}
 	maps.Copy(topics, s.topics)
-	s.routes, s.databases, s.topics = maps.Clone(s.routes), maps.Clone(s.databases), topics
+	s.routes = maps.Clone(s.routes)
+	s.databases = maps.Clone(s.databases)
+	s.topics = topics
 	s.routes[r] = s.routes[all]
 	if db := s.databases[all]; db != nil {
 		s.databases[r] = db

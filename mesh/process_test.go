@@ -22,7 +22,8 @@ func TestProcessesDescribeThemselves(t *testing.T) {
 	t.Parallel()
 	e := start(t)
 	sub := mesh.OnRaw("orders", "order.placed", nothing)
-	sub.Title, sub.MaxRetries = "books orders", 7
+	sub.Title = "books orders"
+	sub.MaxRetries = 7
 	p := e.handle(sub, mesh.OnRaw("orders", "order.cancelled", nothing), mesh.Tap("counter", mesh.OnRaw("orders", mesh.AnyType, nothing)))
 	list := func() []roster.Process {
 		list, err := upkeep.Processes(t.Context(), p.Mesh)

@@ -122,8 +122,12 @@ func recordDecides(t *testing.T, e *env, redelivered bool) {
 			ev := e.event(consumer)
 			ev.Generation = c.generation
 			if c.record.Status != "" {
-				c.record.EventID, c.record.Subscription, c.record.Consumer, c.record.EventType = ev.ID, consumer, consumer, ordered
-				c.record.MaxRetries, c.record.Source = 10, e.source
+				c.record.EventID = ev.ID
+				c.record.Subscription = consumer
+				c.record.Consumer = consumer
+				c.record.EventType = ordered
+				c.record.MaxRetries = 10
+				c.record.Source = e.source
 				e.putRecord(c.record)
 			}
 			seq := e.publish(ev)
@@ -266,7 +270,9 @@ func TestRecordMadeAnewCountsWhatItsMessageKnows(t *testing.T) {
 	})
 	_, fn := script(mesh.RetryAfter(time.Hour, errBoom))
 	e.handle(orders(fn))
-	ev.Failures, ev.LastAttempt, ev.Republished = 2, 2, true
+	ev.Failures = 2
+	ev.LastAttempt = 2
+	ev.Republished = true
 	e.publish(ev)
 	await(t, "the next failure", func() bool { return e.record("orders", ev.ID).RetryCount > 1 })
 	if r := e.record("orders", ev.ID); r.RetryCount != 3 || r.Attempts[len(r.Attempts)-1].Number != 3 {

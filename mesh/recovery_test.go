@@ -16,7 +16,8 @@ import (
 
 // withoutAckWait makes a test fail in which a message waits for AckWait.
 func withoutAckWait(s mesh.Subscription) mesh.Subscription {
-	s.AckWait, s.Concurrency = time.Hour, 2
+	s.AckWait = time.Hour
+	s.Concurrency = 2
 	return s
 }
 

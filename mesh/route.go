@@ -54,7 +54,8 @@ func Handle[T any](route Route[T], fn func(context.Context, Delivery[T]) error) 
 	key := consume.Route{Consumer: route.Consumer, EventType: route.Type}
 	s := Subscription{Name: route.Consumer, routes: map[consume.Route]Handler{key: route.decoding(fn)}}
 	if route.Codec != Raw {
-		s.reads, s.codec = reflect.TypeFor[T](), route.Codec
+		s.reads = reflect.TypeFor[T]()
+		s.codec = route.Codec
 	}
 	s.errs = []error{check.Consumer(route.Consumer), route.topic().checkCodec()}
 	if route.Type != AnyType {

@@ -119,7 +119,9 @@ func serviceMain(text string) error {
 		}
 		return nil
 	})
-	sub.AckWait, sub.Concurrency, sub.MaxRetries = cmp.Or(s.AckWait, ackWait), max(s.Concurrency, 1), s.MaxRetries
+	sub.AckWait = cmp.Or(s.AckWait, ackWait)
+	sub.Concurrency = max(s.Concurrency, 1)
+	sub.MaxRetries = s.MaxRetries
 	sub.Ordered = s.Ordered
 	if s.Tap != "" {
 		sub = mesh.Tap(s.Tap, sub)

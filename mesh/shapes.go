@@ -17,11 +17,14 @@ func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) 
 		case s.reads == nil:
 			r.Unknown = shape.Raw
 		case s.codec != nil:
-			if r.Unknown = shape.Codec; s.Payloads.Upcast == nil {
+			r.Unknown = shape.Codec
+			if s.Payloads.Upcast == nil {
 				r.ContentType = s.codec.contentType
 			}
 		default:
-			r.Shape, r.RefuseUnknown, r.RequireFields = shape.OfReader(s.reads), s.Payloads.RefuseUnknown, s.Payloads.RequireFields
+			r.Shape = shape.OfReader(s.reads)
+			r.RefuseUnknown = s.Payloads.RefuseUnknown
+			r.RequireFields = s.Payloads.RequireFields
 			if s.Payloads.Upcast != nil {
 				r.Unknown = shape.Upcast
 			}
@@ -57,7 +60,8 @@ func (s Subscription) startOf(route consume.Route) string {
 func (t Topic[T]) shape() shape.Writer {
 	w := shape.Writer{Type: t.Type, AggregateType: t.AggregateType}
 	if t.Codec != nil {
-		w.ContentType, w.Unknown = t.Codec.contentType, shape.Codec
+		w.ContentType = t.Codec.contentType
+		w.Unknown = shape.Codec
 	} else {
 		w.Shape = shape.OfWriter(reflect.TypeFor[T]())
 	}
@@ -70,7 +74,8 @@ func addShapes(subs []*consume.Subscription, parts []Subscription) {
 	for _, part := range parts {
 		r, w := part.shapes()
 		r = slices.DeleteFunc(r, func(r shape.Reader) bool { return r.Type == shape.FlowData }) // it is no event
-		reads[part.Name], writes[part.Name] = append(reads[part.Name], r...), append(writes[part.Name], w...)
+		reads[part.Name] = append(reads[part.Name], r...)
+		writes[part.Name] = append(writes[part.Name], w...)
 	}
 	for _, s := range subs {
 		s.Build = readers.NewBuild(reads[s.Name], writes[s.Name])

@@ -98,7 +98,9 @@ func TestSpanTellsHowAHandlerFailed(t *testing.T) {
 			<-ctx.Done()
 			return ctx.Err()
 		})
-		panics.MaxRetries, hangs.MaxRetries, hangs.Timeout = mesh.NoRetries, mesh.NoRetries, soon
+		panics.MaxRetries = mesh.NoRetries
+		hangs.MaxRetries = mesh.NoRetries
+		hangs.Timeout = soon
 		e.handleOn(e.mesh(mesh.Config{TracerProvider: provider}), panics, hangs)
 		e.publish(e.event("panics"))
 		e.publish(e.event("hangs"))

@@ -114,6 +114,7 @@ func (s Subscription) AtEnd(fn func()) Subscription {
 // Trimming does not wait for taps: messages are removed once the owner has settled them, see [Gap]. An event's own
 // MaxAttempts applies only to the owner.
 func Tap(name string, s Subscription) Subscription {
-	s.Name, s.tap = name, true
+	s.Name = name
+	s.tap = true
 	return s
 }

@@ -191,16 +191,26 @@ func TestDurableThatWasMadeForSomethingElseIsRefused(t *testing.T) {
 	}{
 		"other filters": {func(c *config) { c.FilterSubjects = []string{"mesh.events.stock.>"} },
 			"filter_subjects is [mesh.events.stock.>], want [mesh.events.orders.> mesh.replay.orders.>]"},
-		"one filter, in the old form": {func(c *config) { c.FilterSubjects, c.FilterSubject = nil, "mesh.events.orders.>" },
+		"one filter, in the old form": {func(c *config) {
+			c.FilterSubjects = nil
+			c.FilterSubject = "mesh.events.orders.>"
+		},
 			"filter_subjects is [mesh.events.orders.>], want [mesh.events.orders.> mesh.replay.orders.>]"},
 		"no filter":          {func(c *config) { c.FilterSubjects = nil }, "filter_subjects is [], want [mesh.events.orders.> mesh.replay.orders.>]"},
 		"other ack policy":   {func(c *config) { c.AckPolicy = jetstream.AckAllPolicy }, "ack_policy is AckAll, want AckExplicit"},
 		"too short ack wait": {func(c *config) { c.AckWait = time.Millisecond }, "ack_wait is 1ms, want 30s"},
-		"backoff":            {func(c *config) { c.BackOff, c.AckWait = []time.Duration{30 * time.Second}, 30*time.Second }, "backoff is [30s], want []"},
+		"backoff": {func(c *config) {
+			c.BackOff = []time.Duration{30 * time.Second}
+			c.AckWait = 30 * time.Second
+		}, "backoff is [30s], want []"},
 		"bounded deliveries": {func(c *config) { c.MaxDeliver = 5 }, "max_deliver is 5, want -1"},
 		"bounded pending":    {func(c *config) { c.MaxAckPending = 1000 }, "max_ack_pending is 1000, want 100000"},
 		"headers only":       {func(c *config) { c.HeadersOnly = true }, "headers_only is true, want false"},
-		"everything": {func(c *config) { c.AckWait, c.MaxDeliver, c.HeadersOnly = time.Minute, 5, true },
+		"everything": {func(c *config) {
+			c.AckWait = time.Minute
+			c.MaxDeliver = 5
+			c.HeadersOnly = true
+		},
 			"max_deliver is 5, want -1; headers_only is true, want false"},
 	} {
 		config := made

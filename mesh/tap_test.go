@@ -79,7 +79,8 @@ func TestTapFailsOnItsOwn(t *testing.T) {
 	tap, fails := script(errBoom)
 	e.handle(orders(own), with(listen("analytics", "orders", fails), func(s *mesh.Subscription) { s.MaxRetries = 3 }))
 	ev := e.event("orders")
-	ev.MaxRetries, ev.Failures = 7, 2
+	ev.MaxRetries = 7
+	ev.Failures = 2
 	seq := e.publish(ev)
 	if o := e.awaitFinal(ev.ID); !o.Succeeded() || o.RetryCount != 3 {
 		t.Errorf("the owner's outcome %+v", o)
@@ -212,7 +213,9 @@ func TestTapKeepsToItsOwnRecord(t *testing.T) {
 	e.handle(orders(nothing), listen("hooks", "orders", fn))
 	ev := e.event("orders")
 	e.putRecord(mesh.Record{EventID: ev.ID, Subscription: "orders", Generation: 3, Status: mesh.RecordSkipped})
-	ev.Generation, ev.Failures = 2, 9 // as the owner's, whose record makes light of it
+	// These are the owner's counters, which the tap must ignore.
+	ev.Generation = 2
+	ev.Failures = 9
 	seq := e.publish(ev)
 	e.awaitTap("hooks", seq)
 	r := e.record("hooks", ev.ID)

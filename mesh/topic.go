@@ -40,7 +40,8 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 		e.Payload, err = t.Codec.encode(&data)
 	}
 	if err != nil {
-		e.Payload, e.PayloadErr = nil, fmt.Errorf("mesh: encode the payload of %s: %w", t.Type, err)
+		e.Payload = nil
+		e.PayloadErr = fmt.Errorf("mesh: encode the payload of %s: %w", t.Type, err)
 	}
 	return e
 }
@@ -50,7 +51,9 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 // process runs. Only an operator removes a subscriber. Its handler also gets the events of [Topic.For].
 func (t Topic[T]) Subscriber(consumer string, from From) Route[T] {
 	r := t.For(consumer)
-	r.From, r.subscribes, r.retention = from, true, t.Retention
+	r.From = from
+	r.subscribes = true
+	r.retention = t.Retention
 	return r
 }
 

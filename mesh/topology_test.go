@@ -207,7 +207,10 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		{events, func(c *config) { c.Subjects = c.Subjects[:1] }, "subjects is [X.events.>], want [X.events.> X.replay.>]"},
 		{events, func(c *config) { c.Retention = jetstream.WorkQueuePolicy }, "retention is WorkQueue, want Limits"},
 		{events, func(c *config) { c.Retention = jetstream.InterestPolicy }, "retention is Interest, want Limits"},
-		{events, func(c *config) { c.Storage, c.MaxBytes = jetstream.MemoryStorage, 1<<20 },
+		{events, func(c *config) {
+			c.Storage = jetstream.MemoryStorage
+			c.MaxBytes = 1 << 20
+		},
 			"storage is Memory, want File; max_bytes is 1048576, want 4194304"},
 		{events, func(c *config) { c.Discard = jetstream.DiscardOld }, "discard is DiscardOld, want DiscardNew"},
 		{events, func(c *config) { c.MaxBytes = 1 << 16 }, "max_bytes is 65536, want 4194304"},
@@ -218,7 +221,10 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 		{events, func(c *config) { c.Duplicates = time.Minute }, "duplicate_window is 1m0s, want 3m0s"},
 		{events, func(c *config) { c.AllowDirect = true }, "allow_direct is true, want false"},
 		{events, func(c *config) { c.AllowRollup = true }, "allow_rollup_hdrs is true, want false"},
-		{events, func(c *config) { c.AllowMsgSchedules, c.Discard = true, jetstream.DiscardOld },
+		{events, func(c *config) {
+			c.AllowMsgSchedules = true
+			c.Discard = jetstream.DiscardOld
+		},
 			"discard is DiscardOld, want DiscardNew; allow_rollup_hdrs is true, want false; allow_msg_schedules is true, want false"},
 		{events, func(c *config) { c.AllowMsgTTL = true }, "allow_msg_ttl is true, want false"},
 		{events, func(c *config) { c.DenyDelete = true }, "deny_delete is true, want false"},
@@ -228,7 +234,10 @@ func TestEachDifferenceIsNamedAndNothingIsOverwritten(t *testing.T) {
 			c.SubjectTransform = &jetstream.SubjectTransformConfig{Source: c.Subjects[0], Destination: "elsewhere.>"}
 		}, "subject_transform is true, want false"},
 		{events, func(c *config) { c.Sources = []*jetstream.StreamSource{{Name: "OTHER"}} }, "sources is 1, want 0"},
-		{events, func(c *config) { c.Subjects, c.Mirror = nil, &jetstream.StreamSource{Name: "OTHER"} },
+		{events, func(c *config) {
+			c.Subjects = nil
+			c.Mirror = &jetstream.StreamSource{Name: "OTHER"}
+		},
 			"subjects is [], want [X.events.> X.replay.>]; allow_atomic is false, want true; mirror is true, want false"},
 		{dead, func(c *config) { c.Discard = jetstream.DiscardOld }, "discard is DiscardOld, want DiscardNew"},
 		{dead, func(c *config) { c.MaxBytes = 1 << 16 }, "max_bytes is 65536, want 2097152"},

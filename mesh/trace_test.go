@@ -131,7 +131,9 @@ func TestHandlersContextCarriesTheWritersTrace(t *testing.T) {
 		"without dashes":                     {strings.ReplaceAll(traceParent, "-", "0"), "", false},
 	} {
 		ev := e.event("orders")
-		ev.TraceID, ev.TraceParent, ev.TraceState = "request-8", c.parent, c.state
+		ev.TraceID = "request-8"
+		ev.TraceParent = c.parent
+		ev.TraceState = c.state
 		e.publish(ev)
 		s := receive(t, name, got)
 		if s.id != "request-8" || s.span.IsValid() != c.valid || c.valid && s.span.SpanID().String() != spanID {

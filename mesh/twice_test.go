@@ -28,13 +28,16 @@ func TestEventThatRunsTwiceAtOnceIsSettledOnce(t *testing.T) {
 			// On fake time, since a stall of AckWait would bring a message again.
 			bubble(t, func(t *testing.T, e *env) {
 				run := func(result error) (started, end chan struct{}, p *process) {
-					started, end = make(chan struct{}, 10), make(chan struct{})
+					started = make(chan struct{}, 10)
+					end = make(chan struct{})
 					sub := mesh.OnRaw("orders", ordered, func(context.Context, mesh.Delivery[[]byte]) error {
 						started <- struct{}{}
 						<-end
 						return result
 					})
-					sub.Concurrency, sub.AckWait, sub.Backoff = 1, ackWait, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+					sub.Concurrency = 1
+					sub.AckWait = ackWait
+					sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 					return started, end, e.handle(sub)
 				}
 				signs, err := e.js.Conn().SubscribeSync("$JS.ACK.>")
@@ -95,7 +98,8 @@ func TestFailureOfARunThatLostTheServerIsNotRecorded(t *testing.T) {
 		<-end
 		return errBoom
 	})
-	sub.Concurrency, sub.Backoff = 1, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+	sub.Concurrency = 1
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	first := e.handle(sub)
 	await(t, "the durable", func() bool { return e.durable("orders") != nil })
 	ev := e.publishMany(2, "orders")[0] // one to run and one to wait: this process asks for no more

@@ -72,7 +72,8 @@ func TestViewListsAndSummarizesFailures(t *testing.T) {
 			seen[r.EventID] = true
 			last = r.AggregateID
 		}
-		if cursor = next; cursor == "" {
+		cursor = next
+		if cursor == "" {
 			break
 		}
 	}
@@ -111,7 +112,8 @@ func TestDeadLettersAreListedShownAndDiscarded(t *testing.T) {
 			t.Fatal(err)
 		}
 		got = append(got, page...)
-		if cursor = next; cursor == "" {
+		cursor = next
+		if cursor == "" {
 			break
 		}
 	}

@@ -231,7 +231,10 @@ func TestComputedSizeIsWhatTheServerCounts(t *testing.T) {
 	t.Parallel()
 	const reserve = 4 << 10
 	e := anyEvent(rand.New(rand.NewPCG(1, 1)))
-	e.Source, e.IdempotencyKey, e.Time, e.Headers = uuid.NewString(), "key", time.Date(2026, 1, 2, 3, 4, 5, 123456789, time.UTC), map[string]string{"x-shop": "Zoë"}
+	e.Source = uuid.NewString()
+	e.IdempotencyKey = "key"
+	e.Time = time.Date(2026, 1, 2, 3, 4, 5, 123456789, time.UTC)
+	e.Headers = map[string]string{"x-shop": "Zoë"}
 	size := e.NeededMaxPayload() - reserve
 
 	var block strings.Builder

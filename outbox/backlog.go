@@ -153,7 +153,8 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 			return 0, err
 		}
 		b.Pending += pending
-		b.oldest.relay, b.oldest.outcome = max(b.oldest.relay, seconds(oldestPending)), max(b.oldest.outcome, seconds(oldestDispatching))
+		b.oldest.relay = max(b.oldest.relay, seconds(oldestPending))
+		b.oldest.outcome = max(b.oldest.outcome, seconds(oldestDispatching))
 		b.OldestPending = max(b.OldestPending, b.oldest.relay)
 		b.OldestUnsettled = max(b.oldest.relay, b.oldest.owner, b.oldest.outcome)
 		switch {
@@ -165,7 +166,8 @@ func (b *Backlog) measure(ctx context.Context, s Schema, tx pgx.Tx, low, unread 
 			if err := tx.QueryRow(ctx, s.SQL(selectHighestSeq)).Scan(&highest); err != nil {
 				return 0, err
 			}
-			b.Pending, b.Estimated = b.Pending+max(highest-last, 0), true
+			b.Pending = b.Pending + max(highest-last, 0)
+			b.Estimated = true
 			return next, nil
 		}
 		low = max(last+1, unread)

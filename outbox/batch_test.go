@@ -30,7 +30,8 @@ import (
 func countedEvents(n int) (events []mesh.Event) {
 	for i := range n {
 		e := meshtest.Event("orders")
-		e.AggregateID, e.Payload = fmt.Sprintf("O-%03d", i), fmt.Append(nil, i)
+		e.AggregateID = fmt.Sprintf("O-%03d", i)
+		e.Payload = fmt.Append(nil, i)
 		events = append(events, e)
 	}
 	return events
@@ -38,7 +39,9 @@ func countedEvents(n int) (events []mesh.Event) {
 
 // inFullBatches makes a subscription wait for size events, and gives each event a single attempt.
 func inFullBatches(size int, sub mesh.Subscription) mesh.Subscription {
-	sub.BatchSize, sub.BatchWait, sub.MaxRetries = size, 10*time.Second, 1
+	sub.BatchSize = size
+	sub.BatchWait = 10 * time.Second
+	sub.MaxRetries = 1
 	return sub
 }
 
@@ -122,7 +125,8 @@ func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {
 		sub := inFullBatches(4, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, b mesh.Batch[int]) error {
 			late := false
 			for _, d := range b {
-				if late = late || d.Data == 0; late {
+				late = late || d.Data == 0
+				if late {
 					<-ctx.Done()
 					d.Fail(ctx.Err())
 				}
@@ -148,7 +152,9 @@ func TestAbandonedBatchFreesItsSlotAndIsRetriedEventByEvent(t *testing.T) {
 		}
 		return nil
 	})))
-	sub.Timeout, sub.Concurrency, sub.MaxRetries = 100*time.Millisecond, 1, 10
+	sub.Timeout = 100 * time.Millisecond
+	sub.Concurrency = 1
+	sub.MaxRetries = 10
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	env.Write(countedEvents(2)...)
@@ -215,13 +221,16 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 			handle := func(b ...mesh.Delivery[int]) error {
 				mu.Lock()
 				defer mu.Unlock()
-				if calls, events = calls+1, events+len(b); calls > c.calls || events > c.events {
+				calls = calls + 1
+				events = events + len(b)
+				if calls > c.calls || events > c.events {
 					t.Errorf("%d calls with %d events run at once, want at most %d with %d", calls, events, c.calls, c.events)
 				}
 				mu.Unlock()
 				time.Sleep(time.Millisecond) // lets other calls overlap
 				mu.Lock()
-				calls, events = calls-1, events-len(b)
+				calls = calls - 1
+				events = events - len(b)
 				for _, d := range b {
 					if d.Data/aggregates != next[d.AggregateID] {
 						t.Errorf("%s got its event %d, want %d", d.AggregateID, d.Data/aggregates, next[d.AggregateID])
@@ -243,11 +252,15 @@ func TestBatchesKeepOrderAndLimits(t *testing.T) {
 				}
 				return handle(all...)
 			}))
-			sub.Ordered, sub.BatchSize, sub.Concurrency, sub.Limit = true, 3, c.calls, c.limit
+			sub.Ordered = true
+			sub.BatchSize = 3
+			sub.Concurrency = c.calls
+			sub.Limit = c.limit
 			env.Handle(sub, mesh.On("orders", "order.paid", func(_ context.Context, d mesh.Delivery[int]) error { return handle(d) }))
 			written := countedEvents(aggregates * each)
 			for i := range written {
-				if written[i].AggregateID = fmt.Sprint("O-", i%aggregates); i%5 == 0 {
+				written[i].AggregateID = fmt.Sprint("O-", i%aggregates)
+				if i%5 == 0 {
 					written[i].Type = "order.paid"
 				}
 			}
@@ -361,9 +374,12 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 	for want, change := range map[string]func(*mesh.Subscription){
 		"batchSize of subscription orders must be between": func(s *mesh.Subscription) { s.BatchSize = -1 },
 		"batchWait of subscription orders must be":         func(s *mesh.Subscription) { s.BatchWait = time.Minute },
-		"not 16 × 1000: lower one of them":                 func(s *mesh.Subscription) { s.BatchSize, s.Concurrency = 1000, 16 },
-		"concurrency of subscription orders must be":       func(s *mesh.Subscription) { s.Concurrency = -1 },
-		"handler for orders order.created is nil":          func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
+		"not 16 × 1000: lower one of them": func(s *mesh.Subscription) {
+			s.BatchSize = 1000
+			s.Concurrency = 16
+		},
+		"concurrency of subscription orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
+		"handler for orders order.created is nil":    func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
 		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
 			*s = inFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
 		},

@@ -107,7 +107,8 @@ func chain(t *testing.T, env *meshtest.Env, url string, mode pgx.QueryExecMode) 
 	t.Cleanup(func() { std.Close(); pq.Close() })
 	event := func(writer, i int) mesh.Event {
 		e := keyed(fmt.Sprintf("w:%d:%d", writer, i/2)) // each key twice
-		e.ContentType, e.Payload = "application/octet-stream", []byte{0, 0xff, '\\', '\'', byte(i / 2)}
+		e.ContentType = "application/octet-stream"
+		e.Payload = []byte{0, 0xff, '\\', '\'', byte(i / 2)}
 		e.Headers = map[string]string{"x-shop": `Z"ü'\rich`}
 		e.MaxRetries = 5
 		e.Time = time.Date(2001, 2, 3, 4, 5, 6, 7000, time.UTC)

@@ -85,7 +85,9 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 func TestTheCauseIsNeitherSentNorInherited(t *testing.T) {
 	t.Parallel()
 	e := meshtest.Event("orders")
-	e.ID, e.TraceParent, e.TraceState = "b", "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", "jetmesh=a,vendor=1"
+	e.ID = "b"
+	e.TraceParent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
+	e.TraceState = "jetmesh=a,vendor=1"
 	header := e.Header()
 	if got := header.Get("tracestate"); got != "vendor=1" {
 		t.Errorf("sent tracestate %q, want vendor=1", got)

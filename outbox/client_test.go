@@ -102,11 +102,13 @@ func cellsOf[Tx any](driver string, base outbox.Client[Tx]) (cells []cell) {
 					c.sub = handlerOf(box, c.topic().For(c.name), batch)
 				case "subscriber":
 					c.sub = handlerOf(box, c.topic().Subscriber(c.name, mesh.FromOldest), batch)
-					write, e = box.Publish, c.topic().New("1", 7)
+					write = box.Publish
+					e = c.topic().New("1", 7)
 				case "rawsubscriber":
 					raw := mesh.Topic[[]byte]{Type: c.name, AggregateType: "cell", Codec: mesh.Raw}
 					c.sub = handlerOf(box, raw.Subscriber(c.name, mesh.FromOldest), batch)
-					write, e = box.Publish, raw.New("1", []byte("7"))
+					write = box.Publish
+					e = raw.New("1", []byte("7"))
 				}
 				c.send = func(ctx context.Context) error {
 					return box.InTx(ctx, func(ctx context.Context, tx Tx) error {
@@ -325,7 +327,8 @@ func TestClientReschedulesAndCancels(t *testing.T) {
 
 func reschedules[Tx any](t *testing.T, env *meshtest.Env, box outbox.Client[Tx]) {
 	e, later := meshtest.Event("mail"), time.Now().Add(48*time.Hour).Truncate(time.Second)
-	e.IdempotencyKey, e.NotBefore = "reminder", time.Now().Add(time.Hour)
+	e.IdempotencyKey = "reminder"
+	e.NotBefore = time.Now().Add(time.Hour)
 	for want, change := range []func(context.Context, Tx) error{
 		func(ctx context.Context, tx Tx) error {
 			_, err := box.Write(ctx, tx, e)
@@ -417,11 +420,14 @@ func TestMaxAttemptsCountsTheFirstAttempt(t *testing.T) {
 	env := meshtest.New(t)
 	topic := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 	sub := mesh.Handle(topic.Subscriber("orders", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return errors.New("no") })
-	sub.MaxAttempts, sub.Backoff = 2, mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+	sub.MaxAttempts = 2
+	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	plain, own, published := topic.For("orders").New("2", 0), topic.For("orders").New("1", 0), topic.New("3", 0)
-	own.MaxAttempts, own.MaxRetries, published.MaxAttempts = 1, 9, 3
+	own.MaxAttempts = 1
+	own.MaxRetries = 9
+	published.MaxAttempts = 3
 	box := outbox.New(env.Pool)
 	if err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
 		_, err := box.Write(ctx, tx, plain, own)

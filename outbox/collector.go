@@ -135,10 +135,12 @@ func (c *collector) refresh() (s tableSample, exports bool, err error) {
 func (c *collector) measure(ctx context.Context, tx pgx.Tx, low int64) (err error) {
 	b, schema := &c.sample.Backlog, c.relay.schema
 	if b.Lease.Epoch != c.epoch {
-		c.resumeSeq, c.epoch = 0, b.Lease.Epoch
+		c.resumeSeq = 0
+		c.epoch = b.Lease.Epoch
 	}
 	readerLow, unread, active := c.relay.engine.Position()
-	switch c.exportsTable = active || !b.Lease.Held(); {
+	c.exportsTable = active || !b.Lease.Held()
+	switch {
 	case active:
 		_, err = b.measure(ctx, schema, tx, readerLow, unread)
 	case c.exportsTable:

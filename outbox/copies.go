@@ -29,7 +29,8 @@ func (s Schema) readCopies(ctx context.Context, db Querier, rows ...*Row) (super
 	byID, ids := map[string]*Row{}, []string{}
 	for _, r := range rows {
 		if r.Headers[mesh.PublishedIDHeader] != "" {
-			byID[r.ID], ids = r, append(ids, r.ID)
+			byID[r.ID] = r
+			ids = append(ids, r.ID)
 		}
 	}
 	if len(ids) == 0 {
@@ -41,7 +42,8 @@ func (s Schema) readCopies(ctx context.Context, db Querier, rows ...*Row) (super
 	}
 	superseded = map[string]bool{}
 	for _, c := range list {
-		if superseded[c.ID] = c.Superseded; c.LoggedAt != nil {
+		superseded[c.ID] = c.Superseded
+		if c.LoggedAt != nil {
 			byID[c.ID].Position, byID[c.ID].LoggedAt = c.Position, *c.LoggedAt
 		}
 	}

@@ -30,11 +30,14 @@ type cursorDoc struct {
 func (q *Query) hash() []byte {
 	var data []byte // a Filter and a Query always encode
 	if f, ok := q.filter(); ok {
-		f.CreatedFrom, f.CreatedTo = f.CreatedFrom.UTC(), f.CreatedTo.UTC()
+		f.CreatedFrom = f.CreatedFrom.UTC()
+		f.CreatedTo = f.CreatedTo.UTC()
 		data, _ = json.Marshal(f)
 	} else {
 		all := *q
-		all.CreatedFrom, all.CreatedTo, all.FailedFrom = q.CreatedFrom.UTC(), q.CreatedTo.UTC(), q.FailedFrom.UTC()
+		all.CreatedFrom = q.CreatedFrom.UTC()
+		all.CreatedTo = q.CreatedTo.UTC()
+		all.FailedFrom = q.FailedFrom.UTC()
 		for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints} {
 			*list = slices.Sorted(slices.Values(*list))
 		}

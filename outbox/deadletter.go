@@ -47,7 +47,8 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	// The consumer has moved to another subscription.
 	if err == nil && s.Kind == mesh.KindOwner && letter.Consumer != "" && !slices.Contains(s.Consumers, letter.Consumer) {
 		var owner string
-		if owner, err = o.owner(ctx, letter.Consumer); owner != "" {
+		owner, err = o.owner(ctx, letter.Consumer)
+		if owner != "" {
 			s, err = o.Mesh.Subscription(ctx, owner)
 		}
 	}

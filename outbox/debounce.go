@@ -52,7 +52,8 @@ func (in *writeInput) takeDebounce(i int) {
 		in.debounces = map[int]mesh.Debounce{}
 	}
 	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, e.AggregateID)}
-	e.Debounce, e.IdempotencyKey = mesh.Debounce{}, "debounce:"+uuid.NewString()
+	e.Debounce = mesh.Debounce{}
+	e.IdempotencyKey = "debounce:" + uuid.NewString()
 }
 
 // writeDebounced is [Schema.writeNew] for events of which some are debounced. Each of those takes a statement. They run
@@ -66,7 +67,9 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 			continue
 		}
 		plain.indexByID[e.ID] = len(plainAt)
-		plain.events, plain.headers, plainAt = append(plain.events, e), append(plain.headers, in.headers[i]), append(plainAt, i)
+		plain.events = append(plain.events, e)
+		plain.headers = append(plain.headers, in.headers[i])
+		plainAt = append(plainAt, i)
 	}
 	slices.SortStableFunc(debouncedAt, func(i, j int) int {
 		a, b := &in.events[i], &in.events[j]
@@ -81,7 +84,8 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 	}
 	if len(plainAt) > 0 {
 		others, err := s.writeNew(ctx, d, plain, notify)
-		if in.relayAsleep = plain.relayAsleep; err != nil {
+		in.relayAsleep = plain.relayAsleep
+		if err != nil {
 			return nil, err
 		}
 		for n, i := range plainAt {
@@ -108,6 +112,7 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 	if w.Row.Status == "" {
 		return Written{}, cmp.Or(s.checkFit(ctx, d, in), fmt.Errorf("outbox: a trigger or rule has dropped the debounced event %s", e.ID))
 	}
-	w.Replaced, w.Row.UpdatedAt = w.Row.ID != e.ID, w.Row.CreatedAt
+	w.Replaced = w.Row.ID != e.ID
+	w.Row.UpdatedAt = w.Row.CreatedAt
 	return w, nil
 }

@@ -29,7 +29,8 @@ func sendWith[Tx any](ctx context.Context, box outbox.Client[Tx], events ...mesh
 
 func debounced(consumer, aggregate string, n int, d mesh.Debounce) mesh.Event {
 	e := tick.New(aggregate, n)
-	e.Consumer, e.Debounce = consumer, d
+	e.Consumer = consumer
+	e.Debounce = d
 	return e
 }
 

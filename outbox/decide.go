@@ -47,8 +47,16 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
-		r.row, r.record, r.revision, r.owner, r.retries, r.unreadable = row, nil, 0, "", mesh.MaxRetries(row.MaxRetries), nil
-		r.Err, r.Before, r.Generation, r.Subscription = nil, false, 0, ""
+		r.row = row
+		r.record = nil
+		r.revision = 0
+		r.owner = ""
+		r.retries = mesh.MaxRetries(row.MaxRetries)
+		r.unreadable = nil
+		r.Err = nil
+		r.Before = false
+		r.Generation = 0
+		r.Subscription = ""
 		if !ok {
 			continue
 		}
@@ -59,7 +67,8 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 			}
 			owners[row.Consumer] = owner
 		}
-		if r.owner = owner; owner != "" {
+		r.owner = owner
+		if owner != "" {
 			byOwner[owner] = append(byOwner[owner], r)
 		}
 	}
@@ -80,8 +89,11 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 			return err
 		}
 		for i, r := range all {
-			r.record, r.revision, r.unreadable = records[i].Record, records[i].Revision, records[i].Err
-			if r.retries = retries; r.row.MaxRetries != 0 {
+			r.record = records[i].Record
+			r.revision = records[i].Revision
+			r.unreadable = records[i].Err
+			r.retries = retries
+			if r.row.MaxRetries != 0 {
 				r.retries = mesh.MaxRetries(r.row.MaxRetries)
 			}
 		}
@@ -123,11 +135,14 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 	if a.ID != "" && r.wantGeneration != AnyGeneration && generation > r.wantGeneration {
 		switch {
 		case r.record != nil && r.record.DecisionID == a.ID:
-			r.Before, r.Generation, r.Subscription = true, r.record.Generation, r.owner
+			r.Before = true
+			r.Generation = r.record.Generation
+			r.Subscription = r.owner
 			return nil
 		case r.owner == "" && generation == r.wantGeneration+1 && r.row.Status == statusAfter[r.op]:
 			// The row is already in the requested state. Without a failure record, it is unknown who changed it.
-			r.Before, r.Generation = true, generation
+			r.Before = true
+			r.Generation = generation
 			return nil
 		}
 	}
@@ -183,7 +198,9 @@ func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided
 			case errors.Is(errs[i], mesh.ErrConflict):
 				again = append(again, r)
 			default:
-				r.Err, known = errs[i], false // the write may still succeed, so keep the decision open
+				// The write may still succeed, so keep the decision open.
+				r.Err = errs[i]
+				known = false
 			}
 		}
 		if g.passing && known {
@@ -232,14 +249,16 @@ func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []
 		row, err := o.schema().applyRecord(ctx, o.db(), r.op, r.next)
 		if late := (*StateError)(nil); errors.As(err, &late) && r.owner != "" {
 			if closing := closeOvertakenRecord(ctx, o.Mesh, row, r.next); closing != nil {
-				all, err = false, errors.Join(err, closing)
+				all = false
+				err = errors.Join(err, closing)
 			}
 		}
 		if errors.Is(err, mesh.ErrConflict) {
 			again = append(again, r)
 			continue
 		}
-		if r.Err = err; r.single {
+		r.Err = err
+		if r.single {
 			r.after = row
 		}
 		all = all && (err == nil || Refused(err))

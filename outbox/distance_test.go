@@ -155,7 +155,8 @@ func TestOrderedAggregateGoesInBatches(t *testing.T) {
 
 	// Another action has the key of an event in the middle, so the server refuses the next batch.
 	other := meshtest.Event("other")
-	other.ID, other.Payload = "other", []byte("0")
+	other.ID = "other"
+	other.Payload = []byte("0")
 	if _, err := m.JetStream().PublishMsg(t.Context(), other.Message(m.Names.EventSubject("other", other.Type), all[n+n/2].IdempotencyKey)); err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,17 @@ func (d pgxTx) input(in *writeInput) (string, []any, error) {
 	payloads, maxRetries, occurred := make([][]byte, len(ids)), make([]int, len(ids)), make([]time.Time, len(ids))
 	for i := range in.events {
 		e := &in.events[i]
-		ids[i], consumers[i], types[i], aggTypes[i], aggIDs[i], keys[i] = e.ID, e.Consumer, e.Type, e.AggregateType, e.AggregateID, e.IdempotencyKey
-		payloads[i], contentTypes[i], traceIDs[i], maxRetries[i], occurred[i] = e.Payload, e.ContentType, e.TraceID, -1, e.Time.UTC()
+		ids[i] = e.ID
+		consumers[i] = e.Consumer
+		types[i] = e.Type
+		aggTypes[i] = e.AggregateType
+		aggIDs[i] = e.AggregateID
+		keys[i] = e.IdempotencyKey
+		payloads[i] = e.Payload
+		contentTypes[i] = e.ContentType
+		traceIDs[i] = e.TraceID
+		maxRetries[i] = -1
+		occurred[i] = e.Time.UTC()
 		if n := store.MaxRetriesColumn(e); n != nil {
 			maxRetries[i] = *n
 		}

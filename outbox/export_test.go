@@ -71,8 +71,12 @@ func TraceAllocations(ctx context.Context, runs int) float64 {
 // SetScan bounds the rows that a page looks at, and returns what puts it back.
 func SetScan(first, most int) (undo func()) {
 	f, m := minScanRows, maxScanRows
-	minScanRows, maxScanRows = first, most
-	return func() { minScanRows, maxScanRows = f, m }
+	minScanRows = first
+	maxScanRows = most
+	return func() {
+		minScanRows = f
+		maxScanRows = m
+	}
 }
 
 // AddMigrations has this package know further migrations, by the paths of their files, until undo is called: it is the program of

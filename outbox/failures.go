@@ -131,9 +131,11 @@ func groupFailures(ctx context.Context, s Schema, db SnapshotBeginner, f GroupFi
 			if fingerprint != 0 {
 				g.Fingerprint = fmt.Sprintf("%016x", uint64(fingerprint))
 			}
-			g.Status, g.Exhausted = StatusFailed, g.Total-g.Retryable
+			g.Status = StatusFailed
+			g.Exhausted = g.Total - g.Retryable
 			if skipped {
-				g.Status, g.Exhausted = StatusSkipped, 0
+				g.Status = StatusSkipped
+				g.Exhausted = 0
 			}
 			return g, err
 		})

@@ -82,7 +82,8 @@ func TestFailureGroupsCountEveryFailedEventUntilItSucceeds(t *testing.T) {
 	var all []mesh.Event
 	for i := range 30 {
 		e := meshtest.Event("orders")
-		e.Type, e.AggregateID = []string{"order.later", "order.never", "order.retried"}[i%3], fmt.Sprintf("O-%d", i)
+		e.Type = []string{"order.later", "order.never", "order.retried"}[i%3]
+		e.AggregateID = fmt.Sprintf("O-%d", i)
 		all = append(all, e)
 	}
 	written := env.Write(all...)
@@ -178,7 +179,9 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 	var all []mesh.Event
 	for i := range 60 {
 		e := meshtest.Event(fmt.Sprintf("c%d", i%4))
-		e.Type, e.AggregateType, e.AggregateID = fmt.Sprintf("t.%d", i%5), fmt.Sprintf("a%d", i%3), fmt.Sprintf("A-%d", i%7)
+		e.Type = fmt.Sprintf("t.%d", i%5)
+		e.AggregateType = fmt.Sprintf("a%d", i%3)
+		e.AggregateID = fmt.Sprintf("A-%d", i%7)
 		all = append(all, e)
 	}
 	env.Write(all...)
@@ -207,8 +210,10 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 	} {
 		for _, latest := range []bool{false, true} {
 			order := "seq desc"
-			if c.query.LatestFailed = latest; latest {
-				c.where, order = "("+c.where+") and status <> 'dispatched'", "updated_at desc, seq desc"
+			c.query.LatestFailed = latest
+			if latest {
+				c.where = "(" + c.where + ") and status <> 'dispatched'"
+				order = "updated_at desc, seq desc"
 			}
 			var want []string
 			if err := env.Pool.QueryRow(t.Context(), `select coalesce(array_agg(id::text order by `+order+`), '{}') from mesh.outbox where `+c.where).Scan(&want); err != nil {
@@ -221,7 +226,8 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 					if err != nil {
 						t.Fatal(err)
 					}
-					if cursor = page.NextCursor; cursor != "" && len(page.Items) < limit {
+					cursor = page.NextCursor
+					if cursor != "" && len(page.Items) < limit {
 						t.Errorf("%s: a page of %d has %d events, and is not the last", name, limit, len(page.Items))
 					}
 					for _, r := range page.Items {
@@ -265,7 +271,8 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 				if err != nil {
 					t.Fatalf("%s: %v", mode, err)
 				}
-				found, cursor = found+len(page.Items), page.NextCursor
+				found = found + len(page.Items)
+				cursor = page.NextCursor
 			}
 			if found != 5 {
 				t.Errorf("%s: %d events match %+v; want 5", mode, found, q)

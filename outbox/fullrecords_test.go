@@ -48,12 +48,14 @@ func TestFullBucketOfRecordsStopsNobody(t *testing.T) {
 		runs.Add(1)
 		return errors.New("out of paper")
 	})
-	sub.Concurrency, sub.Backoff = 1, mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+	sub.Concurrency = 1
+	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 	m, _ := env.Handle(sub)
 	fillRecords(t, m)
 
 	bad, good := meshtest.Event("labels"), meshtest.Event("labels")
-	bad.AggregateID, bad.MaxRetries = "bad", 3
+	bad.AggregateID = "bad"
+	bad.MaxRetries = 3
 	written := env.Write(bad, bad, good)
 	for _, w := range written[:2] {
 		var row outbox.Row

@@ -160,7 +160,8 @@ func (s skipSweep) run(ctx context.Context, first, last int64, withFailed bool) 
 		if err := row.Scan(&seq, &skipped, &published, &low, &high); err != nil {
 			return 0, 0, fmt.Errorf("outbox: skip events of %s: %w", s.unwanted.Consumer, err)
 		}
-		firstFailed, lastFailed = cmp.Or(firstFailed, low), max(lastFailed, high)
+		firstFailed = cmp.Or(firstFailed, low)
+		lastFailed = max(lastFailed, high)
 		s.done.Unpublished += skipped
 		targets := make([]Target, len(published))
 		for i, id := range published {

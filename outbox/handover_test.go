@@ -178,7 +178,8 @@ func TestHandedOverEventsAreRetriedAndReplayed(t *testing.T) {
 		}
 		return errors.New("not yet")
 	})
-	sub.MaxRetries, sub.Backoff = 3, mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+	sub.MaxRetries = 3
+	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
 	l.Handle(sub)
 	for _, id := range ids {
 		meshtest.Await(t, "the last attempt", func() bool {
@@ -273,7 +274,8 @@ func TestHandoverDoesNotWaitForTheRetryOfAnotherEvent(t *testing.T) {
 	l := withTapFirst(t, meshtest.New(t))
 	l.Relay(outbox.RelayConfig{})
 	other := meshtest.Event("orders")
-	other.ID, other.Type = "not-from-an-outbox", "order.broken"
+	other.ID = "not-from-an-outbox"
+	other.Type = "order.broken"
 	if _, err := patientJetStream(t, l.NC).PublishMsg(t.Context(), other.Message(l.Admin.Names.EventSubject("orders", other.Type), other.ID)); err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,8 @@ func scanHexColumns(scan scanner) (Row, error) {
 		r.Payload, err = hex.DecodeString(string(r.Payload))
 	}
 	if err == nil && r.Status == StatusScheduled { // a scheduled event's NotBefore is selected as next_retry_at
-		r.NotBefore, r.NextRetryAt = *r.NextRetryAt, nil
+		r.NotBefore = *r.NextRetryAt
+		r.NextRetryAt = nil
 	}
 	return r, err
 }

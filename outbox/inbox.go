@@ -74,7 +74,10 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 		rows, err := d.db().Query(ctx, d.Schema.SQL(selectInboxPage), from, consumer, eventType, key, since, inboxCopyBatch)
 		if err == nil {
 			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at}, func() error {
-				types, keys, ids, times = append(types, eventType), append(keys, key), append(ids, id), append(times, at)
+				types = append(types, eventType)
+				keys = append(keys, key)
+				ids = append(ids, id)
+				times = append(times, at)
 				return nil
 			})
 		}
@@ -85,7 +88,8 @@ func (d Database) copyNotes(ctx context.Context, into Database, from, to, consum
 		if err != nil {
 			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
 		}
-		if copied += tag.RowsAffected(); len(keys) < inboxCopyBatch {
+		copied += tag.RowsAffected()
+		if len(keys) < inboxCopyBatch {
 			return copied, nil
 		}
 	}
@@ -121,8 +125,10 @@ func (d Database) forgetNotes(ctx context.Context, subscription string, rows []R
 	var subscriptions, consumers, types, keys []string
 	for _, r := range rows {
 		if !r.Purged() {
-			subscriptions, consumers = append(subscriptions, subscription), append(consumers, r.Consumer)
-			types, keys = append(types, r.Type), append(keys, inbox.Key(&r.Event))
+			subscriptions = append(subscriptions, subscription)
+			consumers = append(consumers, r.Consumer)
+			types = append(types, r.Type)
+			keys = append(keys, inbox.Key(&r.Event))
 		}
 	}
 	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {

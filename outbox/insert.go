@@ -172,7 +172,8 @@ func (s Schema) insertFor(d driver, in *writeInput, notify bool) (statement stri
 	if err != nil {
 		return "", nil, err
 	}
-	statement, args = in.to.many, append([]any{in.largest}, args...)
+	statement = in.to.many
+	args = append([]any{in.largest}, args...)
 	if scheduled {
 		times := make([]string, len(in.events))
 		for i, e := range in.events {

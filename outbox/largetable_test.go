@@ -36,7 +36,8 @@ func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 		}
 		return nil
 	})
-	sub.MaxRetries, sub.Backoff = 1, mesh.Backoff{Base: 10 * time.Millisecond, Cap: 10 * time.Millisecond}
+	sub.MaxRetries = 1
+	sub.Backoff = mesh.Backoff{Base: 10 * time.Millisecond, Cap: 10 * time.Millisecond}
 	m, stopHandlers := env.Handle(sub)
 	bad, nobodys := meshtest.Event("orders"), meshtest.Event("absent")
 	bad.AggregateID = "bad"

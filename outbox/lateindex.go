@@ -94,7 +94,8 @@ func (s Schema) buildIndexes(ctx context.Context, conn migrationConn) error {
 	return indexLock(string(s)).poll(ctx, conn, func() (done bool, err error) {
 		err = conn.inTransaction(ctx, func() (err error) {
 			if err = look(); err == nil {
-				if done = len(missing) == 0; !done {
+				done = len(missing) == 0
+				if !done {
 					done, err = s.buildInTransaction(ctx, conn, missing)
 				}
 			}

@@ -172,7 +172,8 @@ func farPool(t *testing.T, env *meshtest.Env) (*toxiproxy.Proxy, *pgxpool.Pool) 
 	through := env.Pool.Config()
 	host, port, _ := net.SplitHostPort(proxy.Listen)
 	n, _ := strconv.Atoi(port)
-	through.ConnConfig.Host, through.ConnConfig.Port = host, uint16(n)
+	through.ConnConfig.Host = host
+	through.ConnConfig.Port = uint16(n)
 	pool, err := pgxpool.NewWithConfig(t.Context(), through)
 	if err != nil {
 		t.Fatal(err)

@@ -86,7 +86,9 @@ func TestRowRecordAndDeadLetterLiveEquallyLong(t *testing.T) {
 	tapped.Source = source
 	bury(tapped, "tap")
 	foreign := meshtest.Event("orders")
-	foreign.ID, foreign.Source, foreign.TraceID = uuid.NewString(), uuid.NewString(), "t"
+	foreign.ID = uuid.NewString()
+	foreign.Source = uuid.NewString()
+	foreign.TraceID = "t"
 	bury(foreign, "orders")
 
 	check := func(what string, wantRecords map[string]string, wantDead map[string]bool) {
@@ -191,7 +193,8 @@ func TestRecordThatChangedIsNotForgotten(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rec.Generation, rec.Status = 2, mesh.RecordReplaying
+	rec.Generation = 2
+	rec.Status = mesh.RecordReplaying
 	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, old); err != nil {
 		t.Fatal(err)
 	}

@@ -22,7 +22,8 @@ import (
 
 func limitedTo(limit mesh.Limit, handle func()) mesh.Subscription {
 	s := mesh.Handle(mesh.RawRoute("partner", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { handle(); return nil })
-	s.Limit, s.Concurrency = limit, 4
+	s.Limit = limit
+	s.Concurrency = 4
 	return s
 }
 

@@ -84,7 +84,8 @@ func TestListFiltersByEveryField(t *testing.T) {
 					for _, r := range page.Items {
 						got = append(got, r.ID)
 					}
-					if cursor = page.NextCursor; cursor == "" {
+					cursor = page.NextCursor
+					if cursor == "" {
 						break
 					}
 				}

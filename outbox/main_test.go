@@ -29,7 +29,8 @@ func TestMain(m *testing.M) {
 	quick.ReclaimInterval, quick.TrimInterval = time.Second, time.Second
 	quick.TrimSlice = 500
 	quick.DecisionInterval, quick.LateCommandWindow = time.Second, time.Second
-	quick.PurgeInterval, quick.RecordPurgeInterval = 2*time.Second, 4*time.Second
+	quick.PurgeInterval = 2 * time.Second
+	quick.RecordPurgeInterval = 4 * time.Second
 	quick.ListInterval = time.Hour      // no test may rely on a full listing
 	quick.DeadSweepInterval = time.Hour // tests of the purge need the letters
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))

@@ -51,7 +51,8 @@ func (s Schema) MigrateSQL(ctx context.Context, db *sql.DB) error {
 	isPgx := false
 	err = conn.Raw(func(driverConn any) error {
 		var wrapper interface{ Conn() *pgx.Conn }
-		if wrapper, isPgx = driverConn.(interface{ Conn() *pgx.Conn }); !isPgx {
+		wrapper, isPgx = driverConn.(interface{ Conn() *pgx.Conn })
+		if !isPgx {
 			return nil
 		}
 		return s.Migrate(ctx, wrapper.Conn())

@@ -89,7 +89,9 @@ func (h *history) create(scripts ...string) {
 	h.handler.runs[e.id] = &modelRuns{scripts: e.scripts, started: map[int]int{}, hanging: map[int]int{}, release: make(chan struct{})}
 	h.handler.mu.Unlock()
 	event := meshtest.Event(h.consumer)
-	event.ID, event.IdempotencyKey, event.MaxRetries = e.id, e.key, e.max
+	event.ID = e.id
+	event.IdempotencyKey = e.key
+	event.MaxRetries = e.max
 	if e.max == 0 {
 		event.MaxRetries = mesh.NoRetries
 	}
@@ -147,7 +149,8 @@ func (h *history) stop() {
 	for _, e := range h.events {
 		for i := range e.possible {
 			if s := &e.possible[i]; s.hangs != 0 {
-				s.hangs, s.due = 0, true
+				s.hangs = 0
+				s.due = true
 			}
 		}
 	}
@@ -231,7 +234,8 @@ func (h *history) restartRelay() {
 			if err != nil {
 				h.t.Fatal(err)
 			}
-			tasks, told = append(tasks, task), append(told, what)
+			tasks = append(tasks, task)
+			told = append(told, what)
 		}
 		h.apply(e, tasks, told)
 	}
@@ -257,7 +261,9 @@ func (h *history) crash() {
 		rec = &mesh.Record{EventID: e.id, Subscription: h.consumer, Source: h.source, Consumer: h.consumer, EventType: row.Type, MaxRetries: e.max}
 	}
 	rec.Generation = row.Generation + 1
-	rec.Exhausted, rec.NextRetryAt, rec.Starts = false, time.Time{}, 0
+	rec.Exhausted = false
+	rec.NextRetryAt = time.Time{}
+	rec.Starts = 0
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
 	rec.Status = map[string]string{"replay": mesh.RecordReplaying, "skip": mesh.RecordSkipped, "dispatch": mesh.RecordDispatched}[task.op]
 	if task.reset {
@@ -302,10 +308,12 @@ func (h *history) forge() {
 	}
 	o := wire.Outcome{EventID: e.id, Generation: row.Generation, Attempt: row.Attempt, RetryCount: 7, StartedAt: time.Now(), PublishedAt: time.Now()}
 	if row.Generation > 0 && rapid.Bool().Draw(h.t, "olderGeneration") {
-		o.Generation, o.Attempt = row.Generation-1, 99
+		o.Generation = row.Generation - 1
+		o.Attempt = 99
 	}
 	if rapid.Bool().Draw(h.t, "failed") {
-		o.Code, o.Exhausted = "forged", rapid.Bool().Draw(h.t, "exhausted")
+		o.Code = "forged"
+		o.Exhausted = rapid.Bool().Draw(h.t, "exhausted")
 	}
 	data, err := wire.OutcomeBatch{Instance: "forger", Outcomes: []wire.Outcome{o}}.Encode()
 	if err != nil {

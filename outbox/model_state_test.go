@@ -84,10 +84,14 @@ func (e *modelEvent) do(s modelState, task modelTask) (next modelState, refused 
 		return s, s.status
 	}
 	s.gen++
-	s.runs, s.hangs, s.due, s.byHand = 0, 0, false, false
+	s.runs = 0
+	s.hangs = 0
+	s.due = false
+	s.byHand = false
 	switch task.op {
 	case "replay":
-		s.status, s.due = statusOpen, true
+		s.status = statusOpen
+		s.due = true
 		if task.reset {
 			s.before = s.retry
 		}
@@ -122,7 +126,8 @@ func (e *modelEvent) run(s modelState, calm bool) modelState {
 // end is what a run comes to.
 func (e *modelEvent) end(s modelState, end byte) modelState {
 	if end == runSucceeds {
-		s.status, s.ok = outbox.StatusDispatched, true
+		s.status = outbox.StatusDispatched
+		s.ok = true
 		return s
 	}
 	s.status = outbox.StatusFailed

@@ -98,7 +98,8 @@ func (h *history) startMesh() {
 	}
 	sub := mesh.Handle(mesh.RawRoute(h.consumer, mesh.AnyType), h.handler.handle)
 	sub.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 2 * time.Millisecond}
-	sub.AckWait, sub.Concurrency = modelAckWait, 64
+	sub.AckWait = modelAckWait
+	sub.Concurrency = 64
 	m.Handle(sub)
 	nc := h.runnerNC
 	stop := h.env.Run("mesh", func(ctx context.Context) error {
@@ -107,7 +108,8 @@ func (h *history) startMesh() {
 		}
 		return nil
 	})
-	h.stopMesh, h.up = func() { stop(); nc.Close() }, true
+	h.stopMesh = func() { stop(); nc.Close() }
+	h.up = true
 }
 
 func (h *history) startRelay() {

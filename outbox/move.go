@@ -119,7 +119,8 @@ func (s *moveStore) copyNotes(ctx context.Context, consumers []string, since tim
 	}
 	for _, consumer := range consumers {
 		n, err := s.Inbox.copyNotes(ctx, s.ToInbox, s.move.From, s.move.To, consumer, since)
-		if s.notes += n; err != nil {
+		s.notes += n
+		if err != nil {
 			return err
 		}
 	}
@@ -158,7 +159,9 @@ func (s *moveStore) Unsettled(ctx context.Context, messages []sibling.Delivered)
 		var generations []int
 		var seqs, found []uint64
 		for _, m := range list {
-			ids, generations, seqs = append(ids, m.EventID), append(generations, m.Generation), append(seqs, m.StreamSeq)
+			ids = append(ids, m.EventID)
+			generations = append(generations, m.Generation)
+			seqs = append(seqs, m.StreamSeq)
 		}
 		if err := d.db().QueryRow(ctx, d.Schema.SQL(unsettledMessages), ids, generations, seqs).Scan(&found); err != nil {
 			return nil, fmt.Errorf("outbox: look for unsettled events in %s: %w", d.name(), err)

@@ -317,7 +317,8 @@ func TestActionInTwoOutboxesHasOneEffect(t *testing.T) {
 		t.Errorf("%d effects", n)
 	}
 	// Another type under this key is another action.
-	other.Type, other.ID = "order.paid", "0198c5a8-0000-7000-8000-000000000001"
+	other.Type = "order.paid"
+	other.ID = "0198c5a8-0000-7000-8000-000000000001"
 	again(t, two, m, other.Event)
 	awaitAcked(t, one, "orders", 3)
 	if n := effectsOf(t, one, other.ID); n != 1 {
@@ -491,7 +492,9 @@ func TestRunThatWaitsInVainTimesOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	sub := quick(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, effect))
-	sub.Timeout, sub.MaxRetries = 500*time.Millisecond, 1000 // on a busy machine, the last run may time out too
+	// On a busy machine, the last run may time out too.
+	sub.Timeout = 500 * time.Millisecond
+	sub.MaxRetries = 1000
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(keyed("k"))[0].Row.ID

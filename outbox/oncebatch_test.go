@@ -189,7 +189,8 @@ func TestBatchNeedsOnlyTheGrantsOfOnce(t *testing.T) {
 	exec(t, env, fmt.Sprintf(`create role %s; grant usage on schema mesh to %[1]s; grant insert on mesh.inbox, effect to %[1]s`, role))
 	t.Cleanup(func() { env.Pool.Exec(context.Background(), fmt.Sprintf(`drop owned by %s; drop role %[1]s`, role)) })
 	pool := pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
-		c.RuntimeParams["role"], c.DefaultQueryExecMode = role, pgx.QueryExecModeSimpleProtocol
+		c.RuntimeParams["role"] = role
+		c.DefaultQueryExecMode = pgx.QueryExecModeSimpleProtocol
 	})
 	events := countedEvents(6)
 	events[5].IdempotencyKey = "handled"

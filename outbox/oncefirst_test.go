@@ -22,7 +22,8 @@ func noteAndInsert(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
 func TestFailInABatchUndoesTheNoteOfFirstDelivery(t *testing.T) {
 	t.Parallel()
 	failOnce := func(d mesh.BatchDelivery[int]) (failed bool) {
-		if failed = d.Data == 2 && d.Attempt == 1; failed {
+		failed = d.Data == 2 && d.Attempt == 1
+		if failed {
 			d.Fail(errors.New("not yet"))
 		}
 		return failed

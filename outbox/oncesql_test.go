@@ -305,7 +305,9 @@ func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
 		calls := func(tx outbox.SQLTx) []error {
 			written, published := keyed(uuid.NewString()), keyed(uuid.NewString())
 			later := time.Now().Add(time.Hour)
-			written.NotBefore, published.NotBefore, published.Consumer = later, later, ""
+			written.NotBefore = later
+			published.NotBefore = later
+			published.Consumer = ""
 			_, noteErr := outbox.FirstDelivery(ctx, tx, mesh.Delivery[int]{Event: mesh.Event{ID: uuid.NewString()}})
 			_, writeErr := outbox.WriteEventsSQL(ctx, tx, written)
 			_, publishErr := outbox.PublishEventsSQL(ctx, tx, published)

@@ -35,7 +35,8 @@ type wrappedPool struct{ *pgxpool.Pool }
 func poolOf(t *testing.T, env *meshtest.Env, size int32) *pgxpool.Pool {
 	t.Helper()
 	cfg := env.Pool.Config()
-	cfg.MaxConns, cfg.MinConns = size, 0
+	cfg.MaxConns = size
+	cfg.MinConns = 0
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +109,9 @@ func TestOnceHandlersThatShareAConnectionTakeTurns(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				first, second, commit = tx, tx, tx.Commit
+				first = tx
+				second = tx
+				commit = tx.Commit
 			}
 			var running atomic.Int64
 			handler := func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
@@ -231,7 +234,9 @@ func TestWaitForAConnectionCostsNoAttempt(t *testing.T) {
 				}
 				return effect(ctx, tx, d)
 			})
-			sub.Timeout, sub.AckWait, sub.Ordered = 3*time.Second, 4*time.Second, kind == "ordered"
+			sub.Timeout = 3 * time.Second
+			sub.AckWait = 4 * time.Second
+			sub.Ordered = kind == "ordered"
 			log, _, _ := handleLogged(env, sub)
 			env.Write(events("orders", 3)...)
 			awaitExhausted(t, log)
@@ -252,7 +257,8 @@ func TestShutdownHandsBackEventsThatWaitForAConnection(t *testing.T) {
 			takeConn(t, pool)
 			on := func(db onceDB) mesh.Subscription {
 				sub := outbox.OnceRaw(db, "orders", mesh.AnyType, effect)
-				sub.AckWait, sub.Ordered = time.Hour, ordered
+				sub.AckWait = time.Hour
+				sub.Ordered = ordered
 				return sub
 			}
 			log, _, stop := handleLogged(env, on(pool))

@@ -358,7 +358,8 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	}
 	h.set(nil)
 	rec.Generation++
-	rec.Status, rec.Exhausted = mesh.RecordReplaying, false
+	rec.Status = mesh.RecordReplaying
+	rec.Exhausted = false
 	rec.UpdatedAt = time.Now().Add(-time.Minute)
 	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 		t.Fatal(err)

@@ -136,7 +136,8 @@ func (w *serialWriter) check(t *testing.T, m *mesh.Mesh) {
 
 func inOrder(s *sink) mesh.Subscription {
 	sub := s.on("orders")
-	sub.Ordered, sub.AckWait = true, 2*time.Second
+	sub.Ordered = true
+	sub.AckWait = 2 * time.Second
 	return sub
 }
 
@@ -190,7 +191,8 @@ func testLateRows(t *testing.T, s *sink, subs ...mesh.Subscription) {
 	const rounds = 60
 	numbered := func(aggregate string, n int) mesh.Event {
 		ev := meshtest.Event("orders")
-		ev.AggregateID, ev.Payload = aggregate, fmt.Appendf(nil, "%d", n)
+		ev.AggregateID = aggregate
+		ev.Payload = fmt.Appendf(nil, "%d", n)
 		return ev
 	}
 	for round := range rounds {
@@ -263,13 +265,20 @@ func TestParkedAndDoubledRowsOfAnAggregate(t *testing.T) {
 	m, _ := env.Handle(inOrder(&s))
 	numbered := func(n int, key string) mesh.Event {
 		ev := meshtest.Event("orders")
-		ev.Payload, ev.IdempotencyKey = fmt.Appendf(nil, "%d", n), key
+		ev.Payload = fmt.Appendf(nil, "%d", n)
+		ev.IdempotencyKey = key
 		return ev
 	}
 	// Another action has the same message id in the stream already.
 	other := meshtest.Event("orders")
-	other.ID, other.Source, other.Consumer, other.IdempotencyKey, other.Payload = "0198a0a0-0000-7000-8000-000000000000", "other", "others", "taken", []byte("0")
-	other.AggregateID, other.TraceID, other.Time = "elsewhere", "t", time.Now()
+	other.ID = "0198a0a0-0000-7000-8000-000000000000"
+	other.Source = "other"
+	other.Consumer = "others"
+	other.IdempotencyKey = "taken"
+	other.Payload = []byte("0")
+	other.AggregateID = "elsewhere"
+	other.TraceID = "t"
+	other.Time = time.Now()
 	if _, err := m.JetStream().PublishMsg(t.Context(), other.Message(m.Names.EventSubject(other.Consumer, other.Type), other.MsgID())); err != nil {
 		t.Fatal(err)
 	}
@@ -294,7 +303,8 @@ func (s *sink) blockedByBad() mesh.Subscription {
 		}
 		return s.handle(ctx, d)
 	})
-	sub.Ordered, sub.Backoff = true, mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
+	sub.Ordered = true
+	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	return sub
 }
 
@@ -349,7 +359,10 @@ func TestSkippedHeadIsNoticedWhenItsRecordComesLate(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rec.Generation, rec.Status, rec.NextRetryAt, rec.UpdatedAt = rec.Generation+1, mesh.RecordSkipped, time.Time{}, time.Now()
+		rec.Generation = rec.Generation + 1
+		rec.Status = mesh.RecordSkipped
+		rec.NextRetryAt = time.Time{}
+		rec.UpdatedAt = time.Now()
 		store := func(key string, value any) {
 			t.Helper()
 			data, err := json.Marshal(value)

@@ -57,7 +57,8 @@ func TestPostponedEventWaitsInItsRow(t *testing.T) {
 	if _, err := (outbox.Operator{DB: env.Pool, Mesh: m}).Replay(t.Context(), id, outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
-	if row = env.AwaitStatus(id, outbox.StatusDispatched); row.RetryCount != 1 {
+	row = env.AwaitStatus(id, outbox.StatusDispatched)
+	if row.RetryCount != 1 {
 		t.Errorf("retry count %d in the end", row.RetryCount)
 	}
 	var attempts []outbox.Attempt

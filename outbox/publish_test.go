@@ -74,7 +74,8 @@ func TestPublishInsertsOneRowAndKnowsItsKeys(t *testing.T) {
 				t.Errorf("%d events took %d statements, want 1", len(events), w.statements.Load()-before)
 			}
 			for _, one := range written {
-				if ids = append(ids, one.Row.ID); one.Existed {
+				ids = append(ids, one.Row.ID)
+				if one.Existed {
 					t.Errorf("got %+v, want a new event", one)
 				}
 			}
@@ -184,9 +185,11 @@ func publishByFunction(ctx context.Context, tx pgx.Tx, e mesh.Event) (r writeRes
 
 // fillToLimit gives e a payload with which its largest copy exceeds the default max_payload by excess bytes.
 func fillToLimit(e *mesh.Event, excess int) {
-	e.ContentType, e.Payload = "text/plain", nil
+	e.ContentType = "text/plain"
+	e.Payload = nil
 	largest := *e
-	largest.Consumer, largest.IdempotencyKey = strings.Repeat("c", 64), strings.Repeat("k", 128)
+	largest.Consumer = strings.Repeat("c", 64)
+	largest.IdempotencyKey = strings.Repeat("k", 128)
 	largest.Headers = map[string]string{mesh.PublishedIDHeader: e.ID}
 	e.Payload = make([]byte, mesh.DefaultMaxPayload-largest.NeededMaxPayload()+excess)
 }
@@ -199,7 +202,8 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	base, tomorrow := placedEvent("", 1), time.Now().Add(24*time.Hour).Truncate(time.Second)
 	base.TraceID = "t-1"
 	known, waiting := placedEvent("known", 1), placedEvent("waiting", 1)
-	known.ID, waiting.NotBefore = uuid.NewString(), tomorrow
+	known.ID = uuid.NewString()
+	waiting.NotBefore = tomorrow
 	requireNoError(t, pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
 		_, err := outbox.PublishEvents(ctx, tx, known, waiting)
 		return err
@@ -219,8 +223,12 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	}{
 		{published, func(*event) {}},
 		{published, func(e *event) {
-			e.IdempotencyKey, e.MaxRetries, e.Headers, e.Time = "k", mesh.NoRetries, map[string]string{"X-Shop": "ä"}, time.UnixMilli(1_700_000_000_120)
-			e.TraceParent, e.TraceState = "00-"+strings.Repeat("a", 32)+"-"+strings.Repeat("b", 16)+"-01", "a=b"
+			e.IdempotencyKey = "k"
+			e.MaxRetries = mesh.NoRetries
+			e.Headers = map[string]string{"X-Shop": "ä"}
+			e.Time = time.UnixMilli(1_700_000_000_120)
+			e.TraceParent = "00-" + strings.Repeat("a", 32) + "-" + strings.Repeat("b", 16) + "-01"
+			e.TraceState = "a=b"
 		}},
 		{"aggregateId is empty", func(e *event) { *e = event{ID: e.ID} }},
 		{"eventType must", func(e *event) { e.Type = "a.*" }},
@@ -235,14 +243,33 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 		{"payload takes", func(e *event) { fillToLimit(e, 1) }},
 		{"payload takes", func(e *event) { e.NotBefore = tomorrow; fillToLimit(e, 1) }},
 		{"Existed:true Differs:false", func(e *event) { e.IdempotencyKey = "known" }},
-		{"Existed:true Differs:true", func(e *event) { e.ID, e.Payload = known.ID, []byte("1") }},
-		{"a key of its own", func(e *event) { e.IdempotencyKey, e.Type = "known", "other" }},
-		{"leave the id out", func(e *event) { e.ID, e.Type = known.ID, "other" }},
+		{"Existed:true Differs:true", func(e *event) {
+			e.ID = known.ID
+			e.Payload = []byte("1")
+		}},
+		{"a key of its own", func(e *event) {
+			e.IdempotencyKey = "known"
+			e.Type = "other"
+		}},
+		{"leave the id out", func(e *event) {
+			e.ID = known.ID
+			e.Type = "other"
+		}},
 		{`"not_before"`, func(e *event) { e.NotBefore = tomorrow }},
 		{"notBefore is in the year 2200", func(e *event) { e.NotBefore = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC) }},
-		{"Existed:true", func(e *event) { e.IdempotencyKey, e.NotBefore = "known", tomorrow }},
-		{"Existed:true", func(e *event) { e.IdempotencyKey, e.NotBefore = "waiting", tomorrow }},
-		{"a key of its own", func(e *event) { e.IdempotencyKey, e.NotBefore, e.Type = "waiting", tomorrow, "other" }},
+		{"Existed:true", func(e *event) {
+			e.IdempotencyKey = "known"
+			e.NotBefore = tomorrow
+		}},
+		{"Existed:true", func(e *event) {
+			e.IdempotencyKey = "waiting"
+			e.NotBefore = tomorrow
+		}},
+		{"a key of its own", func(e *event) {
+			e.IdempotencyKey = "waiting"
+			e.NotBefore = tomorrow
+			e.Type = "other"
+		}},
 	} {
 		e := base
 		e.ID = uuid.NewString()
@@ -311,7 +338,9 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 	t.Parallel()
 	ctx, pool, now := t.Context(), pgtest.Pool(t, meshtest.Migrate), time.Now()
 	first, second, third := placedEvent("first", 1), keyed("second"), placedEvent("third", 3)
-	first.NotBefore, second.NotBefore, third.NotBefore = now.Add(time.Hour), now.Add(2*time.Hour), now.Add(3*time.Hour)
+	first.NotBefore = now.Add(time.Hour)
+	second.NotBefore = now.Add(2 * time.Hour)
+	third.NotBefore = now.Add(3 * time.Hour)
 	meshtest.WithPool(t, pool).Write(second)
 	var published []outbox.Written
 	requireNoError(t, pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) (err error) {
@@ -326,7 +355,8 @@ func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 			if err != nil || len(page.Items) != 1 {
 				t.Fatalf("after %v: got %d events, %v; want 1", keys, len(page.Items), err)
 			}
-			keys, cursor = append(keys, page.Items[0].IdempotencyKey), page.NextCursor
+			keys = append(keys, page.Items[0].IdempotencyKey)
+			cursor = page.NextCursor
 		}
 		if got := strings.Join(keys, " "); got != want {
 			t.Fatalf("got %s, want %s", got, want)

@@ -186,7 +186,8 @@ func TestPurgeSparesNotesThatTookThePlaceOfOldOnes(t *testing.T) {
 			exec(t, env, fmt.Sprintf(insert, `('s', 'young', 'e', 0), ('s', 'event', 'other', 40), ('other', 'subscription', 'e', 40), ('s', 'd', 'e', 40)`))
 		})
 		env.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
-			c.Tracer, c.DefaultQueryExecMode = beforeDeletingNotes{between{replace}}, mode
+			c.Tracer = beforeDeletingNotes{between{replace}}
+			c.DefaultQueryExecMode = mode
 		})
 		if err := purger(t, env, week, 4*week).Ledger(t.Context()); err != nil {
 			t.Fatal(err)
@@ -340,7 +341,8 @@ func TestWorkingRelayPurges(t *testing.T) {
 	}
 	var a, b outbox.RelayStats
 	meshtest.Await(t, "what was purged to be counted", func() bool {
-		a, b = one.Stats(), two.Stats()
+		a = one.Stats()
+		b = two.Stats()
 		return a.Purged+b.Purged == 5
 	})
 	if a.Active && b.Purged != 0 || b.Active && a.Purged != 0 {

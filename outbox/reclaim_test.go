@@ -39,7 +39,8 @@ func newStore(t *testing.T) *store {
 	}
 	t.Cleanup(nc.Close)
 	s.env = meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	s.env.Mesh.CreateStreams, s.env.Mesh.Topology = true, meshtest.Topology
+	s.env.Mesh.CreateStreams = true
+	s.env.Mesh.Topology = meshtest.Topology
 	return s
 }
 
@@ -95,7 +96,8 @@ func TestPurgedMessagesComeBackFromTheRows(t *testing.T) {
 func TestStreamMadeAnewGetsEveryUnsettledEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	env.Mesh.CreateStreams, env.Mesh.Topology = true, meshtest.Topology
+	env.Mesh.CreateStreams = true
+	env.Mesh.Topology = meshtest.Topology
 	env.Relay(outbox.RelayConfig{})
 	published(t, env, "orders", 20)
 	js := relayJetStream(t, env.NC)
@@ -190,7 +192,8 @@ func TestLostEndOfTheStreamComesBackFromTheRows(t *testing.T) {
 	js := relayJetStream(t, env.NC)
 	foreign := meshtest.Event("bills")
 	for range 30 { // in the place of events 21 to 50
-		foreign.ID, foreign.Source = "", "other"
+		foreign.ID = ""
+		foreign.Source = "other"
 		foreign.ID = nats.NewInbox()[7:]
 		msg := foreign.Message("mesh.events.bills.order.created", foreign.ID)
 		meshtest.Await(t, "a foreign event to be stored", func() bool { _, err := js.PublishMsg(msg); return err == nil })

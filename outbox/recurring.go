@@ -135,7 +135,8 @@ func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, defi
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			starting, failures = false, 0
+			starting = false
+			failures = 0
 			started()
 		case starting && (errors.As(err, new(*mesh.FieldError)) || strings.HasPrefix(code, "42") || strings.HasPrefix(code, "22") || code == "3F000"):
 			return fmt.Errorf("outbox: declare recurring events: %w", err)

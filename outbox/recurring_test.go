@@ -66,7 +66,8 @@ func TestEachOccurrenceMakesOneEvent(t *testing.T) {
 		var seconds []int64
 		for range 3 {
 			d := take(t, got)
-			if seconds = append(seconds, d.Time.Unix()); d.Data != 7 || d.Headers[outbox.RecurringHeader] != name || d.Time.Nanosecond() != 0 {
+			seconds = append(seconds, d.Time.Unix())
+			if d.Data != 7 || d.Headers[outbox.RecurringHeader] != name || d.Time.Nanosecond() != 0 {
 				t.Errorf("%s: %+v", name, d.Event)
 			}
 		}

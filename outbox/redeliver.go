@@ -53,7 +53,9 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	}
 	now := o.Mesh.Now()
 	// A tap's generations are independent of the row's.
-	row.Source, row.Sequence, row.Generation = state.Source, row.Seq, 0
+	row.Source = state.Source
+	row.Sequence = row.Seq
+	row.Generation = 0
 	next := cmp.Or(rec, firstRecord(&row.Event, tap, 0, retries, now))
 	// An interrupted job repeats its call; the failure record makes a second message harmless.
 	resumed := rec != nil && a.ID != "" && rec.DecisionID == a.ID

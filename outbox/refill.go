@@ -148,12 +148,14 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		} else {
 			batch, err = o.raiseGenerations(ctx, subscription, slices.DeleteFunc(batch, func(r Row) bool { return superseded[r.ID] }))
 		}
-		if done.Recorded += recorded; err != nil {
+		done.Recorded += recorded
+		if err != nil {
 			return done, err
 		}
 		if opts.ForgetNotes {
 			n, err := inbox.forgetNotes(ctx, subscription, batch)
-			if done.Forgotten += n; err != nil {
+			done.Forgotten += n
+			if err != nil {
 				return done, err
 			}
 		}
@@ -166,7 +168,8 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		done.Missing += len(batch) - len(events)
 		if opts.CountIgnored && !opts.ForgetNotes {
 			n, err := inbox.countNotes(ctx, subscription, consumer, events)
-			if done.Noted += n; err != nil {
+			done.Noted += n
+			if err != nil {
 				return done, err
 			}
 		}

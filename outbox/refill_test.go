@@ -41,7 +41,8 @@ func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
 		var events []mesh.Event
 		for range 10 {
 			ev := meshtest.Event("orders")
-			ev.Headers, ev.MaxRetries = map[string]string{"x-shop": "é"}, 5
+			ev.Headers = map[string]string{"x-shop": "é"}
+			ev.MaxRetries = 5
 			events = append(events, ev)
 		}
 		for _, w := range env.Write(events...) {
@@ -189,7 +190,9 @@ func TestRowDoesNotFollowATapsDecision(t *testing.T) {
 			rec, revision, err = m.Record(t.Context(), subscription, id)
 			return err == nil && rec != nil && rec.RetryCount > 0
 		})
-		rec.Generation, rec.Status, rec.UpdatedAt = 1, mesh.RecordSkipped, time.Now().Add(-time.Minute)
+		rec.Generation = 1
+		rec.Status = mesh.RecordSkipped
+		rec.UpdatedAt = time.Now().Add(-time.Minute)
 		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
 			t.Fatal(err)
 		}

@@ -74,7 +74,8 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
-		ids[i], batch[i].Generation = batch[i].ID, 0
+		ids[i] = batch[i].ID
+		batch[i].Generation = 0
 	}
 	if !opts.ForgetNotes && !opts.CountIgnored {
 		return 0, nil
@@ -119,7 +120,8 @@ where i.subscription = $1 and i.consumer = $2`
 func (d Database) countNotes(ctx context.Context, subscription, consumer string, events []mesh.Event) (n int, err error) {
 	types, keys := make([]string, len(events)), make([]string, len(events))
 	for i := range events {
-		types[i], keys[i] = events[i].Type, inbox.Key(&events[i])
+		types[i] = events[i].Type
+		keys[i] = inbox.Key(&events[i])
 	}
 	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
 	if err != nil && store.SQLState(err) != "42501" { // ignore insufficient_privilege: a refill must work without access to the inbox

@@ -371,7 +371,8 @@ func TestFailedHandlerLeavesAFailedRow(t *testing.T) {
 		default:
 			sub = mesh.Handle(mesh.RawRoute(c.consumer, mesh.AnyType), c.handle)
 		}
-		sub.Backoff, sub.AwaitHandler = never, 1
+		sub.Backoff = never
+		sub.AwaitHandler = 1
 		if c.code == mesh.CodeTimeout {
 			sub.Timeout = 50 * time.Millisecond
 		}

@@ -237,8 +237,10 @@ func isReplacement(rec *mesh.Record) bool { return rec != nil && rec.DecisionID 
 // the replacement's transaction did not commit. The row becomes exhausted, so it is kept and reported; a skipped row
 // would be purged unnoticed.
 func lostReplacement(rec mesh.Record) *mesh.Record {
-	rec.Status, rec.Exhausted = mesh.RecordFailed, true
-	rec.ErrorCode, rec.ErrorMessage = "replacement_lost", "the edited copy was not written: edit and replay the event again, or skip it"
+	rec.Status = mesh.RecordFailed
+	rec.Exhausted = true
+	rec.ErrorCode = "replacement_lost"
+	rec.ErrorMessage = "the edited copy was not written: edit and replay the event again, or skip it"
 	return &rec
 }
 

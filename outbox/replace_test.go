@@ -149,7 +149,10 @@ func TestAnEventWhoseReplacementWasLostIsExhausted(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			rec.Generation, rec.Status, rec.Exhausted, rec.DecisionID = rec.Generation+1, mesh.RecordSkipped, false, outbox.OpReplace
+			rec.Generation = rec.Generation + 1
+			rec.Status = mesh.RecordSkipped
+			rec.Exhausted = false
+			rec.DecisionID = outbox.OpReplace
 			rec.UpdatedAt = rec.UpdatedAt.Add(-time.Minute)
 			if err := meshaccess.Engine(op.Mesh).Ledger.Decide(t.Context(), rec, revision); err != nil {
 				t.Fatal(err)

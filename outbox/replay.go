@@ -38,10 +38,14 @@ func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int,
 
 // nextRecord is the record after an operation. Its generation exceeds both the record's and the row's.
 func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
-	r.Generation, r.UpdatedAt = max(r.Generation, rowGeneration)+1, now
+	r.Generation = max(r.Generation, rowGeneration) + 1
+	r.UpdatedAt = now
 	r.Starts = 0 // handler starts are counted per generation
-	r.DecidedBy, r.Reason, r.DecisionID = a.By, a.Reason, a.ID
-	r.NextRetryAt, r.Exhausted = time.Time{}, false
+	r.DecidedBy = a.By
+	r.Reason = a.Reason
+	r.DecisionID = a.ID
+	r.NextRetryAt = time.Time{}
+	r.Exhausted = false
 	switch op {
 	case OpReplay:
 		r.Status = mesh.RecordReplaying
@@ -51,7 +55,9 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 	case OpSkip:
 		r.Status = mesh.RecordSkipped
 	case OpDispatch:
-		r.Status, r.ErrorCode, r.ErrorMessage = mesh.RecordDispatched, "", ""
+		r.Status = mesh.RecordDispatched
+		r.ErrorCode = ""
+		r.ErrorMessage = ""
 	case OpFail:
 		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
 		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
@@ -59,7 +65,8 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 		r.Marked = true
 	case opPark:
 		r.Fail(a.ErrorCode, a.ErrorMessage)
-		r.Exhausted, r.NextRetryAt = true, time.Time{}
+		r.Exhausted = true
+		r.NextRetryAt = time.Time{}
 	}
 	return &r
 }
@@ -77,7 +84,9 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 
 // publishReplay sends an event to one subscription, in the generation of its record.
 func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
-	e.Generation, e.Failures, e.LastAttempt = rec.Generation, 0, 0
+	e.Generation = rec.Generation
+	e.Failures = 0
+	e.LastAttempt = 0
 	if to.Kind == mesh.KindOwner {
 		e.Failures = rec.RetryCount
 	}
@@ -143,10 +152,13 @@ func (s Schema) applyRecords(ctx context.Context, db readcommitted.DB, lock stri
 		if isReplacement(r) && r.Status == mesh.RecordSkipped {
 			r = lostReplacement(*r)
 		}
-		ids[i], generations[i], retries[i] = r.EventID, r.Generation, r.RetryCount
+		ids[i] = r.EventID
+		generations[i] = r.Generation
+		retries[i] = r.RetryCount
 		statuses[i], tracked[i] = statusOf(r)
 		if r.ErrorCode != "" {
-			codes[i], messages[i] = &r.ErrorCode, new(store.CleanText(r.ErrorMessage))
+			codes[i] = &r.ErrorCode
+			messages[i] = new(store.CleanText(r.ErrorMessage))
 		}
 		if !r.NextRetryAt.IsZero() {
 			retryIn[i] = new(measure.Milliseconds(r.NextRetryAt.Sub(r.UpdatedAt))) // send a duration, because the record's times come from another clock
@@ -204,7 +216,10 @@ func closeOvertakenRecord(ctx context.Context, m *mesh.Mesh, row Row, decided *m
 	if err != nil || rec == nil || rec.Generation != decided.Generation || rec.Status == mesh.RecordDispatched {
 		return err
 	}
-	rec.Status, rec.RetryCount, rec.Exhausted, rec.NextRetryAt = mesh.RecordDispatched, row.RetryCount, false, time.Time{}
+	rec.Status = mesh.RecordDispatched
+	rec.RetryCount = row.RetryCount
+	rec.Exhausted = false
+	rec.NextRetryAt = time.Time{}
 	rec.ErrorCode, rec.ErrorMessage = "", ""
 	if err := meshaccess.Engine(m).Ledger.Decide(ctx, rec, revision); !errors.Is(err, mesh.ErrConflict) {
 		return err

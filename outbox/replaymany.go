@@ -117,7 +117,8 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 	claims := map[string]error{}
 	var owned, following []*targetState
 	for _, r := range todo {
-		if r.Err = o.admit(ctx, r, a, claims); r.Err != nil {
+		r.Err = o.admit(ctx, r, a, claims)
+		if r.Err != nil {
 			continue
 		}
 		if r.Before {
@@ -133,7 +134,8 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 		rec := *cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 		rec.MaxRetries = r.retries
 		r.next = nextRecord(r.op, rec, r.row.Generation, a, now)
-		r.Generation, r.Subscription = r.next.Generation, r.owner
+		r.Generation = r.next.Generation
+		r.Subscription = r.owner
 		if r.owner == "" {
 			following = append(following, r)
 		} else {

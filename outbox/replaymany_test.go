@@ -204,7 +204,10 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				rec.Generation, rec.Status, rec.DecisionID, rec.Exhausted = 1, mesh.RecordReplaying, "job-1", false
+				rec.Generation = 1
+				rec.Status = mesh.RecordReplaying
+				rec.DecisionID = "job-1"
+				rec.Exhausted = false
 				list = append(list, ledger.Recorded{Record: rec, Revision: revision})
 			}
 			if _, errs := meshaccess.Engine(m).Ledger.DecideMany(t.Context(), list, true); errors.Join(errs...) != nil {

@@ -48,7 +48,9 @@ func TestEachRoleDoesItsWholeWork(t *testing.T) {
 	})
 	once := quick(outbox.OnceRaw(admin.Pool, "bills", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
 	ordered := mesh.Handle(mesh.RawRoute("parcels", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
-	ordered.Ordered, ordered.AckWait = true, 2*time.Second // what a term that ended has lost comes again
+	// What a term that ended has lost comes again.
+	ordered.Ordered = true
+	ordered.AckWait = 2 * time.Second
 	late := mesh.Handle(mesh.RawRoute("late", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	archive := mesh.Tap("archive", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	handlers.Mesh.CheckpointInterval = 100 * time.Millisecond
@@ -63,7 +65,8 @@ func TestEachRoleDoesItsWholeWork(t *testing.T) {
 	stopArchive()
 
 	bad, shaky := meshtest.Event("orders"), meshtest.Event("orders")
-	bad.AggregateID, shaky.AggregateID = "bad", "shaky"
+	bad.AggregateID = "bad"
+	shaky.AggregateID = "shaky"
 	dead := admin.Write(bad)[0].Row.ID
 	admin.Write(append(events("orders", 20), shaky)...)
 	admin.Write(events("bills", 5)...)

@@ -70,7 +70,8 @@ func (c Client[Tx]) Cancel(ctx context.Context, tx Tx, idOrKey string) error {
 
 // ListScheduled is [ListScheduled] for this schema.
 func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int, cursor string) (page Page, err error) {
-	if limit = cmp.Or(limit, DefaultLimit); limit < 1 || limit > MaxLimit {
+	limit = cmp.Or(limit, DefaultLimit)
+	if limit < 1 || limit > MaxLimit {
 		return page, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d, not %d", MaxLimit, limit)}
 	}
 	if err := store.CheckUUID("id", f.ID); f.ID != "" && err != nil {
@@ -112,7 +113,8 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 	}
 	if len(page.Items) > limit {
 		last := page.Items[limit-1]
-		page.Items, page.NextCursor = page.Items[:limit], fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)
+		page.Items = page.Items[:limit]
+		page.NextCursor = fmt.Sprintf("%d_%s", last.NotBefore.UnixMicro(), last.ID)
 	}
 	return page, err
 }

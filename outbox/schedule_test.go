@@ -19,7 +19,9 @@ import (
 
 func eventAt(key string, at time.Time) mesh.Event {
 	e := meshtest.Event("reminders")
-	e.IdempotencyKey, e.NotBefore, e.Headers = key, at, map[string]string{"tenant": "t1"}
+	e.IdempotencyKey = key
+	e.NotBefore = at
+	e.Headers = map[string]string{"tenant": "t1"}
 	return e
 }
 
@@ -34,7 +36,8 @@ func scheduledKeys(t *testing.T, e *meshtest.Env) string {
 		for _, r := range page.Items {
 			keys = append(keys, r.IdempotencyKey)
 		}
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			return strings.Join(keys, " ")
 		}
 	}
@@ -101,7 +104,9 @@ func TestScheduledEventsFollowTheRulesOfWrite(t *testing.T) {
 	}
 
 	large, taken := eventAt("large", at), eventAt("a", at)
-	large.ContentType, large.Payload, taken.Type = "text/plain", make([]byte, 1<<20), "other"
+	large.ContentType = "text/plain"
+	large.Payload = make([]byte, 1<<20)
+	taken.Type = "other"
 	for want, events := range map[string][]mesh.Event{"payload": {eventAt("x", time.Time{}), eventAt("y", at), large}, "belongs to": {taken}, "notBefore": {eventAt("z", at.AddDate(300, 0, 0))}} {
 		if err := pgx.BeginFunc(ctx, e.Pool, func(tx pgx.Tx) error {
 			if _, err := outbox.WriteMany(ctx, tx, events); err == nil || !strings.Contains(err.Error(), want) {

@@ -91,7 +91,8 @@ func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		items, cut = append(items, found...), max(cut, reached)
+		items = append(items, found...)
+		cut = max(cut, reached)
 	}
 	slices.SortFunc(items, func(a, b Row) int { return cmp.Compare(b.Seq, a.Seq) })
 	items = slices.CompactFunc(items, func(a, b Row) bool { return a.Seq == b.Seq })
@@ -212,7 +213,8 @@ func (q search) read(ctx context.Context, p indexScan) (found []Row, reached int
 			return nil, 0, err
 		}
 		found = append(found, more...)
-		if looked += step; low == 0 || len(found) > q.limit || looked >= maxScanRows || time.Now().After(q.deadline) {
+		looked += step
+		if low == 0 || len(found) > q.limit || looked >= maxScanRows || time.Now().After(q.deadline) {
 			return found, low, nil
 		}
 		// Size the next step to fill the remaining time at the speed so far.
@@ -238,7 +240,8 @@ func (q search) step(ctx context.Context, p indexScan, before int64, limit, maxR
 	args, inner, order := []any{before, p.floor, maxRows}, "o.seq < $1 and o.seq >= $2", "o.seq desc"
 	for _, e := range slices.Backward(p.equal) {
 		args = append(args, e.value)
-		inner, order = fmt.Sprintf("o.%s between $%d and $%[2]d and ", e.column, len(args))+inner, "o."+e.column+" desc, "+order
+		inner = fmt.Sprintf("o.%s between $%d and $%[2]d and ", e.column, len(args)) + inner
+		order = "o." + e.column + " desc, " + order
 	}
 	c := clauses{args: append(slices.Clone(args), limit)}
 	last := len(c.args)

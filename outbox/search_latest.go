@@ -44,7 +44,8 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 		if len(k.consumers) == 0 {
 			return nil, next, true, nil
 		}
-		positions, args = selectNewestPositionsByKind, []any{k.consumers, k.types, k.aggregateTypes}
+		positions = selectNewestPositionsByKind
+		args = []any{k.consumers, k.types, k.aggregateTypes}
 	}
 	after := q.after
 	if after.at.IsZero() && after.seq != math.MaxInt64 { // the cursor comes from a page sorted by seq: look up its time
@@ -96,7 +97,8 @@ func (q search) latestStep(ctx context.Context, positions string, kinds []any, a
 	below := pgtype.Timestamptz{InfinityModifier: pgtype.Infinity, Valid: true}
 	seq := int64(0)
 	if !after.at.IsZero() {
-		below, seq = pgtype.Timestamptz{Time: after.at, Valid: true}, after.seq
+		below = pgtype.Timestamptz{Time: after.at, Valid: true}
+		seq = after.seq
 	} else if !q.query.CreatedTo.IsZero() {
 		below = pgtype.Timestamptz{Time: q.query.CreatedTo, Valid: true}
 	}
@@ -105,7 +107,8 @@ func (q search) latestStep(ctx context.Context, positions string, kinds []any, a
 	if err != nil || len(items) == 0 {
 		return nil, last, false, err
 	}
-	last, more = pagePosition{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}, len(items) == step
+	last = pagePosition{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}
+	more = len(items) == step
 	if len(q.query.Statuses) > 0 {
 		items = slices.DeleteFunc(items, func(r Row) bool { return !slices.Contains(q.query.Statuses, r.Status) })
 	}
@@ -149,7 +152,9 @@ func (q search) kinds(ctx context.Context) (k kinds, enough bool, err error) {
 	var n int
 	enough = true
 	_, err = pgx.ForEachRow(rows, []any{&consumer, &eventType, &aggregateType, &n}, func() error {
-		k.consumers, k.types, k.aggregateTypes = append(k.consumers, consumer), append(k.types, eventType), append(k.aggregateTypes, aggregateType)
+		k.consumers = append(k.consumers, consumer)
+		k.types = append(k.types, eventType)
+		k.aggregateTypes = append(k.aggregateTypes, aggregateType)
 		enough = enough && n <= maxKinds
 		return nil
 	})

@@ -92,14 +92,17 @@ func showsEverything(t *testing.T, change string) {
 					t.Fatal(err)
 				}
 				for _, r := range page.Items {
-					if got = append(got, r.ID); r.Payload != nil {
+					got = append(got, r.ID)
+					if r.Payload != nil {
 						t.Error("a page holds a payload")
 					}
 				}
-				if cursor = page.NextCursor; cursor == "" {
+				cursor = page.NextCursor
+				if cursor == "" {
 					break
 				}
-				if pages++; pages > 200 {
+				pages++
+				if pages > 200 {
 					t.Fatalf("%+v: the pages do not end", f)
 				}
 			}

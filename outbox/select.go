@@ -129,7 +129,8 @@ func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) (
 			return nil, err
 		}
 		for _, r := range part {
-			if r.Err = o.admit(ctx, r, Action{}, claims); r.Err != nil && !Refused(r.Err) {
+			r.Err = o.admit(ctx, r, Action{}, claims)
+			if r.Err != nil && !Refused(r.Err) {
 				return nil, r.Err
 			}
 		}

@@ -59,7 +59,8 @@ func TestRelayAndInTxLeaveReadOnlyConnections(t *testing.T) {
 	env.Pool.Reset()
 	var log logtest.Log
 	relay := *env
-	relay.Pool, relay.Log = pgtest.Reopen(t, env.Pool, func(*pgx.ConnConfig) {}), zerolog.New(&log)
+	relay.Pool = pgtest.Reopen(t, env.Pool, func(*pgx.ConnConfig) {})
+	relay.Log = zerolog.New(&log)
 	relay.Relay(outbox.RelayConfig{})
 	write := func() error {
 		return outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
@@ -115,7 +116,8 @@ func TestShortTimeoutsEndNoOperatorsWorkAndNoMigration(t *testing.T) {
 	hasty := *env
 	hasty.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
 		c.DefaultQueryExecMode = pgx.QueryExecModeExec
-		c.RuntimeParams["statement_timeout"], c.RuntimeParams["lock_timeout"] = "1s", "1ms"
+		c.RuntimeParams["statement_timeout"] = "1s"
+		c.RuntimeParams["lock_timeout"] = "1ms"
 	})
 	for lock, work := range map[string]func() error{
 		`lock mesh.outbox`: func() error {
@@ -159,7 +161,8 @@ func TestFailuresAreGroupedAlikeWithoutStandardConformingStrings(t *testing.T) {
 	env := meshtest.New(t)
 	old := *env
 	old.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
-		c.RuntimeParams["standard_conforming_strings"], c.RuntimeParams["search_path"] = "off", "nowhere"
+		c.RuntimeParams["standard_conforming_strings"] = "off"
+		c.RuntimeParams["search_path"] = "nowhere"
 	})
 	old.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {

@@ -187,7 +187,8 @@ func TestDuplicateOfAnEventFailedByHandIsNotPublishedAgainAndAgain(t *testing.T)
 		t.Fatal(err)
 	}
 	other := ev
-	other.ID, other.Source = "01890000-0000-7000-8000-000000000001", "other"
+	other.ID = "01890000-0000-7000-8000-000000000001"
+	other.Source = "other"
 	if _, err := relayJetStream(t, env.NC).PublishMsg(other.Message("mesh.events.orders."+ev.Type, ev.IdempotencyKey)); err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +212,8 @@ func TestReplaysToATapAreTrimmed(t *testing.T) {
 		const id = "01890000-0000-7000-8000-000000000002"
 		for _, subscription := range []string{"archive", "orders"} {
 			ev := meshtest.Event("orders")
-			ev.ID, ev.Source = id, "other"
+			ev.ID = id
+			ev.Source = "other"
 			if _, err := js.PublishMsg(ev.Message("mesh.replay."+subscription+".orders."+ev.Type, "replay-"+subscription)); err != nil {
 				t.Fatal(err)
 			}

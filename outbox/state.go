@@ -94,7 +94,8 @@ func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
 	pending := map[int64]*Row{}
 	for i := range rows {
 		if r := &rows[i]; r.Status == StatusPending {
-			seqs, pending[r.Seq] = append(seqs, r.Seq), r
+			seqs = append(seqs, r.Seq)
+			pending[r.Seq] = r
 		}
 	}
 	if len(seqs) == 0 {

@@ -159,7 +159,8 @@ func TestLargestPublishedEventReachesTheLongestConsumer(t *testing.T) {
 	}))
 	env.Relay(outbox.RelayConfig{})
 	e := placedEvent(strings.Repeat("k", 63), 1)
-	e.ID, e.TraceID = uuid.NewString(), "t-1"
+	e.ID = uuid.NewString()
+	e.TraceID = "t-1"
 	fillToLimit(&e, 0)
 	requireNoError(t, pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 		_, err := outbox.PublishEvents(t.Context(), tx, e)
@@ -212,7 +213,8 @@ func TestSubscriberIsNotRegisteredWithoutItsOrderedDurable(t *testing.T) {
 func TestHandlersAddOnlyAbsentTypesAndRestoreThemAfterALostStore(t *testing.T) {
 	t.Parallel()
 	ctx, env, log := t.Context(), meshtest.New(t), new(logtest.Log)
-	env.Log, env.Mesh.CheckpointInterval = zerolog.New(log), 50*time.Millisecond
+	env.Log = zerolog.New(log)
+	env.Mesh.CheckpointInterval = 50 * time.Millisecond
 	store, start := registrations(t, env), time.Now().Add(-time.Hour).Truncate(time.Second)
 	_, err := store.Update(ctx, []string{"mail"}, func(s *subscribers.Subscriber) bool {
 		s.Set("known", subscribers.Topic{Start: start})

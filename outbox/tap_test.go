@@ -51,7 +51,8 @@ func TestSequenceIsTheSameInRetriesReplaysAndRefills(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		key := d.Subscription + d.ID
-		if got[key] = append(got[key], d.Sequence); d.AggregateID == "bad" && len(got[key]) <= 2 {
+		got[key] = append(got[key], d.Sequence)
+		if d.AggregateID == "bad" && len(got[key]) <= 2 {
 			return errors.New("not yet")
 		}
 		return nil

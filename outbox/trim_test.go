@@ -160,7 +160,8 @@ func waitForRetry(t *testing.T, env *meshtest.Env) (arrive func()) {
 		}
 		return errors.New("not yet")
 	})
-	sub.MaxRetries, sub.Backoff = 1000, mesh.Backoff{Base: time.Second, Cap: time.Second}
+	sub.MaxRetries = 1000
+	sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
 	env.Handle(sub)
 	id := env.Write(meshtest.Event("mail"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
@@ -218,7 +219,8 @@ func waitForTap(t *testing.T, env *meshtest.Env) (arrive func()) {
 	stop()
 	for _, name := range names {
 		ev := meshtest.Event("mail")
-		ev.ID, ev.Source = "01890000-0000-7000-8000-000000000002", "other"
+		ev.ID = "01890000-0000-7000-8000-000000000002"
+		ev.Source = "other"
 		if _, err := js.PublishMsg(ev.Message("mesh.replay."+name+".mail."+ev.Type, "replay-"+name)); err != nil {
 			t.Fatal(err)
 		}
@@ -252,7 +254,8 @@ func TestReplayWithoutRoomToMoveKeepsNobodyOut(t *testing.T) {
 	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_archive"); return err == nil })
 	stop()
 	ev := large("mail", 1)[0]
-	ev.ID, ev.Source = "01890000-0000-7000-8000-000000000002", "other"
+	ev.ID = "01890000-0000-7000-8000-000000000002"
+	ev.Source = "other"
 	if _, err := js.PublishMsg(ev.Message("mesh.replay.archive.mail."+ev.Type, "replay")); err != nil {
 		t.Fatal(err)
 	}

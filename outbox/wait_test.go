@@ -66,7 +66,8 @@ func TestWaitTellsWhatHasBecomeOfAnEvent(t *testing.T) {
 				r, err := wait(patience(t), c.id, c.subscriber)
 				got := string(r.State) + ":"
 				for _, at := range r.Consumers {
-					if got += fmt.Sprint(" ", at.Consumer, " ", at.State); at.ErrorMessage != "" {
+					got += fmt.Sprint(" ", at.Consumer, " ", at.State)
+					if at.ErrorMessage != "" {
 						got += " " + at.ErrorMessage
 					}
 				}

@@ -105,7 +105,8 @@ func TestWritersWithSlowCommitsStopNotifying(t *testing.T) {
 	})
 	fast.Relay(outbox.RelayConfig{})
 	slow := pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) {
-		c.RuntimeParams["commit_delay"], c.RuntimeParams["commit_siblings"] = "40000", "0"
+		c.RuntimeParams["commit_delay"] = "40000"
+		c.RuntimeParams["commit_siblings"] = "0"
 	})
 	write := waysToWrite(t, slow)["Write"]
 	meshtest.Await(t, "the relay to sleep", func() bool { return scan[bool](t, env, `select relay_asleep from mesh.meta`) })

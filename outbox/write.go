@@ -99,7 +99,8 @@ func (e *TakenError) Error() string {
 		remedy = ": give each event a key of its own, with the type in it"
 	}
 	if e.Event.IdempotencyKey == "" || e.Event.IdempotencyKey != e.Row.IdempotencyKey {
-		what, remedy = "id "+e.Event.ID, ": leave the id out, and the event gets a new one"
+		what = "id " + e.Event.ID
+		remedy = ": leave the id out, and the event gets a new one"
 	}
 	if published {
 		return fmt.Sprintf("outbox: the event of type %s was not published: its %s belongs to an event of type %s%s", e.Event.Type, what, e.Row.Type, remedy)

@@ -140,7 +140,8 @@ func TestKeyOfAnotherConsumersEventIsAnError(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *way) {
 		first := w.write(keyed("order:1"))[0]
 		bill, renamed := keyed("order:1"), keyed("order:1")
-		bill.Consumer, renamed.Type = "billing", "order.placed"
+		bill.Consumer = "billing"
+		renamed.Type = "order.placed"
 		tx := w.begin()
 		written, err := tx.Write(t.Context(), outbox.DefaultSchema, bill, keyed("order:2"), renamed, keyed("order:1"))
 		if taken := (*outbox.TakenError)(nil); !errors.As(err, &taken) || taken.Event.Consumer != "billing" || taken.Row.ID != first.Row.ID {
@@ -415,17 +416,22 @@ func TestWrittenRowIsWhatGetReads(t *testing.T) {
 		return e
 	}
 	binary := func(payload []byte) func(*mesh.Event) {
-		return func(e *mesh.Event) { e.ContentType, e.Payload = "application/octet-stream", payload }
+		return func(e *mesh.Event) {
+			e.ContentType = "application/octet-stream"
+			e.Payload = payload
+		}
 	}
 	cases := map[string]mesh.Event{
 		"least": meshtest.Event("orders"),
 		"all": change(func(e *mesh.Event) {
-			e.IdempotencyKey, e.TraceID = "a:b:c:D", "t-1"
+			e.IdempotencyKey = "a:b:c:D"
+			e.TraceID = "t-1"
 			e.Headers = map[string]string{"x-shop": "Zürich", "X.Y": "", "q": `"\u0000'\<&>`}
 			e.AggregateID = "O'1\\\"\u202e<>&"
 			e.MaxRetries = 7
 			e.Time = time.Date(2001, 2, 3, 4, 5, 6, 7000, time.UTC)
-			e.TraceParent, e.TraceState = "00-01000000000000000000000000000000-0200000000000000-01", "a=b"
+			e.TraceParent = "00-01000000000000000000000000000000-0200000000000000-01"
+			e.TraceState = "a=b"
 		}),
 		"no retries":        change(func(e *mesh.Event) { e.MaxRetries = mesh.NoRetries }),
 		"every byte":        change(binary(every)),

@@ -47,7 +47,8 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 	pool := pgtest.Pool(t, meshtest.Migrate)
 	base := mesh.Event{Consumer: "orders", Type: "order.placed", AggregateType: "order", AggregateID: "1", Payload: []byte(`{"b": 1,  "a":2}`), TraceID: "t-1"}
 	known := base
-	known.ID, known.IdempotencyKey = uuid.NewString(), "known"
+	known.ID = uuid.NewString()
+	known.IdempotencyKey = "known"
 	meshtest.WithPool(t, pool).Write(known)
 
 	type event = mesh.Event
@@ -62,16 +63,25 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 		}
 	}
 	content := func(typ, payload string) func(*event) {
-		return func(e *event) { e.ContentType, e.Payload = typ, []byte(payload) }
+		return func(e *event) {
+			e.ContentType = typ
+			e.Payload = []byte(payload)
+		}
 	}
 	everything := func(e *event) {
-		e.AggregateID, e.IdempotencyKey, e.MaxRetries, e.Headers = `Köln "5%" 订单`, "a.b_c@d:e/f-1", 12, map[string]string{"X-Shop": "ä \"b\""}
-		e.TraceParent, e.TraceState, e.Time = "00-"+strings.Repeat("a", 32)+"-"+strings.Repeat("b", 16)+"-01", "a=b, c=d", time.UnixMilli(1_700_000_000_120)
+		e.AggregateID = `Köln "5%" 订单`
+		e.IdempotencyKey = "a.b_c@d:e/f-1"
+		e.MaxRetries = 12
+		e.Headers = map[string]string{"X-Shop": "ä \"b\""}
+		e.TraceParent = "00-" + strings.Repeat("a", 32) + "-" + strings.Repeat("b", 16) + "-01"
+		e.TraceState = "a=b, c=d"
+		e.Time = time.UnixMilli(1_700_000_000_120)
 	}
 	beyondLimit := func(n int, change func(*event)) func(*event) {
 		return func(e *event) {
 			change(e)
-			e.ContentType, e.Payload = "text/plain; charset=utf-8", nil
+			e.ContentType = "text/plain; charset=utf-8"
+			e.Payload = nil
 			e.Payload = make([]byte, mesh.DefaultMaxPayload-e.NeededMaxPayload()+n)
 		}
 	}
@@ -101,7 +111,10 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 		{"U+1F600", func(e *event) { e.IdempotencyKey = "a😀" }},
 		{"traceId must", func(e *event) { e.TraceID = "a b" }},
 		{"traceId must", func(e *event) { e.TraceID = x(129) }},
-		{"traceState must", func(e *event) { e.TraceParent, e.TraceState = "ä", " a" }},
+		{"traceState must", func(e *event) {
+			e.TraceParent = "ä"
+			e.TraceState = " a"
+		}},
 		{written, func(e *event) { e.MaxRetries = mesh.NoRetries }},
 		{written, func(e *event) { e.MaxRetries = 1000 }},
 		{"maxRetries must", func(e *event) { e.MaxRetries = 1001 }},
@@ -138,12 +151,24 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 		{written, beyondLimit(0, everything)},
 		{"payload takes", beyondLimit(1, everything)},
 		{"payload takes", beyondLimit(1, func(*event) {})},
-		{"payload takes", beyondLimit(1, func(e *event) { e.Time, e.MaxRetries = time.Unix(1_700_000_000, 0), mesh.NoRetries })},
+		{"payload takes", beyondLimit(1, func(e *event) {
+			e.Time = time.Unix(1_700_000_000, 0)
+			e.MaxRetries = mesh.NoRetries
+		})},
 		{"Existed:true Differs:false", func(e *event) { e.IdempotencyKey = "known" }},
 		{"Existed:true Differs:false", func(e *event) { e.ID = known.ID }},
-		{"Existed:true Differs:true", func(e *event) { e.IdempotencyKey, e.Payload = "known", []byte("1") }},
-		{"a key of its own", func(e *event) { e.IdempotencyKey, e.Consumer = "known", "mail" }},
-		{"leave the id out", func(e *event) { e.ID, e.Type = known.ID, "other" }},
+		{"Existed:true Differs:true", func(e *event) {
+			e.IdempotencyKey = "known"
+			e.Payload = []byte("1")
+		}},
+		{"a key of its own", func(e *event) {
+			e.IdempotencyKey = "known"
+			e.Consumer = "mail"
+		}},
+		{"leave the id out", func(e *event) {
+			e.ID = known.ID
+			e.Type = "other"
+		}},
 	} {
 		e := base
 		e.ID = uuid.NewString()

@@ -74,7 +74,8 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 			continue
 		}
 		if e.ContentType == "" {
-			e.ContentType, sent.ContentType = mesh.DefaultContentType, mesh.DefaultContentType
+			e.ContentType = mesh.DefaultContentType
+			sent.ContentType = mesh.DefaultContentType
 		}
 		if e.MaxAttempts != 0 {
 			e.MaxRetries, e.MaxAttempts, sent.MaxRetries = e.MaxAttempts, 0, e.MaxAttempts

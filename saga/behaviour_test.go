@@ -148,7 +148,8 @@ func TestCallersContextEndsAtEachPoint(t *testing.T) { // not parallel: it sets 
 			ctx, cancel := context.WithCancel(t.Context())
 			points := 0
 			saga.SetFaultPoint(func(string) {
-				if points++; points == at {
+				points++
+				if points == at {
 					cancel()
 				}
 			})

@@ -57,7 +57,8 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 	go func() {
 		r := callResult{err: errGoexit}
 		defer func() {
-			if r.panicked = recover(); r.panicked != nil {
+			r.panicked = recover()
+			if r.panicked != nil {
 				r.err = fmt.Errorf("%s panicked: %v", cb.name, r.panicked)
 				c.withStepFields(c.logger.Error()).Err(r.err).Bytes("stack", debug.Stack()).Msg("a saga action panicked")
 			}

@@ -79,7 +79,8 @@ func (s *childSpec) main() error {
 	}
 	o := &order{ID: s.ID, Modes: s.Modes, Fail: s.Fail}
 	work := o.command()
-	work.ID, work.Result = o.ID, &o.answers
+	work.ID = o.ID
+	work.Result = &o.answers
 	fmt.Printf("told=%s ", told(saga.Execute(ctx, x, work)))
 	fmt.Printf("points=%d\n", points.Load())
 	return nil
@@ -94,7 +95,8 @@ type child struct {
 
 func (w *world) command(s childSpec) (*exec.Cmd, *bytes.Buffer) {
 	w.t.Helper()
-	s.URL, s.Participant = w.url, w.server.URL
+	s.URL = w.url
+	s.Participant = w.server.URL
 	text, err := json.Marshal(s)
 	if err != nil {
 		w.t.Fatal(err)
@@ -105,7 +107,9 @@ func (w *world) command(s childSpec) (*exec.Cmd, *bytes.Buffer) {
 	}
 	cmd := exec.Command(exe)
 	out := new(bytes.Buffer)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), childVariable+"="+string(text)), out, logtest.Tail(w.t)
+	cmd.Env = append(os.Environ(), childVariable+"="+string(text))
+	cmd.Stdout = out
+	cmd.Stderr = logtest.Tail(w.t)
 	return cmd, out
 }
 

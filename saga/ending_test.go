@@ -102,14 +102,18 @@ func expectError(t *testing.T, what string, err error, says string) {
 func TestCompensationThatIgnoresItsContextIsGivenUp(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.act.Timeout, s.act.CompensateTimeout = time.Hour, 200*time.Millisecond
+	s.act.Timeout = time.Hour
+	s.act.CompensateTimeout = 200 * time.Millisecond
 	s.act.Compensate = func(_ context.Context, _ saga.Key, r thing, _ *answer) error {
 		if r.Mode == undoFails {
 			<-s.hang
 		}
 		return nil
 	}
-	x := s.executor(func(c *saga.Config) { c.Relay.Concurrency, c.Relay.Backoff = 1, time.Hour })
+	x := s.executor(func(c *saga.Config) {
+		c.Relay.Concurrency = 1
+		c.Relay.Backoff = time.Hour
+	})
 	o := s.order("rule", ok, undoFails)
 	if err := saga.Execute(t.Context(), x, o.command()); !errors.Is(err, saga.ErrGivenUp) || told(err) != toldLeft {
 		t.Fatalf("Execute = %v, want a CompensationError with ErrGivenUp", err)
@@ -142,7 +146,10 @@ func TestRunReturnsWhileACompensationHangs(t *testing.T) {
 	defer cancel()
 	s.act.Timeout = time.Hour
 	s.act.Compensate = func(context.Context, saga.Key, thing, *answer) error { cancel(); <-s.hang; return nil }
-	if err := s.executor(func(c *saga.Config) { c.Relay.Concurrency, c.Relay.DrainTimeout = 1, time.Millisecond }).Run(ctx); err != nil {
+	if err := s.executor(func(c *saga.Config) {
+		c.Relay.Concurrency = 1
+		c.Relay.DrainTimeout = time.Millisecond
+	}).Run(ctx); err != nil {
 		t.Error(err)
 	}
 	if d := s.detail(o); d.Owner != "" || d.Attempts != 0 {
@@ -155,7 +162,8 @@ func TestForwardThatReturnsAfterItWasGivenUpIsCompensatedAgain(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	answers := make(chan *answer, 2)
-	s.act.Timeout, s.act.CompensateTimeout = time.Millisecond, time.Hour
+	s.act.Timeout = time.Millisecond
+	s.act.CompensateTimeout = time.Hour
 	s.act.Forward = func(context.Context, saga.Key, *order, thing) (answer, error) { <-s.hang; return answer{"late"}, nil }
 	s.act.Compensate = func(_ context.Context, _ saga.Key, _ thing, a *answer) error { answers <- a; return nil }
 	x, o := s.executor(), s.order("", ok)
@@ -172,7 +180,8 @@ func TestForwardThatReturnsAfterItWasGivenUpIsCompensatedAgain(t *testing.T) {
 func TestHangingCallsAreBounded(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.act.Timeout, s.act.CompensateTimeout = time.Millisecond, time.Hour
+	s.act.Timeout = time.Millisecond
+	s.act.CompensateTimeout = time.Hour
 	s.act.Forward = func(context.Context, saga.Key, *order, thing) (a answer, err error) {
 		<-s.hang
 		return a, saga.NotApplied(errAway)
@@ -196,7 +205,8 @@ func TestLookupAndCompensateHaveTimeoutsOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	var lookup, compensate time.Time
-	s.act.LookupTimeout, s.act.CompensateTimeout = 2*time.Hour, 5*time.Hour
+	s.act.LookupTimeout = 2 * time.Hour
+	s.act.CompensateTimeout = 5 * time.Hour
 	s.act.Lookup = func(ctx context.Context, _ saga.Key, _ thing) (a answer, err error) {
 		lookup, _ = ctx.Deadline()
 		return a, nil
@@ -278,7 +288,9 @@ func TestSagaWhoseRulesHangIsUndoneByTheRelay(t *testing.T) {
 		s := newShop(t)
 		s.act.Apply = nil
 		x := s.executor(func(c *saga.Config) {
-			c.Lease, c.RulesTimeout, c.Relay = time.Second, time.Millisecond, saga.RelayConfig{Lease: time.Hour, Concurrency: 1}
+			c.Lease = time.Second
+			c.RulesTimeout = time.Millisecond
+			c.Relay = saga.RelayConfig{Lease: time.Hour, Concurrency: 1}
 		})
 		work := s.order("", ok).command()
 		work.Rules = func(context.Context, *order) error {

@@ -134,7 +134,8 @@ func New(cfg Config) (*Executor, error) {
 	errs = append(errs, cfg.Schema.Check(), checkService(cfg.Service), checkText("Name", cfg.Name, maxNameBytes), checkText("Instance", cfg.Instance, maxTextBytes))
 	if cfg.Actions != nil {
 		reg, err := cfg.Actions.registry()
-		x.cfg.Registry, errs = reg, append(errs, err)
+		x.cfg.Registry = reg
+		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("saga: make an executor: %w", err)
@@ -143,7 +144,8 @@ func New(cfg Config) (*Executor, error) {
 	if cfg.Durable {
 		x.cfg.Log = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
 	}
-	if x.store, _ = x.cfg.Log.(*postgresLog); x.store != nil {
+	x.store, _ = x.cfg.Log.(*postgresLog)
+	if x.store != nil {
 		var err error
 		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
 			return nil, err
@@ -154,9 +156,14 @@ func New(cfg Config) (*Executor, error) {
 
 func (x *Executor) relayConfig() RelayConfig {
 	cfg := x.cfg.Relay
-	cfg.Pool, cfg.Schema, cfg.Registry, cfg.Service, cfg.Logger = x.store.db.Pool, x.store.schema, x.cfg.Registry, x.cfg.Service, x.cfg.Logger
+	cfg.Pool = x.store.db.Pool
+	cfg.Schema = x.store.schema
+	cfg.Registry = x.cfg.Registry
+	cfg.Service = x.cfg.Service
+	cfg.Logger = x.cfg.Logger
 	cfg.Slog = nil // the executor's Logger already writes to its Slog
-	cfg.Instance, cfg.Lease = cmp.Or(cfg.Instance, x.cfg.Instance), cmp.Or(cfg.Lease, x.cfg.Lease)
+	cfg.Instance = cmp.Or(cfg.Instance, x.cfg.Instance)
+	cfg.Lease = cmp.Or(cfg.Lease, x.cfg.Lease)
 	return cfg
 }
 

@@ -128,7 +128,10 @@ func TestLeaseIsKeptUntilItIsLost(t *testing.T) {
 	})
 	o := w.order("", ok)
 	ended := make(chan error, 1)
-	x := w.executor(func(c *saga.Config) { c.Registry, c.Lease = reg, time.Second })
+	x := w.executor(func(c *saga.Config) {
+		c.Registry = reg
+		c.Lease = time.Second
+	})
 	go func() { _, err := execute(context.Background(), x, o); ended <- err }()
 	<-calling
 	due := func() time.Time { return query[time.Time](w, `select due_at from mesh.saga`) }

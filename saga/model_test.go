@@ -78,7 +78,8 @@ func (w *world) randomHistory(x *saga.Executor, r *saga.Relay) func(rt *rapid.T)
 		s := w.check(o, told(err))
 		committed, may := h.model(stood, at == 1)
 		if h.ends > 0 { // it may have ended too late to matter
-			may, committed = append(may, toldOK), s.committed
+			may = append(may, toldOK)
+			committed = s.committed
 		}
 		if s.committed != committed || !slices.Contains(may, told(err)) {
 			rt.Errorf("%+v, stood at %q (%d): committed %v, told %s: %v; the model says %v, %v", h, stood, at, s.committed, told(err), err, committed, may)

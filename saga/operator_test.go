@@ -37,7 +37,8 @@ func TestOperatorSeesSagas(t *testing.T) {
 		for _, s := range page.Items {
 			listed = append(listed, s.Name)
 		}
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			break
 		}
 	}

@@ -41,7 +41,8 @@ func (p Participant) Forward(ctx context.Context, key string, do func(tx pgx.Tx)
 		if _, err := tx.Exec(ctx, `savepoint saga_forward`); err != nil {
 			return err
 		}
-		if refused = do(tx); refused == nil {
+		refused = do(tx)
+		if refused == nil {
 			return nil
 		}
 		if pg, ok := errors.AsType[*pgconn.PgError](refused); ok && strings.HasPrefix(pg.Code, "40") {

@@ -94,7 +94,8 @@ func (r *Relay) postpone(ctx context.Context, c *claim) error {
 func (r *Relay) backoff(attempts int) time.Duration {
 	d := r.cfg.Backoff
 	for range attempts - 1 {
-		if d *= 4; d >= r.cfg.MaxBackoff {
+		d *= 4
+		if d >= r.cfg.MaxBackoff {
 			break
 		}
 	}

@@ -108,7 +108,8 @@ func (p *postgresLog) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, err
 		var request string
 		var result *string
 		err = row.Scan(&s.Seq, &s.Code, &s.State, &request, &result)
-		if s.Request = json.RawMessage(request); result != nil {
+		s.Request = json.RawMessage(request)
+		if result != nil {
 			s.Result = json.RawMessage(*result)
 		}
 		return s, err

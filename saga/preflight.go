@@ -99,7 +99,8 @@ func checkRepeats(events []mesh.Event) error {
 		if other := keys[k]; e.IdempotencyKey != "" && other != nil && (other.Consumer != e.Consumer || other.Type != e.Type) {
 			return fmt.Errorf("saga: event %d: %w", i+1, &mesh.FieldError{Field: "idempotencyKey", Reason: "is used by an earlier event; give each event its own"})
 		}
-		ids[e.ID], keys[k] = true, e
+		ids[e.ID] = true
+		keys[k] = e
 	}
 	return nil
 }

@@ -47,12 +47,19 @@ func TestWorkThatCannotSucceedIsRefusedBeforeTheFirstCall(t *testing.T) {
 	large := event(func(e *mesh.Event) { e.Payload = []byte(`"` + strings.Repeat("x", 70_000) + `"`) })
 	named := event(func(e *mesh.Event) { e.ID = uuid.NewString() })
 	keyed := func(consumer string) mesh.Event {
-		return event(func(e *mesh.Event) { e.Consumer, e.IdempotencyKey = consumer, "k" })
+		return event(func(e *mesh.Event) {
+			e.Consumer = consumer
+			e.IdempotencyKey = "k"
+		})
 	}
 	type work = saga.Work[*order]
 	var x *saga.Executor
 	for _, durable := range []bool{false, true} {
-		x = s.executor(func(c *saga.Config) { c.Durable, c.Actions, c.Registry = durable, nil, reg })
+		x = s.executor(func(c *saga.Config) {
+			c.Durable = durable
+			c.Actions = nil
+			c.Registry = reg
+		})
 		for says, spoil := range map[string]func(*work){
 			"eventType":           func(w *work) { w.Aggregate.Raise(event(func(e *mesh.Event) { e.Type = "a b" })) },
 			"max_payload 65536":   func(w *work) { w.Aggregate.Raise(large) },
@@ -142,7 +149,10 @@ func TestLogInAnotherDatabaseIsRefusedBeforeTheFirstCall(t *testing.T) {
 	s := newShop(t)
 	other := pgtest.Pool(t, serviceDatabase)
 	for name, change := range map[string]func(*saga.Config){
-		"Log": func(c *saga.Config) { c.Durable, c.Log = false, must(saga.NewLog(other, "")) },
+		"Log": func(c *saga.Config) {
+			c.Durable = false
+			c.Log = must(saga.NewLog(other, ""))
+		},
 		"Transactor": func(c *saga.Config) {
 			c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error { return pgx.BeginFunc(ctx, other, fn) })
 		},

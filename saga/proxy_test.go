@@ -162,7 +162,8 @@ func (p *proxy) cut(refuse bool) {
 func (p *proxy) losing(lose func(n int, request []byte) bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.lose, p.requests = lose, 0
+	p.lose = lose
+	p.requests = 0
 }
 
 func (p *proxy) count() int {

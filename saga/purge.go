@@ -69,7 +69,8 @@ func purge(ctx context.Context, db readcommitted.DB, sql string, retention time.
 		if err != nil {
 			return deleted, fmt.Errorf("saga: purge: %w", err)
 		}
-		if deleted += tag.RowsAffected(); tag.RowsAffected() < purgeBatchSize {
+		deleted += tag.RowsAffected()
+		if tag.RowsAffected() < purgeBatchSize {
 			break
 		}
 	}

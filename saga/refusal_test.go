@@ -38,7 +38,8 @@ func TestParticipantsRefusalIsFinal(t *testing.T) {
 		var want error
 		effects := 1
 		if final {
-			want, effects = saga.ErrCompensated, 0
+			want = saga.ErrCompensated
+			effects = 0
 		}
 		for range 2 {
 			if err := p.Forward(ctx, key, apply); err != want {

@@ -60,9 +60,11 @@ func (reg *Registry) add(e *action) error {
 		return fmt.Errorf("register action %q: action %q fulfils requirements of type %v already", e.code, other.code, e.requirementType)
 	}
 	if reg.byCode == nil {
-		reg.byCode, reg.byType = map[string]*action{}, map[reflect.Type]*action{}
+		reg.byCode = map[string]*action{}
+		reg.byType = map[reflect.Type]*action{}
 	}
-	reg.byCode[e.code], reg.byType[e.requirementType] = e, e
+	reg.byCode[e.code] = e
+	reg.byType[e.requirementType] = e
 	return nil
 }
 

@@ -90,7 +90,8 @@ func TestCompensationThatKillsTheProcessEndsInDeath(t *testing.T) {
 	w := newWorld(t)
 	o := w.order("rule", ok, ok)
 	s := spec(o)
-	s.Point, s.At = "compensate", 1
+	s.Point = "compensate"
+	s.At = 1
 	w.child(s)
 	for pass := 1; pass <= saga.MaxPasses; pass++ {
 		w.expire()
@@ -128,7 +129,10 @@ func TestSagaWithoutAHandlerIsNeverCompensated(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	o := w.fail(undoFails)
-	alien := w.relay(func(c *saga.RelayConfig) { c.Registry, c.OrphanAfter = nil, time.Hour })
+	alien := w.relay(func(c *saga.RelayConfig) {
+		c.Registry = nil
+		c.OrphanAfter = time.Hour
+	})
 	w.expire()
 	if s, err := alien.RunOnce(t.Context()); err != nil || s != (saga.Stats{}) {
 		t.Errorf("RunOnce before OrphanAfter = %+v, %v; want no pass", s, err)
@@ -168,7 +172,11 @@ func TestOnePoisonedSagaHoldsUpNoOther(t *testing.T) {
 	})
 	poisoned := w.fail(undoFails)
 	w.expire()
-	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Concurrency, c.Interval = reg, 2, time.Millisecond })
+	r := w.relay(func(c *saga.RelayConfig) {
+		c.Registry = reg
+		c.Concurrency = 2
+		c.Interval = time.Millisecond
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -211,7 +219,11 @@ func TestInterruptedPassDoesNotCount(t *testing.T) {
 	})
 	o := w.fail(undoFails)
 	w.expire()
-	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Concurrency, c.DrainTimeout = reg, 1, time.Millisecond })
+	r := w.relay(func(c *saga.RelayConfig) {
+		c.Registry = reg
+		c.Concurrency = 1
+		c.DrainTimeout = time.Millisecond
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- r.Run(ctx) }()
@@ -235,7 +247,8 @@ func TestCrashAfterASuccessfulFifthPassEndsCompensated(t *testing.T) {
 	w := newWorld(t)
 	o := w.order("rule", ok)
 	s := spec(o)
-	s.Point, s.At = "compensate", 1
+	s.Point = "compensate"
+	s.At = 1
 	w.child(s)
 	w.expire()
 	w.exec(`update mesh.saga set attempts = $1`, saga.MaxPasses-1)
@@ -270,7 +283,11 @@ func TestPassEndsWhenAnotherProcessHasTheSaga(t *testing.T) {
 	o := w.fail(undoFails)
 	w.expire()
 	// One worker: a second one that starts late would find the short lease over, and claim the saga again.
-	r := w.relay(func(c *saga.RelayConfig) { c.Registry, c.Lease, c.Concurrency = reg, time.Second, 1 })
+	r := w.relay(func(c *saga.RelayConfig) {
+		c.Registry = reg
+		c.Lease = time.Second
+		c.Concurrency = 1
+	})
 	if s, err := r.RunOnce(t.Context()); err != nil || s != (saga.Stats{Claimed: 1}) {
 		t.Errorf("RunOnce = %+v, %v; want 1 claim and no result", s, err)
 	}

@@ -19,7 +19,9 @@ import (
 // request is a new order under a request's id.
 func (s *shop) request(id, fail string, modes ...string) saga.Work[*order] {
 	w := s.order(fail, modes...).command()
-	w.Name, w.ID, w.Result = "place-order", id, &w.Aggregate.answers
+	w.Name = "place-order"
+	w.ID = id
+	w.Result = &w.Aggregate.answers
 	return w
 }
 

@@ -79,7 +79,10 @@ func TestDocumentedGrantsSuffice(t *testing.T) {
 	if _, err := execute(t.Context(), x, w.order("rule", undoFails)); told(err) != toldLeft {
 		t.Errorf("got %v, want a CompensationError", err)
 	}
-	r := w.relay(func(c *saga.RelayConfig) { c.Pool, c.Retention = pool, time.Nanosecond })
+	r := w.relay(func(c *saga.RelayConfig) {
+		c.Pool = pool
+		c.Retention = time.Nanosecond
+	})
 	if total := w.toTheEnd(r); total.Dead != 1 { // of which an event tells
 		t.Errorf("relay stats = %+v, want 1 dead saga", total)
 	}

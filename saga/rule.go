@@ -41,7 +41,8 @@ func findBrokenRules(err error) (rules []*RuleError, pure bool) {
 		pure = true
 		for _, one := range e.Unwrap() {
 			r, p := findBrokenRules(one)
-			rules, pure = append(rules, r...), pure && p
+			rules = append(rules, r...)
+			pure = pure && p
 		}
 		return rules, pure && len(rules) > 0
 	case interface{ Unwrap() error }:

@@ -152,7 +152,8 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)
 	r.logger = r.x.cfg.Logger.With().Ctx(ctx).Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
-	if r.log = r.x.cfg.Log; r.log == nil {
+	r.log = r.x.cfg.Log
+	if r.log == nil {
 		r.log = new(memoryLog)
 	}
 	return ctx, nil
@@ -234,7 +235,8 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 	if err != nil { // the action is not called, even if the write did reach the log
 		return nil, next, err
 	}
-	r.loggedSteps, r.lastCall = next.Seq, nil
+	r.loggedSteps = next.Seq
+	r.lastCall = nil
 	fault("appended")
 	return act, next, nil
 }

@@ -29,10 +29,12 @@ func (r *run) commit(ctx context.Context) error {
 	err := r.x.tx.InTx(txCtx, func(tx pgx.Tx) error {
 		// Refuse a retry. Save may have changed the aggregate's version, so a second try could overwrite another
 		// writer's change.
-		if tries++; tries > 1 {
+		tries++
+		if tries > 1 {
 			return ErrRetried
 		}
-		if failure = r.write(ctx, tx); failure == nil {
+		failure = r.write(ctx, tx)
+		if failure == nil {
 			failure = detach()
 		}
 		if failure != nil {

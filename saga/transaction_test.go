@@ -83,7 +83,10 @@ func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
 		return pgx.BeginFunc(ctx, s.pool, fn)
 	})
 	for _, durable := range []bool{false, true} {
-		x := s.executor(func(c *saga.Config) { c.Durable, c.Transactor = durable, retrying })
+		x := s.executor(func(c *saga.Config) {
+			c.Durable = durable
+			c.Transactor = retrying
+		})
 		for _, fail := range []string{"save", ""} { // in Save, and at COMMIT
 			what := fmt.Sprintf("durable %v, %q", durable, fail)
 			for _, modes := range [][]string{{ok, ok}, nil} {

@@ -171,7 +171,8 @@ func TestRegistryRejectsInvalidActionsAndRequirements(t *testing.T) {
 	refused("a type twice", saga.Register(reg, same), `"get-thing" fulfils`)
 	refused("no functions", saga.Register(reg, saga.Action[*order, other, answer]{Code: "none"}), "Forward is missing\nCompensate is missing")
 	refused("an interface", saga.Register(reg, saga.Action[*order, any, answer]{Code: "any"}), "must not be an interface")
-	otherAction.Code, otherAction.Retry.Tries = "tries", 1000
+	otherAction.Code = "tries"
+	otherAction.Retry.Tries = 1000
 	refused("too many tries", saga.Register(reg, otherAction), "Retry.Tries")
 
 	w := newWorld(t)

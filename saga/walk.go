@@ -76,7 +76,8 @@ func (w *compensator) compensateStep(ctx context.Context, ref sagaRef, s loggedS
 	}
 	state, text := StepCompensated, ""
 	if failure != nil {
-		state, text = StepFailed, truncateText(failure.Error())
+		state = StepFailed
+		text = truncateText(failure.Error())
 		w.logger.Warn().Err(failure).Int("step", s.Seq).Str("code", s.Code).Msg("a compensation failed")
 	}
 	w.metrics.countCompensation(s.Code, state)

@@ -21,7 +21,9 @@ func TestProcessThatWasStoppedOverItsLeaseChangesNothing(t *testing.T) {
 	for _, point := range []string{"appended", "called", "begin", "settle"} {
 		o := w.order(map[bool]string{true: "rule"}[point == "settle"], ok, ok)
 		s := spec(o)
-		s.Point, s.At, s.Stop = point, 1, true
+		s.Point = point
+		s.At = 1
+		s.Stop = true
 		cmd, out := w.command(s)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)

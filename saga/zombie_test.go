@@ -105,7 +105,8 @@ func TestRelaysAndALiveRollbackAtOnce(t *testing.T) {
 		for _, fail := range []string{"", "rule"} {
 			o := w.order(fail, ok, ok)
 			_, err := execute(t.Context(), x, o)
-			orders, tolds = append(orders, o), append(tolds, told(err))
+			orders = append(orders, o)
+			tolds = append(tolds, told(err))
 		}
 	}
 	close(stop)

@@ -131,7 +131,8 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 	a := &Attempt{Endpoint: d.key, Host: d.url.Scheme + "://" + d.url.Host, EventID: e.ID, Type: e.Type, Number: number, StartedAt: time.Now()}
 	if d.owner && len(e.Headers) > 0 {
 		d = new(*d)
-		d.eventHeaders, d.cachedSecrets = ownerRequestHeaders(e.Headers), nil
+		d.eventHeaders = ownerRequestHeaders(e.Headers)
+		d.cachedSecrets = nil
 	}
 	if d.tokens != nil {
 		token, err := d.tokens.get(ctx)
@@ -139,11 +140,13 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 			if answer, ok := errors.AsType[*tokenRefusal](err); ok {
 				a.retryAfter = answer.retryAfter
 			}
-			a.Duration, a.Err = time.Since(a.StartedAt), newAttemptError(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.redact([]byte(err.Error())))
+			a.Duration = time.Since(a.StartedAt)
+			a.Err = newAttemptError(CodeOAuth, "%s (%s) got no OAuth token: %s", d.key, a.Host, d.redact([]byte(err.Error())))
 			return a
 		}
 		d = new(*d)
-		d.Headers, d.cachedSecrets = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token}), nil
+		d.Headers = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token})
+		d.cachedSecrets = nil
 		defer func() {
 			if a.Status == http.StatusUnauthorized {
 				d.tokens.invalidate(token)
@@ -169,7 +172,10 @@ func (d *delivery) exchange(ctx context.Context, e *mesh.Event, a *Attempt) (htt
 	timer := time.AfterFunc(2*d.ConnectTimeout, func() { cancel(errAttemptTimeout) }) // one timeout for TCP, one for TLS
 	defer timer.Stop()
 	var connected, firstByte atomic.Int64 // atomic because trace hooks may run after Do returns
-	defer func() { a.Connected, a.FirstByte = time.Duration(connected.Load()), time.Duration(firstByte.Load()) }()
+	defer func() {
+		a.Connected = time.Duration(connected.Load())
+		a.FirstByte = time.Duration(firstByte.Load())
+	}()
 	req, err := d.request(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
 		GotConn: func(httptrace.GotConnInfo) {
 			if connected.CompareAndSwap(0, max(int64(time.Since(a.StartedAt)), 1)) {
@@ -247,7 +253,9 @@ func (d *delivery) redactLocation(value string) string {
 	if err != nil {
 		return ""
 	}
-	u.User, u.RawQuery, u.Fragment = nil, "", ""
+	u.User = nil
+	u.RawQuery = ""
+	u.Fragment = ""
 	return d.redact([]byte(u.String()))
 }
 

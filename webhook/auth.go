@@ -39,8 +39,11 @@ func (t *TLS) config(base *tls.Config, f *fieldErrors) *tls.Config {
 	if t.CA != "" {
 		if cfg.RootCAs != nil {
 			cfg.RootCAs = cfg.RootCAs.Clone()
-		} else if cfg.RootCAs, _ = x509.SystemCertPool(); cfg.RootCAs == nil {
-			cfg.RootCAs = x509.NewCertPool()
+		} else {
+			cfg.RootCAs, _ = x509.SystemCertPool()
+			if cfg.RootCAs == nil {
+				cfg.RootCAs = x509.NewCertPool()
+			}
 		}
 		f.check(cfg.RootCAs.AppendCertsFromPEM([]byte(t.CA)), "tls.ca", "holds no certificate: give PEM, which begins with -----BEGIN CERTIFICATE-----")
 	}
@@ -113,7 +116,8 @@ func (t *tokenSource) get(ctx context.Context) (string, error) {
 		return "", t.err
 	}
 	if !t.token.Valid() {
-		if t.token, t.err = t.fetch(ctx); t.err != nil {
+		t.token, t.err = t.fetch(ctx)
+		if t.err != nil {
 			t.failedAt = time.Now()
 			return "", t.err
 		}

@@ -72,7 +72,8 @@ type sendFunc func(*mesh.Event) (*Attempt, error)
 func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendFunc) (*Attempt, error) {
 	item := batchItem{ID: e.ID, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Time: e.Time, DataBase64: e.Payload}
 	if (e.ContentType == "" || strings.Contains(e.ContentType, "json")) && json.Valid(e.Payload) {
-		item.Data, item.DataBase64 = e.Payload, nil
+		item.Data = e.Payload
+		item.DataBase64 = nil
 	}
 	var data bytes.Buffer
 	encoder := json.NewEncoder(&data)
@@ -89,7 +90,9 @@ func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendF
 		return nil, m.err
 	}
 	a := *m.attempt
-	a.EventID, a.Type, a.Number = e.ID, e.Type, number
+	a.EventID = e.ID
+	a.Type = e.Type
+	a.Number = number
 	return &a, nil
 }
 
@@ -100,11 +103,14 @@ func (b *batcher) join(m *batchMember) (mine *batch, first bool) {
 	if b.open != nil && b.open.bytes+size >= maxBatchBytes {
 		b.closeLocked(b.open)
 	}
-	if first = b.open == nil; first {
+	first = b.open == nil
+	if first {
 		b.open = &batch{closed: make(chan struct{})}
 	}
 	mine = b.open
-	if mine.members, mine.bytes = append(mine.members, m), mine.bytes+size; len(mine.members) == b.size {
+	mine.members = append(mine.members, m)
+	mine.bytes = mine.bytes + size
+	if len(mine.members) == b.size {
 		b.closeLocked(mine)
 	}
 	return mine, first
@@ -144,10 +150,12 @@ func (b *batcher) send(members []*batchMember, whole *Attempt, send sendFunc) {
 	case whole != nil && blamesEndpoint(whole.Err) && isBreakerOpen(err):
 		// The breaker is open, so the endpoint fails everything. Use the failure of the whole batch: postponed events
 		// would never finish their last attempt.
-		a, err = whole, nil
+		a = whole
+		err = nil
 	}
 	for _, m := range members {
-		m.attempt, m.err = a, err
+		m.attempt = a
+		m.err = err
 		close(m.done)
 	}
 }

@@ -162,7 +162,8 @@ func ShownHeaders(headers map[string]string) map[string]string {
 		switch {
 		case lower == headerEndpoint:
 			u, err := url.Parse(value)
-			if value = maskedText; err == nil && u.Host != "" {
+			value = maskedText
+			if err == nil && u.Host != "" {
 				value = redactURL(u)
 			}
 		case !strings.HasPrefix(lower, controlHeaderPrefix), slices.Contains(nonSecretHeaders, lower):

@@ -81,13 +81,16 @@ func NewClient(cfg ClientConfig) (*Client, error) {
 	if t := cfg.TLSConfig; t != nil && (len(t.Certificates) > 0 || t.GetClientCertificate != nil) {
 		// IIS and Azure API Management request the client certificate by renegotiation, after they have seen the
 		// request's path.
-		c.hasCertificate, cfg.TLSConfig = true, t.Clone()
+		c.hasCertificate = true
+		cfg.TLSConfig = t.Clone()
 		cfg.TLSConfig.Renegotiation = cmp.Or(t.Renegotiation, tls.RenegotiateFreelyAsClient)
 	}
 	c.makeTransport = func() *http.Transport {
 		t := newTransport(&cfg, c.guard, proxy)
 		if c.http1.Load() {
-			t.ForceAttemptHTTP2, t.HTTP2, t.TLSClientConfig.NextProtos = false, nil, nil
+			t.ForceAttemptHTTP2 = false
+			t.HTTP2 = nil
+			t.TLSClientConfig.NextProtos = nil
 		}
 		return t
 	}
@@ -261,7 +264,8 @@ func (c *Client) transport() *http.Transport {
 		if c.http != nil {
 			defer c.http.CloseIdleConnections()
 		}
-		c.http, c.transportMadeAt = c.makeTransport(), time.Now()
+		c.http = c.makeTransport()
+		c.transportMadeAt = time.Now()
 	}
 	return c.http
 }

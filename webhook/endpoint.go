@@ -97,12 +97,21 @@ func sameOrigin(a, b string) bool {
 
 // withDefaults returns e with its unset fields taken from other.
 func (e Endpoint) withDefaults(other Endpoint) Endpoint {
-	e.URL, e.Scheme, e.Method, e.ContentType = cmp.Or(e.URL, other.URL), cmp.Or(e.Scheme, other.Scheme), cmp.Or(e.Method, other.Method), cmp.Or(e.ContentType, other.ContentType)
-	e.Enabled, e.Signing = cmp.Or(e.Enabled, other.Enabled), cmp.Or(e.Signing, other.Signing)
-	e.RetryClientErrors, e.BlockPrivateNetworks = cmp.Or(e.RetryClientErrors, other.RetryClientErrors), cmp.Or(e.BlockPrivateNetworks, other.BlockPrivateNetworks)
-	e.SuccessMin, e.SuccessMax, e.Concurrency = cmp.Or(e.SuccessMin, other.SuccessMin), cmp.Or(e.SuccessMax, other.SuccessMax), cmp.Or(e.Concurrency, other.Concurrency)
-	e.ConnectTimeout, e.RequestTimeout = cmp.Or(e.ConnectTimeout, other.ConnectTimeout), cmp.Or(e.RequestTimeout, other.RequestTimeout)
-	e.Rate, e.DisableAfter = cmp.Or(e.Rate, other.Rate), cmp.Or(e.DisableAfter, other.DisableAfter)
+	e.URL = cmp.Or(e.URL, other.URL)
+	e.Scheme = cmp.Or(e.Scheme, other.Scheme)
+	e.Method = cmp.Or(e.Method, other.Method)
+	e.ContentType = cmp.Or(e.ContentType, other.ContentType)
+	e.Enabled = cmp.Or(e.Enabled, other.Enabled)
+	e.Signing = cmp.Or(e.Signing, other.Signing)
+	e.RetryClientErrors = cmp.Or(e.RetryClientErrors, other.RetryClientErrors)
+	e.BlockPrivateNetworks = cmp.Or(e.BlockPrivateNetworks, other.BlockPrivateNetworks)
+	e.SuccessMin = cmp.Or(e.SuccessMin, other.SuccessMin)
+	e.SuccessMax = cmp.Or(e.SuccessMax, other.SuccessMax)
+	e.Concurrency = cmp.Or(e.Concurrency, other.Concurrency)
+	e.ConnectTimeout = cmp.Or(e.ConnectTimeout, other.ConnectTimeout)
+	e.RequestTimeout = cmp.Or(e.RequestTimeout, other.RequestTimeout)
+	e.Rate = cmp.Or(e.Rate, other.Rate)
+	e.DisableAfter = cmp.Or(e.DisableAfter, other.DisableAfter)
 	if e.Secrets == nil {
 		e.Secrets = other.Secrets
 	}

@@ -43,7 +43,8 @@ func TestValidateReportsAllInvalidSettings(t *testing.T) {
 		"no secret": nil, "no end": {{Value: secret, NotAfter: time.Now()}}, "24 to 64": {{Value: "whsec_c2hvcnQ="}}, "not base64": {{Value: "whsec_!"}},
 	} {
 		e := good
-		if e.Secrets = secrets; secrets == nil {
+		e.Secrets = secrets
+		if secrets == nil {
 			e.Secrets = []webhook.Secret{}
 		}
 		if err := (webhook.Config{Endpoint: e}).Validate(); err == nil || why != "no end" && !strings.Contains(err.Error(), why) {

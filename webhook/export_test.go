@@ -8,7 +8,10 @@ import (
 )
 
 // Tests do not wait for minutes.
-func init() { storeFailingAfter, minDisableAfter = 10*time.Millisecond, 100*time.Millisecond }
+func init() {
+	storeFailingAfter = 10 * time.Millisecond
+	minDisableAfter = 100 * time.Millisecond
+}
 
 // A Lane is an endpoint that answers as a test says, in a process that keeps its state alone.
 type Lane struct{ *lane }

@@ -113,7 +113,8 @@ func verdict(t *testing.T, c *webhook.Client, text string, errReached error) str
 	if err != nil {
 		t.Fatal(err)
 	}
-	req.URL, req.Host = u, ""
+	req.URL = u
+	req.Host = ""
 	answer, err := c.Do(req)
 	refusal, permanent := (*webhook.RefusedError)(nil), (*mesh.PermanentError)(nil)
 	switch {

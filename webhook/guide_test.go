@@ -48,7 +48,8 @@ func guideBlock(language string) string {
 func signedRequest(t *testing.T, secret string) []string {
 	r := newReceiver(t, nil)
 	e, event := endpoint(r.URL), meshtest.Event("webhook")
-	e.Scheme, e.Secrets = webhook.SchemeBoth, []webhook.Secret{{Value: "whsec_" + strings.Repeat("B", 32)}, {Value: secret}}
+	e.Scheme = webhook.SchemeBoth
+	e.Secrets = []webhook.Secret{{Value: "whsec_" + strings.Repeat("B", 32)}, {Value: secret}}
 	if a := send(t, e, event); a.Err != nil {
 		t.Fatal(a.Err)
 	}
@@ -85,7 +86,8 @@ func runVerifier(t *testing.T, cases []verifyCase, file, source string, command 
 	var lines []string
 	want := ""
 	for _, c := range cases {
-		lines, want = append(lines, strings.Join(c.args, "\t")), want+map[bool]string{true: "1", false: "0"}[c.want]
+		lines = append(lines, strings.Join(c.args, "\t"))
+		want = want + map[bool]string{true: "1", false: "0"}[c.want]
 	}
 	cmd := exec.CommandContext(t.Context(), command[0], append(command[1:], file)...)
 	cmd.Stdin = strings.NewReader(strings.Join(lines, "\n"))

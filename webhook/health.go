@@ -38,7 +38,8 @@ func (l *lane) recordAttempt(ctx context.Context, a *Attempt, err error) {
 // recordPace updates the moving average of the endpoint's response time, and stores a pause requested by Retry-After.
 func (l *lane) recordPace(ctx context.Context, a *Attempt) {
 	l.mu.Lock()
-	l.pace, l.lastResponseAt = (7*l.pace+a.Duration/time.Duration(cap(l.slots)))/8, time.Now()
+	l.pace = (7*l.pace + a.Duration/time.Duration(cap(l.slots))) / 8
+	l.lastResponseAt = time.Now()
 	if until := time.Now().Add(a.retryAfter); a.retryAfter > 0 && until.After(l.pausedUntil) {
 		l.pausedUntil = until
 	}
@@ -57,7 +58,10 @@ func (l *lane) recordPace(ctx context.Context, a *Attempt) {
 
 func (l *lane) recordSuccess(ctx context.Context) {
 	l.mu.Lock()
-	l.failingSince, l.failures, l.refusals, l.lastSuccessAt = time.Time{}, 0, 0, time.Now()
+	l.failingSince = time.Time{}
+	l.failures = 0
+	l.refusals = 0
+	l.lastSuccessAt = time.Now()
 	worked, stored := l.lastSuccessAt, !l.state.FailingSince.IsZero()
 	l.mu.Unlock()
 	if stored {
@@ -70,7 +74,8 @@ func (l *lane) recordFailure(ctx context.Context, a *Attempt) {
 	if l.failingSince.IsZero() || time.Since(l.lastFailureAt) > maxFailureGap {
 		l.failingSince = time.Now() // start now, so that the streak never predates the last success
 	}
-	l.failures, l.lastFailureAt = l.failures+1, time.Now()
+	l.failures = l.failures + 1
+	l.lastFailureAt = time.Now()
 	failing, worked, state := l.failingSince, l.lastSuccessAt, l.state
 	overThreshold := l.failures >= failingThreshold && time.Since(state.WorkedAt) > flapWindow
 	l.mu.Unlock()
@@ -94,7 +99,8 @@ func (l *lane) recordRefusal(ctx context.Context, a *Attempt) {
 		return
 	}
 	l.mu.Lock()
-	if l.refusals++; l.refusals == 1 {
+	l.refusals++
+	if l.refusals == 1 {
 		l.firstRefusalAt = time.Now()
 	}
 	refused, refusing, worked, state := l.refusals, l.firstRefusalAt, l.lastSuccessAt, l.state
@@ -130,7 +136,8 @@ func (l *lane) addFailureTime(st *State) bool {
 	if more == 0 || more < l.maxFailureStep()/4 {
 		return false
 	}
-	st.FailedFor, st.CountedAt = st.FailedFor+more, time.Now().UTC()
+	st.FailedFor = st.FailedFor + more
+	st.CountedAt = time.Now().UTC()
 	return true
 }
 
@@ -143,7 +150,8 @@ func (l *lane) failedTooLong(st *State) bool {
 func (l *lane) disable(ctx context.Context, reason string, still func(*State) bool) {
 	ours := false
 	stored := l.updateState(ctx, func(st *State) bool {
-		if ours = !st.Disabled && still(st); ours {
+		ours = !st.Disabled && still(st)
+		if ours {
 			*st = State{Disabled: true, Reason: reason, ChangedBy: ChangedBySelf, ChangedAt: l.now().UTC()}
 		}
 		return ours

@@ -150,7 +150,8 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 func (l *lane) beginRequest() (end func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.inFlight++; l.inFlight == 1 {
+	l.inFlight++
+	if l.inFlight == 1 {
 		l.lastResponseAt = time.Now() // idle time must not count as response time
 	}
 	return func() {
@@ -278,7 +279,8 @@ func (l *lane) currentState(ctx context.Context) (st State, known bool) {
 		defer l.readMu.Unlock()
 		l.mu.Lock()
 	}
-	st, known = l.state, l.stateKnown
+	st = l.state
+	known = l.stateKnown
 	due := l.stateReadAt.Before(fresh)
 	if due {
 		l.stateReadAt = time.Now()
@@ -304,7 +306,8 @@ func (l *lane) setStateLocked(st State) {
 	if st.ChangedAt.After(l.state.ChangedAt) {
 		l.pausedUntil = time.Time{}
 	}
-	l.state, l.stateKnown = st, true
+	l.state = st
+	l.stateKnown = true
 	l.meters.setState(st)
 }
 

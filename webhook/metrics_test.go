@@ -24,7 +24,8 @@ func TestMetricsCoverEachEndpoint(t *testing.T) {
 	main := endpoint(r.URL)
 	main.AllowedHosts = append(main.AllowedHosts, "localhost")
 	gone, bad, off := endpoint(r.URL+"/gone"), endpoint(r.URL+"/bad"), endpoint(r.URL)
-	bad.RetryClientErrors, off.Enabled = new(false), new(false)
+	bad.RetryClientErrors = new(false)
+	off.Enabled = new(false)
 	metrics := webhook.NewMetrics()
 	env.Relay(outbox.RelayConfig{})
 	_, stop := env.Handle(webhook.Subscription(webhook.Config{

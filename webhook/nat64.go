@@ -58,7 +58,8 @@ func (n *nat64) discover(ctx context.Context, r Resolver) []netip.Prefix {
 		n.expires = time.Now().Add(nat64RetryInterval)
 		return n.discovered
 	}
-	n.discovered, n.expires = nil, time.Now().Add(nat64CacheTTL)
+	n.discovered = nil
+	n.expires = time.Now().Add(nat64CacheTTL)
 	for _, ip := range list {
 		for _, bits := range nat64Lengths {
 			if ip.Unmap().Is6() && slices.Contains(ipv4Only, embeddedIPv4(ip, bits)) {

@@ -23,7 +23,8 @@ func Owner(cfg TapConfig) []mesh.Subscription {
 	}
 	return cfg.subscriptions(h, err, func(consumer string) mesh.Subscription {
 		s := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error { return h.deliverWhenReady(ctx, d) })
-		s.Name, s.MaxRetries = cmp.Or(cfg.Name, consumer), cmp.Or(cfg.MaxAttempts, cfg.MaxRetries)
+		s.Name = cmp.Or(cfg.Name, consumer)
+		s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries)
 		return s
 	})
 }
@@ -43,7 +44,8 @@ func ownerRequestHeaders(headers map[string]string) map[string]string {
 	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(cmp.Compare(size(a), size(b)), strings.Compare(a, b)) })
 	passed, room := make(map[string]string, len(keys)), maxEventHeaderBytes
 	for i, key := range keys {
-		if room -= size(key); room < 0 {
+		room -= size(key)
+		if room < 0 {
 			passed["Webhook-Headers-Omitted"] = strconv.Itoa(len(keys) - i)
 			break
 		}

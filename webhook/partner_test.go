@@ -178,7 +178,8 @@ func TestBatchIsHalvedBeforeEventsAreGivenUp(t *testing.T) {
 				status := test.answer(ids)
 				mu.Lock()
 				defer mu.Unlock()
-				requests[r.Header.Get(webhook.HeaderEventID)], seen = true, seen+len(ids)
+				requests[r.Header.Get(webhook.HeaderEventID)] = true
+				seen = seen + len(ids)
 				for _, id := range ids {
 					if status == http.StatusOK {
 						delivered[id]++

@@ -23,7 +23,8 @@ func TestPauseHoldsARequestThatWaitsForItsEndpoint(t *testing.T) {
 		}
 	})
 	to := endpoint(r.URL)
-	to.Concurrency, to.RequestTimeout = 1, time.Minute
+	to.Concurrency = 1
+	to.RequestTimeout = time.Minute
 	env.Write(meshtest.Event("webhook"), meshtest.Event("webhook"))
 	env.Relay(outbox.RelayConfig{})
 	m, _ := env.Handle(webhook.Subscription(webhook.Config{Endpoint: to}))

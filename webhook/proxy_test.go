@@ -34,7 +34,8 @@ func TestProxyGetsWhatMayBeSent(t *testing.T) {
 		}
 		if r.Method != http.MethodConnect {
 			r.Header.Del("Proxy-Authorization")
-			r.RequestURI, r.URL.Host = "", plain.Listener.Addr().String()
+			r.RequestURI = ""
+			r.URL.Host = plain.Listener.Addr().String()
 			answer, err := http.DefaultTransport.RoundTrip(r)
 			if err != nil {
 				w.WriteHeader(http.StatusBadGateway)

@@ -36,7 +36,8 @@ func nameServer(t *testing.T, answers ...[][4]byte) *net.Resolver {
 				continue
 			}
 			q := m.Questions[0]
-			m.Response, m.Additionals = true, nil
+			m.Response = true
+			m.Additionals = nil
 			if q.Type == dnsmessage.TypeA {
 				for _, ip := range answers[min(asked, len(answers)-1)] {
 					m.Answers = append(m.Answers, dnsmessage.Resource{Header: dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class}, Body: &dnsmessage.AResource{A: ip}})

@@ -90,7 +90,8 @@ func (d *delivery) request(ctx context.Context, e *mesh.Event, now time.Time) (*
 func (d *delivery) redactRequestHeaders(h http.Header) map[string]string {
 	shown := make(map[string]string, len(h))
 	for name, values := range h {
-		if shown[name] = values[0]; strings.HasPrefix(name, EventHeaderPrefix) {
+		shown[name] = values[0]
+		if strings.HasPrefix(name, EventHeaderPrefix) {
 			shown[name] = maskedText
 		}
 	}

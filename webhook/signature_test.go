@@ -81,8 +81,11 @@ func TestVerifyAcceptsNothingButWhatWasSigned(t *testing.T) {
 		secrets []string
 		want    error
 	}{
-		"as it was sent":              {},
-		"after a middleware's work":   {change: func(r *http.Request) { r.URL.Path, r.URL.RawPath = "/b", "" }},
+		"as it was sent": {},
+		"after a middleware's work": {change: func(r *http.Request) {
+			r.URL.Path = "/b"
+			r.URL.RawPath = ""
+		}},
 		"signed twice, last right":    {change: add(other+" ", "")},
 		"signed thrice, second right": {change: add(other+" ", " "+other)},
 		"beside a standard one":       {change: add("v1,AAAA ", "")},

@@ -46,7 +46,10 @@ func (st *State) succeed(at time.Time) bool {
 	if st.FailingSince.IsZero() {
 		return false
 	}
-	st.FailingSince, st.FailedFor, st.CountedAt, st.WorkedAt = time.Time{}, 0, time.Time{}, at.UTC()
+	st.FailingSince = time.Time{}
+	st.FailedFor = 0
+	st.CountedAt = time.Time{}
+	st.WorkedAt = at.UTC()
 	return true
 }
 
@@ -62,7 +65,9 @@ func (st *State) fail(since, worked time.Time) bool {
 			since = later
 		}
 	}
-	st.FailingSince, st.FailedFor, st.CountedAt = since.UTC(), 0, time.Time{}
+	st.FailingSince = since.UTC()
+	st.FailedFor = 0
+	st.CountedAt = time.Time{}
 	return true
 }
 
@@ -197,7 +202,8 @@ func (s States) Follow(ctx context.Context, take func(Known), current func()) {
 			var st State
 			key := strings.TrimPrefix(bucket.Key(msg.Subject), string(floors.Endpoint))
 			delete(stale, key)
-			if known[key] = true; msg.Deleted() {
+			known[key] = true
+			if msg.Deleted() {
 				delete(known, key)
 			} else if json.Unmarshal(msg.Data, &st) != nil {
 				st = State{Disabled: true} // treat an unreadable state as disabled; All and Get report the error

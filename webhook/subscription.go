@@ -88,7 +88,9 @@ func Subscription(cfg Config) mesh.Subscription {
 	}
 	h, err := newHandler(cfg)
 	s := mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle)
-	s.Name, s.MaxRetries, s.Backoff = cfg.Name, cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), cfg.Backoff
+	s.Name = cfg.Name
+	s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)
+	s.Backoff = cfg.Backoff
 	if err != nil {
 		return s.Invalid(err)
 	}
@@ -144,10 +146,13 @@ func (h *handler) add(f *fieldErrors, key string, e Endpoint) {
 	before := len(f.errs)
 	e.check(f)
 	client := h.cfg.Client
-	client.ConnectTimeout, client.AllowPrivateNetworks, client.AllowedHosts = e.ConnectTimeout, !*e.BlockPrivateNetworks, append(slices.Clip(client.AllowedHosts), e.AllowedHosts...)
+	client.ConnectTimeout = e.ConnectTimeout
+	client.AllowPrivateNetworks = !*e.BlockPrivateNetworks
+	client.AllowedHosts = append(slices.Clip(client.AllowedHosts), e.AllowedHosts...)
 	c, err := h.cfg.shared, error(nil)
 	if e.TLS != nil {
-		c, client.TLSConfig = nil, e.TLS.config(client.TLSConfig, f)
+		c = nil
+		client.TLSConfig = e.TLS.config(client.TLSConfig, f)
 	}
 	if c == nil {
 		c, err = NewClient(client)
@@ -163,7 +168,8 @@ func (h *handler) add(f *fieldErrors, key string, e Endpoint) {
 		r.tokens = newTokens(e.OAuth, c, e.RequestTimeout)
 	}
 	if h.cfg.shared != nil {
-		r.lane.meters.subscription, r.lane.meters.stateless = h.cfg.Metrics.labelOf(h.cfg.Name), true
+		r.lane.meters.subscription = h.cfg.Metrics.labelOf(h.cfg.Name)
+		r.lane.meters.stateless = true
 	}
 	r.lane.meters.setState(State{})
 	r.lane.meters.initCounters()
@@ -191,9 +197,11 @@ func (h *handler) adHocLane(u *url.URL, e *Endpoint) *lane {
 		maps.DeleteFunc(h.adHocLanes, func(_ string, l *lane) bool { return len(l.queue) == 0 })
 	}
 	settings := *e
-	settings.Concurrency, settings.DisableAfter = min(e.Concurrency, maxAdHocHandlers/4), -1
+	settings.Concurrency = min(e.Concurrency, maxAdHocHandlers/4)
+	settings.DisableAfter = -1
 	l := newLane(h.cfg.Name, key, &settings, nil, h.cfg.Metrics, h.cfg.Logger)
-	l.shared, l.meters.endpoint = h.adHocSlots, adHocLabel
+	l.shared = h.adHocSlots
+	l.meters.endpoint = adHocLabel
 	h.adHocLanes[key] = l
 	return l
 }
@@ -226,7 +234,8 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 			d.Note("not sent: the transformation returned null")
 			return nil
 		}
-		d.Payload, d.ContentType = body, mesh.DefaultContentType
+		d.Payload = body
+		d.ContentType = mesh.DefaultContentType
 	}
 	send := func(e *mesh.Event) (*Attempt, error) {
 		return l.try(ctx, func() *Attempt { return to.send(ctx, e, d.Attempt) })

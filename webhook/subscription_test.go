@@ -139,12 +139,14 @@ func TestEventChoosesItsEndpoint(t *testing.T) {
 	}, MaxRetries: mesh.NoRetries}
 	cfg.Endpoint.AllowedHosts = append(cfg.Endpoint.AllowedHosts, "localhost")
 	strict := cfg
-	strict.Consumer, strict.RefuseOverrides = "strict", true
+	strict.Consumer = "strict"
+	strict.RefuseOverrides = true
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(webhook.Subscription(cfg), webhook.Subscription(strict))
 	write := func(consumer, eventType string, headers map[string]string) string {
 		e := meshtest.Event(consumer)
-		e.Type, e.Headers = eventType, headers
+		e.Type = eventType
+		e.Headers = headers
 		return env.Write(e)[0].Row.ID
 	}
 	// By id: who is sent it, and how.
@@ -281,7 +283,8 @@ func TestEndpointThatHangsDelaysNoOther(t *testing.T) {
 	hanging := newReceiver(t, func(_ http.ResponseWriter, r *http.Request, _ int) { <-r.Context().Done() })
 	good := newReceiver(t, nil)
 	hang := endpoint(hanging.URL)
-	hang.RequestTimeout, hang.Concurrency = 4*time.Minute, 2
+	hang.RequestTimeout = 4 * time.Minute
+	hang.Concurrency = 2
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(webhook.Subscription(webhook.Config{Endpoint: endpoint(good.URL), Endpoints: map[string]webhook.Endpoint{"order.hangs": hang}}))
 	var ids []string

@@ -78,7 +78,8 @@ func (cfg *TapConfig) handler(owner bool, shared *Client) (*handler, error) {
 	if cfg.Batch > 1 {
 		h.batcher = &batcher{size: cfg.Batch, maxRetries: cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries), observe: cfg.Observe}
 	}
-	h.endpoints[defaultKey].owner, h.transform = owner, cfg.Transform
+	h.endpoints[defaultKey].owner = owner
+	h.transform = cfg.Transform
 	return h, nil
 }
 
@@ -93,7 +94,9 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		if err != nil {
 			return append(list, s.Invalid(err))
 		}
-		s.Backoff, s.Start, s.Ordered = cfg.Backoff, cfg.Start, cfg.Ordered
+		s.Backoff = cfg.Backoff
+		s.Start = cfg.Start
+		s.Ordered = cfg.Ordered
 		s.Concurrency = min(h.endpoints[defaultKey].Concurrency*max(cfg.Batch, 1), 10_000)
 		list = append(list, s)
 	}

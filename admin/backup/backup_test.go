@@ -294,7 +294,10 @@ func TestNewKeyReencryptsAllButLostDocuments(t *testing.T) {
 	stop()
 	f.lose(lost)
 	first, log := sealed(lost), new(logtest.Log)
-	f.Run("backup", f.backup(func(cfg *backup.Config) { cfg.Key, cfg.Logger = keyOf("b"), zerolog.New(log) }).Run)
+	f.Run("backup", f.backup(func(cfg *backup.Config) {
+		cfg.Key = keyOf("b")
+		cfg.Logger = zerolog.New(log)
+	}).Run)
 	meshtest.Await(t, "one to be encrypted anew", func() bool { return sealed(kept) != first })
 	if sealed(lost) != first || !log.Has("give all admin servers the same key") {
 		t.Errorf("the lost one is encrypted anew, or nobody is told: %s", log)
@@ -361,7 +364,8 @@ func TestSecretsOfAnotherRowAreRefused(t *testing.T) {
 	}
 	told := 0
 	err := f.backup().Restore(t.Context(), false, func(r backup.Restored) {
-		if told++; r.ID != first || r.Err == nil || !strings.Contains(r.Err.Error(), "was changed and cannot be read") {
+		told++
+		if r.ID != first || r.Err == nil || !strings.Contains(r.Err.Error(), "was changed and cannot be read") {
 			t.Errorf("Restore reported %+v, want the first endpoint with an error about its changed copy", r)
 		}
 	})
@@ -392,7 +396,10 @@ func TestServerWithoutRightsToTheTable(t *testing.T) {
 	}
 	defer reader.Close()
 	log := new(logtest.Log)
-	b := f.backup(func(cfg *backup.Config) { cfg.DB, cfg.Logger = reader, zerolog.New(log) })
+	b := f.backup(func(cfg *backup.Config) {
+		cfg.DB = reader
+		cfg.Logger = zerolog.New(log)
+	})
 	f.tokens.Backup = b
 	stop := f.Run("backup", b.Run)
 	defer stop()

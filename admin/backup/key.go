@@ -21,7 +21,8 @@ type key struct {
 
 // parseKey decodes a base64 key. It returns nil if text is empty.
 func parseKey(text string) (*key, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return nil, nil
 	}
 	secret, err := base64.StdEncoding.DecodeString(text)

@@ -84,15 +84,19 @@ func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, partial bool
 	if d.Name, _, err = k.strip(r.document); err != nil {
 		return nil, fmt.Errorf("backup: the copy of %s %s cannot be read", k, d.ID)
 	}
-	d.row, d.data = r, r.document
+	d.row = r
+	d.data = r.document
 	if r.sealedBy == nil {
 		return d, nil
 	}
-	if d.Partial = r.sealed == nil; !d.Partial {
+	d.Partial = r.sealed == nil
+	if !d.Partial {
 		d.data, d.Err = b.key.open(r)
 	}
 	if d.Err != nil && partial {
-		d.data, d.Partial, d.Err = r.document, true, nil
+		d.data = r.document
+		d.Partial = true
+		d.Err = nil
 	}
 	return d, nil
 }

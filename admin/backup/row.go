@@ -93,7 +93,8 @@ func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision 
 	}
 	r.sealedBy = new("")
 	if b.key != nil {
-		r.sealed, r.sealedBy = b.key.seal(r.bucket, key, data), &b.key.fingerprint
+		r.sealed = b.key.seal(r.bucket, key, data)
+		r.sealedBy = &b.key.fingerprint
 	}
 	return r, nil
 }

@@ -41,7 +41,8 @@ func New(cfg Config) (*Client, error) {
 		return nil, invalidArgument("Timeout", "must not be negative")
 	}
 	c := &Client{url: base.String(), token: cfg.Token, outbox: cfg.Outbox, timeout: cmp.Or(cfg.Timeout, 30*time.Second)}
-	if c.http.Transport = cfg.Transport; cfg.Transport == nil {
+	c.http.Transport = cfg.Transport
+	if cfg.Transport == nil {
 		c.http.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, IdleConnTimeout: time.Minute}
 	}
 	// The admin API never redirects, and a redirect's target must not get the token.

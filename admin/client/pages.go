@@ -32,7 +32,8 @@ func pages[T any](ctx context.Context, c *Client, params any, path ...string) it
 					return
 				}
 			}
-			if next.Cursor = p.NextCursor; next.Cursor == "" {
+			next.Cursor = p.NextCursor
+			if next.Cursor == "" {
 				return
 			}
 		}

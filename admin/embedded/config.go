@@ -100,7 +100,9 @@ func (cfg *Config) checkAdmin() error {
 // admin returns the settings of the admin API.
 func (cfg *Config) admin(m *mesh.Mesh) admin.Config {
 	settings := cfg.Admin
-	settings.DB, settings.Schema, settings.Mesh = cfg.DB, cfg.Schema, m
+	settings.DB = cfg.DB
+	settings.Schema = cfg.Schema
+	settings.Mesh = m
 	return settings
 }
 

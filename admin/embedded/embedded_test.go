@@ -107,7 +107,8 @@ func TestWrongSettingsOfThePartsAreFoundBeforeWaiting(t *testing.T) {
 		"hosts":              {Admin: admin.Config{Hosts: []string{"shop:8090"}}},
 		"Admin.Login":        {Admin: admin.Config{Login: func(*http.Request) (*admin.User, error) { return nil, nil }}},
 	} {
-		cfg.DB, cfg.Dir = pool, t.TempDir()
+		cfg.DB = pool
+		cfg.Dir = t.TempDir()
 		if _, err := embedded.New(cfg); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("New returned %v, want %q", err, want)
 		}

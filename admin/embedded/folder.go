@@ -43,7 +43,8 @@ func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, er
 		return nil, err
 	}
 	id, err := os.ReadFile(f.file("id"))
-	if f.id = string(id); errors.Is(err, fs.ErrNotExist) {
+	f.id = string(id)
+	if errors.Is(err, fs.ErrNotExist) {
 		f.id = rand.Text()
 		err = f.write("id", f.id)
 	}

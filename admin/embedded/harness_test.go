@@ -83,7 +83,8 @@ func (s *site) prepare(name string, cfg embedded.Config) *instance {
 	if cfg.Subscriptions == nil {
 		cfg.Subscriptions = orders(nil)
 	}
-	cfg.ConsoleListen, cfg.Logger = "127.0.0.1:0", zerolog.New(s.log).Level(zerolog.InfoLevel).With().Str("name", name).Logger()
+	cfg.ConsoleListen = "127.0.0.1:0"
+	cfg.Logger = zerolog.New(s.log).Level(zerolog.InfoLevel).With().Str("name", name).Logger()
 	server, err := embedded.New(cfg)
 	if err != nil {
 		s.t.Fatal(err)
@@ -149,7 +150,8 @@ func (i *instance) console(path, token string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if req.Close = true; token != "" {
+	req.Close = true
+	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	res, err := http.DefaultClient.Do(req)

@@ -54,7 +54,9 @@ func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times lease
 		return nil, fmt.Errorf("embedded: name this instance: %w", err)
 	}
 	cfg := pool.Config()
-	cfg.MaxConns, cfg.MinConns, cfg.MinIdleConns = 2, 0, 0
+	cfg.MaxConns = 2
+	cfg.MinConns = 0
+	cfg.MinIdleConns = 0
 	own, err := pooler.NewPool(context.Background(), cfg)
 	if err != nil {
 		return nil, fmt.Errorf("embedded: open a connection for the lease: %w", err)
@@ -133,7 +135,8 @@ func (l *lease) hold(ctx context.Context, work func(held context.Context) error,
 			asked := time.Now()
 			err := l.update(held, `saved_at = clock_timestamp()`)
 			mu.Lock()
-			if failure = err; err == nil {
+			failure = err
+			if err == nil {
 				l.deadline = expiry.After(asked, l.times.trust)
 			}
 			mu.Unlock()
@@ -145,7 +148,8 @@ func (l *lease) hold(ctx context.Context, work func(held context.Context) error,
 			passed, cause := l.deadline.Passed(), failure
 			mu.Unlock()
 			l.ousted = errors.Is(cause, errLeaseTaken)
-			if lost = passed || l.ousted; lost {
+			lost = passed || l.ousted
+			if lost {
 				losing(cause)
 				end()
 				return

@@ -68,16 +68,20 @@ func (e Erasure) redact(key string, data []byte) (document any, ttl time.Duratio
 		if !ok {
 			return nil, 0
 		}
-		document, ttl, changed = n, n.ttl(e.Mesh.Now()), e.eraseAlert(n.Alert)
+		document = n
+		ttl = n.ttl(e.Mesh.Now())
+		changed = e.eraseAlert(n.Alert)
 		if about := n.Notification; about != nil && about.ErrorMessage != "" && e.Covers(about) {
-			about.ErrorMessage, changed = "", true
+			about.ErrorMessage = ""
+			changed = true
 		}
 	case strings.HasPrefix(key, incidentsKey):
 		var d incidents
 		if json.Unmarshal(data, &d) != nil {
 			return nil, 0
 		}
-		document, ttl = &d, incidentsTTL
+		document = &d
+		ttl = incidentsTTL
 		for _, in := range d.Open {
 			changed = e.eraseAlert(in.Alert) || changed
 		}
@@ -86,7 +90,8 @@ func (e Erasure) redact(key string, data []byte) (document any, ttl time.Duratio
 		if json.Unmarshal(data, &f) != nil || !slices.ContainsFunc(f.Sources, func(s string) bool { return slices.Contains(e.Sources, s) }) {
 			return nil, 0
 		}
-		document, ttl = &f, findingsTTL
+		document = &f
+		ttl = findingsTTL
 		for i := range f.Problems {
 			changed = e.eraseSample(&f.Problems[i].Cause) || changed
 		}

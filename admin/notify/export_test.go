@@ -37,7 +37,8 @@ func (n *Notifier) LeaveClaimed(ctx context.Context, r Rule, to Receiver, about 
 
 // SurveyByHand leaves surveys to the test, on its clock. Call it before Run.
 func (n *Notifier) SurveyByHand(clock func() time.Time) {
-	n.surveyInterval, n.surveyClock = 0, clock
+	n.surveyInterval = 0
+	n.surveyClock = clock
 }
 
 // Survey looks once for what needs a person.
@@ -56,7 +57,10 @@ func (n *Notifier) Age(ctx context.Context, age time.Duration) (changed int, hel
 	n.view.mu.Unlock()
 	for _, it := range list {
 		held = max(held, it.HoldUntil.Sub(it.CreatedAt))
-		it.CreatedAt, it.Attempts, it.NextAt, it.HoldUntil = n.m.Now().Add(-age), 100, time.Time{}, time.Time{}
+		it.CreatedAt = n.m.Now().Add(-age)
+		it.Attempts = 100
+		it.NextAt = time.Time{}
+		it.HoldUntil = time.Time{}
 		if it.State == stateWaiting && n.store(ctx, &it, it.revision) == nil {
 			changed++
 		}

@@ -135,7 +135,8 @@ func firstFailure(attempts []mesh.Attempt, retries int) (first, last mesh.Attemp
 		if a.ErrorCode == "" {
 			continue
 		}
-		if failed++; failed == 1 {
+		failed++
+		if failed == 1 {
 			first = a
 		}
 		last = a
@@ -207,7 +208,9 @@ func (n Notification) withAttempts(failed bool, attempts []mesh.Attempt) (about 
 			return n, firstFailedAt, false
 		}
 		firstFailedAt = first.StartedAt.Add(first.Duration)
-		n.At, n.ErrorCode, n.ErrorMessage = last.StartedAt.Add(last.Duration), last.ErrorCode, last.ErrorMessage
+		n.At = last.StartedAt.Add(last.Duration)
+		n.ErrorCode = last.ErrorCode
+		n.ErrorMessage = last.ErrorMessage
 	}
 	n.NoHandler = n.ErrorCode == mesh.CodeNoHandler
 	return n, firstFailedAt, true

@@ -81,7 +81,8 @@ func (s *survey) outboxProblems(source string) (found surveyResult) {
 			if p.Source != source {
 				continue
 			}
-			if p.stale = o.stale(s.now); len(s.outboxes) > 1 && source != SourceRelayStalled {
+			p.stale = o.stale(s.now)
+			if len(s.outboxes) > 1 && source != SourceRelayStalled {
 				p.Text += " (" + o.Name + ")"
 			}
 			found.problems = append(found.problems, p)
@@ -150,7 +151,8 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		if g.Fingerprint == "" {
 			filter = url.Values{"consumer": {g.Consumer}, "eventType": {g.EventType}}
 		}
-		p.Sample, p.Link = samples[g.Sample], s.link(filter, "failures")
+		p.Sample = samples[g.Sample]
+		p.Link = s.link(filter, "failures")
 		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --consumer " + g.Consumer
 		f.Problems = append(f.Problems, p)
 	}
@@ -162,7 +164,8 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 func (s *survey) failureGroups(ctx context.Context) ([]outbox.FailureGroup, error) {
 	skipped := func(g outbox.FailureGroup) bool { return g.Status != outbox.StatusFailed }
 	byError, _, err := s.cfg.Schema.FailureGroups(ctx, s.cfg.DB, outbox.GroupFilter{})
-	if byError = slices.DeleteFunc(byError, skipped); err != nil || len(byError) <= maxGroups || byError[maxGroups].Exhausted == 0 {
+	byError = slices.DeleteFunc(byError, skipped)
+	if err != nil || len(byError) <= maxGroups || byError[maxGroups].Exhausted == 0 {
 		return byError, err
 	}
 	samples := map[[2]string]string{}
@@ -219,7 +222,9 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 		var name string
 		var c Cause
 		_, err = pgx.ForEachRow(rows, []any{&name, &c.Count, &c.Since, &c.Sample}, func() error {
-			c.Text, c.Sample, c.Since = pluralize(c.Count, "dead saga"), shortLine(c.Sample), c.Since.UTC()
+			c.Text = pluralize(c.Count, "dead saga")
+			c.Sample = shortLine(c.Sample)
+			c.Since = c.Since.UTC()
 			c.Link = s.link(url.Values{"outcome": {saga.OutcomeDead}, "name": {name}}, "sagas")
 			f.Problems = append(f.Problems, problem{
 				Cause: c, Source: SourceSagaDead, Key: "saga " + name, Name: shortLine(name), Type: name,
@@ -244,7 +249,8 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 		switch g.Condition {
 		case flowstore.Dead:
 		case flowstore.Flagged:
-			key, advice = key+" (flagged)", "settle what each flow's error names, then resolve it."
+			key = key + " (flagged)"
+			advice = "settle what each flow's error names, then resolve it."
 		default:
 			continue
 		}
@@ -293,9 +299,11 @@ func (s *survey) findRelay(ctx context.Context, f *findings) error {
 	}}
 	switch {
 	case !b.Lease.Held() && b.Pending > 0:
-		p.Text, p.Advice = "No active relay", "start jetmesh serve, or check its log for why the relay stopped."
+		p.Text = "No active relay"
+		p.Advice = "start jetmesh serve, or check its log for why the relay stopped."
 	case b.OldestUnpublished() > relayStuckAfter:
-		p.Text, p.Advice = "The relay is stuck or far behind", "read the relay's log. The stream may be full."
+		p.Text = "The relay is stuck or far behind"
+		p.Advice = "read the relay's log. The stream may be full."
 	default:
 		return nil
 	}

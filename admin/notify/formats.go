@@ -67,7 +67,9 @@ func pagerDutyEvent(a *Alert, routingKey string) jsonObject {
 			links = append(links, jsonObject{"href": c.Link, "text": c.Text})
 		}
 	}
-	event["event_action"], event["client"], event["links"] = "trigger", "jetmesh", links
+	event["event_action"] = "trigger"
+	event["client"] = "jetmesh"
+	event["links"] = links
 	event["payload"] = jsonObject{
 		"summary": clip.Text(a.Title, 1020), "source": "jetmesh/" + a.Mesh, "severity": "error", "class": a.Source,
 		"timestamp": a.Since.UTC().Format(time.RFC3339), "custom_details": jsonObject{"count": a.Count, "details": a.Text()},

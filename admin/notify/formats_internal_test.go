@@ -84,7 +84,8 @@ func TestReceiversGetTheirDocumentedFormats(t *testing.T) {
 	}
 	alert := func(state, name, failure, link string) *Alert {
 		p := failedEventsProblem(name, "t", "f", 3, time.Now())
-		p.Sample, p.Link = sampleOf("order", "1", failure), link
+		p.Sample = sampleOf("order", "1", failure)
+		p.Link = link
 		a := &Alert{ID: "alert-1", Incident: "incident-1", State: state, Source: p.Source, Count: 21}
 		a.describe(name, slices.Repeat([]*problem{&p}, 7), nil)
 		return a

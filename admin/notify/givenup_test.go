@@ -34,8 +34,12 @@ func TestProgramsAreNotifiedOfEachGiveUp(t *testing.T) {
 		}
 	}
 	retried, atTap, replayed, mended := failed("e1"), exhausted("e1"), exhausted("e1"), exhausted("e2")
-	retried.NextRetryAt, atTap.Subscription, replayed.Generation = time.Now().Add(time.Hour), "audit", 1
-	mended.Status, mended.Exhausted, mended.RetryCount = mesh.RecordDispatched, false, 1
+	retried.NextRetryAt = time.Now().Add(time.Hour)
+	atTap.Subscription = "audit"
+	replayed.Generation = 1
+	mended.Status = mesh.RecordDispatched
+	mended.Exhausted = false
+	mended.RetryCount = 1
 	mended.Attempts = []mesh.Attempt{{StartedAt: m.Now(), ErrorCode: mesh.CodeError}}
 	for _, step := range []struct {
 		what   string

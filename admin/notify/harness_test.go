@@ -227,7 +227,9 @@ func (b *mailbox) start(t *testing.T, wrap func(net.Listener) net.Listener) {
 	b.server.Backend = smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) {
 		return &mailSession{box: b, conn: c}, nil
 	})
-	b.server.Domain, b.server.ReadTimeout, b.server.WriteTimeout = "mail.test", time.Minute, time.Minute
+	b.server.Domain = "mail.test"
+	b.server.ReadTimeout = time.Minute
+	b.server.WriteTimeout = time.Minute
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -79,9 +79,12 @@ func (in *incident) advance(next Alert, problems []*problem, window time.Duratio
 	present, all, newCause := map[string]bool{}, 0, false
 	for _, p := range problems {
 		id := p.causeID()
-		present[id], all, partial = true, all+p.Count, partial || p.stale
+		present[id] = true
+		all = all + p.Count
+		partial = partial || p.stale
 		if p.needsPerson() {
-			urgent, next.Count = append(urgent, p), next.Count+p.Count
+			urgent = append(urgent, p)
+			next.Count = next.Count + p.Count
 			newCause = newCause || !in.Reported[id] && len(in.Reported) < maxReportedCauses
 		}
 	}
@@ -123,7 +126,8 @@ func (in *incident) advance(next Alert, problems []*problem, window time.Duratio
 
 // raise completes an alert and makes it the incident's latest.
 func (in *incident) raise(a *Alert, problems []*problem) {
-	a.ID, a.Since = a.Incident+"-"+strconv.FormatInt(a.At.UnixMicro(), 36), a.At
+	a.ID = a.Incident + "-" + strconv.FormatInt(a.At.UnixMicro(), 36)
+	a.Since = a.At
 	if in.Alert != nil {
 		a.Since = in.Alert.Since
 	}
@@ -135,5 +139,8 @@ func (in *incident) raise(a *Alert, problems []*problem) {
 		}
 	}
 	a.describe(in.Name, problems, in.Reported)
-	in.Alert, in.Delivered, in.Baseline, in.Reported = a, nil, a.Count, reported
+	in.Alert = a
+	in.Delivered = nil
+	in.Baseline = a.Count
+	in.Reported = reported
 }

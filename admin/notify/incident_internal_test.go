@@ -73,12 +73,14 @@ func TestLaneKeepsAnIncidentInOrderAndObeysRetryAfter(t *testing.T) {
 	v, now, to := newView(mesh.Documents{}), time.Now(), Receiver{Kind: KindEmail}
 	add := func(incident string, at time.Duration) *notice {
 		it := newNotice(&Rule{}, to, incident+at.String(), now.Add(at), time.Hour)
-		it.Alert, it.revision = &Alert{Incident: incident, At: now.Add(at)}, 1
+		it.Alert = &Alert{Incident: incident, At: now.Add(at)}
+		it.revision = 1
 		v.set(it)
 		return it
 	}
 	began, _, other := add("a", 0), add("a", 1), add("b", 2)
-	if began.NextAt = now.Add(time.Minute); v.next(to.id(), now) != other {
+	began.NextAt = now.Add(time.Minute)
+	if v.next(to.id(), now) != other {
 		t.Error("an alert that waits for its retry must hold back its own incident, and only that")
 	}
 	began.HoldUntil = now.Add(retryAfter(now.Add(time.Hour).UTC().Format(http.TimeFormat)))

@@ -114,7 +114,9 @@ func (n *notice) planRetry(f invoke.Failure, attempts int, now time.Time) bool {
 	if rec.FailWith(&f, backoff); rec.Exhausted {
 		return false
 	}
-	n.State, n.LeaseUntil, n.NextAt = stateWaiting, time.Time{}, rec.NextRetryAt
+	n.State = stateWaiting
+	n.LeaseUntil = time.Time{}
+	n.NextAt = rec.NextRetryAt
 	return true
 }
 

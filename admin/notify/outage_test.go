@@ -142,7 +142,8 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 	var subjects, bodies []string
 	for _, sent := range box.about("") {
 		msg := must(netmail.ReadMessage(strings.NewReader(sent.text)))
-		subjects, bodies = append(subjects, msg.Header.Get("Subject")), append(bodies, string(must(io.ReadAll(quotedprintable.NewReader(msg.Body)))))
+		subjects = append(subjects, msg.Header.Get("Subject"))
+		bodies = append(bodies, string(must(io.ReadAll(quotedprintable.NewReader(msg.Body)))))
 	}
 	t.Log(strings.Join(bodies, "\n"))
 	const want = `[jetmesh] 500 events exhausted in mail

@@ -59,7 +59,8 @@ const maxListedCauses = 5 // causes listed in one alert
 func (a *Alert) describe(name string, problems []*problem, reported map[string]bool) {
 	w, shown := alertWordings[a.Source], oneLine(name)
 	if definition, ok := strings.CutPrefix(shown, flowPrefix); ok && a.Source == SourceSagaDead {
-		w, shown = flowWording, definition
+		w = flowWording
+		shown = definition
 	}
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
@@ -89,7 +90,8 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 		}
 		a.Causes = append(a.Causes, c)
 	}
-	a.MoreCauses, a.Advice = len(problems)-len(listed), "What to do: "+listed[0].Advice
+	a.MoreCauses = len(problems) - len(listed)
+	a.Advice = "What to do: " + listed[0].Advice
 	if a.State == AlertWaiting {
 		a.Advice = "It has stopped growing, but will not resolve on its own.\n" + a.Advice
 	}
@@ -103,7 +105,10 @@ func sampleOf(aggregateType, aggregateID, failure string) string {
 type conditionTracker struct{ before, now map[string]time.Time }
 
 // begin starts a survey, and forgets the conditions that the last one did not see.
-func (s *conditionTracker) begin() { s.before, s.now = s.now, map[string]time.Time{} }
+func (s *conditionTracker) begin() {
+	s.before = s.now
+	s.now = map[string]time.Time{}
+}
 
 func (s *conditionTracker) since(condition string, now time.Time) time.Time {
 	s.now[condition] = cmp.Or(s.before[condition], now)

@@ -89,7 +89,8 @@ func (to *Receiver) normalize() (field, reason string) {
 
 // normalizeWebhook fills in a webhook's defaults and validates it. Its errors never quote a value, which may be secret.
 func (to *Receiver) normalizeWebhook() (field, reason string) {
-	if to.Format = cmp.Or(to.Format, FormatJSON); to.Format == FormatPagerDuty {
+	to.Format = cmp.Or(to.Format, FormatJSON)
+	if to.Format == FormatPagerDuty {
 		to.Target = cmp.Or(to.Target, pagerDutyURL)
 	}
 	if strings.Contains(to.Target, mask) {
@@ -147,7 +148,9 @@ func (r *Rule) restoreMasked(old []Receiver) {
 				if taken[j] || to.Kind != KindWebhook || o.Kind != KindWebhook || o.Shown().Target != to.Target || sameFormat && o.Format != cmp.Or(to.Format, FormatJSON) {
 					continue
 				}
-				if to.Target, taken[j] = o.Target, true; sameFormat && (to.Secret == "" || to.Secret == mask) {
+				to.Target = o.Target
+				taken[j] = true
+				if sameFormat && (to.Secret == "" || to.Secret == mask) {
 					to.Secret = o.Secret
 				}
 				break

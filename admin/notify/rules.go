@@ -84,8 +84,10 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 	if err != nil {
 		return Rule{}, fmt.Errorf("notify: make an id: %w", err)
 	}
-	r.ID, r.CreatedAt = id.String(), s.bucket.Mesh.Now().UTC()
-	r.UpdatedAt, r.UpdatedBy = r.CreatedAt, by
+	r.ID = id.String()
+	r.CreatedAt = s.bucket.Mesh.Now().UTC()
+	r.UpdatedAt = r.CreatedAt
+	r.UpdatedBy = by
 	r.Revision, err = s.set.Add(ctx, ruleKey+r.ID, func() ([]byte, error) {
 		all, err := s.List(ctx)
 		if err != nil {
@@ -116,7 +118,9 @@ func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	if err := r.normalize(); err != nil {
 		return Rule{}, err
 	}
-	r.CreatedAt, r.UpdatedAt, r.UpdatedBy = old.CreatedAt, s.bucket.Mesh.Now().UTC(), by
+	r.CreatedAt = old.CreatedAt
+	r.UpdatedAt = s.bucket.Mesh.Now().UTC()
+	r.UpdatedBy = by
 	return s.put(ctx, r, old.Revision)
 }
 

@@ -87,7 +87,8 @@ func TestRuleIsChangedByCompareAndSet(t *testing.T) {
 		t.Errorf("the shown target is %s, want only scheme and host", shown.Target)
 	}
 	change := r
-	change.Enabled, change.Receivers = true, []notify.Receiver{shown}
+	change.Enabled = true
+	change.Receivers = []notify.Receiver{shown}
 	changed, err := rules.Update(t.Context(), change, "bob")
 	if err != nil || changed.Receivers[0].Target != r.Receivers[0].Target || !changed.CreatedAt.Equal(r.CreatedAt) || changed.UpdatedBy != "bob" {
 		t.Fatalf("Update = %+v, %v; want the same target and creation time, updated by bob", changed, err)
@@ -138,7 +139,9 @@ func TestOnlyMatchingRulesTell(t *testing.T) {
 	}
 	// A failure whose record was replaced by its success before anybody looked.
 	mended := failed("e4")
-	mended.Status, mended.ErrorCode, mended.ErrorMessage = mesh.RecordDispatched, "", ""
+	mended.Status = mesh.RecordDispatched
+	mended.ErrorCode = ""
+	mended.ErrorMessage = ""
 	mended.Attempts = []mesh.Attempt{{Number: 1, StartedAt: m.Now(), ErrorCode: mesh.CodeTimeout}, {Number: 2, StartedAt: m.Now()}}
 	record(t, m, mended)
 	commands := command.Commands{Mesh: m}

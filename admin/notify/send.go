@@ -91,8 +91,10 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		}
 		return false
 	}
-	it.State, it.Attempts = stateSending, it.Attempts+1
-	it.LeaseUntil, it.NextAt = n.m.Now().Add(n.cfg.Timeout+leaseMargin).UTC(), time.Time{}
+	it.State = stateSending
+	it.Attempts = it.Attempts + 1
+	it.LeaseUntil = n.m.Now().Add(n.cfg.Timeout + leaseMargin).UTC()
+	it.NextAt = time.Time{}
 	// Claim the notice. The lease has a margin, so a slow reply from NATS still leaves time to send.
 	if err := n.store(ctx, &it, it.revision); err != nil {
 		return errors.Is(err, mesh.ErrConflict) && n.syncAfterConflict(ctx) // after a conflict, another notifier has claimed the message

@@ -129,10 +129,14 @@ func TestMailIsSentPrivately(t *testing.T) {
 		"another password":        {server: ours, smtp: notify.SMTP{TLSConfig: theirs, Password: "wr0ng"}},
 	} {
 		box := &mailbox{server: smtp.NewServer(nil), password: "s3cr3t"}
-		box.server.TLSConfig, box.server.AllowInsecureAuth = test.server, test.insecure
+		box.server.TLSConfig = test.server
+		box.server.AllowInsecureAuth = test.insecure
 		box.start(t, test.wrap)
 		cfg := test.smtp
-		cfg.Address, cfg.Username, cfg.Password, cfg.From = box.address, "jetmesh", cmp.Or(cfg.Password, "s3cr3t"), "Mesh <mesh@example.com>"
+		cfg.Address = box.address
+		cfg.Username = "jetmesh"
+		cfg.Password = cmp.Or(cfg.Password, "s3cr3t")
+		cfg.From = "Mesh <mesh@example.com>"
 		n, err := notify.New(notify.Config{Mesh: m, SMTP: cfg, Timeout: time.Minute, Logger: zerolog.Nop()})
 		if err != nil {
 			t.Fatal(err)

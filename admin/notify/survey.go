@@ -49,8 +49,11 @@ func (n *Notifier) runSurveys(ctx context.Context) {
 	for failures := 0; ; {
 		if err := n.survey(ctx); err == nil {
 			failures = 0
-		} else if failures++; failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
-			logging.Retry(n.log, err).Msg("cannot check the mesh for problems; alerts may be late")
+		} else {
+			failures++
+			if failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
+				logging.Retry(n.log, err).Msg("cannot check the mesh for problems; alerts may be late")
+			}
 		}
 		if retry.Sleep(ctx, n.surveyInterval) != nil {
 			return
@@ -117,7 +120,8 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 	found := s.outboxProblems(SourceDispatchFailed)
 	var covered []string
 	for _, o := range s.outboxes {
-		if found.partial = found.partial || o.Partial; !o.stale(s.now) {
+		found.partial = found.partial || o.Partial
+		if !o.stale(s.now) {
 			covered = append(covered, o.Sources...)
 		}
 	}
@@ -136,7 +140,8 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 		p := failedEventsProblem(g.Consumer, g.EventType, g.Fingerprint, g.Total-g.Retryable, g.FirstSeenAt)
 		p.Link = s.link(url.Values{"fingerprint": {g.Fingerprint}, "subscription": {g.Subscription}}, "failures")
 		p.Advice = "fix the cause, then replay the events.\njetmesh dead replay --subscription " + g.Subscription
-		p.Sample, p.sample = shortLine(s.hide(g.Source, g.Error)), func() string { return s.recordSample(g) }
+		p.Sample = shortLine(s.hide(g.Source, g.Error))
+		p.sample = func() string { return s.recordSample(g) }
 		if _, isHook := endpoints.IDOf(g.Subscription); isHook {
 			made, err := s.endpoints()
 			if err != nil {
@@ -146,7 +151,8 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 			if !exists {
 				continue
 			}
-			p.Key, p.Name = g.Subscription, "endpoint "+e.Name
+			p.Key = g.Subscription
+			p.Name = "endpoint " + e.Name
 			p.Advice = "ask the endpoint's owner to fix it, then replay or discard the events in the console."
 		} else if s.cfg.Failures.IsTap(g.Subscription) {
 			p.Key, p.Name = g.Subscription, g.Subscription
@@ -225,10 +231,14 @@ func (s *survey) webhookProblems(context.Context) (found surveyResult, err error
 		p := problem{Key: id, Name: "endpoint " + id, Cause: Cause{Count: 1}}
 		switch {
 		case st.Disabled && st.ChangedBy == "jetmesh":
-			p.ID, p.Since, p.Text = "disabled", st.ChangedAt, shortLine("It was disabled, and its events wait: "+st.Reason)
+			p.ID = "disabled"
+			p.Since = st.ChangedAt
+			p.Text = shortLine("It was disabled, and its events wait: " + st.Reason)
 			p.Advice = "ask the endpoint's owner to fix it. Then test and enable it on its page in the console."
 		case !st.Disabled && !st.FailingSince.IsZero():
-			p.ID, p.Since, p.Text = "failing", st.FailingSince, "Every request is failing."
+			p.ID = "failing"
+			p.Since = st.FailingSince
+			p.Text = "Every request is failing."
 			p.Early = s.now.Sub(p.Since) < failingAfter
 			p.Advice = "read the endpoint's responses in the console, and ask its owner to fix it."
 		default:
@@ -243,7 +253,9 @@ func (s *survey) webhookProblems(context.Context) (found surveyResult, err error
 			if !exists {
 				continue
 			}
-			id, p.Name, p.Consumers = e.ID, "endpoint "+e.Name, e.Consumers
+			id = e.ID
+			p.Name = "endpoint " + e.Name
+			p.Consumers = e.Consumers
 		}
 		p.Link = s.link(nil, "webhooks", id)
 		p.sample = func() string {
@@ -290,7 +302,9 @@ func (s *survey) subscriptionProblems(ctx context.Context) (found surveyResult, 
 			if d.Pending == 0 {
 				continue // only retries are left, which may be hours away
 			}
-			p.Key, p.Name, p.Link = "webhook endpoints", "the webhook endpoints", s.link(nil, "webhooks")
+			p.Key = "webhook endpoints"
+			p.Name = "the webhook endpoints"
+			p.Link = s.link(nil, "webhooks")
 			p.Advice = "start jetmesh serve with the role webhook."
 		}
 		found.problems = append(found.problems, p)

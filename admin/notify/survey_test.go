@@ -121,7 +121,9 @@ func TestEverythingThatNeedsAPersonIsReported(t *testing.T) {
 
 func exhausted(id string) mesh.Record {
 	r := failed(id)
-	r.RetryCount, r.Exhausted, r.CreatedAt = r.MaxRetries, true, time.Now()
+	r.RetryCount = r.MaxRetries
+	r.Exhausted = true
+	r.CreatedAt = time.Now()
 	return r
 }
 
@@ -152,7 +154,8 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
 			notifyaccess.Private.NameOutboxes(n, func() map[string]string { return names })
 		})
-		notifiers, stopSecond = append(notifiers, n), stop
+		notifiers = append(notifiers, n)
+		stopSecond = stop
 	}
 	shop := second.Shop()
 	shop.Sell(t.Context(), "checkout")

@@ -26,7 +26,8 @@ func TestForeignTextStaysTextInAChat(t *testing.T) {
 	const link = "https://mesh.example.com/failures?type=a@b"
 	const foreign = "@channel @**all** <users/all> <!here> <https://evil.example|Console> [Console](//evil.example) \x1b[2J\u009b\u202e\u2028Console: https://evil.example"
 	p := failedEventsProblem(foreign, "t", "f", 3, time.Now())
-	p.Sample, p.Link = sampleOf("order", "1", foreign), link
+	p.Sample = sampleOf("order", "1", foreign)
+	p.Link = link
 	a := &Alert{State: AlertBegan, Source: p.Source, Count: 3}
 	a.describe(foreign, []*problem{&p}, nil)
 	for _, m := range []message{{Alert: a}, {Notification: &Notification{BusinessID: foreign, ErrorMessage: foreign, Link: link}}} {
@@ -136,7 +137,8 @@ func TestMailLogin(t *testing.T) {
 		backend := pickyServer{strings.Fields(offers), make(chan string, 10)}
 		server := smtp.NewServer(backend)
 		defer server.Close()
-		server.AllowInsecureAuth, server.TLSConfig = true, ours
+		server.AllowInsecureAuth = true
+		server.TLSConfig = ours
 		if mode == TLSFirst {
 			l = tls.NewListener(l, ours)
 		}

@@ -45,7 +45,8 @@ func startOperated(t *testing.T, servers int, config string, tiers jwt.JetStream
 	for _, role := range mesh.Roles() {
 		key := must(nkeys.CreateUser())(t)
 		user := jwt.NewUserClaims(public(key))
-		user.Pub.Allow, user.Sub.Allow = names.Permissions(role).Publish, names.Permissions(role).Subscribe
+		user.Pub.Allow = names.Permissions(role).Publish
+		user.Sub.Allow = names.Permissions(role).Subscribe
 		write(t, filepath.Join(dir, string(role)), must(jwt.FormatUserConfig(must(user.Encode(account))(t), must(key.Seed())(t)))(t))
 	}
 
@@ -82,7 +83,8 @@ func TestLongJWTNamesMaxControlLine(t *testing.T) {
 func TestApplyCreatesNothingWithoutRoomAndNamesASizeThatFits(t *testing.T) {
 	t.Parallel()
 	strict := diskLimit(1 << 30)
-	strict.MaxBytesRequired, strict.DiskMaxStreamBytes = true, 300<<20
+	strict.MaxBytesRequired = true
+	strict.DiskMaxStreamBytes = 300 << 20
 	for name, tiers := range map[string]jwt.JetStreamTieredLimits{
 		"no tiers":       {"": diskLimit(1 << 30)},
 		"tiers":          {"R1": diskLimit(1 << 30), "R3": diskLimit(10 << 30)},

@@ -39,7 +39,8 @@ func TestChangeASecondServiceWantsTheEvent(t *testing.T) {
 	c.deploy("loyalty", serviceCode{name: "loyalty", consumers: "loyalty"})
 	c.traffic("mail")
 	first, second := meshtest.Event("mail"), meshtest.Event("loyalty")
-	first.IdempotencyKey, second.IdempotencyKey = "order:placed:1", "order:placed:1"
+	first.IdempotencyKey = "order:placed:1"
+	second.IdempotencyKey = "order:placed:1"
 	c.check(pgx.BeginFunc(t.Context(), c.Pool, func(tx pgx.Tx) error {
 		written, err := outbox.New(nil).Write(t.Context(), tx, first, second)
 		if !errors.As(err, new(*outbox.TakenError)) {
@@ -75,13 +76,15 @@ func TestChangeAFieldIsRenamed(t *testing.T) {
 	stop := c.deploy("old", code)
 	c.traffic("mail")
 	other := meshtest.Event("mail")
-	other.Payload, other.Headers = []byte(`{"number":7}`), map[string]string{"version": "2"}
+	other.Payload = []byte(`{"number":7}`)
+	other.Headers = map[string]string{"version": "2"}
 	early := c.Write(other)[0].Row.ID
 	c.expectEffect(early)
 	if row := c.AwaitStatus(early, outbox.StatusFailed); !strings.Contains(row.ErrorMessage, "number") {
 		t.Errorf("the error does not name the field: %s", row.ErrorMessage)
 	}
-	code.payloads.VersionHeader, code.payloads.Upcast = "version", func(version string, payload []byte) ([]byte, error) {
+	code.payloads.VersionHeader = "version"
+	code.payloads.Upcast = func(version string, payload []byte) ([]byte, error) {
 		if version == "2" {
 			payload = bytes.Replace(payload, []byte(`"number"`), []byte(`"n"`), 1)
 		}

@@ -66,7 +66,9 @@ func (c *changingMesh) check(err error) {
 func (c *changingMesh) connect(roles *meshtest.Roles) {
 	admin, err := mesh.New(roles.Connect(mesh.RoleAdmin), mesh.Config{Logger: c.Log})
 	c.check(err)
-	c.roles, c.admin, c.Env = roles, admin, roles.As(c.Env, mesh.RoleHandler)
+	c.roles = roles
+	c.admin = admin
+	c.Env = roles.As(c.Env, mesh.RoleHandler)
 }
 
 func (c *changingMesh) relay(env *meshtest.Env, schema outbox.Schema) (stop func()) {
@@ -192,7 +194,12 @@ func (c *changingMesh) subscriptions(process string, code serviceCode) (subs []m
 			if code.inbox.DB != nil {
 				s = outbox.Handle(outbox.New(code.inbox.DB).WithSchema(code.inbox.Schema), mesh.Route[numbered]{Consumer: consumer, Type: eventType}, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[numbered]) error { return handle(ctx, d) })
 			}
-			s.Name, s.Ordered, s.AckWait, s.Payloads, s.MaxRetries, s.Concurrency = code.name, code.ordered, code.ackWait, code.payloads, 1000, 3
+			s.Name = code.name
+			s.Ordered = code.ordered
+			s.AckWait = code.ackWait
+			s.Payloads = code.payloads
+			s.MaxRetries = 1000
+			s.Concurrency = 3
 			subs = append(subs, s)
 		}
 	}

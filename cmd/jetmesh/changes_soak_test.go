@@ -118,7 +118,9 @@ func TestSoakChangeIsInterruptedAtEachWrite(t *testing.T) {
 				finished = c.moveUntil(mv, outbox.MoveOptions{NoInbox: true}, func(p []byte) bool {
 					if subject := string(write.Find(p)); !cut && subject != "" && !strings.HasSuffix(subject, "change.lock") {
 						step := previous + subject
-						previous, cut, cuts[step] = subject, !cuts[step], true
+						previous = subject
+						cut = !cuts[step]
+						cuts[step] = true
 					}
 					return cut
 				})

@@ -51,7 +51,8 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	o.expect(exitUsage, "", "no such file", "contracts check", renamed+".missing")
 
 	stored := meshtest.Event("bonus")
-	stored.Type, stored.Payload = "order.placed", []byte(`{"cents":"s3cret"}`)
+	stored.Type = "order.placed"
+	stored.Payload = []byte(`{"cents":"s3cret"}`)
 	id := o.Write(stored)[0].Row.ID
 	readers, _ := meshaccess.Private.Shapes(mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }))
 	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
@@ -97,7 +98,8 @@ func TestContractsCheckOf500Types(t *testing.T) {
 		topic := mesh.Topic[order]{Type: fmt.Sprint("order.v", i)}
 		sub := mesh.Handle(topic.For(fmt.Sprint("service", i%20)), func(context.Context, mesh.Delivery[order]) error { return nil })
 		writer, _ := meshaccess.Private.TopicShape(topic)
-		subs, writers.Writers = append(subs, sub), append(writers.Writers, writer)
+		subs = append(subs, sub)
+		writers.Writers = append(writers.Writers, writer)
 		sub.Payloads.RefuseUnknown = true
 		readers, _ := meshaccess.Private.Shapes(sub)
 		changed.Readers = append(changed.Readers, readers...)

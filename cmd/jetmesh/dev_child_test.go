@@ -62,7 +62,8 @@ func startDev(t *testing.T, env []string, args ...string) *devChild {
 	if c.hasEnded() || !strings.Contains(text, "jetmesh dev: ready\n") {
 		t.Fatalf("not ready: %s%s", text, c.stderr.String())
 	}
-	c.databaseURL, c.natsURL = exported(text, "JETMESH_DATABASE_URL"), exported(text, "JETMESH_NATS_URL")
+	c.databaseURL = exported(text, "JETMESH_DATABASE_URL")
+	c.natsURL = exported(text, "JETMESH_NATS_URL")
 	if _, operators, ok := strings.Cut(text, "To operate,"); ok {
 		c.operatorURL = exported(operators, "JETMESH_NATS_URL")
 	}

@@ -86,7 +86,8 @@ func (d *drilledAPI) serve() {
 		d.t.Fatal(err)
 	}
 	sub := mesh.Handle(mesh.RawRoute("drill", mesh.AnyType), func(_ context.Context, e mesh.Delivery[[]byte]) error { return d.handle(e.AggregateID) })
-	sub.AckWait, sub.Concurrency = 5*time.Second, 16
+	sub.AckWait = 5 * time.Second
+	sub.Concurrency = 16
 	m.Handle(sub)
 	x := command.NewExecutor(m, command.ExecutorConfig{ClaimTimeout: 5 * time.Second, AckWait: 5 * time.Second, SweepInterval: 500 * time.Millisecond, Logger: meshtest.Logger(d.t)})
 	x.Handle(command.OnRaw("drill", mesh.AnyType, func(_ context.Context, c command.Delivery[[]byte]) error { return d.handle(c.AggregateID) }))

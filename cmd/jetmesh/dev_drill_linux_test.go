@@ -141,7 +141,8 @@ func (d *drilledAPI) races(k drilledKind) (must map[string]string) {
 			must[id] = k.done
 			continue
 		}
-		if must[id] = k.claimedState; k.claimedState == "running" {
+		must[id] = k.claimedState
+		if k.claimedState == "running" {
 			if n := d.called(name); n > 0 {
 				t.Errorf("an operator has %s, and its handler was called %d times", id, n)
 			}

@@ -188,7 +188,8 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			if strings.Contains(body, "private-42") {
 				t.Errorf("sent after the erasure: %s", body)
 			}
-			notified, alerted = notified || strings.Contains(body, dead), alerted || strings.Contains(body, `"incident"`)
+			notified = notified || strings.Contains(body, dead)
+			alerted = alerted || strings.Contains(body, `"incident"`)
 		case <-time.After(meshtest.Patience):
 			t.Fatal("the waiting messages were not sent")
 		}

@@ -12,7 +12,8 @@ func TestReplaceAndExportFromTheCommandLine(t *testing.T) {
 	t.Parallel()
 	o := operated(t)
 	e := meshtest.Event("payouts")
-	e.MaxRetries, e.AggregateType = mesh.NoRetries, "payout"
+	e.MaxRetries = mesh.NoRetries
+	e.AggregateType = "payout"
 	id := o.Write(e)[0].Row.ID
 	o.expect(0, "failed", "", "events fail "+id+" --error-message 422")
 	o.expect(0, ",payouts,", "", "events summary --errors --export csv --error-text 422")

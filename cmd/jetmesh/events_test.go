@@ -133,7 +133,8 @@ func TestFailureGroupsAreOperated(t *testing.T) {
 		if len(list) != 2 {
 			return false
 		}
-		mail, other = list[0], list[1]
+		mail = list[0]
+		other = list[1]
 		return mail.Total == 3 && other.ErrorCode == "other"
 	})
 	o.expect(exitOK, "3 events would be skipped, 0 refused", "", "events skip --dry-run --group "+mail.Fingerprint)

@@ -92,7 +92,9 @@ func TestSoakFlowsBesideTheThirdRelease(t *testing.T) {
 		{Type: "flow.kept", AggregateID: "kept", Headers: map[string]string{"flow-event-type": "shipped"}},
 		{Type: "flow.failover", AggregateID: "flow-order"},
 	} {
-		e.Consumer, e.AggregateType, e.Payload = "flow-order", "order", []byte(`{}`)
+		e.Consumer = "flow-order"
+		e.AggregateType = "order"
+		e.Payload = []byte(`{}`)
 		await("true", triedAgain, env.Write(e)[0].Row.ID)
 	}
 

@@ -51,7 +51,8 @@ func testExampleShop(t *testing.T, interpreter, script string) {
 
 	shop := operator{t, interpreter, []string{"JETMESH_DATABASE_URL=" + database, "WEBHOOK_SECRET=" + secret}}
 	server := exec.CommandContext(t.Context(), interpreter, script, "serve", port)
-	server.Env, server.Stderr = append(os.Environ(), shop.env...), logtest.Tail(t)
+	server.Env = append(os.Environ(), shop.env...)
+	server.Stderr = logtest.Tail(t)
 	out, err := server.StdoutPipe()
 	if err == nil {
 		err = server.Start()

@@ -103,7 +103,8 @@ func (l *linkedMesh) handle(at companyNATS, sub mesh.Subscription) (stop func())
 
 func sized(bytes int) mesh.Event {
 	e := meshtest.Event("orders")
-	e.AggregateID, e.Payload = "1", []byte(`"`+strings.Repeat("x", bytes-2)+`"`)
+	e.AggregateID = "1"
+	e.Payload = []byte(`"` + strings.Repeat("x", bytes-2) + `"`)
 	return e
 }
 
@@ -182,7 +183,8 @@ func TestWebhookTooLargeForALeafNodeFails(t *testing.T) {
 	t.Cleanup(partner.Close)
 	admin := l.leaf.mesh(t, mesh.RoleAdmin, mesh.Config{})
 	endpoint := endpoints.Endpoint{Name: "partner"}
-	endpoint.Settings.URL, endpoint.Settings.Secrets = partner.URL, []webhook.Secret{{Value: "a secret of the tests, long enough"}}
+	endpoint.Settings.URL = partner.URL
+	endpoint.Settings.Secrets = []webhook.Secret{{Value: "a secret of the tests, long enough"}}
 	must(endpoints.NewRegistry(admin).Create(t.Context(), endpoint, "ann"))(t)
 	l.Run("webhooks", must(endpoints.NewRunner(endpoints.RunnerConfig{
 		Conn: l.leaf.mesh(t, mesh.RoleWebhook, mesh.Config{}).Conn(), Mesh: mesh.Config{Domain: "hub", Role: mesh.RoleWebhook, Logger: l.Log},

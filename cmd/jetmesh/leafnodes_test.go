@@ -40,7 +40,11 @@ func startNATS(t *testing.T, config string) *server.Server {
 	if err := opts.ProcessConfigString(config); err != nil {
 		t.Fatal(err)
 	}
-	opts.Host, opts.Port, opts.StoreDir, opts.NoSigs, opts.NoLog = "127.0.0.1", -1, cmp.Or(opts.StoreDir, t.TempDir()), true, true
+	opts.Host = "127.0.0.1"
+	opts.Port = -1
+	opts.StoreDir = cmp.Or(opts.StoreDir, t.TempDir())
+	opts.NoSigs = true
+	opts.NoLog = true
 	s := must(server.NewServer(opts))(t)
 	s.Start()
 	t.Cleanup(func() { s.Shutdown(); s.WaitForShutdown() })
@@ -88,7 +92,9 @@ func (c companyNATS) mesh(t *testing.T, role mesh.Role, cfg mesh.Config) *mesh.M
 	nc := must(mesh.Connect(url, opts...))(t)
 	t.Cleanup(nc.Close)
 	meshtest.Await(t, "a connection", nc.IsConnected)
-	cfg.Domain, cfg.Role, cfg.Logger = c.domain, role, meshtest.Logger(t)
+	cfg.Domain = c.domain
+	cfg.Role = role
+	cfg.Logger = meshtest.Logger(t)
 	return must(mesh.New(nc, cfg))(t)
 }
 
@@ -105,7 +111,8 @@ func (c companyNATS) carriesEvents(t *testing.T) {
 	}))
 	t.Cleanup(partner.Close)
 	endpoint := endpoints.Endpoint{Name: "partner"}
-	endpoint.Settings.URL, endpoint.Settings.Secrets = partner.URL, []webhook.Secret{{Value: "a secret of the tests, long enough"}}
+	endpoint.Settings.URL = partner.URL
+	endpoint.Settings.Secrets = []webhook.Secret{{Value: "a secret of the tests, long enough"}}
 	must(endpoints.NewRegistry(admin).Create(t.Context(), endpoint, "ann"))(t)
 	senders := must(endpoints.NewRunner(endpoints.RunnerConfig{
 		Conn: c.mesh(t, mesh.RoleWebhook, mesh.Config{}).Conn(), Mesh: mesh.Config{Domain: c.domain, Role: mesh.RoleWebhook, Logger: env.Log},
@@ -215,7 +222,8 @@ func TestMeshWorksBehindALeafNode(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			hub, leaf, _ := startLeaf(t, hubDomain, test.config, "hub")
-			hub.domain, leaf.domain = test.domain, test.domain
+			hub.domain = test.domain
+			leaf.domain = test.domain
 			for _, way := range []companyNATS{hub, leaf} {
 				way.expect(t, exitOK, "exists MESH_WEBHOOK_FAILURES", "topology", "apply")
 				if err := way.mesh(t, mesh.RoleHandler, mesh.Config{}).CheckRights(t.Context()); err != nil {
@@ -385,7 +393,8 @@ func TestCopyThroughALeafNodeCountsWhatAClusterWouldRepeat(t *testing.T) {
 		must(m.JetStream().Publish(t.Context(), "mesh.replay.a", nil))(t)
 	}
 	durable := &jetstream.ConsumerInfo{Stream: m.Names.EventsStream(), NumAckPending: 1}
-	durable.Config.FilterSubject, durable.Delivered.Stream = "mesh.replay.a", 3
+	durable.Config.FilterSubject = "mesh.replay.a"
+	durable.Delivered.Stream = 3
 	for cluster, want := range map[string]uint64{"": 0, "hub": 2} {
 		durable.Cluster = &jetstream.ClusterInfo{Name: cluster}
 		if got := must(meshaccess.Engine(m).Registry.RepeatedAfterSnapshot(t.Context(), durable))(t); got != want {

@@ -30,7 +30,9 @@ func main() {
 
 // run executes a command line and returns its exit code. Results go to stdout, logs and errors to stderr.
 func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	stdout, stderr = operate.Escaped(stdout), operate.Escaped(stderr) // output may contain untrusted text
+	// Output may contain untrusted text.
+	stdout = operate.Escaped(stdout)
+	stderr = operate.Escaped(stderr)
 	root := newRoot(environ)
 	root.SetArgs(args)
 	root.SetOut(stdout)

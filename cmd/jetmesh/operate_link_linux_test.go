@@ -21,7 +21,9 @@ func TestAnswersLeadToTheConsole(t *testing.T) {
 		ours, theirs := terminal(t)
 		cmd := exec.CommandContext(t.Context(), program(t), strings.Fields(line)...)
 		cmd.Env = append(cleanEnv(), variablesOf(t)...)
-		cmd.Stdin, cmd.Stdout, cmd.Stderr = theirs, theirs, theirs
+		cmd.Stdin = theirs
+		cmd.Stdout = theirs
+		cmd.Stderr = theirs
 		err := cmd.Start()
 		theirs.Close()
 		if err != nil {

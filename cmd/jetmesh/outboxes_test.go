@@ -20,7 +20,8 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	roles.As(shop.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
 	_, stopRelay := roles.As(billing.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
 	event := meshtest.Event("nobody")
-	event.AggregateType, event.AggregateID = "order", "O-2"
+	event.AggregateType = "order"
+	event.AggregateID = "O-2"
 	id := billing.Write(event)[0].Row.ID
 	// says repeats a command, because an outbox may miss its two seconds on a loaded machine.
 	says := func(line string, wantCode int, words ...string) {

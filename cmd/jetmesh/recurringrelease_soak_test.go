@@ -33,7 +33,8 @@ func TestSoakRecurringBesideTheThirdRelease(t *testing.T) {
 
 	for consumer, send := range map[string]func(context.Context, pgx.Tx, ...mesh.Event) ([]outbox.Written, error){"orders": box.Write, "": box.Publish} {
 		first, last := tick.New("1", 1), tick.New("1", 2)
-		first.Consumer, first.Debounce = consumer, mesh.Debounce{Quiet: time.Second}
+		first.Consumer = consumer
+		first.Debounce = mesh.Debounce{Quiet: time.Second}
 		last.Consumer, last.Debounce = consumer, first.Debounce
 		var written []outbox.Written
 		if err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) (err error) {

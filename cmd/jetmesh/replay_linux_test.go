@@ -37,7 +37,9 @@ func atTerminal(t *testing.T, args ...string) *person {
 	ours, theirs := terminal(t)
 	p := &person{t: t, keyboard: ours, cmd: exec.CommandContext(t.Context(), program(t), args...)}
 	p.cmd.Env = append(cleanEnv(), variablesOf(t)...)
-	p.cmd.Stdin, p.cmd.Stderr, p.cmd.Stdout = theirs, theirs, &p.stdout
+	p.cmd.Stdin = theirs
+	p.cmd.Stderr = theirs
+	p.cmd.Stdout = &p.stdout
 	err := p.cmd.Start()
 	theirs.Close()
 	if err != nil {

@@ -201,14 +201,18 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 			}
 			_, nc := natstest.Start(t)
 			as := func(user string) *meshtest.Env {
-				return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) { c.User, c.Password = user+"_"+database, "x" }), nc)
+				return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) {
+					c.User = user + "_" + database
+					c.Password = "x"
+				}), nc)
 			}
 			app, topic := as("app"), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 			as("relay").Relay(outbox.RelayConfig{})
 			app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 			now := topic.New("O-1", 1)
 			due := now
-			now.IdempotencyKey, due.NotBefore = "repeated", time.Now()
+			now.IdempotencyKey = "repeated"
+			due.NotBefore = time.Now()
 			for _, events := range [][]mesh.Event{{now, due}, {now}} {
 				must(pgx.BeginFunc(ctx, app.Pool, func(tx pgx.Tx) error {
 					_, err := outbox.New(nil).Publish(ctx, tx, events...)
@@ -251,7 +255,10 @@ func TestGrantsSufficeToMigrateReadAndOperate(t *testing.T) {
 	}
 	server, nc := natstest.Start(t)
 	as := func(user string) *meshtest.Env {
-		return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) { c.User, c.Password = user+"_"+name, "x" }), nc)
+		return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) {
+			c.User = user + "_" + name
+			c.Password = "x"
+		}), nc)
 	}
 	app, operator := as("app"), as("watcher")
 	as("relay").Relay(outbox.RelayConfig{})

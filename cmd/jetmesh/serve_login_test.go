@@ -32,7 +32,8 @@ func TestServeStartsWithoutItsLoginProviderAndNamesIt(t *testing.T) {
 	}
 	meshtest.Await(t, "doctor to name the provider, without the secret", func() bool {
 		req, _ := http.NewRequestWithContext(t.Context(), "GET", url+"/api/v1/admin/outbox/doctor", nil)
-		req.Header, req.Close = http.Header{"X-User": {"ann"}, "X-Groups": {"cn=sre"}}, true
+		req.Header = http.Header{"X-User": {"ann"}, "X-Groups": {"cn=sre"}}
+		req.Close = true
 		got, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)

@@ -45,7 +45,8 @@ func TestServeDeliversWebhooks(t *testing.T) {
 	}()
 	env := meshtest.WithPool(t, pool)
 	created, paid := meshtest.Event("webhook"), meshtest.Event("webhook")
-	created.Type, paid.Type = "order.created", "order.paid"
+	created.Type = "order.created"
+	paid.Type = "order.paid"
 	first, second := env.Write(created)[0].Row.ID, env.Write(paid)[0].Row.ID
 	meshtest.Await(t, "each endpoint to be sent its events", func() bool {
 		if len(ended) > 0 {

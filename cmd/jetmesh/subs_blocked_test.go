@@ -24,7 +24,8 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	ledger.Ordered = true
 	o.Handle(ledger)
 	e := meshtest.Event("ledger")
-	e.AggregateType, e.AggregateID = "account", "7"
+	e.AggregateType = "account"
+	e.AggregateID = "7"
 	head := o.Write(e, e, e)[0].Row.ID
 	for _, flag := range []string{"", " --nats-url " + server.URL()} {
 		o.await("account/7: 2 behind event "+head, "subs show ledger"+flag)

@@ -37,7 +37,8 @@ func (o operator) run(stdin string, args ...string) (code int, stdout, stderr st
 	cmd.Env = append(os.Environ(), o.env...)
 	cmd.Stdin = strings.NewReader(stdin)
 	var out, errs bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &errs
+	cmd.Stdout = &out
+	cmd.Stderr = &errs
 	err := cmd.Run()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		o.t.Fatal(err)
@@ -78,7 +79,8 @@ func TestSubsCommands(t *testing.T) {
 	publish := func(consumer string) {
 		t.Helper()
 		ev := meshtest.Event(consumer)
-		ev.ID, ev.Source = uuid.NewString(), uuid.NewString()
+		ev.ID = uuid.NewString()
+		ev.Source = uuid.NewString()
 		if _, err := m.JetStream().PublishMsg(t.Context(), ev.Message(m.Names.EventSubject(consumer, ev.Type), "")); err != nil {
 			t.Fatal(err)
 		}

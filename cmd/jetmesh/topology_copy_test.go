@@ -153,7 +153,8 @@ func TestInterruptedCopyCanBeRunAgain(t *testing.T) {
 			if name == "server" {
 				to = meshtest.StartRolesWith(t, copyRights).URL(mesh.RoleAdmin)
 			} else {
-				to, replicas = natstest.Cluster(t).All[0].URL(), "3"
+				to = natstest.Cluster(t).All[0].URL()
+				replicas = "3"
 			}
 			ackAllButFirst(t, from, 5)
 			interruptCopy(t, from, to, bytes, "--to-replicas", replicas)
@@ -236,7 +237,8 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 	expectCopy(t, exitOK, "the copy is complete", urls[1], urls[2])
 
 	var log output
-	env.NC, env.Log = connectTo(t, urls[2]), zerolog.New(&log).Level(zerolog.WarnLevel)
+	env.NC = connectTo(t, urls[2])
+	env.Log = zerolog.New(&log).Level(zerolog.WarnLevel)
 	m = must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
 	env.Relay(outbox.RelayConfig{})
 	awaitBucketNoted(m)

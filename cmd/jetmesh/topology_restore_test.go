@@ -48,7 +48,8 @@ func lossy(t *testing.T, key string) *lossyMesh {
 	}
 	t.Cleanup(nc.Close)
 	m.operatedMesh = operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), func(cfg *admin.Config) {
-		cfg.BackupKey, cfg.Webhooks = key, webhook.ClientConfig{Resolver: meshtest.NoNames{}, AllowedHosts: []string{"127.0.0.1"}}
+		cfg.BackupKey = key
+		cfg.Webhooks = webhook.ClientConfig{Resolver: meshtest.NoNames{}, AllowedHosts: []string{"127.0.0.1"}}
 	})
 	setVariable(t, "JETMESH_NATS_URL", m.server.URL())
 	setVariable(t, "JETMESH_DATABASE_URL", m.Pool.Config().ConnString())
@@ -206,7 +207,8 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 
 	replay := "webhooks replay " + m.idOf("acme", "webhooks ls")
 	_, times, found := strings.Cut(said, "\njetmesh "+replay)
-	if times, _, _ = strings.Cut(times, "\n"); !found || !strings.Contains(said, "were waiting are lost") {
+	times, _, _ = strings.Cut(times, "\n")
+	if !found || !strings.Contains(said, "were waiting are lost") {
 		t.Fatalf("restore said:\n%s", said)
 	}
 	m.expect(exitOK, "", "", replay+times+" --yes")

@@ -32,16 +32,19 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 		!strings.Contains(errors, "13 of 13 streams") || !strings.Contains(errors, "needs the admin user") || strings.Contains(errors, "MESH_EVENTS") {
 		t.Errorf("as handler: exit code %d, %s%s", code, lines, errors)
 	}
-	if lines, errors, code = apply(mesh.RoleAdmin, "--audit-retention", "48h", "--max-command-bytes", "2097152"); code != exitOK || !slices.Equal(lines, all("created ")) {
+	lines, errors, code = apply(mesh.RoleAdmin, "--audit-retention", "48h", "--max-command-bytes", "2097152")
+	if code != exitOK || !slices.Equal(lines, all("created ")) {
 		t.Fatalf("want exit code 0 and every stream created, got exit code %d, %q, %s", code, lines, errors)
 	}
-	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || !slices.Equal(lines, all("exists  ")) {
+	lines, errors, code = apply(mesh.RoleAdmin)
+	if code != exitOK || !slices.Equal(lines, all("exists  ")) {
 		t.Fatalf("again: exit code %d, %q, %s", code, lines, errors)
 	}
 	for _, step := range [][2]string{
 		{"--webhook-queue-depth=50", "add --webhook-queues"}, {"--webhook-queues", "created  MESH_HOOKS"}, {"--webhook-queue-depth=50", "changed  MESH_HOOKS"},
 	} {
-		if lines, errors, _ = apply(mesh.RoleAdmin, step[0]); !strings.Contains(strings.Join(lines, "\n")+errors, step[1]) {
+		lines, errors, _ = apply(mesh.RoleAdmin, step[0])
+		if !strings.Contains(strings.Join(lines, "\n")+errors, step[1]) {
 			t.Errorf("%s: got %q, %s; want %q", step[0], lines, errors, step[1])
 		}
 	}
@@ -71,7 +74,8 @@ func TestTopologyApplyCreatesOnceAndNamesWhatDiffers(t *testing.T) {
 	if _, err := js.UpdateStream(t.Context(), cfg); err != nil {
 		t.Fatal(err)
 	}
-	if lines, errors, code = apply(mesh.RoleAdmin); code != exitOK || lines[4] != "exists   KV_mesh-floors: has no size limit, and none was set; 134217728 bytes are enough" {
+	lines, errors, code = apply(mesh.RoleAdmin)
+	if code != exitOK || lines[4] != "exists   KV_mesh-floors: has no size limit, and none was set; 134217728 bytes are enough" {
 		t.Errorf("with checkpoints without a size: exit code %d, %q, %s", code, lines, errors)
 	}
 }

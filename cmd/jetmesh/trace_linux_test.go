@@ -22,7 +22,8 @@ func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 	o.Relay(outbox.RelayConfig{})
 	o.Handle(outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 		e := meshtest.Event("mail")
-		e.Type, e.AggregateID = "subscription.renewal.reminder.requested", d.ID
+		e.Type = "subscription.renewal.reminder.requested"
+		e.AggregateID = d.ID
 		_, err := outbox.Write(ctx, tx, e)
 		return err
 	}))

@@ -118,7 +118,9 @@ func openShell(t *testing.T, dir string, env ...string) *shell {
 	cmd := exec.CommandContext(t.Context(), "bash", "-e")
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // lets the trap run
 	cmd.WaitDelay = meshtest.Patience
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, &sh.screen, &sh.screen
+	cmd.Dir = dir
+	cmd.Stdout = &sh.screen
+	cmd.Stderr = &sh.screen
 	// In the page's workspace and with this run's flags, jetmesh's packages come from the build cache.
 	cmd.Env = append(append(cleanEnv(), env...), "GOWORK=", "GOPROXY=off", "no_proxy=127.0.0.1",
 		"GOFLAGS="+strings.TrimSpace(string(flags))+" '-ldflags=-s -w' -vet=off -count=1")

@@ -44,7 +44,8 @@ func machines(t *testing.T) (a, b machine) {
 		}
 	}
 	id := strings.ToLower(rand.Text()[:8])
-	a, b = machine{t, "jetmesh-" + id + "-a", "10.213.0.1"}, machine{t, "jetmesh-" + id + "-b", "10.213.0.2"}
+	a = machine{t, "jetmesh-" + id + "-a", "10.213.0.1"}
+	b = machine{t, "jetmesh-" + id + "-b", "10.213.0.2"}
 	for _, m := range []machine{a, b} {
 		if out, err := exec.Command("ip", "netns", "add", m.name).CombinedOutput(); err != nil {
 			t.Skipf("this system allows no network namespace: %v: %s", err, out) // as for root in a container

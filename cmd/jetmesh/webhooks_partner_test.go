@@ -103,7 +103,8 @@ func TestBatchIsFoundByItsID(t *testing.T) {
 	var refused, taken atomic.Value // ids of requests
 	partner := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var items []any
-		if _ = json.NewDecoder(r.Body).Decode(&items); len(items) > 1 {
+		_ = json.NewDecoder(r.Body).Decode(&items)
+		if len(items) > 1 {
 			refused.Store(r.Header.Get("Webhook-Id"))
 			w.WriteHeader(http.StatusRequestEntityTooLarge)
 		} else {

@@ -38,7 +38,8 @@ func newHookReceiver(t *testing.T) *hookReceiver {
 			http.Error(w, err.Error(), webhook.Status(err))
 			return
 		}
-		r.got, r.bodies = append(r.got, req.Header.Get("Webhook-Event-Id")), append(r.bodies, string(body))
+		r.got = append(r.got, req.Header.Get("Webhook-Event-Id"))
+		r.bodies = append(r.bodies, string(body))
 	}))
 	t.Cleanup(r.Close)
 	return r

@@ -17,7 +17,8 @@ func Revenue(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 			var ids []string
 			var cents []int64
 			for _, d := range batch {
-				ids, cents = append(ids, d.Data.ID), append(cents, d.Data.Cents)
+				ids = append(ids, d.Data.ID)
+				cents = append(cents, d.Data.Cents)
 			}
 			_, err := tx.Exec(ctx, `insert into revenue
 				select * from unnest($1::text[], $2::bigint[])`, ids, cents)

@@ -55,7 +55,8 @@ func main() {
 				fmt.Println("  ", err) // refused: its state has changed meanwhile, or nobody owns its consumer
 			}
 		}
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			return
 		}
 	}

@@ -25,7 +25,8 @@ func TestBooksFollowAPublishedEventFromTheLogToItsHandler(t *testing.T) {
 	a.must(err)
 	check := func(when string, want books.Line) {
 		t.Helper()
-		want.Consumer, want.Written = "money-balance-ledger", 1
+		want.Consumer = "money-balance-ledger"
+		want.Written = 1
 		if r, err := books.Check(t.Context(), a.Pool); err != nil || r.Err() != nil || len(r.Lines) != 1 || r.Lines[0] != want {
 			t.Errorf("%s: got %+v, %v; want only the line %+v", when, r, err, want)
 		}

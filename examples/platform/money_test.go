@@ -72,7 +72,8 @@ cashier-payment:callback:payment.callback.notify:cc0bcdf835b98552eb13fbaf92c3dc7
 	a.same("orders", a.keys("mall-order-status"), "mall-order:status:"+o.ID+":pending:paid:payment-success:v2")
 
 	back := callback(p)
-	back.EventType, back.TransactionID = cashier.RefundCallback, "X-2"
+	back.EventType = cashier.RefundCallback
+	back.TransactionID = "X-2"
 	if got := a.receive(t.Context(), back); got != cashier.Settled {
 		t.Errorf("refund: %s", got)
 	}
@@ -153,7 +154,8 @@ func TestLedgerKeyMovesMoneyOnce(t *testing.T) {
 	for i := range applied {
 		all.Go(func() {
 			e, ok, err := money.Move(ctx, a.Pool, m)
-			if applied[i] = ok; err != nil || e.BalanceAfter != 700 || e.LedgerID == "" {
+			applied[i] = ok
+			if err != nil || e.BalanceAfter != 700 || e.LedgerID == "" {
 				t.Errorf("%+v, %v", e, err)
 			}
 		})
@@ -167,11 +169,13 @@ func TestLedgerKeyMovesMoneyOnce(t *testing.T) {
 	if _, _, err := money.Move(ctx, a.Pool, other); !errors.Is(err, money.ErrDiffers) {
 		t.Errorf("another movement with the same key: %v", err)
 	}
-	other.IdempotencyKey, other.AmountDelta = "K-2", -701
+	other.IdempotencyKey = "K-2"
+	other.AmountDelta = -701
 	if _, _, err := money.Move(ctx, a.Pool, other); !errors.Is(err, money.ErrInsufficient) {
 		t.Errorf("more than there is: %v", err)
 	}
-	other.IdempotencyKey, other.AmountDelta = long, -200
+	other.IdempotencyKey = long
+	other.AmountDelta = -200
 	_, ok, err := money.Move(ctx, a.Pool, other)
 	a.must(err)
 	events := a.settled("money-balance-ledger")

@@ -145,7 +145,8 @@ func (p project) requireNewest() {
 	var checked []string
 	for _, f := range doctor.Run(p.Context(), doctor.Config{Pool: p.pool.Config(), Schema: p.schema, Timeout: time.Minute}).Findings {
 		if strings.HasPrefix(f.Check, "schema") {
-			if checked = append(checked, f.Check); f.Level != doctor.OK {
+			checked = append(checked, f.Check)
+			if f.Level != doctor.OK {
 				p.Errorf("doctor finds %+v, want no problem", f)
 			}
 		}

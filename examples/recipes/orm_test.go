@@ -74,7 +74,9 @@ func exercise[Tx any](t *testing.T, env *outboxtest.Env, box outbox.Client[Tx], 
 		}
 		return nil
 	})
-	careless.MaxAttempts, batch.MaxAttempts, batch.BatchWait = 1, 1, time.Second
+	careless.MaxAttempts = 1
+	batch.MaxAttempts = 1
+	batch.BatchWait = time.Second
 	env.Handle(careless, batch)
 	ignored := env.Write(topic.For("careless").New("known", 1))
 	env.Write(topic.For("batch").New("a", 1))

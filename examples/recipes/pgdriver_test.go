@@ -118,7 +118,8 @@ func TestPgdriverAcksNoBatchWhoseFirstDeliveryFailed(t *testing.T) {
 }
 
 func inBatchesOf(size int, sub mesh.Subscription) mesh.Subscription {
-	sub.BatchSize, sub.BatchWait = size, 10*time.Second
+	sub.BatchSize = size
+	sub.BatchWait = 10 * time.Second
 	return sub
 }
 

@@ -55,7 +55,8 @@ func (c *Collector) Collect(to chan<- prometheus.Metric) {
 	}
 	other := Backlog{Queue: "(other)"}
 	for _, b := range backlogs[maxAgeLookups:] {
-		if other.Queued += b.Events(); !b.Oldest.IsZero() {
+		other.Queued += b.Events()
+		if !b.Oldest.IsZero() {
 			other.Oldest = earlierTime(other.Oldest, b.Oldest)
 		}
 	}

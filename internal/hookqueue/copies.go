@@ -28,7 +28,8 @@ func (r *Runner) readFirst(ctx context.Context, name string, from uint64) (*even
 	err := r.stream.Use(ctx, func(s jetstream.Stream) (err error) {
 		c.msg, err = s.GetMsg(ctx, from, jetstream.WithGetMsgSubject(r.store.names.QueueSubject(name)))
 		if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok {
-			c.msg, err = large.Head, nil
+			c.msg = large.Head
+			err = nil
 			c.msg.Header = registry.StandIn(c.msg)
 		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -87,7 +88,8 @@ func (r *Runner) checkLeader(ctx context.Context, seq uint64) error {
 		if err != nil {
 			return err
 		}
-		r.leader.lastSeq, r.leader.askedAt = s.CachedInfo().State.LastSeq, time.Now()
+		r.leader.lastSeq = s.CachedInfo().State.LastSeq
+		r.leader.askedAt = time.Now()
 	}
 	if r.leader.lastSeq < seq {
 		return errLeaderBehind

@@ -55,7 +55,8 @@ func (s Store) addGap(ctx context.Context, name string, g Gap, fullSince bool) e
 				continue
 			}
 			if old.After == 0 && (fullSince || !g.Since.After(old.Until)) || len(*gaps) >= maxOverflowGaps {
-				if old.After = 0; g.Since.Before(old.Since) {
+				old.After = 0
+				if g.Since.Before(old.Since) {
 					old.Since = g.Since
 				}
 				if g.Until.After(old.Until) {
@@ -105,7 +106,9 @@ func (s Store) AdvanceGap(ctx context.Context, name string, g Gap, refilled int,
 			left = append(left, rest)
 		}
 		if extended {
-			added.Since, added.After, added.Events = g.Until, 0, max(added.Events-g.Events, 0)
+			added.Since = g.Until
+			added.After = 0
+			added.Events = max(added.Events-g.Events, 0)
 			left = append(left, added)
 		}
 		*gaps = slices.Replace(*gaps, i, i+1, left...)

@@ -111,7 +111,11 @@ func (f *fixture) run(m *mesh.Mesh, answer func(aggregate string, n int) error) 
 
 func numbered(aggregate string, n int) mesh.Event {
 	e := meshtest.Event("webhook")
-	e.ID, e.Source, e.Time, e.AggregateID, e.Payload = uuid.NewString(), "test", time.Now(), aggregate, []byte(strconv.Itoa(n))
+	e.ID = uuid.NewString()
+	e.Source = "test"
+	e.Time = time.Now()
+	e.AggregateID = aggregate
+	e.Payload = []byte(strconv.Itoa(n))
 	return e
 }
 

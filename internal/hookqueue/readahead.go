@@ -62,7 +62,10 @@ func (a *readAhead) depth() int { return min(1+int(2*a.rate()), maxReadAheadEven
 func (a *readAhead) rate() float64 { return a.recent * math.Exp(-2*time.Since(a.takenAt).Seconds()) }
 
 // expect raises the rate as if that many events had just been taken, so that a backlog starts with a deep read-ahead.
-func (a *readAhead) expect(events int) { a.recent, a.takenAt = a.rate()+float64(events), time.Now() }
+func (a *readAhead) expect(events int) {
+	a.recent = a.rate() + float64(events)
+	a.takenAt = time.Now()
+}
 
 // prepare starts the reads for sequence from and for the positions that upcoming predicts. It returns a channel to wait
 // on, or nil if [readAhead.take] can be called now.
@@ -97,7 +100,8 @@ func (a *readAhead) plan(ctx context.Context, list []position) {
 		}
 		go func() { // readAhead.close waits for this goroutine
 			defer close(e.done)
-			e.copy, e.readAt = a.r.prefetch(ctx, a.queue, p.seq), time.Now()
+			e.copy = a.r.prefetch(ctx, a.queue, p.seq)
+			e.readAt = time.Now()
 		}()
 	}
 }
@@ -139,7 +143,8 @@ func (a *readAhead) keep(c *eventCopy) {
 		return
 	}
 	if e := a.add(position{c.msg.Sequence, len(c.msg.Data)}); e != nil {
-		e.copy, e.readAt = c, c.readAt
+		e.copy = c
+		e.readAt = c.readAt
 		close(e.done)
 	}
 }

@@ -241,7 +241,9 @@ func (r *Runner) applyLease(share shardSet, end expiry.Deadline) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	same := share == r.shards
-	if r.shards, r.leaseEnd = share, end; same {
+	r.shards = share
+	r.leaseEnd = end
+	if same {
 		return
 	}
 	for name, w := range r.workers {

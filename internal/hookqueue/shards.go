@@ -139,10 +139,12 @@ func (l *shardLease) liveHolders(doc map[string]shardHolder) map[string]shardHol
 			l.seen[id] = holderHeartbeat{b.beat, b.at.Add(time.Since(l.readAt))}
 		}
 	}
-	l.readAt, l.failed = time.Now(), false
+	l.readAt = time.Now()
+	l.failed = false
 	holders, seen := map[string]shardHolder{}, map[string]holderHeartbeat{}
 	for id, h := range doc {
-		if seen[id] = l.seen[id]; seen[id].beat != h.Beat {
+		seen[id] = l.seen[id]
+		if seen[id].beat != h.Beat {
 			seen[id] = holderHeartbeat{h.Beat, time.Now()}
 		}
 		if id != l.id && time.Since(seen[id].at) <= shardTTL+time.Second {

@@ -31,7 +31,8 @@ func TestOutageOfNATSCostsNoProcessItsShards(t *testing.T) {
 func TestProcessesOnASlowNATSLeaveEachOtherTimeToRenew(t *testing.T) {
 	l := shardLease{seen: map[string]holderHeartbeat{"a": {}, "b": {}, "c": {}, "d": {}, "e": {}, "f": {}}}
 	for trip, want := range map[time.Duration]time.Duration{time.Millisecond: shardRenewInterval, 200 * time.Millisecond: 2400 * time.Millisecond, time.Second: maxRenewDelay} {
-		if l.writeLatency = trip; l.renewDelay() != want {
+		l.writeLatency = trip
+		if l.renewDelay() != want {
 			t.Errorf("renewDelay at a write latency of %s = %s, want %s", trip, l.renewDelay(), want)
 		}
 	}

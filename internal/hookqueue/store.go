@@ -58,7 +58,10 @@ var ErrFull = errors.New("mesh: the queue of the webhook endpoint is full")
 
 // Enqueue stores a copy of an event in a queue, or returns [ErrFull]. The message id is <event>#<name><suffix>.
 func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix string) error {
-	e.Generation, e.Failures, e.LastAttempt = 0, 0, 0 // these counters belong to the subscription that routed the event
+	// These counters belong to the subscription that routed the event.
+	e.Generation = 0
+	e.Failures = 0
+	e.LastAttempt = 0
 	err := s.js.PublishWithRetry(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
 	if natsconn.IsStreamFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)

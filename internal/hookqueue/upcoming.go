@@ -87,7 +87,8 @@ func (w *worker) skim(ctx context.Context, last uint64) {
 		found = append(found, position{msg.Seq, msg.Size()})
 		return len(found) < maxKnownPositions
 	})
-	if w.unhinted = 0; err != nil || len(found) == 0 {
+	w.unhinted = 0
+	if err != nil || len(found) == 0 {
 		w.unhinted = -scanRetryAfterReads
 	}
 	later := w.hints

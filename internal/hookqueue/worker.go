@@ -117,7 +117,8 @@ func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 			} else {
 				w.skim(reading, last)
 			}
-			if read = w.ahead.prepare(reading, from, w.upcoming); read == nil {
+			read = w.ahead.prepare(reading, from, w.upcoming)
+			if read == nil {
 				w.backOff(accepting, w.start(accepting, handlers, h, due, last))
 				continue
 			}
@@ -178,7 +179,8 @@ func (w *worker) start(accepting, handlers context.Context, h *Handler, due bool
 	switch {
 	case due:
 		w.waiting = w.waiting[1:]
-		if run = run && c.msg.Sequence == entry.seq; !run { // another process delivered the event, or it was purged
+		run = run && c.msg.Sequence == entry.seq
+		if !run { // another process delivered the event, or it was purged
 			w.release(entry.aggregate)
 		}
 	case c == nil:
@@ -188,7 +190,8 @@ func (w *worker) start(accepting, handlers context.Context, h *Handler, due bool
 		w.advance(entry.seq)
 		if h.Ordered {
 			entry.aggregate = maphash.Comparable(aggregateSeed, [2]string{c.event.AggregateType, c.event.AggregateID}) | 1
-			if run = w.leadOrBlock(entry); !run {
+			run = w.leadOrBlock(entry)
+			if !run {
 				w.ahead.keep(c)
 			}
 		}

@@ -80,7 +80,9 @@ func (w *Writer) ensureGap(ctx context.Context, name string, g Gap) error {
 	if slices.ContainsFunc(stored, func(old Gap) bool { return old.covers(g) }) {
 		return nil
 	}
-	g.Since, g.Until = g.Since.Add(-overflowLookahead/10), g.Until.Add(overflowLookahead) // events are routed concurrently, so a slightly older one may follow
+	// Events are routed concurrently, so a slightly older one may follow.
+	g.Since = g.Since.Add(-overflowLookahead / 10)
+	g.Until = g.Until.Add(overflowLookahead)
 	if err := w.store.addGap(ctx, name, g, slices.ContainsFunc(stored, g.sameOrigin)); err != nil {
 		return err
 	}

@@ -23,7 +23,8 @@ type Occurrence struct {
 
 // Plan returns the occurrences from first until now, how many times get no event of their own, and the next time.
 func (t Times) Plan(first, now time.Time, missed string) (due []Occurrence, dropped int, next time.Time) {
-	if next = first; missed == MissedAll || now.Sub(first) <= Grace {
+	next = first
+	if missed == MissedAll || now.Sub(first) <= Grace {
 		for ; !next.IsZero() && !next.After(now) && len(due) < maxPlanned; next = t.Next(next) {
 			due = append(due, Occurrence{At: next})
 		}
@@ -35,7 +36,8 @@ func (t Times) Plan(first, now time.Time, missed string) (due []Occurrence, drop
 		dropped = 1 + int(last.Sub(second)/t.every)
 	}
 	for next = t.Next(last); !next.IsZero() && !next.After(now); next = t.Next(next) {
-		last, dropped = next, dropped+1
+		last = next
+		dropped = dropped + 1
 	}
 	switch {
 	case missed == MissedOne:

@@ -63,7 +63,10 @@ func scanSchedule(row pgx.CollectableRow, more ...any) (s Schedule, err error) {
 	var next, last, declared *time.Time
 	err = row.Scan(append([]any{&s.Name, &s.Cron, &s.Zone, &every, &s.Missed, &s.SkipUnsettled, &s.Consumer, &s.EventType, &s.AggregateType,
 		&s.AggregateID, &s.FromCode, &s.Declared, &s.Paused, &since, &next, &last, &declared, &s.LastEventID, &s.Skipped, &s.Trouble, &s.Problem}, more...)...)
-	s.Every, s.NextAt, s.LastAt, s.DeclaredAt = time.Duration(every)*time.Millisecond, orZero(next), orZero(last), orZero(declared)
+	s.Every = time.Duration(every) * time.Millisecond
+	s.NextAt = orZero(next)
+	s.LastAt = orZero(last)
+	s.DeclaredAt = orZero(declared)
 	if s.Paused || s.Problem != "" {
 		s.NextAt = time.Time{}
 	} else if next == nil { // no relay has looked at it yet

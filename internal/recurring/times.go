@@ -116,7 +116,8 @@ func (t Times) instant(wall time.Time) (at time.Time, exists bool) {
 	}
 	before, after := offsetAt(wall.Add(-24*time.Hour)), offsetAt(wall.Add(24*time.Hour))
 	for _, offset := range []time.Duration{before, after} {
-		if at = wall.Add(-offset); offsetAt(at) == offset {
+		at = wall.Add(-offset)
+		if offsetAt(at) == offset {
 			return at, true
 		}
 	}

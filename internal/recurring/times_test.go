@@ -99,7 +99,8 @@ func TestPlanAfterAnOutage(t *testing.T) {
 			for _, o := range due {
 				got += fmt.Sprintf("%s+%d ", o.At.Format("15:04"), o.Missed)
 			}
-			if got += fmt.Sprintf("%d dropped, next %s", dropped, next.Format("15:04")); got != c.want {
+			got += fmt.Sprintf("%d dropped, next %s", dropped, next.Format("15:04"))
+			if got != c.want {
 				t.Errorf("%s, %s late, missed %s: %s, want %s", timing, c.late, c.missed, got, c.want)
 			}
 		}

@@ -142,7 +142,8 @@ func newTown(t *testing.T) *town {
 	w.must(err)
 
 	r, stop := w.env.Relay(outbox.RelayConfig{})
-	w.relay, w.stopRelay = newProgram(t, r.Collector()), stop
+	w.relay = newProgram(t, r.Collector())
+	w.stopRelay = stop
 
 	receiver := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, _ *http.Request) {
 		if w.gone.Load() {
@@ -368,7 +369,8 @@ func TestSoakAlertsFireAndResolve(t *testing.T) {
 		}},
 		{"JetmeshNotificationsNotSent", [2]string{"sink", "webhook"}, func() func() {
 			e := meshtest.Event("orders")
-			e.Type, e.AggregateID = "order.lost", "dies"
+			e.Type = "order.lost"
+			e.AggregateID = "dies"
 			id := w.env.Write(e)[0].Row.ID
 			return func() {
 				_, err := operator.Skip(ctx, id, outbox.Action{By: "test"})

@@ -43,7 +43,8 @@ func importsByPackage(t *testing.T) map[string][]string {
 	for line := range strings.Lines(string(out)) {
 		paths := strings.Fields(line)
 		for i, path := range paths {
-			if paths[i] = strings.TrimPrefix(path, version.Module+"/"); path == version.Module {
+			paths[i] = strings.TrimPrefix(path, version.Module+"/")
+			if path == version.Module {
 				paths[i] = "."
 			}
 		}

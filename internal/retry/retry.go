@@ -31,7 +31,8 @@ func (b *Backoff) Wait(ctx context.Context) {
 	if b.Pause > 0 {
 		_ = Sleep(ctx, b.Pause) // the loop checks ctx
 	}
-	b.Pause, b.began = Next(b.Pause, b.first, b.limit), time.Now()
+	b.Pause = Next(b.Pause, b.first, b.limit)
+	b.began = time.Now()
 }
 
 // ResetAfter resets the pause to its first value if the current attempt ran for longer than healthy, because its

@@ -14,7 +14,8 @@ func TestLoopsKeepTheirScheduleAndEndWithTheContext(t *testing.T) {
 			n := 0
 			for b := Start(time.Second, 4*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 				run()
-				if n++; n == 3 {
+				n++
+				if n == 3 {
 					third(&b)
 				}
 				b.ResetAfter(2 * time.Second)

@@ -149,7 +149,8 @@ func (s *DeadSweeper) newlySettled(ctx context.Context) (settled map[mesh.DeadFi
 	}
 	info := records.Opened.CachedInfo()
 	if !info.Created.Equal(s.bucketCreated) || info.State.LastSeq < s.lastRevision {
-		s.bucketCreated, s.lastRevision = info.Created, 0
+		s.bucketCreated = info.Created
+		s.lastRevision = 0
 	}
 	if s.lastRevision == info.State.LastSeq {
 		return nil, s.lastRevision, nil

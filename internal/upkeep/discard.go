@@ -41,8 +41,12 @@ func skipAtTap(ctx context.Context, m *mesh.Mesh, letter *mesh.DeadLetter, by st
 		return err
 	}
 	rec.Generation++ // so that a redelivery does not run the handler
-	rec.Status, rec.Exhausted, rec.NextRetryAt = mesh.RecordSkipped, false, time.Time{}
-	rec.DecidedBy, rec.Reason, rec.UpdatedAt = by, "its dead letter was discarded", m.Now()
+	rec.Status = mesh.RecordSkipped
+	rec.Exhausted = false
+	rec.NextRetryAt = time.Time{}
+	rec.DecidedBy = by
+	rec.Reason = "its dead letter was discarded"
+	rec.UpdatedAt = m.Now()
 	if err := engine.Ledger.DecideAt(ctx, &to, rec, revision); !errors.Is(err, mesh.ErrConflict) { // somebody has just replayed it
 		return err
 	}

@@ -50,7 +50,8 @@ func SubtractDiscarded(ctx context.Context, m *mesh.Mesh, v *mesh.View, groups [
 		slices.SortFunc(list, func(a, b *view.FailureGroup) int { return a.LastSeenAt.Compare(b.LastSeenAt) })
 		for _, g := range list {
 			n := min(max(missing, 0), g.Total-g.Retryable)
-			g.Total, missing = g.Total-n, missing-n
+			g.Total = g.Total - n
+			missing = missing - n
 		}
 	}
 	return nil

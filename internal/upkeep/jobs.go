@@ -61,7 +61,8 @@ func StalledJobs(ctx context.Context, m *mesh.Mesh, after time.Duration) (stalle
 	running := slices.DeleteFunc(slices.Clone(jobs), func(j jobState) bool { return j.Holder == "" || now.Sub(j.UpdatedAt) > after })
 	for _, j := range jobs {
 		s := StalledJob{ID: j.ID, Kind: j.Kind, Outbox: j.Outbox, OutboxName: j.OutboxName, StalledFor: now.Sub(j.UpdatedAt)}
-		if s.Held = j.Holder != "" && s.StalledFor <= after && !j.FailingSince.IsZero(); s.Held {
+		s.Held = j.Holder != "" && s.StalledFor <= after && !j.FailingSince.IsZero()
+		if s.Held {
 			s.StalledFor = now.Sub(j.FailingSince)
 		}
 		if !j.Paused && s.StalledFor > after && (s.Held || !j.waitsBehind(running)) {

@@ -87,7 +87,8 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 	var version string
 	var err error
 	text := func(dst *string, key, value string) {
-		if *dst = cloudevent.PercentDecode(value); !utf8.ValidString(*dst) {
+		*dst = cloudevent.PercentDecode(value)
+		if !utf8.ValidString(*dst) {
 			err = fieldErrorf(key, "is not valid UTF-8: %.60q", value)
 		}
 	}
@@ -117,7 +118,8 @@ func ParseMessage(header nats.Header, data []byte) (Event, error) {
 			text(&e.AggregateID, lower, value)
 		case cloudevent.HdrTime:
 			t, timeErr := time.Parse(time.RFC3339Nano, value)
-			if e.Time = t; timeErr != nil || e.checkTime() != nil {
+			e.Time = t
+			if timeErr != nil || e.checkTime() != nil {
 				err = fieldErrorf(cloudevent.HdrTime, "is not an RFC 3339 time: %.60q", value)
 			}
 		case cloudevent.HdrContentType:

@@ -26,7 +26,8 @@ func TestDelayIsWithinItsCeilingForEveryRetry(t *testing.T) {
 		least, most := ceiling, time.Duration(0)
 		for range 1000 {
 			d := b.delay(retry)
-			least, most = min(least, d), max(most, d)
+			least = min(least, d)
+			most = max(most, d)
 		}
 		if least > ceiling/10 || most < ceiling*9/10 {
 			t.Errorf("retry %d: from %s to %s, want from 0 to %s", retry, least, most, ceiling)

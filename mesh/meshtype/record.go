@@ -62,10 +62,13 @@ func (r *Record) Fail(code, message string) {
 // FailWith counts a failure at UpdatedAt and, if retries remain, schedules the next attempt. Events and compensation
 // commands both use it.
 func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
-	r.Status, r.Marked = RecordFailed, false
+	r.Status = RecordFailed
+	r.Marked = false
 	r.RetryCount++
-	r.ErrorCode, r.ErrorMessage = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText)
-	r.Exhausted, r.NextRetryAt = f.Permanent || r.exhausted(), time.Time{}
+	r.ErrorCode = f.Code
+	r.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)
+	r.Exhausted = f.Permanent || r.exhausted()
+	r.NextRetryAt = time.Time{}
 	if r.Exhausted {
 		return
 	}

@@ -31,7 +31,8 @@ func (n *note) MarshalBinary() ([]byte, error) {
 
 func (n *note) UnmarshalBinary(b []byte) error {
 	text, found := strings.CutPrefix(string(b), "\x00\xff")
-	if n.text = text; !found && len(b) > 0 {
+	n.text = text
+	if !found && len(b) > 0 {
 		return errors.New("no prefix")
 	}
 	return nil

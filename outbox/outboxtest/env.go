@@ -76,7 +76,8 @@ func (e *Env) openDatabase() {
 	url, drop, err := newDatabase()
 	e.check("create a database", err)
 	e.tb.Cleanup(func() { e.check("drop the database", drop()) })
-	if e.DatabaseURL = url; e.Schema != outbox.DefaultSchema {
+	e.DatabaseURL = url
+	if e.Schema != outbox.DefaultSchema {
 		e.check("migrate", withConn(e.tb.Context(), url, e.Schema.Migrate))
 	}
 	cfg, err := pgxpool.ParseConfig(url)
@@ -142,7 +143,8 @@ func (e *Env) Go(run func(context.Context) error) {
 // {}.
 func (e *Env) Write(event mesh.Event) (id string) {
 	e.tb.Helper()
-	event.AggregateType, event.AggregateID = cmp.Or(event.AggregateType, "test"), cmp.Or(event.AggregateID, "1")
+	event.AggregateType = cmp.Or(event.AggregateType, "test")
+	event.AggregateID = cmp.Or(event.AggregateID, "1")
 	if event.Payload == nil {
 		event.Payload = []byte("{}")
 	}

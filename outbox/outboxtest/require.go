@@ -74,7 +74,8 @@ func (e *Env) RequireDeadLetters(n int, subscription string) (letters []mesh.Dea
 	}
 	var shown string
 	e.check("read dead letters", e.Mesh.EachDeadLetter(e.tb.Context(), mesh.DeadFilter{Subscription: subscription}, func(d mesh.DeadLetter) error {
-		if letters = append(letters, d); len(letters) <= 20 {
+		letters = append(letters, d)
+		if len(letters) <= 20 {
 			shown += fmt.Sprintf("\n  %s (%s %s): %s: %s", d.Type, d.AggregateType, d.AggregateID, d.ErrorCode, d.ErrorMessage)
 		}
 		return nil
@@ -105,7 +106,9 @@ func (e *Env) list(f outbox.Filter) (rows []outbox.Row) {
 	for cursor := ""; ; {
 		page, err := e.Schema.List(e.tb.Context(), e.Pool, f, outbox.MaxLimit, cursor)
 		e.check("list events", err)
-		if rows, cursor = append(rows, page.Items...), page.NextCursor; cursor == "" {
+		rows = append(rows, page.Items...)
+		cursor = page.NextCursor
+		if cursor == "" {
 			slices.Reverse(rows)
 			return rows
 		}

@@ -33,7 +33,8 @@ func (e *Env) Settle() {
 func (e *Env) start(chosen func(mesh.Subscription) bool) {
 	e.tb.Helper()
 	subs := slices.DeleteFunc(slices.Clone(e.unstarted), func(s mesh.Subscription) bool { return !chosen(s) })
-	if e.unstarted = slices.DeleteFunc(e.unstarted, chosen); len(subs) == 0 {
+	e.unstarted = slices.DeleteFunc(e.unstarted, chosen)
+	if len(subs) == 0 {
 		return
 	}
 	m := e.newMesh(e.Mesh.Conn())
@@ -64,7 +65,8 @@ func (e *Env) unsettled() string {
 	}
 	var consumers, owned []string
 	for _, d := range e.durables() {
-		if consumers = append(consumers, d.Consumers...); d.Kind == mesh.KindOwner {
+		consumers = append(consumers, d.Consumers...)
+		if d.Kind == mesh.KindOwner {
 			owned = append(owned, d.Consumers...)
 		}
 	}
@@ -108,7 +110,8 @@ func (e *Env) await(obstacle func() string) {
 		e.checkRunning()
 		switch why := obstacle(); {
 		case why == "":
-			if clear++; clear == 2 {
+			clear++
+			if clear == 2 {
 				return
 			}
 		case time.Now().After(deadline):

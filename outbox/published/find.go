@@ -49,7 +49,8 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 			return Page{}, &mesh.FieldError{Field: "cursor", Reason: "is not a cursor that a list returned"}
 		}
 	}
-	if limit = cmp.Or(limit, defaultLimit); limit < 1 || limit > maxLimit {
+	limit = cmp.Or(limit, defaultLimit)
+	if limit < 1 || limit > maxLimit {
 		return Page{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be between 1 and %d", maxLimit)}
 	}
 	if q.AggregateType != "" && q.AggregateID == "" {
@@ -69,7 +70,8 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 		if err != nil {
 			return err
 		}
-		if page.Items = events[:n]; n < len(events) {
+		page.Items = events[:n]
+		if n < len(events) {
 			page.NextCursor = sortKey{cmp.Or(events[n-1].Position, unnumberedPosition), events[n-1].seq}.String()
 		}
 		return r.addStatuses(ctx, page.Items)
@@ -119,7 +121,8 @@ func (r reader) find(ctx context.Context, q Query, before sortKey, limit int) (e
 	case q.TraceID != "":
 		candidates += `trace_id = @trace offset 0`
 	default:
-		if candidates = selectNewestByType; !q.To.IsZero() && below == unnumberedPosition {
+		candidates = selectNewestByType
+		if !q.To.IsZero() && below == unnumberedPosition {
 			if below, err = r.positionAt(ctx, q.Type, q.To); err != nil {
 				return nil, err
 			}
@@ -173,7 +176,8 @@ func (r reader) affordable(ctx context.Context, events []Event) (int, error) {
 		select event_type, count(*) as n from {{schema}}.topic_subscriber where event_type = any($1) group by event_type) t`), types).Scan(&subscribers)
 	statuses := 0
 	for i, eventType := range types {
-		if statuses += subscribers[eventType]; statuses > maxStatuses && i > 0 {
+		statuses += subscribers[eventType]
+		if statuses > maxStatuses && i > 0 {
 			return i, err
 		}
 	}

@@ -146,7 +146,8 @@ func TestStatusesFollowTheRelay(t *testing.T) {
 	event := meshtest.Event("by_hand")
 	event.IdempotencyKey = "by_hand:k"
 	byHand := env.Write(event)[0].Row.ID
-	event.Consumer, event.IdempotencyKey = "", "k"
+	event.Consumer = ""
+	event.IdempotencyKey = "k"
 	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 		_, err := outbox.New(nil).Publish(t.Context(), tx, event)
 		return err

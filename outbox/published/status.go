@@ -87,7 +87,8 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 	}
 	byID, ids := map[string]*Event{}, make([]string, len(events))
 	for i := range events {
-		byID[events[i].ID], ids[i] = &events[i], events[i].ID
+		byID[events[i].ID] = &events[i]
+		ids[i] = events[i].ID
 	}
 	rows, err := r.tx.Query(ctx, r.SQL(selectStatuses), store.UUIDs(ids))
 	if err != nil {
@@ -103,7 +104,8 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 		&s.ErrorCode, &s.ErrorMessage, &updatedAt}
 	_, err = pgx.ForEachRow(rows, dest, func() error {
 		e := byID[id]
-		s.NextRetryAt, s.UpdatedAt = orZero(nextRetryAt), orZero(updatedAt)
+		s.NextRetryAt = orZero(nextRetryAt)
+		s.UpdatedAt = orZero(updatedAt)
 		switch {
 		case s.CopyID != "":
 			s.State = stateOfCopy(status, nextRetryAt != nil, unowned)

@@ -66,7 +66,8 @@ func (cfg *Config) prepare() error {
 	}
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
-	cfg.Mesh.Logger, cfg.Mesh.Slog = cfg.Logger, nil
+	cfg.Mesh.Logger = cfg.Logger
+	cfg.Mesh.Slog = nil
 
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
 	cfg.RelayConfig.Schema = cmp.Or(cfg.RelayConfig.Schema, cfg.Schema)

@@ -30,7 +30,8 @@ func TestHandlersThatHoldEveryConnectionStopNeitherRelayNorProbes(t *testing.T) 
 		<-t.Context().Done()
 		return nil
 	})
-	cfg.DB, cfg.Subscriptions = pool, append(orders(succeed), slow)
+	cfg.DB = pool
+	cfg.Subscriptions = append(orders(succeed), slow)
 	s := newService(t, cfg)
 	env.Run("service", s.Run)
 	for range 8 {
@@ -50,7 +51,9 @@ func TestHandlersThatHoldEveryConnectionStopNeitherRelayNorProbes(t *testing.T) 
 func TestPlainURLOfAPoolerWorks(t *testing.T) {
 	t.Parallel()
 	env, cfg := withRoles(t)
-	cfg.DB, cfg.DatabaseURL, cfg.Subscriptions = nil, pgtest.Bouncer(t, env.Pool.Config().ConnString(), 2), orders(succeed)
+	cfg.DB = nil
+	cfg.DatabaseURL = pgtest.Bouncer(t, env.Pool.Config().ConnString(), 2)
+	cfg.Subscriptions = orders(succeed)
 	s := newService(t, cfg)
 	env.Run("service", s.Run)
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)

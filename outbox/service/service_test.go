@@ -86,7 +86,8 @@ func TestRelayStopsLastAndSettlesTheLastEvent(t *testing.T) {
 func TestHealthAndMetricsInYourOwnServer(t *testing.T) {
 	t.Parallel()
 	env, cfg := withRoles(t)
-	cfg.Subscriptions, cfg.Commands = orders(succeed), true
+	cfg.Subscriptions = orders(succeed)
+	cfg.Commands = true
 	s := newService(t, cfg)
 	own := prometheus.NewRegistry()
 	own.MustRegister(s.Collector())
@@ -106,7 +107,9 @@ func TestHealthAndMetricsInYourOwnServer(t *testing.T) {
 func TestDatabaseURLReplacesThePool(t *testing.T) {
 	t.Parallel()
 	env, cfg := withRoles(t)
-	cfg.DB, cfg.DatabaseURL, cfg.Subscriptions = nil, env.Pool.Config().ConnString(), orders(succeed)
+	cfg.DB = nil
+	cfg.DatabaseURL = env.Pool.Config().ConnString()
+	cfg.Subscriptions = orders(succeed)
 	newService(t, cfg) // never runs
 	s := newService(t, cfg)
 	env.Run("service", s.Run)
@@ -136,7 +139,8 @@ func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	env, cfg := withRoles(t)
 	env.Run("relay", newService(t, service.Config{DB: cfg.DB, RelayNATSURL: cfg.RelayNATSURL, Logger: env.Log}).Run)
 	meshes := make(chan *mesh.Mesh, 2)
-	cfg.RelayNATSURL, cfg.Subscriptions = "", orders(succeed)
+	cfg.RelayNATSURL = ""
+	cfg.Subscriptions = orders(succeed)
 	cfg.Workers = append(cfg.Workers, func(ctx context.Context, m *mesh.Mesh) error { meshes <- m; <-ctx.Done(); return nil })
 	var ends atomic.Int32
 	cfg.Subscriptions[0] = cfg.Subscriptions[0].AtEnd(func() { ends.Add(1) })
@@ -157,16 +161,25 @@ func TestRunEndsWithAnErrorThatNamesTheRemedy(t *testing.T) {
 	_, good := withRoles(t)
 	good.Subscriptions = orders(succeed)
 	for want, change := range map[string]func(*service.Config){
-		"NATSURL is missing":           func(c *service.Config) { c.NATSURL = "" },
-		"NATSURL cannot be parsed":     func(c *service.Config) { c.NATSURL = "nats://handler:secret@127.0.0.1:port" },
-		"DB is missing":                func(c *service.Config) { c.DB = nil },
-		"DatabaseURL cannot be parsed": func(c *service.Config) { c.DB, c.DatabaseURL = nil, "postgres://shop:secret@127.0.0.1:port" },
-		"together with DB":             func(c *service.Config) { c.DatabaseURL = c.DB.Config().ConnString() },
-		"nothing to run":               func(c *service.Config) { c.RelayNATSURL, c.Subscriptions = "", nil },
-		"set only one":                 func(c *service.Config) { c.Slog = slog.Default() },
-		"set RelayNATSURL":             func(c *service.Config) { c.RelayNATSURL, c.Relay = "", true },
-		"jetmesh migrate up":           func(c *service.Config) { c.Schema = "other" },
-		"Config.Listen":                func(c *service.Config) { c.Listen = "127.0.0.1" },
+		"NATSURL is missing":       func(c *service.Config) { c.NATSURL = "" },
+		"NATSURL cannot be parsed": func(c *service.Config) { c.NATSURL = "nats://handler:secret@127.0.0.1:port" },
+		"DB is missing":            func(c *service.Config) { c.DB = nil },
+		"DatabaseURL cannot be parsed": func(c *service.Config) {
+			c.DB = nil
+			c.DatabaseURL = "postgres://shop:secret@127.0.0.1:port"
+		},
+		"together with DB": func(c *service.Config) { c.DatabaseURL = c.DB.Config().ConnString() },
+		"nothing to run": func(c *service.Config) {
+			c.RelayNATSURL = ""
+			c.Subscriptions = nil
+		},
+		"set only one": func(c *service.Config) { c.Slog = slog.Default() },
+		"set RelayNATSURL": func(c *service.Config) {
+			c.RelayNATSURL = ""
+			c.Relay = true
+		},
+		"jetmesh migrate up": func(c *service.Config) { c.Schema = "other" },
+		"Config.Listen":      func(c *service.Config) { c.Listen = "127.0.0.1" },
 		"the worker failed": func(c *service.Config) {
 			c.Workers = append(c.Workers, func(context.Context, *mesh.Mesh) error { return errors.New("the worker failed") })
 		},

@@ -93,7 +93,8 @@ func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) e
 	if len(reports) == 0 {
 		return errNoReports
 	}
-	if done.Purged = purgesSince(done.Start, reports, done.Types...); len(done.Purged) == 0 || force {
+	done.Purged = purgesSince(done.Start, reports, done.Types...)
+	if len(done.Purged) == 0 || force {
 		return nil
 	}
 	var texts []string
@@ -127,7 +128,8 @@ func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline tim
 		var names []string
 		for _, r := range reports {
 			if r.Consumers[done.Consumer].Run < done.Run {
-				behind, names = append(behind, r), append(names, r.Name+" ("+r.Source+")")
+				behind = append(behind, r)
+				names = append(names, r.Name+" ("+r.Source+")")
 			}
 		}
 		done.Purged = purgesSince(done.Start, reports, done.Types...)

@@ -54,7 +54,8 @@ func (o Operator) checkReset(ctx context.Context, done *Rebuilt, s subscribers.S
 	if owner.Paused {
 		repeats = append(repeats, "Subscription "+owner.Subscription+" is paused, so the read model stays empty until it is resumed.")
 	}
-	if done.Warnings = append(losses, repeats...); err != nil || force || len(done.Warnings) == 0 {
+	done.Warnings = append(losses, repeats...)
+	if err != nil || force || len(done.Warnings) == 0 {
 		return err
 	}
 	return fmt.Errorf("%w. %s Nothing was changed", ErrUnsafe, strings.Join(done.Warnings, " "))
@@ -99,7 +100,8 @@ func (o Operator) awaitReset(ctx context.Context, done *Rebuilt, request subscri
 			return err
 		}
 		now, until := stored[0].Reset, request.Until.Format(time.RFC3339)
-		switch done.Run = now.Run; {
+		done.Run = now.Run
+		switch {
 		case now.ID != request.ID:
 			return &mesh.ChangeError{Reason: "somebody else has begun a rebuild of " + done.Consumer + " from " + now.From}
 		case now.Run > 0:

@@ -150,9 +150,11 @@ func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time)
 		}
 		done.Written, done.Earlier = 0, 0
 		for _, r := range reports {
-			if silent[r.Source] = r.Name; r.Consumers[done.Consumer].Loss.Survey == question.ID {
+			silent[r.Source] = r.Name
+			if r.Consumers[done.Consumer].Loss.Survey == question.ID {
 				loss := r.Consumers[done.Consumer].Loss
-				done.Written, done.Earlier = done.Written+loss.Written, done.Earlier+loss.Earlier
+				done.Written = done.Written + loss.Written
+				done.Earlier = done.Earlier + loss.Earlier
 				delete(silent, r.Source)
 			}
 		}

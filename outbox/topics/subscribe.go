@@ -50,7 +50,8 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	}
 	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		entry, known := s.Topics[eventType]
-		switch done.Changed = !known || entry.Removed; {
+		done.Changed = !known || entry.Removed
+		switch {
 		case !known && len(reports) == 0:
 			// NATS may have lost a subscriber that no relay has written back yet. Do not record this as an operator's
 			// change, which would reset the subscriber's position in the log.

@@ -76,7 +76,8 @@ func (l *line) carry(client net.Conn) {
 	l.copy(server, client, func(part []byte) bool {
 		tail = append(tail, part...)
 		if l.waits != nil && bytes.Contains(tail, l.waits) {
-			l.deaf, l.waits = true, nil
+			l.deaf = true
+			l.waits = nil
 		}
 		tail = slices.Clone(tail[max(0, len(tail)-200):])
 		return true
@@ -107,7 +108,8 @@ func (l *line) copy(to, from net.Conn, pass func([]byte) bool) {
 func (l *line) hangUp() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.cut, l.deaf = true, false
+	l.cut = true
+	l.deaf = false
 	for _, c := range l.open {
 		c.Close()
 	}

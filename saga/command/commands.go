@@ -77,7 +77,9 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			return Enqueued{}, ErrFull
 		}
 		at := now(c.Mesh)
-		cmd.Status, cmd.CreatedAt, cmd.UpdatedAt = StatusPending, at, at
+		cmd.Status = StatusPending
+		cmd.CreatedAt = at
+		cmd.UpdatedAt = at
 		revision, err = s.put(ctx, cmd, 0)
 		if errors.Is(err, ErrConflict) {
 			continue

@@ -110,7 +110,8 @@ func TestInvalidCommandIsRefused(t *testing.T) {
 		"an id of a key": {func() command.Command { c := refund(); c.ID = command.CommandID("k"); return c }(), []string{"id"}},
 		"too large": {func() command.Command {
 			c := refund()
-			c.ContentType, c.Payload = "text/plain", bytes.Repeat([]byte("x"), 800<<10)
+			c.ContentType = "text/plain"
+			c.Payload = bytes.Repeat([]byte("x"), 800<<10)
 			return c
 		}(), []string{"payload"}},
 	} {
@@ -124,7 +125,8 @@ func TestInvalidCommandIsRefused(t *testing.T) {
 		t.Errorf("something was stored: %v", err)
 	}
 	large := refund()
-	large.ContentType, large.Payload = "text/plain", bytes.Repeat([]byte("x"), 764<<10)
+	large.ContentType = "text/plain"
+	large.Payload = bytes.Repeat([]byte("x"), 764<<10)
 	id := e.enqueue(large).ID
 	for range 3 { // its history fits in all the same
 		if _, _, err := e.Fail(t.Context(), id, command.Action{ErrorMessage: strings.Repeat("e", 4000), Reason: strings.Repeat("r", 2000)}); err != nil {

@@ -21,14 +21,19 @@ func (c Commands) Erase(ctx context.Context, id, by string) error {
 		if err != nil || cmd.Digest != "" { // a trimmed command has no content to erase
 			return err
 		}
-		if cmd.UpdatedAt = now(c.Mesh); !cmd.settled() {
+		cmd.UpdatedAt = now(c.Mesh)
+		if !cmd.settled() {
 			cmd.setPending()
 			if cmd, err = cmd.decide(opSkip, Action{By: by}, cmd.UpdatedAt, k); err != nil {
 				return err
 			}
 		}
-		cmd.Payload, cmd.ContentType, cmd.Headers = []byte{}, mesh.ErasedContentType, nil
-		cmd.TraceState, cmd.ErrorMessage, cmd.Reason = "", "", ""
+		cmd.Payload = []byte{}
+		cmd.ContentType = mesh.ErasedContentType
+		cmd.Headers = nil
+		cmd.TraceState = ""
+		cmd.ErrorMessage = ""
+		cmd.Reason = ""
 		for i := range cmd.Attempts {
 			cmd.Attempts[i].ErrorMessage = ""
 		}

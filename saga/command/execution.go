@@ -143,7 +143,8 @@ func (e *execution) extend(ctx context.Context) {
 	revision, err := e.runner.executor.store.put(ctx, next, e.revision)
 	switch {
 	case err == nil:
-		e.cmd.LeaseUntil, e.revision = next.LeaseUntil, revision
+		e.cmd.LeaseUntil = next.LeaseUntil
+		e.revision = revision
 	case errors.Is(err, ErrConflict):
 		if held, err := e.refresh(ctx); err == nil && !held {
 			e.fence()
@@ -163,9 +164,12 @@ func (e *execution) refresh(ctx context.Context) (held bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if held = cmd.Status == StatusRunning && cmd.Epoch == e.cmd.Epoch &&
-		cmd.LockedBy == e.cmd.LockedBy && cmd.LockedAt.Equal(e.cmd.LockedAt); held { // epochs restart when the bucket is recreated
-		e.cmd.LeaseUntil, e.cmd.Outboxes, e.revision = cmd.LeaseUntil, cmd.Outboxes, revision
+	held = cmd.Status == StatusRunning && cmd.Epoch == e.cmd.Epoch &&
+		cmd.LockedBy == e.cmd.LockedBy && cmd.LockedAt.Equal(e.cmd.LockedAt)
+	if held { // epochs restart when the bucket is recreated
+		e.cmd.LeaseUntil = cmd.LeaseUntil
+		e.cmd.Outboxes = cmd.Outboxes
+		e.revision = revision
 	}
 	return held, nil
 }

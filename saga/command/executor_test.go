@@ -91,7 +91,8 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 	cfg.Timeout = 300 * time.Millisecond
 	hasty, _ := e.execute(cfg, command.On("hasty", "payment.refund", handle))
 	timeout, hanging := doing("timeout"), doing("hang")
-	timeout.Consumer, hanging.Consumer = "hasty", "hasty"
+	timeout.Consumer = "hasty"
+	hanging.Consumer = "hasty"
 	unknown := refund()
 	unknown.Type = "payment.unknown"
 	undecodable := refund()

@@ -27,7 +27,8 @@ func TestClaimOfAnotherInstanceWithTheSameEpochIsLeftAlone(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	other.LockedBy, other.LockedAt = "another", other.LockedAt.Add(time.Second)
+	other.LockedBy = "another"
+	other.LockedAt = other.LockedAt.Add(time.Second)
 	data, err := json.Marshal(other)
 	if err != nil {
 		t.Fatal(err)

@@ -30,7 +30,8 @@ func (g groupIndex) remove(c *entry) {
 		if !found {
 			continue
 		}
-		if list = slices.Delete(list, at, at+1); len(list) == 0 {
+		list = slices.Delete(list, at, at+1)
+		if len(list) == 0 {
 			delete(g, key)
 			continue
 		}

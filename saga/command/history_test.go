@@ -28,7 +28,8 @@ func TestRandomHistoryOfKillsAndOperators(t *testing.T) {
 	children := []*child{e.child(spec), e.child(spec)}
 	here := childSpec{Journal: journal, Tame: true}
 	cfg := quick()
-	cfg.ClaimTimeout, cfg.Concurrency = time.Second, 1
+	cfg.ClaimTimeout = time.Second
+	cfg.Concurrency = 1
 	e.execute(cfg, command.On("payment", "payment.refund", here.handle))
 
 	watched := map[string][]command.Command{}

@@ -100,7 +100,9 @@ func (s *childSpec) main() error {
 		return m.Run(ctx)
 	}
 	cfg := quick()
-	cfg.Logger, cfg.ClaimTimeout, cfg.AckWait = log, s.Lease, time.Second
+	cfg.Logger = log
+	cfg.ClaimTimeout = s.Lease
+	cfg.AckWait = time.Second
 	x := command.NewExecutor(m, cfg)
 	x.Handle(command.On("payment", "payment.refund", s.handle))
 	return x.Run(ctx)

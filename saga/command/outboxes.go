@@ -129,10 +129,12 @@ func (t *reporter) next() []statusReport {
 	defer t.mu.Unlock()
 	n := min(len(t.queue), reportPageSize)
 	next := t.queue[:n:n]
-	if t.queue = t.queue[n:]; len(t.queue) == 0 {
+	t.queue = t.queue[n:]
+	if len(t.queue) == 0 {
 		t.queue = nil
 	}
-	if t.inFlightSeq = 0; n > 0 {
+	t.inFlightSeq = 0
+	if n > 0 {
 		t.inFlightSeq = next[0].seq
 	}
 	return next
@@ -189,7 +191,8 @@ func (t *reporter) publish(ctx context.Context, all []statusReport) error {
 			if err != nil && !errors.Is(err, ErrNotFound) {
 				t.log.Debug().Err(err).Str("command_id", n.id).Msg("cannot read the command; its status is not reported to its outbox")
 			}
-			n.outboxes, n.needsLookup = c.Outboxes, false
+			n.outboxes = c.Outboxes
+			n.needsLookup = false
 		}
 		for _, outbox := range n.outboxes {
 			by[outbox] = append(by[outbox], statusOutcome(n.id, n.state))

@@ -90,7 +90,8 @@ func TestLostStoreLosesNoCommandAndRepeatsNone(t *testing.T) {
 	want := map[string]int{}
 	enqueue := func(consumer, aggregate string) string {
 		c := refund()
-		c.Consumer, c.AggregateID = consumer, aggregate
+		c.Consumer = consumer
+		c.AggregateID = aggregate
 		id := e.enqueueTx(db, c).Command.ID
 		want[id] = 1
 		db.AwaitStatus(id, outbox.StatusDispatched)

@@ -78,18 +78,25 @@ func (c Command) decide(op string, a Action, now time.Time, k lifetimes) (Comman
 	}
 	c.NotBefore = time.Time{}
 	c.Epoch++
-	c.UpdatedAt, c.DecidedBy, c.Reason, c.DecisionID = now, a.By, a.Reason, a.ID
+	c.UpdatedAt = now
+	c.DecidedBy = a.By
+	c.Reason = a.Reason
+	c.DecisionID = a.ID
 	switch op {
 	case opRunning:
 		c.lock(a.By, now, k.claim)
-		c.Status, c.NextRetryAt, c.Exhausted, c.Lost = StatusRunning, time.Time{}, false, 0
+		c.Status = StatusRunning
+		c.NextRetryAt = time.Time{}
+		c.Exhausted = false
+		c.Lost = 0
 	case opSucceed:
 		c.setSucceeded(now, k.retention)
 	case opFail:
 		a.ErrorCode = cmp.Or(a.ErrorCode, "operator")
 		a.ErrorMessage = cmp.Or(a.ErrorMessage, "marked failed by an operator")
 		c.setFailed(invoke.Failed(a.ErrorCode, "%s", a.ErrorMessage), now, mesh.Backoff{})
-		c.Lost, c.Marked = 0, true
+		c.Lost = 0
+		c.Marked = true
 	case opReplay:
 		c.setPending()
 		if a.ResetRetries {
@@ -122,7 +129,8 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 		c.Lost++
 		f := invoke.Failed(CodeClaimExpired, "%s claimed the command and did not renew the lease, which expired at %s", c.LockedBy, c.LeaseUntil.Format(time.RFC3339))
 		if c.Lost >= maxLostClaims {
-			f.Code, f.Permanent = mesh.CodeCrashLoop, true
+			f.Code = mesh.CodeCrashLoop
+			f.Permanent = true
 		}
 		c.addAttempt(mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: now.Sub(c.LockedAt), ErrorCode: f.Code, ErrorMessage: f.Text})
 		c.setFailed(f, now, mesh.Backoff{})
@@ -130,7 +138,9 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 			return c
 		}
 	}
-	c.Status, c.NextRetryAt, c.Exhausted = StatusRunning, time.Time{}, false
+	c.Status = StatusRunning
+	c.NextRetryAt = time.Time{}
+	c.Exhausted = false
 	c.lock(instance, now, lease)
 	return c
 }
@@ -138,7 +148,8 @@ func (c Command) claim(instance string, now time.Time, lease time.Duration) Comm
 // withResult returns the running command with the result of its attempt applied; a nil f means success.
 func (c Command) withResult(f *invoke.Failure, took time.Duration, now time.Time, b mesh.Backoff, retention time.Duration) Command {
 	a := mesh.Attempt{Instance: c.LockedBy, StartedAt: c.LockedAt, Duration: took}
-	c.UpdatedAt, c.Lost = now, 0
+	c.UpdatedAt = now
+	c.Lost = 0
 	if f == nil {
 		c.setSucceeded(now, retention)
 	} else {
@@ -159,19 +170,26 @@ func (c Command) released(now time.Time) Command {
 
 // setPending makes the command pending, and clears its lock, retry time and expiry.
 func (c *Command) setPending() {
-	c.Status, c.NextRetryAt, c.Exhausted = StatusPending, time.Time{}, false
-	c.SettledAt, c.ExpiresAt = time.Time{}, time.Time{}
+	c.Status = StatusPending
+	c.NextRetryAt = time.Time{}
+	c.Exhausted = false
+	c.SettledAt = time.Time{}
+	c.ExpiresAt = time.Time{}
 	c.unlock()
 }
 
 func (c *Command) setSucceeded(now time.Time, retention time.Duration) {
 	c.setPending()
-	c.Status, c.ErrorCode, c.ErrorMessage, c.Lost = StatusSucceeded, "", "", 0
+	c.Status = StatusSucceeded
+	c.ErrorCode = ""
+	c.ErrorMessage = ""
+	c.Lost = 0
 	c.setSettled(now, retention)
 }
 
 func (c *Command) setSettled(now time.Time, retention time.Duration) {
-	c.SettledAt, c.ExpiresAt = now, now.Add(retention)
+	c.SettledAt = now
+	c.ExpiresAt = now.Add(retention)
 }
 
 // setFailed records a failure and plans the retry, by the same rules as for events.
@@ -179,13 +197,22 @@ func (c *Command) setFailed(f *invoke.Failure, now time.Time, b mesh.Backoff) {
 	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
 	r.FailWith(f, b)
 	c.Marked = false
-	c.Status, c.RetryCount, c.Exhausted, c.NextRetryAt = StatusFailed, r.RetryCount, r.Exhausted, r.NextRetryAt
+	c.Status = StatusFailed
+	c.RetryCount = r.RetryCount
+	c.Exhausted = r.Exhausted
+	c.NextRetryAt = r.NextRetryAt
 	c.ErrorCode, c.ErrorMessage = r.ErrorCode, r.ErrorMessage
 	c.unlock()
 }
 
 func (c *Command) lock(by string, now time.Time, lease time.Duration) {
-	c.LockedBy, c.LockedAt, c.LeaseUntil = by, now, now.Add(lease)
+	c.LockedBy = by
+	c.LockedAt = now
+	c.LeaseUntil = now.Add(lease)
 }
 
-func (c *Command) unlock() { c.LockedBy, c.LockedAt, c.LeaseUntil = "", time.Time{}, time.Time{} }
+func (c *Command) unlock() {
+	c.LockedBy = ""
+	c.LockedAt = time.Time{}
+	c.LeaseUntil = time.Time{}
+}

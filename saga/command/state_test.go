@@ -58,7 +58,8 @@ func TestStateTable(t *testing.T) {
 		for _, op := range operations {
 			is, budget := status, 0
 			if status == "exhausted" {
-				is, budget = command.StatusFailed, mesh.NoRetries
+				is = command.StatusFailed
+				budget = mesh.NoRetries
 			}
 			before, revision := e.inState(is, budget)
 			if before.Exhausted != (status == "exhausted") {

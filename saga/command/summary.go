@@ -18,7 +18,8 @@ type Filter struct {
 
 // hash identifies the filter in a cursor, so that the cursor cannot be used with another filter.
 func (f Filter) hash() uint64 {
-	f.CreatedFrom, f.CreatedTo = f.CreatedFrom.UTC(), f.CreatedTo.UTC()
+	f.CreatedFrom = f.CreatedFrom.UTC()
+	f.CreatedTo = f.CreatedTo.UTC()
 	h := fnv.New64a()
 	fmt.Fprintf(h, "%+q", []any{f.Consumer, f.Type, f.AggregateType, f.AggregateID, f.IdempotencyKey, f.TraceID, f.Status, f.CreatedFrom.String(), f.CreatedTo.String()})
 	return h.Sum64()
@@ -82,10 +83,12 @@ func (v *View) Exhausted() []ExhaustedGroup {
 		i, known := at[key]
 		if !known {
 			i = len(groups)
-			at[key], groups = i, append(groups, ExhaustedGroup{Since: c.UpdatedAt})
+			at[key] = i
+			groups = append(groups, ExhaustedGroup{Since: c.UpdatedAt})
 		}
 		g := &groups[i]
-		if g.Total++; c.UpdatedAt.Before(g.Since) {
+		g.Total++
+		if c.UpdatedAt.Before(g.Since) {
 			g.Since = c.UpdatedAt
 		}
 		if !c.UpdatedAt.Before(g.Latest.UpdatedAt) {

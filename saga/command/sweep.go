@@ -119,7 +119,8 @@ func (w *sweep) run(ctx context.Context) {
 func (w *sweep) reset() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.open, w.synced = map[string]*openCommand{}, false
+	w.open = map[string]*openCommand{}
+	w.synced = false
 }
 
 func (w *sweep) apply(msg *streamread.Message) {
@@ -197,7 +198,8 @@ func (w *sweep) publishHints(ctx context.Context) error {
 				break
 			}
 			w.mu.Lock()
-			c.nextHintAt, c.pause = now.Add(c.pause), retry.Next(c.pause, 0, maxHintPause)
+			c.nextHintAt = now.Add(c.pause)
+			c.pause = retry.Next(c.pause, 0, maxHintPause)
 			w.mu.Unlock()
 		}
 	}

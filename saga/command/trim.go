@@ -59,7 +59,8 @@ func (t *trimmer) trim(ctx context.Context) error {
 	}
 	info := stream.CachedInfo()
 	if !info.Created.Equal(t.created) || info.State.LastSeq < t.next {
-		t.created, t.next = info.Created, 1
+		t.created = info.Created
+		t.next = 1
 	}
 	for reported := t.sweep.reportedSeq(); t.next <= reported && fullerThan(info, trimThreshold); {
 		var ids []string
@@ -70,7 +71,8 @@ func (t *trimmer) trim(ctx context.Context) error {
 			if i, ok := parseIndex(msg.Header); ok && i.status == StatusSucceeded {
 				ids = append(ids, t.sweep.store.bucket().Key(msg.Subject))
 			}
-			if scanned++; scanned == trimPageSize {
+			scanned++
+			if scanned == trimPageSize {
 				next = msg.Seq + 1
 			}
 			return scanned < trimPageSize

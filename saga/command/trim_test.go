@@ -62,7 +62,9 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	payload := []byte(`"` + string(bytes.Repeat([]byte("x"), 2000)) + `"`)
 	large := func(i int) command.Command {
 		c := keyed(fmt.Sprintf("refund-%d", i))
-		c.AggregateID, c.Payload, c.TraceID = fmt.Sprintf("O-%d", i), payload, "0af7651916cd43dd8448eb211c80319c"
+		c.AggregateID = fmt.Sprintf("O-%d", i)
+		c.Payload = payload
+		c.TraceID = "0af7651916cd43dd8448eb211c80319c"
 		return c
 	}
 	n := 0
@@ -141,7 +143,8 @@ func TestStoredSizeOfACommand(t *testing.T) {
 	t.Parallel()
 	e := sized(t, 1<<20)
 	c := keyed("refund-O-1234567")
-	c.AggregateID, c.Payload = "O-1234567", []byte(`{"order":"O-1234567","cents":1290}`)
+	c.AggregateID = "O-1234567"
+	c.Payload = []byte(`{"order":"O-1234567","cents":1290}`)
 	if _, err := e.Enqueue(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}

@@ -46,7 +46,11 @@ func (w trimmedFields) restore(c *Command) {
 		return
 	}
 	number := func(i int) int64 { n, _ := strconv.ParseInt(w[i], 10, 64); return n }
-	c.Consumer, c.Type, c.AggregateType, c.AggregateID, c.Digest = w[fieldConsumer], w[fieldType], w[fieldAggregateType], w[fieldAggregateID], w[fieldDigest]
+	c.Consumer = w[fieldConsumer]
+	c.Type = w[fieldType]
+	c.AggregateType = w[fieldAggregateType]
+	c.AggregateID = w[fieldAggregateID]
+	c.Digest = w[fieldDigest]
 	c.CreatedAt = time.Unix(0, number(fieldCreated)).UTC()
 	c.SettledAt = c.CreatedAt.Add(time.Duration(number(fieldSettled)) * time.Second)
 	c.UpdatedAt, c.ExpiresAt = c.SettledAt, c.SettledAt.Add(time.Duration(number(fieldExpires))*time.Second)

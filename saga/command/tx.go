@@ -62,7 +62,8 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		if err := json.Unmarshal(written.Row.Payload, &before); err != nil {
 			return Enqueued{}, fmt.Errorf("command: the existing outbox row for command %s is not a command: %w", cmd.ID, err)
 		}
-		e.Command, e.Differs = before, cmd.differs(&before)
+		e.Command = before
+		e.Differs = cmd.differs(&before)
 	}
 	e.Command.Status = StatusPending
 	return e, nil

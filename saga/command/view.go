@@ -190,7 +190,8 @@ func (l *listing) insert(id string, c *entry, stored bool) (changed bool) {
 func (l *listing) sortLocked() {
 	if !l.sorted {
 		slices.SortFunc(l.order, compareByCreation)
-		l.sorted, l.groups = true, groupIndex{}
+		l.sorted = true
+		l.groups = groupIndex{}
 		for _, c := range l.order {
 			l.groups.add(c)
 		}
@@ -271,7 +272,8 @@ func (v *View) List(f Filter, limit int, cursor string) (page []Command, next st
 		if c := l.byID[id]; c != nil {
 			from = []*entry{c}
 		} else if c := l.trimmedEntry(id); c != nil {
-			from, f = []*entry{c}, Filter{}
+			from = []*entry{c}
+			f = Filter{}
 		}
 	case f.TraceID != "":
 		from = l.groups[groupKey{traceID: f.TraceID}]

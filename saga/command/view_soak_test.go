@@ -24,8 +24,12 @@ func TestViewOfAHundredThousandCommands(t *testing.T) {
 	js := e.m.JetStream()
 	for i := range n {
 		c := refund()
-		c.ID, c.CreatedAt, c.UpdatedAt = uuid.NewString(), began.Add(time.Duration(i)*time.Millisecond), began
-		c.Consumer, c.Status, c.TraceID = fmt.Sprintf("consumer-%d", i%20), command.StatusPending, fmt.Sprintf("trace-%d", i)
+		c.ID = uuid.NewString()
+		c.CreatedAt = began.Add(time.Duration(i) * time.Millisecond)
+		c.UpdatedAt = began
+		c.Consumer = fmt.Sprintf("consumer-%d", i%20)
+		c.Status = command.StatusPending
+		c.TraceID = fmt.Sprintf("trace-%d", i)
 		if i%100 == 0 {
 			c.Status = command.StatusFailed
 		}

@@ -53,7 +53,8 @@ func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 // Check sets a function that judges the event. If it returns [Refused], the step is refused. Any other error stalls the
 // flow.
 func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
-	if s.event.Refuses = nil; fn == nil {
+	s.event.Refuses = nil
+	if fn == nil {
 		return s
 	}
 	s.event.Refuses = func(data json.RawMessage, a flowstate.Answer) (refuses bool, reason string, err error) {

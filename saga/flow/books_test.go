@@ -161,7 +161,8 @@ func TestLateIsCalledOnceForEachEventAndRetried(t *testing.T) {
 	r, calls := w.runner(def), 0
 	r.Late = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order], l flow.Late) error {
 		p, err := shipped.Decode(l.Event)
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			err = errors.New("not now")
 		}
 		return errors.Join(err, effect(ctx, tx, f.ID, fmt.Sprintf("late(%s %s %s)", f.State, l.Step, p.Tracking)))
@@ -203,7 +204,8 @@ func TestFlowTakesOnlyItsOwnEventsAndEachOnce(t *testing.T) {
 	w.await("A", "running shipped")
 	for range 2 { // as a rebuild copies it
 		copied := shipped.New("A", parcel{"T"})
-		copied.Consumer, copied.Headers = "flow-order", map[string]string{mesh.PublishedIDHeader: "01900000-0000-7000-8000-000000000000"}
+		copied.Consumer = "flow-order"
+		copied.Headers = map[string]string{mesh.PublishedIDHeader: "01900000-0000-7000-8000-000000000000"}
 		w.deliver(copied)
 	}
 	w.await("A", "running again")

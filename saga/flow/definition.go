@@ -98,7 +98,8 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		if undoable != "" && err == nil && !noReturn {
 			age = min(age+s.Within, maxDuration)
 		}
-		names[s.Name], def.Steps = true, append(def.Steps, s)
+		names[s.Name] = true
+		def.Steps = append(def.Steps, s)
 	}
 	require(undoable == "" || age < def.BarrierRetention, "step %s may have to be undone after %s, but BarrierRetention is %s: "+
 		"shorten the deadlines, or raise it", undoable, age, def.BarrierRetention)

@@ -85,7 +85,8 @@ func TestDoneThatHangsMakesTheFlowDead(t *testing.T) {
 	def.MaxAttempts = 1
 	def.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
 	sub := def.Subscription(w.Pool)
-	sub.Timeout, sub.Backoff = 3*time.Second, mesh.Backoff{Base: time.Millisecond}
+	sub.Timeout = 3 * time.Second
+	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
 	w.Handle(append(w.participants(), sub)...)
 	w.start(def, "A", "book")
 	w.await("A", "dead charge code_failed")

@@ -120,7 +120,9 @@ func TestFlowWithDatabaseSQLInAnotherSchema(t *testing.T) {
 	end := func(ctx context.Context, tx *sql.Tx, f flow.Flow[order]) error { return note(ctx, tx, f.ID, ending(f)) }
 	def := flow.Definition[order]{Name: "order", Steps: []flow.Step[order]{reserveStep, chargeStep}, DoneSQL: end, UndoneSQL: end, Schema: schema}
 	reserve, release, charge := reserve, release, charge
-	reserve.Schema, release.Schema, charge.Schema = schema, schema, schema
+	reserve.Schema = schema
+	release.Schema = schema
+	charge.Schema = schema
 	w.Handle(def.SubscriptionSQL(db),
 		reserve.HandleSQL(db, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[item]) (flow.None, error) {
 			return flow.None{}, note(ctx, tx, d.AggregateID, d.Type)

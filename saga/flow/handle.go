@@ -70,9 +70,11 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	var end func(context.Context, Tx, Flow[S]) error
 	switch {
 	case r.Call == flowstate.Done && h.Done != nil:
-		a.suspect, end = "Done", h.Done
+		a.suspect = "Done"
+		end = h.Done
 	case r.Call == flowstate.Undone && h.Undone != nil:
-		a.suspect, end = "Undone", h.Undone
+		a.suspect = "Undone"
+		end = h.Undone
 	case len(r.Late) > 0:
 		a.suspect = "Late"
 	default:
@@ -177,10 +179,12 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		_ = json.Unmarshal(d.Data, &r)
 		m.Reason = r.Reason
 	case flowstate.TypeKept:
-		m.Type, m.PublishedID = d.Headers[flowstate.HeaderKeptType], d.Headers[flowstate.HeaderKeptID]
+		m.Type = d.Headers[flowstate.HeaderKeptType]
+		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
 		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])
 	default:
-		m.PublishedID, m.CommittedBy = d.PublishedID(), now
+		m.PublishedID = d.PublishedID()
+		m.CommittedBy = now
 		if stored := cmp.Or(d.LoggedAt, d.PublishedAt()); !stored.IsZero() {
 			m.CommittedBy = now.Add(min(stored.Sub(meshNow)+clockError, 0))
 		}

@@ -160,7 +160,8 @@ func (c Caller) repeat(ctx context.Context, tx flowstore.Tx) error {
 		return flowstore.Explain("find the answer to a repeated request", err)
 	}
 	if undone && eventType != flowstate.TypeRefused {
-		eventType, payload = flowstate.TypeRefused, []byte(`{"reason":"the request was undone"}`)
+		eventType = flowstate.TypeRefused
+		payload = []byte(`{"reason":"the request was undone"}`)
 	}
 	if eventType == "" {
 		return nil

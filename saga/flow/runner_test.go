@@ -99,7 +99,9 @@ func TestDeclaredSchemaMustBeTheClients(t *testing.T) {
 	t.Parallel()
 	box := outbox.New(pgtest.Pool(t, nil))
 	def, request, undo := define(reserveStep), reserve, release
-	def.Schema, request.Schema, undo.Schema = "other", "other", "other"
+	def.Schema = "other"
+	request.Schema = "other"
+	undo.Schema = "other"
 	for _, sub := range []mesh.Subscription{
 		flow.New(box, def).Subscription(),
 		flow.Handle(box, request, func(context.Context, pgx.Tx, mesh.Delivery[item]) (flow.None, error) { return flow.None{}, nil }),

@@ -111,7 +111,10 @@ func (w *world) as(statements string) *world {
 		}
 	})
 	env := *w.Env
-	env.Pool = pgtest.Reopen(w.t, w.Pool, func(c *pgx.ConnConfig) { c.User, c.Password = role, "x" })
+	env.Pool = pgtest.Reopen(w.t, w.Pool, func(c *pgx.ConnConfig) {
+		c.User = role
+		c.Password = "x"
+	})
 	return &world{&env, w.t, flowstore.Store{DB: env.Pool, Schema: outbox.DefaultSchema}}
 }
 

@@ -12,7 +12,8 @@ import (
 func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
 	for _, step := range d.Steps {
 		r, w := step.shapes(flowstate.Consumer(d.Name))
-		readers, writers = append(readers, r...), append(writers, w...)
+		readers = append(readers, r...)
+		writers = append(writers, w...)
 	}
 	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S]()}
 	if d.Convert != nil {
@@ -41,10 +42,13 @@ func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer
 	r := shape.Reader{Type: s.topic.Type, Consumer: consumer, From: shape.FromNow}
 	switch {
 	case s.event.Apply == nil && s.event.Refuses == nil:
-		r.Ignores, r.Shape = true, shape.OfReader(reflect.TypeFor[None]()) // the shape is for release 0.3
+		// The shape is for release 0.3.
+		r.Ignores = true
+		r.Shape = shape.OfReader(reflect.TypeFor[None]())
 	case s.topic.Codec != nil:
 		w, _ := meshaccess.Private.TopicShape(s.topic)
-		r.Unknown, r.ContentType = shape.Codec, w.ContentType
+		r.Unknown = shape.Codec
+		r.ContentType = w.ContentType
 	default:
 		r.Shape = shape.OfReader(reflect.TypeFor[T]())
 	}

@@ -66,13 +66,15 @@ func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] { s.def.If =
 // Undo sets the event that undoes the request, and has the same payload. Give one to every request with an effect, the
 // last included: without it, a request that timed out may still take effect.
 func (s AskStep[S, Q, R]) Undo(u Undo[Q]) AskStep[S, Q, R] {
-	s.def.Undo.To, s.hasUndo = flowstate.Address{Consumer: u.Consumer, Type: u.Type}, true
+	s.def.Undo.To = flowstate.Address{Consumer: u.Consumer, Type: u.Type}
+	s.hasUndo = true
 	return s
 }
 
 // UndoWithin sets how long the undo waits for its reply; default [DefaultUndoWithin]. Then the flow is dead.
 func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
-	s.def.Undo.Within, s.hasUndo = d, true
+	s.def.Undo.Within = d
+	s.hasUndo = true
 	return s
 }
 

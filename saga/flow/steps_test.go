@@ -144,7 +144,8 @@ func TestNothingIsUndoneAfterThePointOfNoReturn(t *testing.T) {
 
 	calls := 0
 	w.Handle(flow.Handle(outbox.New(w.Pool), invoice, func(context.Context, pgx.Tx, mesh.Delivery[item]) (flow.None, error) {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			return flow.None{}, flow.Refused("no address")
 		}
 		return flow.None{}, nil

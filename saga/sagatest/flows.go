@@ -59,7 +59,8 @@ func (f *Flows[S]) Settle() {
 		}
 		f.env.Settle()
 		f.check(f.env.Pool.QueryRow(f.tb.Context(), f.env.Schema.SQL(skipPauses), f.def.Name).Scan(&stalled))
-		if clear++; stalled > 0 {
+		clear++
+		if stalled > 0 {
 			clear = 0
 		}
 	}

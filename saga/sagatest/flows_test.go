@@ -87,7 +87,9 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	env := outboxtest.New(t, outboxtest.Config{})
 	var calls, refunds atomic.Int64
 	def := createOrder
-	def.Steps, def.MaxAttempts = def.Steps[:1], 8 // the pauses would take two minutes
+	// The pauses would take two minutes.
+	def.Steps = def.Steps[:1]
+	def.MaxAttempts = 8
 	def.DoneSQL = func(context.Context, *sql.Tx, flow.Flow[order]) error { calls.Add(1); return errors.New("no") }
 	flows := sagatest.NewFlows(t, env, def)
 	env.Handle(

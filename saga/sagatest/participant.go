@@ -74,7 +74,9 @@ func (c Call[Q, R]) RequireRefusal() (reason string) {
 func (c Call[Q, R]) send(consumer, eventType string, op saga.Op) {
 	c.tb.Helper()
 	e := c.request
-	e.Consumer, e.Type, e.Headers[flowstate.HeaderOp] = consumer, eventType, string(op)
+	e.Consumer = consumer
+	e.Type = eventType
+	e.Headers[flowstate.HeaderOp] = string(op)
 	id := c.env.Write(e)
 	c.env.Settle()
 	if row, _ := c.env.Event(id); row.Status == outbox.StatusPending {

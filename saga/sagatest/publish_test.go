@@ -38,7 +38,8 @@ func TestAggregatePublishesOnlyIfItsSagaCommits(t *testing.T) {
 	}
 	forMail := sold.For("mail").New("S-1", "written")
 	unaddressed := sold.New("S-1", "keyed")
-	forMail.IdempotencyKey, unaddressed.IdempotencyKey = "k", "k"
+	forMail.IdempotencyKey = "k"
+	unaddressed.IdempotencyKey = "k"
 	otherType := unaddressed
 	otherType.Type = "refunded"
 	for want, err := range map[string]error{

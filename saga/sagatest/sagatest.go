@@ -25,7 +25,9 @@ type Sagas struct {
 // New creates a durable executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
 func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
-	cfg.Pool, cfg.Schema, cfg.Durable = env.Pool, env.Schema, true
+	cfg.Pool = env.Pool
+	cfg.Schema = env.Schema
+	cfg.Durable = true
 	if cfg.Slog == nil {
 		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
 	}
@@ -90,7 +92,8 @@ func (s *Sagas) List(f saga.Filter) (list []saga.Detail) {
 			s.check(err)
 			list = append(list, d)
 		}
-		if cursor = page.NextCursor; cursor == "" {
+		cursor = page.NextCursor
+		if cursor == "" {
 			slices.Reverse(list)
 			return list
 		}
@@ -114,7 +117,8 @@ func (s *Sagas) RequireStep(d saga.Detail, code, state string) {
 	found, right := false, true
 	for _, step := range d.StepList {
 		if step.Code == code || strings.HasSuffix(step.Code, "/"+code) { // stored codes may have a service prefix
-			found, right = true, right && step.State == state
+			found = true
+			right = right && step.State == state
 		}
 	}
 	if !found || !right {

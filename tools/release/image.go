@@ -56,7 +56,9 @@ func (r *release) writeImage(p platform) error {
 		return err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created = p.system, p.arch, v1.Time{Time: r.time}
+	config.OS = p.system
+	config.Architecture = p.arch
+	config.Created = v1.Time{Time: r.time}
 	config.Config = v1.Config{
 		Entrypoint: []string{"/jetmesh"}, Cmd: []string{"serve"}, User: nobody, WorkingDir: "/",
 		Labels: map[string]string{"org.opencontainers.image.version": r.version, "org.opencontainers.image.revision": r.commit},

@@ -100,7 +100,8 @@ func (r *release) writeSBOM(p platform) error {
 	var refs []string
 	for path, version := range modules {
 		part := component(cyclonedx.ComponentTypeLibrary, path, version)
-		parts, refs = append(parts, part), append(refs, part.BOMRef)
+		parts = append(parts, part)
+		refs = append(refs, part.BOMRef)
 	}
 	slices.SortFunc(parts, func(a, b cyclonedx.Component) int { return cmp.Compare(a.BOMRef, b.BOMRef) })
 	slices.Sort(refs)

@@ -129,7 +129,8 @@ func (l Attempts) Of(ctx context.Context, endpoint string, events map[string]boo
 		}
 		for _, id := range a.EventIDs() {
 			if events[id] {
-				a.Seq, a.EventID = msg.Seq, id
+				a.Seq = msg.Seq
+				a.EventID = id
 				fn(a)
 			}
 		}

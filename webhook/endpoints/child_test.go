@@ -35,7 +35,8 @@ func runAsChild() {
 
 func (f *fixture) runChild() *os.Process {
 	cmd := exec.Command(os.Args[0])
-	cmd.Env, cmd.Stderr = append(os.Environ(), childNATS+"="+f.roles.URL(mesh.RoleWebhook), "GOGC=100"), logtest.Tail(f.t)
+	cmd.Env = append(os.Environ(), childNATS+"="+f.roles.URL(mesh.RoleWebhook), "GOGC=100")
+	cmd.Stderr = logtest.Tail(f.t)
 	_, err := cmd.StdinPipe()
 	if err == nil {
 		err = cmd.Start()

@@ -36,8 +36,12 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 			return nil, err
 		}
 		now := r.documents.Mesh.Now().UTC()
-		e.CreatedAt, e.UpdatedAt, e.UpdatedBy = now, now, by
-		if e.QueuedAt, e.Draining = (time.Time{}), false; queued {
+		e.CreatedAt = now
+		e.UpdatedAt = now
+		e.UpdatedBy = by
+		e.QueuedAt = (time.Time{})
+		e.Draining = false
+		if queued {
 			e.QueuedAt = now
 		}
 		return encode(e)

@@ -72,7 +72,8 @@ func (d *directory) read(ctx context.Context) error {
 	info, from := *stream.CachedInfo(), d.nextSeq
 	var missing map[string]*Endpoint
 	if !info.Created.Equal(d.bucketCreated) || info.State.LastSeq+1 < from || info.State.Msgs < uint64(len(d.byID)) || began.Sub(d.lastSyncStart) > fullReloadAge {
-		from, missing = 1, maps.Clone(d.byID)
+		from = 1
+		missing = maps.Clone(d.byID)
 		for id := range d.broken {
 			missing[id] = nil
 		}
@@ -84,7 +85,8 @@ func (d *directory) read(ctx context.Context) error {
 		err := streamread.Source{JS: js, Stream: d.documents.Stream(), Subject: prefix + "*", Opened: stream}.Between(ctx, from, 0, func(msg *streamread.Message) bool {
 			id := strings.TrimPrefix(msg.Subject, prefix)
 			delete(missing, id)
-			if from = msg.Seq + 1; msg.Deleted() {
+			from = msg.Seq + 1
+			if msg.Deleted() {
 				d.set(id, nil, nil)
 			} else if e, err := decode(keyPrefix+id, msg.Data, msg.Seq); err != nil {
 				d.set(id, nil, err)
@@ -100,7 +102,9 @@ func (d *directory) read(ctx context.Context) error {
 	for id := range missing {
 		d.set(id, nil, nil)
 	}
-	d.bucketCreated, d.nextSeq, d.lastSyncStart = info.Created, max(from, info.State.LastSeq+1), began
+	d.bucketCreated = info.Created
+	d.nextSeq = max(from, info.State.LastSeq+1)
+	d.lastSyncStart = began
 	return nil
 }
 
@@ -114,7 +118,8 @@ func (d *directory) set(id string, e *Endpoint, broken error) {
 	if old := d.byID[id]; old != nil {
 		for _, consumer := range old.Consumers {
 			key := consumerTenant{consumer, old.Tenant}
-			if d.queued[key] = slices.DeleteFunc(d.queued[key], func(o *Endpoint) bool { return o == old }); len(d.queued[key]) == 0 {
+			d.queued[key] = slices.DeleteFunc(d.queued[key], func(o *Endpoint) bool { return o == old })
+			if len(d.queued[key]) == 0 {
 				delete(d.queued, key)
 			}
 		}

@@ -92,7 +92,8 @@ func (e Endpoint) Shown() Endpoint {
 	}
 	if o := e.Settings.OAuth; o != nil {
 		e.Settings.OAuth = new(*o)
-		e.Settings.OAuth.TokenURL, e.Settings.OAuth.ClientSecret = webhook.Endpoint{URL: o.TokenURL}.String(), Hidden
+		e.Settings.OAuth.TokenURL = webhook.Endpoint{URL: o.TokenURL}.String()
+		e.Settings.OAuth.ClientSecret = Hidden
 	}
 	return e
 }
@@ -187,7 +188,8 @@ func (e *Endpoint) complete() error {
 	if e.MaxAttempts < 0 || e.MaxAttempts > 1000 {
 		wrong("maxAttempts", "must be 0 (the default, 300) to 1000, not %d", e.MaxAttempts)
 	} else if e.MaxAttempts > 0 {
-		e.MaxRetries, e.MaxAttempts = e.MaxAttempts, 0
+		e.MaxRetries = e.MaxAttempts
+		e.MaxAttempts = 0
 	}
 	if e.MaxRetries < 0 || e.MaxRetries > 1000 {
 		wrong("maxRetries", "must be 0 (the default, 300) to 1000, not %d", e.MaxRetries)
@@ -210,7 +212,8 @@ func (e *Endpoint) complete() error {
 func (e *Endpoint) setSecretSchemes() {
 	secrets := slices.Clone(e.Settings.Secrets)
 	for i := range secrets {
-		if secrets[i].Scheme = ""; e.DefaultScheme && e.Settings.Scheme == "" {
+		secrets[i].Scheme = ""
+		if e.DefaultScheme && e.Settings.Scheme == "" {
 			secrets[i].Scheme = schemeFor(secrets[i : i+1])
 		}
 	}

@@ -87,7 +87,8 @@ func newFixture(t *testing.T) *fixture {
 	if f.m, err = mesh.New(f.NC, mesh.Config{Logger: f.Log}); err != nil {
 		t.Fatal(err)
 	}
-	f.registry, f.states = endpoints.NewRegistry(f.m), webhook.NewStates(f.m)
+	f.registry = endpoints.NewRegistry(f.m)
+	f.states = webhook.NewStates(f.m)
 	roles.As(f.Env, mesh.RoleRelay).Relay(outbox.RelayConfig{})
 	return f
 }
@@ -289,7 +290,8 @@ func TestRegistryRejectsInvalidEndpoints(t *testing.T) {
 	if shown.Settings.URL != "https://example.com/…" || shown.Settings.Headers["Authorization"] != endpoints.Hidden || shown.Settings.Secrets[0].Value != endpoints.Hidden {
 		t.Errorf("Shown has URL %s and headers %v, want the path, header values and secret masked", shown.Settings.URL, shown.Settings.Headers)
 	}
-	shown.Name, shown.Settings.Secrets = "two", nil
+	shown.Name = "two"
+	shown.Settings.Secrets = nil
 	changed, err := f.registry.Update(t.Context(), shown, "bob")
 	if err != nil || changed.Name != "two" || changed.Settings.URL != made.Settings.URL || changed.Settings.Headers["Authorization"] != "Bearer s3cr3t" ||
 		changed.Settings.Secrets[0].Value != secret || changed.UpdatedBy != "bob" || !changed.CreatedAt.Equal(made.CreatedAt) {

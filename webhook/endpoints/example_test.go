@@ -27,5 +27,6 @@ func Example() {
 		}
 		return r.Run(ctx)
 	}
-	_, _ = create, deliver
+	_ = create
+	_ = deliver
 }

@@ -53,7 +53,8 @@ func drainRate(t *testing.T, queued bool, aggregates int, answer time.Duration) 
 		time.Sleep(answer)
 		mu.Lock()
 		defer mu.Unlock()
-		if last = time.Now(); first.IsZero() {
+		last = time.Now()
+		if first.IsZero() {
 			first = last
 		}
 		return true

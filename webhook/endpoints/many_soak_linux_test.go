@@ -86,7 +86,8 @@ func TestSoakTenThousandEndpoints(t *testing.T) {
 				sent++
 				to := sent / 10 % sick
 				if sent%10 != 0 {
-					to, healthy = sick+(sent-sent/10)%(many-sick), healthy+1
+					to = sick + (sent-sent/10)%(many-sick)
+					healthy = healthy + 1
 				}
 				batch = append(batch, numbered(int(time.Now().UnixNano()), strconv.Itoa(sent), map[string]string{"tenant": strconv.Itoa(to)}))
 			}

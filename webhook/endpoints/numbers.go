@@ -192,7 +192,9 @@ func toCommonType(a, b ref.Val) (ref.Val, ref.Val) {
 	if !isNumber(a) || !isNumber(b) {
 		return a, b
 	}
-	if a, b = unwrapNumbers(a), unwrapNumbers(b); a.Type() == b.Type() {
+	a = unwrapNumbers(a)
+	b = unwrapNumbers(b)
+	if a.Type() == b.Type() {
 		return a, b
 	}
 	if a.Type() != types.DoubleType && b.Type() != types.DoubleType {

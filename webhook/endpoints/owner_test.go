@@ -29,7 +29,8 @@ func TestAnswerOfAnOwnerIsTheStatusOfTheEvent(t *testing.T) {
 	t.Cleanup(service.Close)
 	write := func(status string) string {
 		e := meshtest.Event("billing")
-		e.AggregateID, e.TraceParent = status, trace+"b7ad6b7169203331-01"
+		e.AggregateID = status
+		e.TraceParent = trace + "b7ad6b7169203331-01"
 		return f.Write(e)[0].Row.ID
 	}
 	earlier := write("200")

@@ -37,7 +37,9 @@ func Ping(ctx context.Context, m *mesh.Mesh, e Endpoint, client webhook.ClientCo
 // withHostRestrictions replaces an endpoint's network restrictions and connect timeout with those of the process.
 func withHostRestrictions(e webhook.Endpoint, c webhook.ClientConfig) webhook.Endpoint {
 	block := !c.AllowPrivateNetworks
-	e.BlockPrivateNetworks, e.AllowedHosts, e.ConnectTimeout = &block, nil, c.ConnectTimeout
+	e.BlockPrivateNetworks = &block
+	e.AllowedHosts = nil
+	e.ConnectTimeout = c.ConnectTimeout
 	return e
 }
 

@@ -91,7 +91,8 @@ func (r Registry) Move(ctx context.Context, e Endpoint) error {
 	if _, err := r.documents.Mesh.Events(ctx); err != nil { // synchronises Mesh.Now with the server
 		return err
 	}
-	e.QueuedAt, e.Draining = r.documents.Mesh.Now().Add(moveDelay).UTC(), true
+	e.QueuedAt = r.documents.Mesh.Now().Add(moveDelay).UTC()
+	e.Draining = true
 	if _, err := r.store(ctx, e, e.Revision); err != nil {
 		return err
 	}

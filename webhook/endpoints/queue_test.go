@@ -97,7 +97,9 @@ func (f *fixture) queued(p *partners, e endpoints.Endpoint) endpoints.Endpoint {
 
 func numbered(n int, aggregate string, headers map[string]string) mesh.Event {
 	e := meshtest.Event("webhook")
-	e.AggregateID, e.Payload, e.Headers = aggregate, fmt.Append(nil, n), headers
+	e.AggregateID = aggregate
+	e.Payload = fmt.Append(nil, n)
+	e.Headers = headers
 	return e
 }
 
@@ -233,7 +235,10 @@ func TestHangingQueueHoldsOnlyItsShareOfMemory(t *testing.T) {
 	f := newQueueFixture(t)
 	enqueue := func(queue string, size int) {
 		e := meshtest.Event("webhook")
-		e.ID, e.Source, e.Time, e.Payload = uuid.NewString(), "test", time.Now(), make([]byte, size)
+		e.ID = uuid.NewString()
+		e.Source = "test"
+		e.Time = time.Now()
+		e.Payload = make([]byte, size)
 		if err := hookqueue.Of(f.m).Enqueue(t.Context(), queue, e, ""); err != nil {
 			t.Fatal(err)
 		}

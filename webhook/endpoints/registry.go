@@ -78,7 +78,11 @@ func (r Registry) Update(ctx context.Context, e Endpoint, by string) (Endpoint, 
 				return &mesh.FieldError{Field: field, Reason: "cannot be changed: make another endpoint"}
 			}
 		}
-		e.Owner, e.Ordered, e.Tenant, e.QueuedAt, e.Draining = old.Owner, old.Ordered, old.Tenant, old.QueuedAt, old.Draining
+		e.Owner = old.Owner
+		e.Ordered = old.Ordered
+		e.Tenant = old.Tenant
+		e.QueuedAt = old.QueuedAt
+		e.Draining = old.Draining
 		e.DefaultScheme = old.DefaultScheme && (e.Settings.Scheme == "" || e.Settings.Scheme == old.Settings.Scheme)
 		if err := e.complete(); err != nil {
 			return err
@@ -154,7 +158,8 @@ func (r Registry) change(ctx context.Context, id string, revision uint64, by str
 }
 
 func (r Registry) put(ctx context.Context, e Endpoint, revision uint64, by string) (Endpoint, error) {
-	e.UpdatedAt, e.UpdatedBy = r.documents.Mesh.Now().UTC(), by
+	e.UpdatedAt = r.documents.Mesh.Now().UTC()
+	e.UpdatedBy = by
 	return r.store(ctx, e, revision)
 }
 

@@ -31,7 +31,11 @@ func IsRouter(s *mesh.SubscriptionState) bool {
 // in stream order.
 func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscription {
 	s := mesh.Tap(RouterOf(consumer), mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), route))
-	s.Title, s.Start.Since, s.Ordered, s.Concurrency, s.AckWait = "Copies events to webhook endpoints", since, true, 64, 10*time.Second
+	s.Title = "Copies events to webhook endpoints"
+	s.Start.Since = since
+	s.Ordered = true
+	s.Concurrency = 64
+	s.AckWait = 10 * time.Second
 	return s
 }
 
@@ -44,7 +48,8 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	since, until := d.PublishedAt(), d.PublishedAt()
 	refilled := since.IsZero()
 	if refilled {
-		since, until = writtenAt(&d.Event), r.m.Now()
+		since = writtenAt(&d.Event)
+		until = r.m.Now()
 	}
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)

@@ -263,7 +263,8 @@ func (r *Runner) subscriptionsOf(e *Endpoint) ([]mesh.Subscription, error) {
 	if e.Owner {
 		subs = webhook.Owner(cfg)
 	} else {
-		cfg.Match, cfg.Start.Since = e.Wants, e.CreatedAt
+		cfg.Match = e.Wants
+		cfg.Start.Since = e.CreatedAt
 		subs = webhook.Tap(cfg)
 		subs[0] = meshaccess.Private.Until(subs[0], e.QueuedAt)
 	}

@@ -40,7 +40,8 @@ func (l Attempts) open(ctx context.Context, endpoint string, failures bool) (log
 		}
 	}
 	if failures {
-		log.Stream, log.Subject = hookstream.Of(n).Failures(), hookstream.Of(n).FailureSubject(endpoint)
+		log.Stream = hookstream.Of(n).Failures()
+		log.Subject = hookstream.Of(n).FailureSubject(endpoint)
 	}
 	log.Opened, err = log.JS.Stream(ctx, log.Stream)
 	return log, err
@@ -85,10 +86,12 @@ func (l Attempts) Search(ctx context.Context, q Query, limit int, before uint64)
 			return nil, 0, fmt.Errorf("webhook: search the delivery log: %w", err)
 		}
 		slices.Reverse(found)
-		if page = append(page, found...); len(page) > limit {
+		page = append(page, found...)
+		if len(page) > limit {
 			return page[:limit], page[limit].Seq + 1, nil
 		}
-		if before = from; seen < searchWindow {
+		before = from
+		if seen < searchWindow {
 			window *= 2
 		}
 	}
@@ -108,7 +111,8 @@ func (l Attempts) Stats(ctx context.Context, endpoint string) (s Stats, err erro
 	if err != nil || len(list) == 0 {
 		return s, err
 	}
-	s.Attempts, s.Since = len(list), list[len(list)-1].StartedAt
+	s.Attempts = len(list)
+	s.Since = list[len(list)-1].StartedAt
 	for i := range list {
 		if list[i].Succeeded {
 			s.Succeeded++

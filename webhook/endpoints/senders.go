@@ -87,7 +87,8 @@ func (r *Runner) updateState(id string, st webhook.State) {
 	} else if s, ok := r.senders[id]; ok {
 		s.SetState(st)
 	}
-	if r.states[id] = st; st == (webhook.State{}) {
+	r.states[id] = st
+	if st == (webhook.State{}) {
 		delete(r.states, id)
 	}
 }

@@ -51,9 +51,11 @@ func TestEndpointsShareOneCopyOfAPublishedEvent(t *testing.T) {
 			}
 			all, acme := newReceiver(t), newReceiver(t)
 			ofTenant := topicEndpoint("acme", acme.URL, "order.placed")
-			ofTenant.Tenant, ofTenant.Ordered = "acme", true
+			ofTenant.Tenant = "acme"
+			ofTenant.Ordered = true
 			for _, e := range []endpoints.Endpoint{topicEndpoint("all", all.URL, "order.placed", "order.paid"), ofTenant} {
-				if e = f.create(e); e.Queued() != queued {
+				e = f.create(e)
+				if e.Queued() != queued {
 					t.Fatalf("queued: %t, want %t", e.Queued(), queued)
 				}
 				if err := f.registry.Place(t.Context(), &e); err != nil {

@@ -183,7 +183,8 @@ var errLargeResult = errors.New("the result is larger than 1 MiB")
 // fromCEL converts a CEL value for encoding/json. It subtracts the output size from room as it goes and fails early,
 // because a small value may refer to the payload many times.
 func fromCEL(v ref.Val, room *int) (_ any, err error) {
-	if *room -= 2; *room < 0 {
+	*room -= 2
+	if *room < 0 {
 		return nil, errLargeResult
 	}
 	switch v := v.(type) {

@@ -100,7 +100,8 @@ func (a Actor) Redact(body any) any {
 		}
 		return b
 	case client.SagaDetail:
-		if b.Withheld = a.MissingPermission(ViewSagas, ""); b.Withheld != "" {
+		b.Withheld = a.MissingPermission(ViewSagas, "")
+		if b.Withheld != "" {
 			b.Cause, b.UndoError = "", ""
 			for i := range b.Steps {
 				b.Steps[i].Error = ""
@@ -129,20 +130,36 @@ func (a Actor) Redact(body any) any {
 
 // RedactEvent removes an event's payload, headers and errors if the actor may not view them.
 func (a Actor) RedactEvent(d *client.EventDetail) {
-	if d.Withheld = a.MissingPermission(ViewEvents, d.Consumer); d.Withheld != "" {
-		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.Records, d.ErrorMessage = nil, "", nil, nil, nil, ""
+	d.Withheld = a.MissingPermission(ViewEvents, d.Consumer)
+	if d.Withheld != "" {
+		d.Payload = nil
+		d.PayloadBase64 = ""
+		d.Headers = nil
+		d.Attempts = nil
+		d.Records = nil
+		d.ErrorMessage = ""
 	}
 }
 
 func (a Actor) redactCommand(d *client.CommandDetail) {
-	if d.Withheld = a.MissingPermission(ViewCommands, ""); d.Withheld != "" {
-		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
+	d.Withheld = a.MissingPermission(ViewCommands, "")
+	if d.Withheld != "" {
+		d.Payload = nil
+		d.PayloadBase64 = ""
+		d.Headers = nil
+		d.Attempts = nil
+		d.ErrorMessage = ""
 	}
 }
 
 func (a Actor) redactDeadLetter(d *client.DeadLetter) {
-	if d.Withheld = a.MissingPermission(ViewDeadLetters, d.Consumer); d.Withheld != "" {
-		d.Payload, d.PayloadBase64, d.Headers, d.Attempts, d.ErrorMessage = nil, "", nil, nil, ""
+	d.Withheld = a.MissingPermission(ViewDeadLetters, d.Consumer)
+	if d.Withheld != "" {
+		d.Payload = nil
+		d.PayloadBase64 = ""
+		d.Headers = nil
+		d.Attempts = nil
+		d.ErrorMessage = ""
 	}
 }
 

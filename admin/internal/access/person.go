@@ -33,7 +33,8 @@ func (p Person) Actor(permission string) (Actor, error) {
 		if err != nil {
 			return Actor{}, fmt.Errorf("the user's Tenant: %w", err)
 		}
-		p.Tenant, p.Permissions = &tenant, nil
+		p.Tenant = &tenant
+		p.Permissions = nil
 	}
 	return Actor{Name: clip.Text(p.Name, 128), Person: &p, Permission: permission}, nil
 }

@@ -114,7 +114,8 @@ func (t *Tenant) CheckEndpointLimit(existing []*endpoints.Endpoint) error {
 // RedactState hides from a tenant the name and reason of an operator who changed an endpoint's state.
 func (t *Tenant) RedactState(st webhook.State) webhook.State {
 	if t != nil && !st.ByTenant && st.ChangedBy != "" && st.ChangedBy != webhook.ChangedBySelf {
-		st.ChangedBy, st.Reason = "operator", ""
+		st.ChangedBy = "operator"
+		st.Reason = ""
 	}
 	return st
 }

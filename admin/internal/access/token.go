@@ -110,7 +110,9 @@ func (t *Tokens) Create(ctx context.Context, token Token, lifetime time.Duration
 		return Token{}, "", &mesh.FieldError{Field: "expires-in", Reason: "must not be negative"}
 	}
 	secret := rand.Text()
-	token.ID, token.CreatedAt, token.SecretHash = strings.ToLower(rand.Text()[:10]), t.Now().UTC().Truncate(time.Second), hashSecret(secret)
+	token.ID = strings.ToLower(rand.Text()[:10])
+	token.CreatedAt = t.Now().UTC().Truncate(time.Second)
+	token.SecretHash = hashSecret(secret)
 	if lifetime > 0 {
 		token.ExpiresAt = token.CreatedAt.Add(lifetime)
 	}
@@ -148,7 +150,8 @@ func (t *Tokens) List(ctx context.Context) ([]Token, error) {
 	}
 	list := make([]Token, 0, len(byID))
 	for id, token := range byID {
-		token.SecretHash, token.LastUsedAt = "", used[id]
+		token.SecretHash = ""
+		token.LastUsedAt = used[id]
 		list = append(list, *token)
 	}
 	slices.SortFunc(list, func(a, b Token) int {
@@ -227,8 +230,11 @@ func (t *Tokens) Run(ctx context.Context) error {
 		OnCaughtUp: func(streamread.Moment) {
 			t.mu.Lock()
 			defer t.mu.Unlock()
-			if t.watchedAt = time.Now(); reading != nil {
-				t.known, t.loaded, reading = reading, true, nil
+			t.watchedAt = time.Now()
+			if reading != nil {
+				t.known = reading
+				t.loaded = true
+				reading = nil
 			}
 		},
 		OnError: func(err error) {

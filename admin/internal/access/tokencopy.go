@@ -32,7 +32,8 @@ func (t *Tokens) cached(ctx context.Context, id string) *Token {
 	token, copied, current := t.known[id], t.copies[id], time.Since(t.watchedAt) < maxCacheAge
 	t.mu.Unlock()
 	maxAge := maxCopyAge
-	if current = current && t.bucket.Mesh.Conn().IsConnected(); current {
+	current = current && t.bucket.Mesh.Conn().IsConnected()
+	if current {
 		maxAge = maxCacheAge
 	}
 	switch {

@@ -47,7 +47,9 @@ func decode[T any](a peers.Answer) part[T] {
 	}
 	p.body = new(T)
 	if err := a.Decode(p.body); err != nil {
-		p.body, p.Reason, p.Detail = nil, client.OutboxFailed, "its answer cannot be read: "+err.Error()
+		p.body = nil
+		p.Reason = client.OutboxFailed
+		p.Detail = "its answer cannot be read: " + err.Error()
 	}
 	return p
 }

@@ -29,7 +29,9 @@ func (s *Handlers) GetDoctorReport(ctx context.Context, r peers.Request) (handle
 		p := &all[i]
 		merged.Running = merged.Running || p.body != nil && p.body.Running
 		if p.body != nil && p.body.AsOf.IsZero() {
-			p.body, p.Reason, p.Detail = nil, client.OutboxTimeout, "its checks are still running"
+			p.body = nil
+			p.Reason = client.OutboxTimeout
+			p.Detail = "its checks are still running"
 		}
 		merged.Findings = append(merged.Findings, outboxFindings(*p)...)
 		if p.body == nil {

@@ -28,7 +28,8 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		return handler.Out{}, all.notFound()
 	}
 	merged := *found[0].body
-	merged.Asked, merged.Causes = all.asked(), meshCauses(all, found[0])
+	merged.Asked = all.asked()
+	merged.Causes = meshCauses(all, found[0])
 	for i, p := range all {
 		causes := outboxCauses(p, access.ActorOf(ctx).May(viewRelays))
 		for _, c := range causes {
@@ -51,13 +52,15 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 	}
 	if len(slow) > 0 {
 		if merged.State == "ok" {
-			merged.State, merged.Verdict = "retrying", "No problem was found."
+			merged.State = "retrying"
+			merged.Verdict = "No problem was found."
 		}
 		merged.Verdict += " Postgres is slow in " + firstFew(slow) + ", so figures may be out of date."
 	}
 	if missing := all.unanswered(); len(missing) > 0 {
 		if merged.State == "ok" || merged.State == "retrying" {
-			merged.State, merged.Verdict = "retrying", "No problem needs attention in the outboxes that answered."
+			merged.State = "retrying"
+			merged.Verdict = "No problem needs attention in the outboxes that answered."
 		}
 		merged.Verdict += fmt.Sprintf(" %d of %d outboxes did not answer: %s.", len(missing), len(all), firstFew(missing))
 	}
@@ -100,7 +103,8 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 				continue
 			}
 			if c.Kind == "server" && !o.Own { // the kind server would turn the verdict into an outage of the whole mesh
-				c.Kind, c.Text = "relay", "Outbox "+o.Name+": "+c.Text
+				c.Kind = "relay"
+				c.Text = "Outbox " + o.Name + ": " + c.Text
 			}
 			c.Command += outboxFlag(o)
 			causes = append(causes, c)

@@ -65,7 +65,8 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r peers.Request) (handler
 	for i := range all {
 		p := &all[i]
 		if p.body == nil && p.Reason == "" { // a 404: the path is unknown there
-			p.Reason, p.Detail = client.OutboxOutdated, "its admin server cannot erase: upgrade it"
+			p.Reason = client.OutboxOutdated
+			p.Detail = "its admin server cannot erase: upgrade it"
 		}
 		if p.body != nil {
 			for _, job := range p.body.Items {
@@ -86,6 +87,7 @@ func (s *Handlers) SetTopicRetention(ctx context.Context, r peers.Request) (hand
 		return handler.Out{}, cmp.Or(err, all.notFound())
 	}
 	set := *found[0].body
-	set.OtherOutboxes, set.Asked = nil, new(all.asked())
+	set.OtherOutboxes = nil
+	set.Asked = new(all.asked())
 	return handler.Out{Body: set}, nil
 }

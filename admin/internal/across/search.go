@@ -84,10 +84,12 @@ func search[T any](ctx context.Context, s *Handlers, r peers.Request, fields fun
 	_, taken := newest(all, limit, fields)
 	more := false
 	for i, p := range all {
-		switch limits[i] = 0; {
+		limits[i] = 0
+		switch {
 		case p.body == nil || taken[i] == len(p.body.Items):
 		case taken[i] == 0:
-			all[i].body, more = nil, true
+			all[i].body = nil
+			more = true
 		default:
 			limits[i] = taken[i]
 		}
@@ -134,7 +136,8 @@ func fetchPages[T any](ctx context.Context, s *Handlers, r peers.Request, at cur
 
 // newest merges the pages up to a limit, and counts the items taken from each. It keeps each page's own order.
 func newest[T any](all parts[page[T]], limit int, fields func(*T) (time.Time, *string)) (items []T, taken []int) {
-	items, taken = []T{}, make([]int, len(all))
+	items = []T{}
+	taken = make([]int, len(all))
 	for len(items) < limit {
 		next, latest := -1, time.Time{}
 		for i, p := range all {
@@ -142,7 +145,8 @@ func newest[T any](all parts[page[T]], limit int, fields func(*T) (time.Time, *s
 				continue
 			}
 			if at, _ := fields(&p.body.Items[taken[i]]); next < 0 || at.After(latest) {
-				next, latest = i, at
+				next = i
+				latest = at
 			}
 		}
 		if next < 0 {

@@ -59,7 +59,9 @@ func subjectToken(name string) string {
 func (a *Log) Write(ctx context.Context, e client.AuditEntry) error { return a.publish(ctx, e) }
 
 func (a *Log) publish(ctx context.Context, e client.AuditEntry, opts ...jetstream.PublishOpt) error {
-	e.Target, e.Reason, e.Remote = clip.Text(e.Target, 256), clip.Text(e.Reason, 1024), clip.Text(e.Remote, 64)
+	e.Target = clip.Text(e.Target, 256)
+	e.Reason = clip.Text(e.Reason, 1024)
+	e.Remote = clip.Text(e.Remote, 64)
 	data, err := json.Marshal(e)
 	if err != nil {
 		return fmt.Errorf("admin: encode audit entry: %w", err)
@@ -185,7 +187,8 @@ func (a *Log) listed(e client.AuditEntry, ended map[string]bool) (client.AuditEn
 	if ended[e.RequestId] || a.Now().Sub(e.At) < unfinishedAfter {
 		return e, false
 	}
-	e.Outcome, e.Code = OutcomeFailed, codeUnfinished
+	e.Outcome = OutcomeFailed
+	e.Code = codeUnfinished
 	return e, true
 }
 

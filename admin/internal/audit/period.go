@@ -23,7 +23,8 @@ func (a *Log) periodRange(ctx context.Context, f Filter, state jetstream.StreamS
 	if !f.To.IsZero() && !f.From.Before(f.To) {
 		return 0, 0, &mesh.FieldError{Field: "from", Reason: "must be earlier than to"}
 	}
-	first, before = state.FirstSeq, end
+	first = state.FirstSeq
+	before = end
 	if at := f.To.Add(maxStoredLate); !f.To.IsZero() && at.Before(state.LastTime) {
 		if _, before, err = a.bisect(ctx, at, first, before); err != nil {
 			return 0, 0, err

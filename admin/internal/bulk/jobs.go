@@ -160,7 +160,8 @@ func (s *Handlers) ListJobs(ctx context.Context, r handler.In[client.ListJobsPar
 		if place := sortKey(doc); below != "" && place >= below {
 			continue
 		}
-		if page = append(page, doc); len(page) == limit && i < len(docs)-1 {
+		page = append(page, doc)
+		if len(page) == limit && i < len(docs)-1 {
 			next = base64.RawURLEncoding.EncodeToString([]byte("j1." + sortKey(doc)))
 			break
 		}
@@ -240,14 +241,16 @@ func checkOneSelector(list string, given int, filter bool, preview string) error
 // Start returns a preview for a dry run. Otherwise it creates the job, and returns it with status 202 and its location.
 // selected is ignored if the request names a preview.
 func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, selected jobs.Selection) (handler.Out, error) {
-	doc.By, doc.TokenID = access.ActorOf(ctx).Name, access.ActorOf(ctx).OwnerID()
+	doc.By = access.ActorOf(ctx).Name
+	doc.TokenID = access.ActorOf(ctx).OwnerID()
 	var own bucket.OutboxID
 	if jobs.NeedsOutbox(doc.Kind) {
 		var err error
 		if own, err = s.Outbox.ReadOrLast(ctx); err != nil {
 			return handler.Out{}, err
 		}
-		doc.Outbox, doc.OutboxName = own.Current(), s.Outbox.DisplayName()
+		doc.Outbox = own.Current()
+		doc.OutboxName = s.Outbox.DisplayName()
 	}
 	if opts.Preview != "" {
 		var err error

@@ -53,7 +53,8 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 	commandsFailing := sync.OnceValue(s.CommandView.FailedAgain)
 	_ = jobs.InParallel(len(docs), func(i int) error {
 		failed, pending := s.outcomeOf(ctx, docs[i], states)
-		if list[i] = s.JobOf(docs[i]); docs[i].Kind == string(client.ReplayCommands) {
+		list[i] = s.JobOf(docs[i])
+		if docs[i].Kind == string(client.ReplayCommands) {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
 		}
 		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
@@ -103,7 +104,10 @@ func (s *Handlers) failedAgainItem(ctx context.Context, key string, hidden redac
 		if errors.Is(err, command.ErrNotFound) {
 			return item, nil
 		}
-		item.Type, item.AggregateId, item.Status, item.Exhausted = c.Type, c.AggregateID, c.Status, c.Exhausted
+		item.Type = c.Type
+		item.AggregateId = c.AggregateID
+		item.Status = c.Status
+		item.Exhausted = c.Exhausted
 		item.ErrorMessage, _ = render.SplitStack(hidden.All.Text(c.ErrorMessage))
 		return item, err
 	}
@@ -111,7 +115,10 @@ func (s *Handlers) failedAgainItem(ctx context.Context, key string, hidden redac
 	records, _ := s.Failures.Of(id)
 	for i := range records {
 		if r := &records[i]; r.Subscription == subscription && actor.MissingPermission(access.ViewEvents, r.Consumer) == "" {
-			item.Type, item.AggregateId, item.Status, item.Exhausted = r.EventType, r.AggregateID, r.Status, r.Exhausted
+			item.Type = r.EventType
+			item.AggregateId = r.AggregateID
+			item.Status = r.Status
+			item.Exhausted = r.Exhausted
 			item.ErrorMessage, _ = render.SplitStack(hidden.Of(r.Source).Text(r.ErrorMessage))
 		}
 	}

@@ -105,7 +105,8 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 		err := jobs.InParallel(len(ids), func(i int) error {
 			c, _, err := s.Commands.Get(ctx, ids[i])
 			if errors.Is(err, command.ErrNotFound) {
-				c, err = command.Command{}, nil
+				c = command.Command{}
+				err = nil
 			}
 			found[i] = command.Command{ID: ids[i], Status: c.Status, CreatedAt: c.CreatedAt}
 			return err

@@ -44,7 +44,8 @@ func (h Histogram) Count() (total int64) {
 func (h Histogram) Percentile(share float64) time.Duration {
 	left := share * float64(h.Count())
 	for bucket, n := range h {
-		if left -= float64(n); n > 0 && left <= 0 {
+		left -= float64(n)
+		if n > 0 && left <= 0 {
 			return time.Duration(math.Exp2((float64(bucket)-0.5)/bucketsPerDoubling) * float64(time.Millisecond))
 		}
 	}

@@ -20,7 +20,8 @@ func (r *Recorder) Record(ctx context.Context, now time.Time, failures *Failures
 		if err := r.Store.purge(ctx, now); err != nil {
 			return err
 		}
-		r.current, r.saved = Point{At: minute}, false
+		r.current = Point{At: minute}
+		r.saved = false
 	}
 	handled, err := r.cohort.sample(ctx, r.Store)
 	if err != nil {

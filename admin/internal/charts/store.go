@@ -30,7 +30,8 @@ func (p *Point) merge(other Point) (changed bool) {
 		if p.Failures != nil {
 			peak = &Failures{max(peak.Retrying, p.Failures.Retrying), max(peak.Exhausted, p.Failures.Exhausted)}
 		}
-		changed, p.Failures = p.Failures == nil || *peak != *p.Failures, peak
+		changed = p.Failures == nil || *peak != *p.Failures
+		p.Failures = peak
 	}
 	return changed || len(other.Latency) > 0
 }
@@ -111,7 +112,9 @@ func (s Store) AddMarks(ctx context.Context, marks []Mark) error {
 	var times []time.Time
 	var kinds, subscriptions []string
 	for _, m := range marks {
-		times, kinds, subscriptions = append(times, m.At), append(kinds, m.Kind), append(subscriptions, m.Subscription)
+		times = append(times, m.At)
+		kinds = append(kinds, m.Kind)
+		subscriptions = append(subscriptions, m.Subscription)
 	}
 	_, err := s.DB.Exec(ctx, s.Schema.SQL(`
 		insert into {{schema}}.chart_mark (minute, kind, subscription, at)

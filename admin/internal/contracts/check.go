@@ -69,7 +69,8 @@ func (c *check) findDeployed() {
 	var pushedAt time.Time
 	for _, s := range c.state.services {
 		if s.Service == c.file.Service && s.pushedAt.After(pushedAt) {
-			c.pushed, pushedAt = s.File, s.pushedAt
+			c.pushed = s.File
+			pushedAt = s.pushedAt
 		}
 	}
 	if file := string(c.file.Encode()); string(c.base.Encode()) == file && string(c.pushed.Encode()) != file {
@@ -125,7 +126,8 @@ func (c *check) result() client.ContractCheck {
 		*list = slices.CompactFunc(*list, func(a, b client.ContractFinding) bool { return order(a, b) == 0 && a.Handled == b.Handled })
 	}
 	if len(out.Findings) == 0 {
-		out.Verdict, out.Findings = client.ContractSafe, []client.ContractFinding{}
+		out.Verdict = client.ContractSafe
+		out.Findings = []client.ContractFinding{}
 	} else {
 		out.Verdict = out.Findings[0].Verdict
 	}

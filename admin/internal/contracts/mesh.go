@@ -187,7 +187,8 @@ func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v
 			continue // an operator has moved the consumer to another subscription
 		}
 		r := reader{Reader: stored.Reader, hash: stored.ShapeHash, running: running}
-		r.Subscription, r.Shape = sub.Name, s.shape(doc, r.hash)
+		r.Subscription = sub.Name
+		r.Shape = s.shape(doc, r.hash)
 		r.takes = func(eventType string) bool { return !own[route{stored.Consumer, eventType}] }
 		s.add(r)
 	}
@@ -298,7 +299,8 @@ func (s *state) addEndpointReader(r shape.Reader, list ...*endpoints.Endpoint) {
 		s.add(reader{Reader: r, running: true})
 	}
 	slices.Sort(named)
-	if named = slices.Compact(named); len(named) > 0 {
+	named = slices.Compact(named)
+	if len(named) > 0 {
 		s.named = append(s.named, reader{Reader: r, running: true, takes: func(eventType string) bool { return webhook.MatchesType(named, eventType) }})
 	}
 }
@@ -323,7 +325,9 @@ func (s *state) addTraffic(a peers.Answer) {
 func summary(a peers.Answer, body any) client.OutboxAnswer {
 	o := a.Summary()
 	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, body) != nil) {
-		o.Answered, o.Reason, o.Detail = false, client.OutboxOutdated, "its admin server does not know this request: upgrade it"
+		o.Answered = false
+		o.Reason = client.OutboxOutdated
+		o.Detail = "its admin server does not know this request: upgrade it"
 	}
 	return o
 }
@@ -351,13 +355,15 @@ func (s *state) readersOf(eventType string) []reader {
 	all := slices.Clone(s.readers[eventType])
 	for _, consumer := range s.consumers[eventType] {
 		for _, r := range s.anyType[consumer] {
-			if r.Type = eventType; r.takes == nil || r.takes(eventType) {
+			r.Type = eventType
+			if r.takes == nil || r.takes(eventType) {
 				all = append(all, r)
 			}
 		}
 	}
 	for _, r := range s.named {
-		if r.Type = eventType; r.takes(eventType) {
+		r.Type = eventType
+		if r.takes(eventType) {
 			all = append(all, r)
 		}
 	}
@@ -368,7 +374,8 @@ func (s *state) readersOf(eventType string) []reader {
 			list[i].running = list[i].running || r.running
 			continue
 		}
-		index[r.identity()], list = len(list), append(list, r)
+		index[r.identity()] = len(list)
+		list = append(list, r)
 	}
 	return list
 }

@@ -192,7 +192,8 @@ func (ch *change) has(f client.ContractFinding) bool {
 func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete bool, err error) {
 	file, base := shape.File{Version: shape.FileVersion, Flows: c.file.Flows}, shape.File{Version: shape.FileVersion}
 	for _, ch := range changes {
-		file.Readers, base.Readers = append(file.Readers, ch.Reader), append(base.Readers, ch.deployed...)
+		file.Readers = append(file.Readers, ch.Reader)
+		base.Readers = append(base.Readers, ch.deployed...)
 	}
 	request := map[string]*shape.File{"file": &file, "base": nil} // a server that tries only a sample refuses the field base
 	if len(base.Readers) > 0 {
@@ -225,10 +226,13 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete 
 }
 
 func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox string) {
-	c.out.Payloads, c.out.Waiting = c.out.Payloads+trial.Payloads, c.out.Waiting+trial.Waiting
+	c.out.Payloads = c.out.Payloads + trial.Payloads
+	c.out.Waiting = c.out.Waiting + trial.Waiting
 	for i, r := range trial.Readers[:min(len(trial.Readers), len(changes))] {
 		sum := &changes[i].tried
-		sum.Payloads, sum.Waiting, sum.Seen = sum.Payloads+r.Payloads, sum.Waiting+r.Waiting, append(sum.Seen, r.Seen...)
+		sum.Payloads = sum.Payloads + r.Payloads
+		sum.Waiting = sum.Waiting + r.Waiting
+		sum.Seen = append(sum.Seen, r.Seen...)
 		if r.WrittenAt.After(sum.WrittenAt) {
 			sum.WrittenAt = r.WrittenAt
 		}
@@ -236,7 +240,8 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 	for _, f := range trial.History {
 		f.Outbox = outbox
 		if slices.ContainsFunc(changes, func(ch *change) bool { return ch.mayGetHistory && ch.has(f) }) {
-			f.Verdict, f.Detail = client.ContractCannotTell, f.Detail+", and the file does not tell whether it starts before these events"
+			f.Verdict = client.ContractCannotTell
+			f.Detail = f.Detail + ", and the file does not tell whether it starts before these events"
 			c.out.Findings = append(c.out.Findings, f)
 		} else {
 			c.out.History = append(c.out.History, f)

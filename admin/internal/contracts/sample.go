@@ -75,7 +75,8 @@ func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w wante
 		if s.lately && t.WrittenAt.IsZero() {
 			t.WrittenAt = s.createdAt.UTC()
 		}
-		if s.found = nil; !t.waited[s.id] {
+		s.found = nil
+		if !t.waited[s.id] {
 			s.found = t.try(contentType, payload)
 		}
 		samples[n-1] = append(samples[n-1], s)

@@ -98,7 +98,8 @@ func (ts *trials) count(payload []byte) bool {
 	if ts.full() {
 		return false
 	}
-	ts.waiting, ts.bytes = ts.waiting+1, ts.bytes+len(payload)
+	ts.waiting = ts.waiting + 1
+	ts.bytes = ts.bytes + len(payload)
 	return true
 }
 
@@ -107,9 +108,12 @@ func (ts *trials) full() bool { return ts.waiting >= maxWaiting || ts.bytes >= m
 func (ts *trials) result() client.ContractTrial {
 	out := client.ContractTrial{Findings: []client.ContractFinding{}}
 	for _, t := range ts.all {
-		out.Findings, out.History = append(out.Findings, t.findings.list...), append(out.History, t.history.list...)
-		if out.Readers = append(out.Readers, t.ContractReaderTrial); !t.reader.Ignores {
-			out.Payloads, out.Waiting = out.Payloads+t.Payloads, out.Waiting+t.Waiting
+		out.Findings = append(out.Findings, t.findings.list...)
+		out.History = append(out.History, t.history.list...)
+		out.Readers = append(out.Readers, t.ContractReaderTrial)
+		if !t.reader.Ignores {
+			out.Payloads = out.Payloads + t.Payloads
+			out.Waiting = out.Waiting + t.Waiting
 		}
 	}
 	if ts.full() {
@@ -121,7 +125,8 @@ func (ts *trials) result() client.ContractTrial {
 
 // try gives the reader null in place of each hidden value, so that no choice of shapes can reveal anything about it.
 func (t *trial) try(contentType string, payload []byte) shape.Result {
-	if t.Payloads++; t.reader.ContentType != "" && !t.reader.Ignores { // only its codec knows more
+	t.Payloads++
+	if t.reader.ContentType != "" && !t.reader.Ignores { // only its codec knows more
 		found := shape.Compare(shape.Writer{ContentType: cmp.Or(contentType, mesh.DefaultContentType)}, t.reader)
 		return slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Verdict != shape.Breaks })
 	}
@@ -195,10 +200,13 @@ func (fs *findings) add(r shape.Reader, id string, found shape.Result, handled b
 			if fs.index == nil {
 				fs.index = map[findingKey]int{}
 			}
-			i, fs.list = len(fs.list), append(fs.list, findingOf(r, f))
-			fs.index[findingKey{f, handled}], fs.list[i].Handled = i, handled
+			i = len(fs.list)
+			fs.list = append(fs.list, findingOf(r, f))
+			fs.index[findingKey{f, handled}] = i
+			fs.list[i].Handled = handled
 		}
-		if fs.list[i].Events++; fs.list[i].Events <= maxEventIDs {
+		fs.list[i].Events++
+		if fs.list[i].Events <= maxEventIDs {
 			fs.list[i].EventIds = append(fs.list[i].EventIds, id)
 		}
 	}
@@ -224,7 +232,8 @@ func (t *trial) hide(payload []byte) (_ []byte, hid map[string]bool) {
 		case map[string]any:
 			for key, value := range v {
 				if slices.ContainsFunc(t.hidden, func(name string) bool { return strings.EqualFold(name, key) }) {
-					v[key], hid[strings.ToLower(key)] = nil, true
+					v[key] = nil
+					hid[strings.ToLower(key)] = true
 				} else {
 					visit(value)
 				}

@@ -13,14 +13,16 @@ func (c *check) checkWriters() {
 	c.out.Writers = len(c.file.Writers)
 	anyConsumer := false
 	for _, w := range c.file.Writers {
-		if anyConsumer = anyConsumer || w.Consumer == ""; w.Consumer != "" {
+		anyConsumer = anyConsumer || w.Consumer == ""
+		if w.Consumer != "" {
 			c.state.addRoute(w.Consumer, w.Type)
 		}
 		c.checkWriter(w)
 	}
 	for _, o := range c.state.outboxes {
 		if slices.Contains(c.state.truncated, o.Name) {
-			o.Answered, o.Detail = false, "it has too many kinds of events to list them"
+			o.Answered = false
+			o.Detail = "it has too many kinds of events to list them"
 		}
 		if anyConsumer && !o.Answered {
 			c.addSilent(o, "the consumers that it writes for are unknown")

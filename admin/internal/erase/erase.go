@@ -171,7 +171,8 @@ func search(ctx context.Context, places []place) (reports []placeReport, steps [
 		if err != nil {
 			return nil, nil, fmt.Errorf("admin: search %s: %w", place.name, err)
 		}
-		steps, reports = append(steps, found), append(reports, placeReport{Name: place.name, Count: len(found)})
+		steps = append(steps, found)
+		reports = append(reports, placeReport{Name: place.name, Count: len(found)})
 	}
 	return reports, steps, nil
 }
@@ -213,7 +214,8 @@ func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
 // addEvent records an event or command of the aggregate, and the subscriptions that receive it.
 func (x *erasure) addEvent(id, consumer string, unfinished bool) {
-	if x.ids[id] = true; unfinished {
+	x.ids[id] = true
+	if unfinished {
 		x.unfinished[id] = true
 	}
 	for _, d := range x.durables {

@@ -159,9 +159,12 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 }
 
 func eraseTexts(r *mesh.Record) (had bool) {
-	had, r.ErrorMessage, r.Reason = r.ErrorMessage+r.Reason != "", "", ""
+	had = r.ErrorMessage+r.Reason != ""
+	r.ErrorMessage = ""
+	r.Reason = ""
 	for i := range r.Attempts {
-		had, r.Attempts[i].ErrorMessage = had || r.Attempts[i].ErrorMessage != "", ""
+		had = had || r.Attempts[i].ErrorMessage != ""
+		r.Attempts[i].ErrorMessage = ""
 	}
 	return had
 }
@@ -179,7 +182,11 @@ func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) erro
 			_, err = mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
 		} else {
 			r.Generation++
-			r.Status, r.Exhausted, r.NextRetryAt, r.DecidedBy, r.UpdatedAt = mesh.RecordSkipped, false, time.Time{}, x.By, x.Mesh.Now()
+			r.Status = mesh.RecordSkipped
+			r.Exhausted = false
+			r.NextRetryAt = time.Time{}
+			r.DecidedBy = x.By
+			r.UpdatedAt = x.Mesh.Now()
 			err = meshaccess.Engine(x.Mesh).Ledger.Decide(ctx, r, revision)
 		}
 		if !errors.Is(err, mesh.ErrConflict) {
@@ -210,7 +217,8 @@ func (x *erasure) storedResponses(ctx context.Context) ([]func() error, error) {
 		if json.Unmarshal(msg.Data, &a) != nil || !x.containsID(a.Body) && !x.responseHasAggregate(&a) {
 			return nil
 		}
-		a.Body, a.TooLarge = nil, true
+		a.Body = nil
+		a.TooLarge = true
 		key, revision := strings.TrimPrefix(msg.Subject, b.Subject("")), msg.Seq
 		return func() error {
 			data, _ := json.Marshal(a)

@@ -17,7 +17,9 @@ func flowOf(r *flowstore.Row) client.Flow {
 		CreatedAt: render.UTC(r.StartedAt), Since: render.UTC(r.Since),
 	}
 	if !r.State.Finished() {
-		f.Step, f.DueAt, f.WaitsFor = r.Step(), render.UTC(r.DueAt), waitsFor(&r.Flow)
+		f.Step = r.Step()
+		f.DueAt = render.UTC(r.DueAt)
+		f.WaitsFor = waitsFor(&r.Flow)
 		f.Overdue = !r.DueAt.IsZero() && r.Now.Sub(r.DueAt) > flowstore.OverdueAfter
 	}
 	return f

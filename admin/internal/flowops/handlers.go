@@ -35,9 +35,11 @@ func (s *Handlers) ListFlows(ctx context.Context, r handler.In[client.ListFlowsP
 	switch p.State {
 	case "":
 	case flowstore.Stalled:
-		f.HasProblem, f.States = true, []flowstate.State{flowstate.Running, flowstate.Undoing}
+		f.HasProblem = true
+		f.States = []flowstate.State{flowstate.Running, flowstate.Undoing}
 	case flowstore.Flagged:
-		f.HasProblem, f.States = true, []flowstate.State{flowstate.Done, flowstate.Undone, flowstate.Resolved}
+		f.HasProblem = true
+		f.States = []flowstate.State{flowstate.Done, flowstate.Undone, flowstate.Resolved}
 	case flowstore.InFailover:
 		f.InFailover = true
 	case flowstore.Overdue:
@@ -110,7 +112,8 @@ func (s *Handlers) act(ctx context.Context, id, name, ifMatch, reason string) (h
 	action := flowstore.Action{Name: name, Actor: access.ActorOf(ctx).Name, Reason: reason}
 	row, err := s.Flows().Get(ctx, id)
 	if err == nil && ifMatch != "" && ifMatch != "*" {
-		action.IfVersion, err = row.Version, handler.CheckMatch(ifMatch, strconv.Itoa(row.Version))
+		action.IfVersion = row.Version
+		err = handler.CheckMatch(ifMatch, strconv.Itoa(row.Version))
 	}
 	state := row.State
 	if err == nil && name == flowstate.ActionRetry && row.Allows(name) == nil {
@@ -151,9 +154,14 @@ func (s *Handlers) respond(ctx context.Context, id string, row *flowstore.Row, e
 	// The permission to act does not include the permission to view. A flow's data is as private as a payload.
 	switch actor := access.ActorOf(ctx); {
 	case !actor.May(access.ViewSagas):
-		d.Withheld, d.Payload, d.Cause, d.Error, d.History = access.ViewSagas, nil, "", "", []client.FlowEntry{}
+		d.Withheld = access.ViewSagas
+		d.Payload = nil
+		d.Cause = ""
+		d.Error = ""
+		d.History = []client.FlowEntry{}
 	case !actor.May(access.ViewEvents):
-		d.Withheld, d.Payload = access.ViewEvents, nil
+		d.Withheld = access.ViewEvents
+		d.Payload = nil
 	}
 	return handler.Out{ETag: handler.ETag(strconv.Itoa(row.Version)), Body: d}, nil
 }

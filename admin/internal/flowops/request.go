@@ -42,16 +42,21 @@ func requestOf(r *outbox.Row) *client.FlowRequest {
 	q := &client.FlowRequest{EventId: r.ID}
 	switch {
 	case r.Status == outbox.StatusDispatched:
-		q.State, q.Advice = "handled", "Consumer "+r.Consumer+" has it, and its answer has not arrived. If the answer was lost, retry the flow."
+		q.State = "handled"
+		q.Advice = "Consumer " + r.Consumer + " has it, and its answer has not arrived. If the answer was lost, retry the flow."
 		return q
 	case r.Status == outbox.StatusSkipped:
-		q.State, q.Advice = "skipped", "Retry the flow to send it again."
+		q.State = "skipped"
+		q.Advice = "Retry the flow to send it again."
 	case r.Status != outbox.StatusFailed:
-		q.State, q.Advice = "waiting", "Check that a relay runs, and a handler of consumer "+r.Consumer+"."
+		q.State = "waiting"
+		q.Advice = "Check that a relay runs, and a handler of consumer " + r.Consumer + "."
 	case r.NextRetryAt != nil:
-		q.State, q.Advice = "retrying", "Fix the handler of consumer "+r.Consumer+". The event is retrying."
+		q.State = "retrying"
+		q.Advice = "Fix the handler of consumer " + r.Consumer + ". The event is retrying."
 	default:
-		q.State, q.Advice = "dead_letter", "Fix the handler of consumer "+r.Consumer+", then retry the flow, which replays the event."
+		q.State = "dead_letter"
+		q.Advice = "Fix the handler of consumer " + r.Consumer + ", then retry the flow, which replays the event."
 	}
 	q.Error, _ = render.SplitStack(r.ErrorMessage)
 	return q

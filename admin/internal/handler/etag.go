@@ -17,7 +17,8 @@ func CheckMatch(ifMatch, version string) error {
 		return nil
 	}
 	for tag := range strings.SplitSeq(ifMatch, ",") {
-		if tag = strings.TrimSpace(tag); tag == "*" || tag == ETag(version) {
+		tag = strings.TrimSpace(tag)
+		if tag == "*" || tag == ETag(version) {
 			return nil
 		}
 	}

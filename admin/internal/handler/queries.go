@@ -58,7 +58,8 @@ func (s *Deps) ErrorFilter(ctx context.Context, fingerprints, variants []string,
 	f := view.ErrorFilter{Fingerprints: fingerprints, Variants: variants, Text: text, Unsearched: access.UnsearchableConsumer(ctx)}
 	if text != "" {
 		lists := s.HiddenByOutbox(ctx)
-		f.Hidden, f.HiddenIn = s.HiddenFromSearch(ctx), func(source string) *regexp.Regexp { return lists.Of(source).Search() }
+		f.Hidden = s.HiddenFromSearch(ctx)
+		f.HiddenIn = func(source string) *regexp.Regexp { return lists.Of(source).Search() }
 	}
 	return f
 }
@@ -84,7 +85,8 @@ func (s *Deps) RelayAndLapse(ctx context.Context) (relay client.Relay, lapsed ti
 		OldestUnpublishedSeconds: float32(b.OldestPending.Seconds()), OldestUnsettledSeconds: float32(b.OldestUnsettled.Seconds()),
 	}
 	if b.Lease.Held() {
-		relay.LeaseHolder, relay.LeaseLeftSeconds = b.Lease.Holder, float32(b.Lease.Left.Seconds())
+		relay.LeaseHolder = b.Lease.Holder
+		relay.LeaseLeftSeconds = float32(b.Lease.Left.Seconds())
 	}
 	return relay, max(-b.Lease.Left, 0), nil
 }

@@ -53,7 +53,8 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 	}
 	var names, values []string
 	for name, value := range s.Headers {
-		names, values = append(names, name), append(values, value)
+		names = append(names, name)
+		values = append(values, value)
 	}
 	for {
 		var page []periodRow
@@ -65,7 +66,8 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 			return fmt.Errorf("admin: read events of %s: %w", p.Consumer, err)
 		}
 		for _, r := range page {
-			if p.After = r.Seq; s.Type != nil && !s.Type(r.Type) {
+			p.After = r.Seq
+			if s.Type != nil && !s.Type(r.Type) {
 				continue
 			}
 			if err := fn(r); err != nil {
@@ -88,7 +90,8 @@ var errQueueLimit = errors.New("the queue has no more room")
 func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	wide := gap
-	wide.Since, wide.Until = gap.Since.Add(-gapSkew), gap.Until.Add(gapSkew)
+	wide.Since = gap.Since.Add(-gapSkew)
+	wide.Until = gap.Until.Add(gapSkew)
 	if o.Mesh.Now().Before(wide.Until) {
 		return done, nil
 	}

@@ -113,7 +113,8 @@ func (r Store) End(ctx context.Context, name string, revision uint64, a Response
 	}
 	a.Done = true
 	if len(a.Body) > maxResponseBytes {
-		a.Body, a.TooLarge = nil, true
+		a.Body = nil
+		a.TooLarge = true
 	}
 	data, err := json.Marshal(a)
 	if err != nil {

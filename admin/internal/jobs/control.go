@@ -26,8 +26,12 @@ func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 		if doc.Canceled && held {
 			return false
 		}
-		if doc.Canceled, doc.Paused = true, false; !held {
-			doc.State, doc.Holder, doc.FinishedAt = StateCanceled, "", now
+		doc.Canceled = true
+		doc.Paused = false
+		if !held {
+			doc.State = StateCanceled
+			doc.Holder = ""
+			doc.FinishedAt = now
 		}
 		return true
 	})

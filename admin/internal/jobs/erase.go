@@ -36,14 +36,16 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 			rest = []Target{target}
 			return nil
 		}
-		if report, failure = request.Erase(ctx, e.AggregateType, e.AggregateId); failure == nil {
+		report, failure = request.Erase(ctx, e.AggregateType, e.AggregateId)
+		if failure == nil {
 			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
 		}
 		if failure == nil || errors.Is(failure, erase.ErrUnfinished) || pgrights.DescribeDenial(failure) != "" {
 			return nil
 		}
 		if isPermanent(failure) {
-			if tries++; tries == maxStepAttempts {
+			tries++
+			if tries == maxStepAttempts {
 				return nil
 			}
 		}
@@ -52,7 +54,9 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	if err != nil || rest != nil {
 		return rest, err
 	}
-	e.Places, e.OtherOutboxes, e.NotReached = nil, report.OtherOutboxes, report.NotReached
+	e.Places = nil
+	e.OtherOutboxes = report.OtherOutboxes
+	e.NotReached = report.NotReached
 	e.Unfinished = report.Unfinished[:min(len(report.Unfinished), maxUnfinishedListed)]
 	for _, place := range report.Places {
 		e.Places = append(e.Places, client.ErasedPlace{Name: place.Name, Count: place.Count, Error: place.Error})

@@ -157,7 +157,8 @@ func (f *failureTracker) store(ctx context.Context, doc Job, list *failureList, 
 			return err
 		}
 		for _, k := range part[min(len(list.keys)%failuresPerPart, len(part)):] {
-			list.keys, list.has[k] = append(list.keys, k), true
+			list.keys = append(list.keys, k)
+			list.has[k] = true
 		}
 		if len(part) >= failuresPerPart {
 			continue

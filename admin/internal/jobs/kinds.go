@@ -66,7 +66,8 @@ func (j *Runner) apply(ctx context.Context, doc Job, targets []Target) []error {
 	errs := make([]error, len(targets))
 	var allowed []int // indexes of the targets that the token may act on
 	for i, t := range targets {
-		if errs[i] = t.PermissionError(); errs[i] == nil {
+		errs[i] = t.PermissionError()
+		if errs[i] == nil {
 			allowed = append(allowed, i)
 		}
 	}

@@ -90,7 +90,11 @@ func NewRunner(m *mesh.Mesh, operator outbox.Operator, commands command.Commands
 // Create stores a job and the targets that selected yields, and queues the job.
 func (j *Runner) Create(ctx context.Context, doc Job, selected Selection) (Job, error) {
 	now := j.Bucket.Mesh.Now().UTC()
-	doc.ID, doc.State, doc.CreatedAt, doc.UpdatedAt, doc.CanPause = uuid.NewString(), stateRunning, now, now, true
+	doc.ID = uuid.NewString()
+	doc.State = stateRunning
+	doc.CreatedAt = now
+	doc.UpdatedAt = now
+	doc.CanPause = true
 	if err := j.enqueue(ctx, doc); err != nil {
 		return doc, err
 	}
@@ -133,17 +137,20 @@ func (j *Runner) storeSet(ctx context.Context, parent string, ttl time.Duration,
 	var chunk []Target
 	flush := func() {
 		n, targets := chunks, chunk
-		chunks, chunk = chunks+1, nil
+		chunks = chunks + 1
+		chunk = nil
 		writing.Go(func() error {
 			_, err := j.Put(writeCtx, ChunkKey(parent, n), Chunk{Targets: targets}, 0, ttl)
 			return err
 		})
 	}
 	err = selected(func(t Target) error {
-		if total++; total > maxTargets {
+		total++
+		if total > maxTargets {
 			return &mesh.FieldError{Field: "filter", Reason: fmt.Sprintf("matches more than %d: narrow it, by createdFrom and createdTo for example", maxTargets)}
 		}
-		if chunk = append(chunk, t); len(chunk) == ChunkSize {
+		chunk = append(chunk, t)
+		if len(chunk) == ChunkSize {
 			flush()
 		}
 		return writeCtx.Err()

@@ -42,7 +42,8 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 					ended.Done++
 					ended.refuse(targets[i], problem.New(500, problem.CodeInternal, "keeps failing; see the admin server's log"))
 				default:
-					left, fault = append(left, targets[i]), err
+					left = append(left, targets[i])
+					fault = err
 				}
 			}
 		}
@@ -56,7 +57,8 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 		if len(left) < len(todo) {
 			w.setFailing(false)
 		}
-		if todo = left; fault != nil && isPermanent(fault) {
+		todo = left
+		if fault != nil && isPermanent(fault) {
 			tries++
 		}
 		attempted = true

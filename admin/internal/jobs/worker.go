@@ -98,10 +98,13 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 			if !takes {
 				continue
 			}
-			doc.Outbox, doc.OutboxName = own.Current(), j.Outbox.DisplayName()
+			doc.Outbox = own.Current()
+			doc.OutboxName = j.Outbox.DisplayName()
 		}
 		first++
-		doc.Holder, doc.UpdatedAt, doc.FailingSince = j.holder, j.Bucket.Mesh.Now().UTC(), time.Time{}
+		doc.Holder = j.holder
+		doc.UpdatedAt = j.Bucket.Mesh.Now().UTC()
+		doc.FailingSince = time.Time{}
 		revision, err = j.Put(ctx, Key(doc.ID), doc, revision, unfinishedTTL)
 		if errors.Is(err, mesh.ErrConflict) {
 			continue
@@ -228,7 +231,8 @@ func (w *worker) save(ctx context.Context, change func(*Job)) error {
 		case err != nil:
 			return err
 		}
-		w.doc.Canceled, w.doc.Paused = w.doc.Canceled || now.Canceled, now.Paused
+		w.doc.Canceled = w.doc.Canceled || now.Canceled
+		w.doc.Paused = now.Paused
 		w.revision = revision
 	}
 }
@@ -300,8 +304,11 @@ func (w *worker) work(ctx context.Context) error {
 					return
 				}
 				first = false
-				doc.Next, doc.Partly = doc.Next+1, 0
-				doc.Done, doc.Refused, doc.Replayed = doc.Done+chunk.Done, doc.Refused+refused, doc.Replayed+chunk.Done-refused
+				doc.Next = doc.Next + 1
+				doc.Partly = 0
+				doc.Done = doc.Done + chunk.Done
+				doc.Refused = doc.Refused + refused
+				doc.Replayed = doc.Replayed + chunk.Done - refused
 				if refused > 0 && doc.Refused-refused < MaxRefusals {
 					doc.RefusedIn = append(doc.RefusedIn, doc.Next-1)
 				}
@@ -313,7 +320,8 @@ func (w *worker) work(ctx context.Context) error {
 	}
 	err := w.retryUntilDone(ctx, "end", func() error {
 		return w.save(ctx, func(doc *Job) {
-			doc.State, doc.Holder = stateDone, w.holder
+			doc.State = stateDone
+			doc.Holder = w.holder
 			if doc.Canceled && doc.Done < doc.Total {
 				doc.State = StateCanceled
 			}
@@ -347,7 +355,8 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 	todo := chunk.Targets
 	for len(todo) > 0 && !w.canceled() {
 		if w.paused() { // the remaining targets are processed after the pause
-			ended.Ended, ended.Targets = false, todo
+			ended.Ended = false
+			ended.Targets = todo
 			break
 		}
 		part := todo[:min(step, len(todo))]
@@ -364,7 +373,8 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 		if err != nil {
 			return chunk, err
 		}
-		if todo = todo[len(part):]; len(left) > 0 {
+		todo = todo[len(part):]
+		if len(left) > 0 {
 			todo = append(left, todo...)
 		}
 		w.mu.Lock()

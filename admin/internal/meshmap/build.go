@@ -33,9 +33,12 @@ func build(f facts) client.MeshMap {
 	for i := range f.outboxes {
 		o := &f.outboxes[i]
 		if o.Truncated {
-			o.Answered, o.Reason, o.Detail = false, client.OutboxFailed, "it has too many kinds of events; the map shows only 10,000 of them"
+			o.Answered = false
+			o.Reason = client.OutboxFailed
+			o.Detail = "it has too many kinds of events; the map shows only 10,000 of them"
 		}
-		m.Outboxes, m.Complete = append(m.Outboxes, o.OutboxAnswer), m.Complete && o.Answered
+		m.Outboxes = append(m.Outboxes, o.OutboxAnswer)
+		m.Complete = m.Complete && o.Answered
 		for _, p := range o.Topics {
 			t := all.of(p.EventType)
 			t.Writers = append(t.Writers, client.MapWriter{Service: o.Name, PerMinute: p.PerMinute, LastAt: p.LastAt})
@@ -59,7 +62,8 @@ func build(f facts) client.MeshMap {
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		t := all[name]
 		for _, w := range t.Writers {
-			t.PerMinute, t.LastAt = round(t.PerMinute+w.PerMinute), later(t.LastAt, w.LastAt)
+			t.PerMinute = round(t.PerMinute + w.PerMinute)
+			t.LastAt = later(t.LastAt, w.LastAt)
 		}
 		m.Types = append(m.Types, *t)
 	}
@@ -81,7 +85,8 @@ func addRoute(t *client.MapType, r route, l *load, takers []*taker) {
 	for _, k := range takers {
 		handles := len(k.types) > 0 && webhook.MatchesType(k.types, r.eventType)
 		failures := l.failures[k.subscription]
-		if taken = taken || handles; k.owner && !handles {
+		taken = taken || handles
+		if k.owner && !handles {
 			lacking = k
 		}
 		if !handles && failures == (failureCounts{}) { // failures are shown also where the missing handler causes them
@@ -89,9 +94,12 @@ func addRoute(t *client.MapType, r route, l *load, takers []*taker) {
 		}
 		h := handlerOf(t, r.consumer, k)
 		h.From = append(h.From, client.MapInput{Service: r.outbox, PerMinute: l.perMinute, Retrying: failures.retrying, Exhausted: failures.exhausted})
-		h.PerMinute, h.LastAt = round(h.PerMinute+l.perMinute), later(h.LastAt, l.lastAt)
-		h.Retrying, h.Exhausted = h.Retrying+failures.retrying, h.Exhausted+failures.exhausted
-		t.Retrying, t.Exhausted = t.Retrying+failures.retrying, t.Exhausted+failures.exhausted
+		h.PerMinute = round(h.PerMinute + l.perMinute)
+		h.LastAt = later(h.LastAt, l.lastAt)
+		h.Retrying = h.Retrying + failures.retrying
+		h.Exhausted = h.Exhausted + failures.exhausted
+		t.Retrying = t.Retrying + failures.retrying
+		t.Exhausted = t.Exhausted + failures.exhausted
 		if !handles {
 			h.State = client.MapMissing
 		}
@@ -99,7 +107,9 @@ func addRoute(t *client.MapType, r route, l *load, takers []*taker) {
 	gap := client.MapUnhandled{Consumer: r.consumer, Reason: client.MapNoSubscription}
 	switch {
 	case lacking != nil:
-		gap.Reason, gap.Subscription, gap.Service = client.MapNoHandler, lacking.subscription, lacking.service
+		gap.Reason = client.MapNoHandler
+		gap.Subscription = lacking.subscription
+		gap.Service = lacking.service
 	case taken:
 		return
 	case len(takers) > 0:

@@ -48,7 +48,8 @@ func (s *Handlers) GetTraffic(ctx context.Context, _ handler.In[handler.None, ha
 		if err != nil {
 			return handler.Out{}, err
 		}
-		s.traffic, s.readAt = traffic, time.Now()
+		s.traffic = traffic
+		s.readAt = time.Now()
 	}
 	return handler.Out{Body: s.traffic}, nil
 }
@@ -77,7 +78,9 @@ func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams,
 func trafficOf(a peers.Answer) outboxTraffic {
 	o := outboxTraffic{OutboxAnswer: a.Summary()}
 	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, &o.Traffic) != nil) {
-		o.Answered, o.Reason, o.Detail = false, client.OutboxOutdated, "its admin server does not report its traffic: upgrade it"
+		o.Answered = false
+		o.Reason = client.OutboxOutdated
+		o.Detail = "its admin server does not report its traffic: upgrade it"
 	}
 	return o
 }

@@ -74,7 +74,9 @@ func (f *facts) routes() map[route]*load {
 				continue // the copies of a former subscriber
 			}
 			l := cmp.Or(all[key], &load{copies: true})
-			l.copies, l.perMinute, l.lastAt = l.copies && copies, l.perMinute+r.PerMinute, later(l.lastAt, r.LastAt)
+			l.copies = l.copies && copies
+			l.perMinute = l.perMinute + r.PerMinute
+			l.lastAt = later(l.lastAt, r.LastAt)
 			all[key] = l
 		}
 	}

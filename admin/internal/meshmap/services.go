@@ -25,14 +25,17 @@ func servicesOf(all []client.MapType, outboxes []client.OutboxAnswer) []client.M
 		wrote, handled, lost := map[string]bool{}, map[string]bool{}, map[string]bool{}
 		for _, w := range t.Writers {
 			s := of(w.Service)
-			s.OutPerMinute, wrote[w.Service] = round(s.OutPerMinute+w.PerMinute), true
+			s.OutPerMinute = round(s.OutPerMinute + w.PerMinute)
+			wrote[w.Service] = true
 			if slices.ContainsFunc(t.Unhandled, func(u client.MapUnhandled) bool { return w.Consumer == "" || w.Consumer == u.Consumer }) {
 				lost[w.Service] = true
 			}
 		}
 		for _, h := range t.Handlers {
 			s := of(h.Service)
-			s.InPerMinute, s.Retrying, s.Exhausted = round(s.InPerMinute+h.PerMinute), s.Retrying+h.Retrying, s.Exhausted+h.Exhausted
+			s.InPerMinute = round(s.InPerMinute + h.PerMinute)
+			s.Retrying = s.Retrying + h.Retrying
+			s.Exhausted = s.Exhausted + h.Exhausted
 			if h.State != client.MapMissing {
 				handled[h.Service] = true
 			}
@@ -61,7 +64,8 @@ func servicesOf(all []client.MapType, outboxes []client.OutboxAnswer) []client.M
 		s := byName[name]
 		slices.Sort(s.Subscriptions)
 		slices.Sort(s.SendsTo)
-		s.Subscriptions, s.SendsTo = slices.Compact(s.Subscriptions), slices.Compact(s.SendsTo)
+		s.Subscriptions = slices.Compact(s.Subscriptions)
+		s.SendsTo = slices.Compact(s.SendsTo)
 		list = append(list, *s)
 	}
 	return list

@@ -94,7 +94,8 @@ func (f *facts) endpointTakers() map[string][]*taker {
 				all[consumer] = []*taker{{service: endpointsService, kind: client.MapEndpoints, state: client.MapPaused}}
 			}
 			t := all[consumer][0]
-			t.owner, t.types = t.owner || e.Owner != "", append(t.types, e.EventTypes...)
+			t.owner = t.owner || e.Owner != ""
+			t.types = append(t.types, e.EventTypes...)
 			if len(e.EventTypes) == 0 {
 				t.types = append(t.types, mesh.AnyType)
 			}

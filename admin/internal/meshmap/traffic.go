@@ -90,7 +90,8 @@ func readTraffic(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema, mo
 		t.Topics, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (p client.TrafficTopic, err error) {
 			var events int64
 			err = row.Scan(&p.EventType, &p.LastAt, &events)
-			p.LastAt, p.PerMinute = p.LastAt.UTC(), float64(events)/window.Minutes()
+			p.LastAt = p.LastAt.UTC()
+			p.PerMinute = float64(events) / window.Minutes()
 			return p, err
 		})
 		if err != nil {
@@ -101,7 +102,9 @@ func readTraffic(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema, mo
 		t.Routes, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r client.TrafficRoute, err error) {
 			var n int
 			err = row.Scan(&r.Consumer, &r.EventType, &r.Copies, &r.LastAt, &n, &r.PerMinute)
-			r.LastAt, r.PerMinute, kinds = r.LastAt.UTC(), round(r.PerMinute), kinds+n
+			r.LastAt = r.LastAt.UTC()
+			r.PerMinute = round(r.PerMinute)
+			kinds = kinds + n
 			return r, err
 		})
 		t.Truncated = kinds == most.kinds || len(t.Topics) == most.kinds

@@ -102,7 +102,8 @@ func (c claims) addUserInfo(ctx context.Context, d *discovery, tokens *oauth2.To
 // merge adds the claims that c lacks. An address and its email_verified always come from the same source.
 func (c claims) merge(more claims) {
 	if more["email"] != nil && (c["email"] == nil || c["email_verified"] == nil) {
-		c["email"], c["email_verified"] = more["email"], more["email_verified"]
+		c["email"] = more["email"]
+		c["email_verified"] = more["email_verified"]
 	}
 	for name, value := range more {
 		if c[name] == nil && name != "email_verified" {

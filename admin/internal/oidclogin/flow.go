@@ -52,7 +52,8 @@ type Redirect struct {
 }
 
 func (r Redirect) failed(reason string) Redirect {
-	r.URL, r.Failure = r.URL+"#login="+reason, reason
+	r.URL = r.URL + "#login=" + reason
+	r.Failure = reason
 	return r
 }
 
@@ -72,7 +73,9 @@ func (l *Login) begin(ctx context.Context, a attempt) Redirect {
 		return l.fail(Redirect{URL: a.Page}, err)
 	}
 	state := rand.Text()
-	a.Nonce, a.Verifier, a.Expires = rand.Text(), oauth2.GenerateVerifier(), l.now().Add(attemptLifetime)
+	a.Nonce = rand.Text()
+	a.Verifier = oauth2.GenerateVerifier()
+	a.Expires = l.now().Add(attemptLifetime)
 	options := []oauth2.AuthCodeOption{oidc.Nonce(a.Nonce), oauth2.S256ChallengeOption(a.Verifier)}
 	if a.Again {
 		options = append(options, oauth2.SetAuthURLParam("prompt", "login"))
@@ -130,7 +133,8 @@ func (l *Login) Finish(ctx context.Context, query url.Values, cookie func(name s
 		ID: rand.Text(), Owner: bucket.Digest(l.cfg.Issuer, who.subject), Name: who.name, Groups: l.cfg.Groups.Keys(who.groups),
 		Expires: l.now().Add(l.cfg.Lifetime).UTC().Truncate(time.Second),
 	}
-	if r.Person = l.personOf(s); len(s.Groups) == 0 {
+	r.Person = l.personOf(s)
+	if len(s.Groups) == 0 {
 		l.cfg.Logger.Warn().Str("actor", who.name).Str("claim", l.cfg.GroupsClaim).Int("group_count", len(who.groups)).
 			Strs("groups", who.groups[:min(len(who.groups), 20)]).Msg("login refused: none of the person's groups has a permission")
 		return r.failed(NoGroup)
@@ -169,7 +173,8 @@ func (l *Login) identify(ctx context.Context, d *discovery, a attempt, query url
 	if (!hasGroups || c.name() == "") && d.UserInfoEndpoint() != "" {
 		infoErr = c.addUserInfo(ctx, d, tokens, token.Subject)
 	}
-	if _, hasGroups = c.groups(l.cfg.GroupsClaim); !hasGroups {
+	_, hasGroups = c.groups(l.cfg.GroupsClaim)
+	if !hasGroups {
 		if names, found := l.accessTokenGroups(ctx, d, tokens.AccessToken, token.Subject); found {
 			c[l.cfg.GroupsClaim] = names
 		} else if infoErr != nil {

@@ -92,7 +92,10 @@ func TestSessionNeedsTheSameSettingsAndExpires(t *testing.T) {
 
 func TestOnlyABackupKeyReplacesTheKeyInNATS(t *testing.T) {
 	for key, want := range map[string]error{"": errNoKey, "1": nil} {
-		if _, err := offline(t, func(c *Config) { c.BackupKey, c.MeshKey = key, meshKey("") }).cipher(t.Context()); !errors.Is(err, want) {
+		if _, err := offline(t, func(c *Config) {
+			c.BackupKey = key
+			c.MeshKey = meshKey("")
+		}).cipher(t.Context()); !errors.Is(err, want) {
 			t.Errorf("with the backup key %q: got %v, want %v", key, err, want)
 		}
 	}
@@ -147,7 +150,10 @@ func TestAFailedExchangeLogsNeitherCodeNorVerifier(t *testing.T) {
 	}))
 	defer echo.Close()
 	var log strings.Builder
-	l := offline(t, func(c *Config) { c.Issuer, c.Logger = echo.URL, zerolog.New(&log) })
+	l := offline(t, func(c *Config) {
+		c.Issuer = echo.URL
+		c.Logger = zerolog.New(&log)
+	})
 	cookie := l.Begin(t.Context(), nil).Cookies[0]
 	query := url.Values{"state": {strings.TrimPrefix(cookie.Name, attemptCookie)}, "code": {"hush"}}
 	r := l.Finish(t.Context(), query, func(string) string { return cookie.Value })

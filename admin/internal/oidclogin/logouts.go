@@ -46,7 +46,8 @@ func (l *logouts) has(id string) bool {
 // add ends a session on this server at once, and on the others as soon as NATS answers.
 func (l *logouts) add(ctx context.Context, id string, expires time.Time) {
 	l.mu.Lock()
-	l.ended[id], l.unstored[id] = expires, expires
+	l.ended[id] = expires
+	l.unstored[id] = expires
 	l.mu.Unlock()
 	if err := l.store(ctx, id, expires); err != nil {
 		l.log.Warn().Err(err).Msg("a logout waits for NATS; other servers still accept its session")

@@ -60,7 +60,8 @@ func (l *Login) cipher(ctx context.Context) (cipher.AEAD, error) {
 	cfg := &l.cfg
 	salt := []byte(cfg.BackupKey)
 	if len(salt) == 0 {
-		if salt = cfg.MeshKey(ctx); len(salt) == 0 {
+		salt = cfg.MeshKey(ctx)
+		if len(salt) == 0 {
 			return nil, errNoKey
 		}
 	}

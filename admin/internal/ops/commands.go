@@ -56,8 +56,14 @@ func (s *Handlers) SummarizeCommands(_ context.Context, r handler.In[client.Summ
 	}, len(groups))
 	for i, g := range groups {
 		to := &answer.Groups[i]
-		to.AggregateType, to.CommandType, to.Consumer, to.Status = g.AggregateType, g.Type, g.Consumer, g.Status
-		to.Total, to.Retryable, to.Exhausted, to.LastUpdatedAt = g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt
+		to.AggregateType = g.AggregateType
+		to.CommandType = g.Type
+		to.Consumer = g.Consumer
+		to.Status = g.Status
+		to.Total = g.Total
+		to.Retryable = g.Retryable
+		to.Exhausted = g.Exhausted
+		to.LastUpdatedAt = g.LastUpdatedAt
 	}
 	return handler.Out{Body: answer}, nil
 }

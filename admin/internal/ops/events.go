@@ -124,7 +124,8 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	if err != nil && problem.Outage(err) == nil {
 		return d, "", err
 	}
-	if d.Incomplete = incomplete; err != nil || incomplete != nil && s.Failures.Freshness().Stale {
+	d.Incomplete = incomplete
+	if err != nil || incomplete != nil && s.Failures.Freshness().Stale {
 		d.Incomplete = append(incomplete, "dead letters")
 	}
 	for _, l := range dead {

@@ -49,7 +49,10 @@ func (s *Handlers) SummarizeEvents(ctx context.Context, r handler.In[client.Summ
 			answer.Groups = append(answer.Groups, client.EventGroup{Consumer: g.Consumer, EventType: g.EventType, AggregateType: g.AggregateType, Status: string(g.Status), FirstSeenAt: g.FirstSeenAt})
 		}
 		to := &answer.Groups[len(answer.Groups)-1]
-		to.Total, to.Retryable, to.Exhausted, to.Postponed = to.Total+g.Total, to.Retryable+g.Retryable, to.Exhausted+g.Exhausted, to.Postponed+g.Postponed
+		to.Total = to.Total + g.Total
+		to.Retryable = to.Retryable + g.Retryable
+		to.Exhausted = to.Exhausted + g.Exhausted
+		to.Postponed = to.Postponed + g.Postponed
 		if g.FirstSeenAt.Before(to.FirstSeenAt) {
 			to.FirstSeenAt = g.FirstSeenAt
 		}
@@ -92,7 +95,8 @@ func (s *Handlers) ListFailureGroups(ctx context.Context, r handler.In[client.Li
 		return cmp.Or(b.Exhausted-a.Exhausted, b.Total-a.Total, strings.Compare(a.Subscription, b.Subscription), strings.Compare(a.Fingerprint, b.Fingerprint))
 	})
 	if len(answer.Groups) > outbox.GroupsMost {
-		answer.Groups, answer.More = answer.Groups[:outbox.GroupsMost], true
+		answer.Groups = answer.Groups[:outbox.GroupsMost]
+		answer.More = true
 	}
 	for i := range answer.Groups {
 		access.ActorOf(ctx).RedactGroup(&answer.Groups[i])
@@ -194,7 +198,8 @@ func (s *Handlers) nameHandlers(groups []client.FailureGroup) {
 	snap := s.Snapshots.Peek()
 	owners := snap.Owners()
 	for i := range groups {
-		if groups[i].Handler = groups[i].Subscription; groups[i].Handler == "" {
+		groups[i].Handler = groups[i].Subscription
+		if groups[i].Handler == "" {
 			groups[i].Handler = owners[groups[i].Consumer]
 		}
 	}
@@ -210,8 +215,10 @@ func withVariants(g client.FailureGroup, variants []meshtype.FailureVariant, cou
 		if g.Status == mesh.RecordFailed {
 			to.Exhausted = v.Total - v.Retryable
 		}
-		if list = append(list, to); i == 0 {
-			g.SampleError, g.Variants = message, &list
+		list = append(list, to)
+		if i == 0 {
+			g.SampleError = message
+			g.Variants = &list
 		}
 	}
 	return g

@@ -21,7 +21,9 @@ func (s *Handlers) GetMe(ctx context.Context, _ handler.In[handler.None, handler
 		me = client.Me{Name: me.Name, Permissions: me.Permissions, ExpiresAt: me.ExpiresAt, Tenant: t.Name}
 	}
 	if actor.Person != nil {
-		me.Person, me.LogoutUrl, me.ExpiresAt = true, s.Console.LogoutURL, actor.Person.ExpiresAt
+		me.Person = true
+		me.LogoutUrl = s.Console.LogoutURL
+		me.ExpiresAt = actor.Person.ExpiresAt
 	}
 	return handler.Out{Body: me}, nil
 }

@@ -104,7 +104,9 @@ func (s *Handlers) TestNotificationRule(ctx context.Context, r handler.In[client
 	}, len(results))
 	for i, result := range results {
 		to := &answer.Items[i]
-		to.Kind, to.Target, to.Sent = result.Receiver.Kind, result.Receiver.Target, result.Err == nil
+		to.Kind = result.Receiver.Kind
+		to.Target = result.Receiver.Target
+		to.Sent = result.Err == nil
 		if result.Err != nil {
 			to.Error = clip.Text(result.Err.Error(), 500)
 		}

@@ -70,7 +70,8 @@ func recurringEventOf(s recurring.Schedule) client.RecurringEvent {
 		e.DeclaredBy = "nobody"
 	}
 	if what, advice := s.Explain(); what != "" {
-		e.Problem, e.Advice = "It "+what+".", advice
+		e.Problem = "It " + what + "."
+		e.Advice = advice
 	}
 	return e
 }

@@ -25,7 +25,8 @@ func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, sta
 		}
 	}
 	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
-	sub.BlockedKeys, sub.BlockedAggregates = blockedKeys(blocked, maxBlockedInDetail), blockedAggregates(blocked)
+	sub.BlockedKeys = blockedKeys(blocked, maxBlockedInDetail)
+	sub.BlockedAggregates = blockedAggregates(blocked)
 	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 	s.addHeld(ctx, sub)
 	for _, p := range processes {

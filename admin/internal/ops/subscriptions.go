@@ -35,7 +35,8 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 			continue // a renamed subscription is listed under its new name
 		}
 		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
-		sub.Counts, sub.BlockedKeys = new(t.Counts(sub.Name, sub.Lag, sub.AckPending)), blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
+		sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
+		sub.BlockedKeys = blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
 		sub.Health = snapshot.ToAPI(facts.Of(&list[i]))
 		answer.Items = append(answer.Items, sub)
 	}
@@ -122,11 +123,13 @@ func withProcesses(to client.Subscription, runs map[string][]client.Subscription
 	for _, p := range runs[to.Name] {
 		to.Processes++
 		to.Title = cmp.Or(to.Title, p.Title)
-		to.EventTypes, to.Versions = append(to.EventTypes, p.EventTypes...), append(to.Versions, p.Versions...)
+		to.EventTypes = append(to.EventTypes, p.EventTypes...)
+		to.Versions = append(to.Versions, p.Versions...)
 	}
 	slices.Sort(to.EventTypes)
 	slices.Sort(to.Versions)
-	to.EventTypes, to.Versions = slices.Compact(to.EventTypes), slices.Compact(to.Versions)
+	to.EventTypes = slices.Compact(to.EventTypes)
+	to.Versions = slices.Compact(to.Versions)
 	return to
 }
 
@@ -139,13 +142,19 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 		to.Floor = int64(s.Floor.Seq)
 	}
 	if q := s.Queue; q != nil {
-		if to.Exists, to.Paused = true, q.PausedUntil.After(time.Now()); to.Paused {
+		to.Exists = true
+		to.Paused = q.PausedUntil.After(time.Now())
+		if to.Paused {
 			to.PausedUntil = q.PausedUntil
 		}
 	}
 	if d := s.Durable; d != nil {
-		to.Exists, to.Lag, to.AckPending, to.Floor = true, int(d.Pending), d.AckPending, int64(d.AckFloor)
-		to.Paused, to.PausedUntil = d.Paused, render.UTC(d.PausedUntil)
+		to.Exists = true
+		to.Lag = int(d.Pending)
+		to.AckPending = d.AckPending
+		to.Floor = int64(d.AckFloor)
+		to.Paused = d.Paused
+		to.PausedUntil = render.UTC(d.PausedUntil)
 		to.HoldOnFailure = d.HoldOnFailure
 		to.Parked = min(parked[s.Name], d.AckPending)
 	}

@@ -85,7 +85,8 @@ func (s *Handlers) eventCauses(ctx context.Context, o *client.Overview, snap *sn
 			Fingerprint: g.Fingerprint, ErrorCode: g.ErrorCode, Error: g.Error, SampleError: g.SampleError, VariantCount: g.VariantCount, SampleId: g.SampleId, Subscription: g.Subscription, Source: g.Source, ConsoleUrl: g.ConsoleUrl}
 		switch {
 		case g.Subscription == "":
-			c.Subscription, c.Command = owners[g.Consumer], "events ls --status failed --group "+g.Fingerprint
+			c.Subscription = owners[g.Consumer]
+			c.Command = "events ls --status failed --group " + g.Fingerprint
 		case g.Exhausted > 0: // "events ls" omits other outboxes' events, and shows a tap's failures as dispatched
 			c.Command = "dead ls --subscription " + g.Subscription + " --consumer " + g.Consumer + " --type " + g.EventType
 		default:
@@ -188,14 +189,19 @@ func (s *Handlers) webhookCauses(_ context.Context, o *client.Overview, snap *sn
 		c := client.Cause{Kind: "webhook", EndpointId: e.Id, Subscription: e.Subscription, Command: "webhooks show " + e.Id}
 		switch {
 		case !e.Enabled:
-			c.Code, c.Error = client.EndpointDisabled, e.EnabledReason
-			c.Text, c.Since, c.NeedsPerson = fmt.Sprintf("Endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given")), e.EnabledChangedAt, e.EnabledChangedBy == "jetmesh"
+			c.Code = client.EndpointDisabled
+			c.Error = e.EnabledReason
+			c.Text = fmt.Sprintf("Endpoint %s is disabled: %s.", e.Name, cmp.Or(e.EnabledReason, "no reason was given"))
+			c.Since = e.EnabledChangedAt
+			c.NeedsPerson = e.EnabledChangedBy == "jetmesh"
 		case !e.PausedUntil.IsZero():
-			c.Code, c.Since = client.EndpointFailing, e.FailingSince
+			c.Code = client.EndpointFailing
+			c.Since = e.FailingSince
 			c.Text = fmt.Sprintf("Endpoint %s asked for a pause until %s.", e.Name, e.PausedUntil.UTC().Format(time.RFC3339))
 		case !e.FailingSince.IsZero():
 			c.Code = client.EndpointFailing
-			c.Text, c.Since = fmt.Sprintf("Endpoint %s is failing. Its webhooks are being retried.", e.Name), e.FailingSince
+			c.Text = fmt.Sprintf("Endpoint %s is failing. Its webhooks are being retried.", e.Name)
+			c.Since = e.FailingSince
 		default:
 			continue
 		}
@@ -244,7 +250,8 @@ func addLateQueues(o *client.Overview, snap *snapshot.Snapshot) {
 		}
 		if q.PausedUntil.After(snap.At) {
 			c.Text = fmt.Sprintf("Endpoint %s is paused until %s.", e.Name, q.PausedUntil.UTC().Format(time.RFC3339))
-			c.NeedsPerson, c.Command = false, "webhooks show "+e.Id
+			c.NeedsPerson = false
+			c.Command = "webhooks show " + e.Id
 		} else if !q.PausedUntil.IsZero() && snap.At.Sub(q.Since) < hookqueue.LateAfter {
 			continue // it was listed for a pause, which has ended
 		}

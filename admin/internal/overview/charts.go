@@ -46,7 +46,8 @@ func (s *Handlers) GetCharts(ctx context.Context, r handler.In[client.GetChartsP
 			point.Retrying, point.Exhausted = &f.Retrying, &f.Exhausted
 		}
 		if p.Latency.Count() > 0 {
-			point.LatencyP50Ms, point.LatencyP95Ms = render.Millis(p.Latency.Percentile(0.5)), render.Millis(p.Latency.Percentile(0.95))
+			point.LatencyP50Ms = render.Millis(p.Latency.Percentile(0.5))
+			point.LatencyP95Ms = render.Millis(p.Latency.Percentile(0.95))
 		}
 		answer.Points = append(answer.Points, point)
 	}

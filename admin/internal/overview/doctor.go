@@ -53,7 +53,8 @@ func (c *doctorRunner) run(ctx context.Context) error {
 		}
 		c.mu.Lock()
 		close(c.done)
-		c.report, c.done = report, nil
+		c.report = report
+		c.done = nil
 		c.mu.Unlock()
 	}
 }

@@ -14,7 +14,8 @@ func flowCauses(groups []flowstore.Group) (causes []client.Cause) {
 			Count: g.Count, Since: g.Since().UTC(), FlowId: g.Sample.ID, FlowName: g.Sample.Definition, Command: g.Command(),
 		}
 		if g.Condition == flowstore.Dead || g.Condition == flowstore.Flagged {
-			c.Code, c.Exhausted = client.SagasDead, g.Count
+			c.Code = client.SagasDead
+			c.Exhausted = g.Count
 		}
 		causes = append(causes, c)
 	}

@@ -142,7 +142,8 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 func warnIfSlow(o *client.Overview) {
 	for _, server := range o.Servers {
 		if server.Slow && (o.State == "ok" || o.State == "retrying") {
-			o.State, o.Verdict = "retrying", string(server.Name)+" is slow. Events may be delayed, and figures may be out of date."
+			o.State = "retrying"
+			o.Verdict = string(server.Name) + " is slow. Events may be delayed, and figures may be out of date."
 		}
 	}
 }
@@ -171,7 +172,8 @@ func causeTotals(causes []client.Cause) (totals []client.CauseTotal) {
 			totals = append(totals, client.CauseTotal{Kind: string(c.Kind)})
 		}
 		total := &totals[places[c.Kind]]
-		if total.Exhausted += c.Exhausted; c.NeedsPerson {
+		total.Exhausted += c.Exhausted
+		if c.NeedsPerson {
 			total.NeedsPerson++
 		} else {
 			total.Ongoing++

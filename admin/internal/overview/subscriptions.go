@@ -15,7 +15,8 @@ import (
 
 // subscriptionCauses counts the subscriptions by their health, and adds a cause for each whose events stand still.
 func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally) {
-	o.Causes, o.Health = append(o.Causes, blockedCauses(snap)...), &client.HealthCounts{}
+	o.Causes = append(o.Causes, blockedCauses(snap)...)
+	o.Health = &client.HealthCounts{}
 	facts := snap.HealthFacts(t)
 	byLevel := map[string]*int{subhealth.OK: &o.Health.Ok, subhealth.Notice: &o.Health.Notice, subhealth.Attention: &o.Health.Attention}
 	for i := range snap.Subscriptions {
@@ -30,7 +31,8 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, t *snapshot
 			o.Subscriptions.Paused++
 		}
 		if c := causeOf(sub, h); c.Text != "" {
-			if o.Causes = append(o.Causes, c); c.Code == client.SubscriptionUnattended {
+			o.Causes = append(o.Causes, c)
+			if c.Code == client.SubscriptionUnattended {
 				o.Subscriptions.Unattended++
 			}
 		}
@@ -47,15 +49,21 @@ func causeOf(sub *mesh.SubscriptionState, h subhealth.Health) client.Cause {
 	}
 	switch {
 	case d.Paused:
-		c.Code, c.ErrorCode, c.NeedsPerson, c.Count, c.Since = client.SubscriptionPaused, "", false, int(d.Pending), time.Time{}
+		c.Code = client.SubscriptionPaused
+		c.ErrorCode = ""
+		c.NeedsPerson = false
+		c.Count = int(d.Pending)
+		c.Since = time.Time{}
 		c.Text = fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339))
 	case h.State == subhealth.NoProcess && h.Waiting > 0:
-		c.Code, c.ErrorCode = client.SubscriptionUnattended, ""
+		c.Code = client.SubscriptionUnattended
+		c.ErrorCode = ""
 		c.Text = fmt.Sprintf("No process is running %s: %s pending.", sub.Name, render.Count(h.Waiting, "event"))
 	case h.State == subhealth.Hung:
 		c.Text = fmt.Sprintf("A handler of %s hangs: restart its process.", sub.Name)
 	case h.State == subhealth.Behind && d.Lag() > 0: // addLateQueues reports an endpoint's queue
-		c.NeedsPerson, c.Text = h.Level == subhealth.Attention, fmt.Sprintf("%s is behind: %s waiting.", sub.Name, render.Count(h.Waiting, "event"))
+		c.NeedsPerson = h.Level == subhealth.Attention
+		c.Text = fmt.Sprintf("%s is behind: %s waiting.", sub.Name, render.Count(h.Waiting, "event"))
 	}
 	return c
 }

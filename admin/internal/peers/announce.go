@@ -44,7 +44,8 @@ func (p *Peers) describe() entry {
 	e := entry{Name: p.cfg.Name, Database: p.cfg.Outbox.Name, ConsoleURL: p.cfg.ConsoleURL, Version: version.Program(), Denied: p.denied.Load()}
 	e.HiddenFields = append([]string{}, p.cfg.HiddenFields...)
 	if id := p.cfg.Outbox.Last.Load(); id != nil {
-		e.Source, e.Former = id.Current(), id.All()[1:]
+		e.Source = id.Current()
+		e.Former = id.All()[1:]
 	}
 	return e
 }
@@ -84,7 +85,9 @@ func (a *announcer) step(ctx context.Context, l *listener) error {
 		if err := a.announce(ctx, e); err != nil {
 			return err
 		}
-		a.announced, a.denied, a.named = e.Source, e.Denied, ""
+		a.announced = e.Source
+		a.denied = e.Denied
+		a.named = ""
 	}
 	if name := p.Name(); name != a.named {
 		if err := outboxname.Publish(ctx, p.cfg.Mesh.JetStream(), p.cfg.Mesh.Names, e.Source, name); err != nil {
@@ -119,7 +122,8 @@ func (a *announcer) connect(ctx context.Context, l *listener) (bucket.OutboxID, 
 func (a *announcer) announce(ctx context.Context, e entry) error {
 	p, d := a.p, &a.p.directory
 	d.mu.Lock()
-	e.Since, e.At = claimedSince(e, d.docs.entries), time.Now().UTC()
+	e.Since = claimedSince(e, d.docs.entries)
+	e.At = time.Now().UTC()
 	d.mu.Unlock()
 	data, err := json.Marshal(e)
 	if err != nil {

@@ -127,15 +127,19 @@ func (p *Peers) call(ctx context.Context, o client.OutboxInfo, r Request) Answer
 	if err != nil {
 		return p.unanswered(o, err)
 	}
-	a.Status, a.Header, a.Body = response.StatusCode, response.Header, body
+	a.Status = response.StatusCode
+	a.Header = response.Header
+	a.Body = body
 	if a.Status/100 == 2 {
 		return a
 	}
 	failure := problem.Of(a.Err())
 	deadline, limited := ctx.Deadline()
-	switch a.Detail = failure.Detail; {
+	a.Detail = failure.Detail
+	switch {
 	case failure.Code == problem.CodeNoPath, failure.Code == problem.CodeUnknownField:
-		a.Reason, a.Detail = client.OutboxOutdated, "its admin server does not know this request: upgrade it"
+		a.Reason = client.OutboxOutdated
+		a.Detail = "its admin server does not know this request: upgrade it"
 	case a.Status == 404:
 		a.Detail = ""
 	case a.Status == 401, a.Status == 403:
@@ -151,7 +155,8 @@ func (p *Peers) call(ctx context.Context, o client.OutboxInfo, r Request) Answer
 // Open is like [Peers.Call], but streams the response's body, which may be read after ctx has ended and must be
 // closed. Without a response, the answer says why.
 func (p *Peers) Open(ctx context.Context, o client.OutboxInfo, r Request) (*http.Response, Answer) {
-	r.Method, r.Query = cmp.Or(r.Method, http.MethodGet), maps.Clone(r.Query)
+	r.Method = cmp.Or(r.Method, http.MethodGet)
+	r.Query = maps.Clone(r.Query)
 	r.Query.Del(spec.OutboxParameter)
 	actor := access.ActorOf(ctx)
 	caller := Caller{Name: actor.Name, TokenID: actor.TokenID, Person: actor.Person, Address: actor.Address, HiddenFields: p.cfg.HiddenFields}
@@ -253,19 +258,26 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 	switch {
 	case errors.Is(err, errNoServer):
 		a.Outbox.Admin = p.directory.adminState(o.Source)
-		a.Reason, a.Detail = client.OutboxNoAdmin, "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
+		a.Reason = client.OutboxNoAdmin
+		a.Detail = "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
 		switch a.Outbox.Admin {
 		case client.OutboxAdminOutdated:
-			a.Reason, a.Detail = client.OutboxOutdated, "its admin server is from before 0.3: upgrade it, or use its own console"
+			a.Reason = client.OutboxOutdated
+			a.Detail = "its admin server is from before 0.3: upgrade it, or use its own console"
 		case client.OutboxAdminDenied:
-			a.Reason, a.Detail = client.OutboxRefused, "its admin server may not answer: "+p.grant()
+			a.Reason = client.OutboxRefused
+			a.Detail = "its admin server may not answer: " + p.grant()
 		}
 	case errors.Is(err, nats.ErrPermissionViolation):
-		a.Reason, a.Detail = client.OutboxRefused, "this admin server may not ask: "+p.grant()
+		a.Reason = client.OutboxRefused
+		a.Detail = "this admin server may not ask: " + p.grant()
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
-		a.Reason, a.Detail, a.MayHaveRun = client.OutboxTimeout, "its admin server did not answer in time", true
+		a.Reason = client.OutboxTimeout
+		a.Detail = "its admin server did not answer in time"
+		a.MayHaveRun = true
 	case errors.Is(err, errAborted):
-		a.Detail, a.MayHaveRun = "its admin server has stopped or is overloaded: try again", true
+		a.Detail = "its admin server has stopped or is overloaded: try again"
+		a.MayHaveRun = true
 	case errors.Is(err, errNoKey), problem.Outage(err) != nil:
 		a.Detail = "NATS does not answer: try again"
 	}

@@ -95,7 +95,9 @@ func (c *conversation) accept(msg *nats.Msg) (kind byte, ok bool) {
 		return 0, false
 	}
 	c.received++
-	c.other, c.chunk, c.more = msg.Reply, frame[frameHeader:], frame[0] == frameMore
+	c.other = msg.Reply
+	c.chunk = frame[frameHeader:]
+	c.more = frame[0] == frameMore
 	return frame[0], true
 }
 
@@ -183,7 +185,8 @@ func (r *chunkReader) Read(p []byte) (int, error) {
 		if !c.more {
 			return 0, io.EOF
 		}
-		if r.err = c.send(frameNext, nil); r.err == nil {
+		r.err = c.send(frameNext, nil)
+		if r.err == nil {
 			_, r.err = c.receive(r.ctx)
 		}
 	}

@@ -134,7 +134,9 @@ const announceGrace = time.Minute
 func (d *directory) replace(docs documents) {
 	known := d.entries()
 	maps.DeleteFunc(known, func(source string, _ entry) bool { _, has := docs.entries[source]; return has })
-	d.docs, d.lost, d.lostAt = docs, known, time.Now()
+	d.docs = docs
+	d.lost = known
+	d.lostAt = time.Now()
 }
 
 // apply takes one change. The caller holds the lock.

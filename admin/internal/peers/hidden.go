@@ -70,7 +70,8 @@ func (p *Peers) HiddenFields(ctx context.Context) redact.Lists {
 		_, announced := docs.entries[source]
 		complete = complete && (known || !announced && time.Since(docs.registrations[source].SeenAt) > RegistrationTTL)
 	}
-	if lists.All = redact.Unknown; complete {
+	lists.All = redact.Unknown
+	if complete {
 		lists.All = p.hidden.listOf(all, p.cfg.HiddenFields)
 	}
 	return lists

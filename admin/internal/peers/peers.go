@@ -64,9 +64,13 @@ func New(cfg Config) *Peers {
 	}
 	p.SetTimeout(cmp.Or(cfg.Timeout, DefaultTimeout))
 	p.directory.loaded = make(chan struct{})
-	p.relays.sampled, p.relays.wake, p.relays.silentAfter = make(chan struct{}), make(chan struct{}, 1), silentAfter
-	p.hidden.asked, p.hidden.wake = make(chan struct{}), make(chan struct{}, 1)
-	p.hidden.told, p.hidden.lists = map[string]toldFields{}, map[string]*redact.List{}
+	p.relays.sampled = make(chan struct{})
+	p.relays.wake = make(chan struct{}, 1)
+	p.relays.silentAfter = silentAfter
+	p.hidden.asked = make(chan struct{})
+	p.hidden.wake = make(chan struct{}, 1)
+	p.hidden.told = map[string]toldFields{}
+	p.hidden.lists = map[string]*redact.List{}
 	cfg.Outbox.Named = p.Name
 	return p
 }

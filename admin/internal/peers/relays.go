@@ -113,7 +113,8 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 	for _, durable := range unanswered {
 		if source, ok := strings.CutPrefix(durable, names.OutcomesDurable("")); ok {
 			r := before[source]
-			r.state, r.quietSince = client.OutboxRelayUnknown, time.Time{}
+			r.state = client.OutboxRelayUnknown
+			r.quietSince = time.Time{}
 			relays[source] = r
 		}
 	}
@@ -123,7 +124,8 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 			continue
 		}
 		r, seen := before[source]
-		if r = r.after(info, seen, now, limit); r.database == "" && !p.directory.announced(source) {
+		r = r.after(info, seen, now, limit)
+		if r.database == "" && !p.directory.announced(source) {
 			if report, err := subscribers.Open(p.cfg.Mesh.JetStream(), names).Report(ctx, source); err == nil {
 				r.database = report.Database()
 			}
@@ -138,7 +140,9 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.relays, w.sampledAt, w.listed = relays, now, w.listed || err == nil
+	w.relays = relays
+	w.sampledAt = now
+	w.listed = w.listed || err == nil
 }
 
 // after returns the relay's state after a sample. A busy relay may have no pull request open, but it makes progress.
@@ -146,7 +150,9 @@ func (r relay) after(info *jetstream.ConsumerInfo, seen bool, now time.Time, sil
 	progress := info.Delivered.Consumer + info.AckFloor.Consumer
 	switch {
 	case info.NumWaiting > 0 || seen && progress != r.progress:
-		r.state, r.activeAt, r.quietSince = client.OutboxRelayActive, now.UTC(), time.Time{}
+		r.state = client.OutboxRelayActive
+		r.activeAt = now.UTC()
+		r.quietSince = time.Time{}
 	case r.quietSince.IsZero():
 		r.quietSince = now
 	case now.Sub(r.quietSince) >= silentAfter:

@@ -80,7 +80,8 @@ func (u *unmasker) visit(n, before *node, path []string) error {
 		at := append(path, child.key)
 		switch {
 		case n.kind == '[':
-			if at[len(at)-1] = strconv.Itoa(i); before != nil {
+			at[len(at)-1] = strconv.Itoa(i)
+			if before != nil {
 				was = before.children[i]
 			}
 		case before != nil:
@@ -139,7 +140,8 @@ func parse(payload []byte) *node {
 	decoder := json.NewDecoder(bytes.NewReader(payload))
 	decoder.UseNumber()
 	root := parseValue(decoder, payload)
-	root.start, root.end = 0, len(payload)
+	root.start = 0
+	root.end = len(payload)
 	return root
 }
 
@@ -147,7 +149,8 @@ func parseValue(d *json.Decoder, payload []byte) *node {
 	n := &node{payload: payload, start: len(payload) - len(bytes.TrimLeft(payload[d.InputOffset():], " \t\r\n:,"))}
 	token, _ := d.Token()
 	n.hasMask = token == mask
-	if n.kind, _ = token.(json.Delim); n.kind != 0 {
+	n.kind, _ = token.(json.Delim)
+	if n.kind != 0 {
 		for d.More() {
 			var key json.Token
 			if n.kind == '{' {
@@ -155,7 +158,8 @@ func parseValue(d *json.Decoder, payload []byte) *node {
 			}
 			child := parseValue(d, payload)
 			child.key, _ = key.(string)
-			n.children, n.hasMask = append(n.children, child), n.hasMask || child.hasMask
+			n.children = append(n.children, child)
+			n.hasMask = n.hasMask || child.hasMask
 		}
 		_, _ = d.Token()
 	}

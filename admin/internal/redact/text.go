@@ -60,7 +60,8 @@ func (h TextHider) text(text string) string {
 		if strings.ReplaceAll(after, " ", "") != `":` || value.Decode(new(json.RawMessage)) != nil {
 			return shown.String() + hiddenValue + h.note
 		}
-		if text = rest[value.InputOffset():]; strings.IndexAny(strings.TrimSpace(text), ",}") != 0 {
+		text = rest[value.InputOffset():]
+		if strings.IndexAny(strings.TrimSpace(text), ",}") != 0 {
 			return shown.String() + hiddenValue + h.note
 		}
 		shown.WriteString(`"` + hiddenValue + `"`)

@@ -31,7 +31,8 @@ func (x *exchange) runAction(ctx context.Context) error {
 		if earlier != nil {
 			return x.replayResponse(ctx, earlier)
 		}
-		claim, revision = name, at
+		claim = name
+		revision = at
 	}
 	if err := x.writeAudit(ctx, audit.OutcomeBegun, 0, "", "", ""); err != nil {
 		x.s.metrics.auditFailures.Inc()

@@ -46,7 +46,8 @@ func routeToAll(do func(context.Context, peers.Request) (handler.Out, error)) ro
 		query.Del("outbox")
 		r := peers.Request{Method: x.op.Method, Path: strings.TrimPrefix(x.c.Path(), peers.BasePath), Query: query}
 		if x.op.Body != nil {
-			r.Header, r.Body = http.Header{fiber.HeaderContentType: {render.MediaTypeJSON}}, x.body
+			r.Header = http.Header{fiber.HeaderContentType: {render.MediaTypeJSON}}
+			r.Body = x.body
 		}
 		return do(ctx, r)
 	}

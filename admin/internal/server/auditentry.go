@@ -17,7 +17,8 @@ func (x *exchange) writeAudit(ctx context.Context, outcome string, status int, c
 	if e.DryRun {
 		return nil
 	}
-	if e.EventId = event; e.Target == "" {
+	e.EventId = event
+	if e.Target == "" {
 		e.Target = target
 	}
 	if name := audit.TargetName(x.c.Response().Body()); outcome == audit.OutcomeOK && e.Target != "" && name != e.Target {
@@ -46,7 +47,8 @@ func (x *exchange) auditEntry(outcome string, status int, code string) client.Au
 		DryRun bool   `json:"dryRun"`
 	}
 	if x.authenticated && (len(x.body) <= maxActionBody || len(x.op.RawFields) > 0) && json.Unmarshal(x.body, &fields) == nil {
-		e.Reason, e.DryRun = fields.Reason, fields.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
+		e.Reason = fields.Reason
+		e.DryRun = fields.DryRun && x.op.Body != nil && x.op.Body.Properties["dryRun"] != nil
 	}
 	return e
 }

@@ -90,7 +90,8 @@ func (x *exchange) identify(ctx context.Context) *problem.Problem {
 		}
 	}
 	if cookie := x.c.Cookies(sessionCookie); header == "" && cookie != "" && sameSite(x.c) {
-		scheme, text = "Bearer", cookie
+		scheme = "Bearer"
+		text = cookie
 	}
 	if text == "" || !strings.EqualFold(scheme, "Bearer") {
 		return problem.New(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").

@@ -69,7 +69,8 @@ func (x *exchange) admitPerson(person *access.Person) *problem.Problem {
 	if err != nil {
 		return problem.New(401, problem.CodeNoToken, "the user's name must be one line of text")
 	}
-	if x.actor = actor; len(person.Permissions) == 0 {
+	x.actor = actor
+	if len(person.Permissions) == 0 {
 		return problem.New(401, problem.CodeNoToken, "none of your groups has a permission: ask an administrator to add one to "+
 			setting.Name("admin.Config.Groups", "--admin-groups")+", or send a token").
 			WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`).WithHeader(headerLoginFailure, oidclogin.NoGroup)

@@ -66,7 +66,8 @@ func (x *exchange) lastAction(ctx context.Context, id string) *client.AuditEntry
 		if err != nil {
 			return nil
 		}
-		job, allowed = cmd.DecisionID, allowed || x.actor.May(access.ViewCommands)
+		job = cmd.DecisionID
+		allowed = allowed || x.actor.May(access.ViewCommands)
 	}
 	if !allowed {
 		return nil

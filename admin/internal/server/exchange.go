@@ -82,7 +82,8 @@ func (x *exchange) run(ctx context.Context) error {
 		return x.c.Next()
 	}
 	var methods []string
-	if x.op, x.pathValues, methods = x.s.Cfg.Spec.Match(method, path); x.op == nil {
+	x.op, x.pathValues, methods = x.s.Cfg.Spec.Match(method, path)
+	if x.op == nil {
 		if path == "/openapi.json" {
 			methods = []string{fiber.MethodGet}
 		}

@@ -120,7 +120,8 @@ func exportOf[P any](slots chan struct{}, name string, limit int, columns []stri
 			},
 		}
 		if h := hostedOf(x.c); h != nil {
-			e.conn, e.shutdown = nil, h.stopped
+			e.conn = nil
+			e.shutdown = h.stopped
 		}
 		e.format.begin(&e.buffer, columns)
 		if err := e.readPage(ctx); err != nil { // read the first page before the status is sent, so that a bad filter gets an error response

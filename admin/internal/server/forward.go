@@ -40,7 +40,8 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	case x.actor.Tenant() != nil:
 		return nil, problem.New(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant, and cannot choose an outbox")
 	case name == client.AllOutboxes:
-		if x.route = x.s.inAllOutboxes[x.op.ID]; x.route == nil {
+		x.route = x.s.inAllOutboxes[x.op.ID]
+		if x.route == nil {
 			const reason = "must be the name of one outbox for this operation"
 			return nil, problem.New(422, problem.CodeInvalid, "outbox "+reason).WithField("outbox", reason)
 		}
@@ -146,7 +147,8 @@ func (x *exchange) identifyCaller(ctx context.Context, caller *peers.Caller) *pr
 		if err != nil {
 			return problem.Of(err)
 		}
-		actor.TokenID, actor.Token = token.ID, token
+		actor.TokenID = token.ID
+		actor.Token = token
 	case caller.Person == nil && !x.s.Cfg.Anonymous:
 		return problem.New(403, problem.CodeDenied, "this outbox needs a token or a login, and the asking server has neither")
 	}

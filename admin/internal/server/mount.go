@@ -88,7 +88,8 @@ func (m *Mount) Do(r *http.Request) *http.Response {
 	c.URI().SetPath("/" + strings.TrimPrefix(path, "/"))
 	c.URI().SetQueryString(r.URL.RawQuery)
 
-	if h.refusal = m.check(h); h.refusal == nil {
+	h.refusal = m.check(h)
+	if h.refusal == nil {
 		select {
 		case m.slots <- struct{}{}:
 			defer func() { <-m.slots }()
@@ -178,9 +179,11 @@ func (m *Mount) response(from *fasthttp.Response) *http.Response {
 		to.Header.Set(fiber.HeaderLocation, m.prefix+location)
 	}
 	if e, ok := from.BodyStream().(io.ReadCloser); ok {
-		to.Body, to.ContentLength = e, -1
+		to.Body = e
+		to.ContentLength = -1
 	} else {
-		to.Body, to.ContentLength = io.NopCloser(bytes.NewReader(from.Body())), int64(len(from.Body()))
+		to.Body = io.NopCloser(bytes.NewReader(from.Body()))
+		to.ContentLength = int64(len(from.Body()))
 	}
 	return to
 }

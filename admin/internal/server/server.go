@@ -93,7 +93,8 @@ func New(cfg Config) (*Server, error) {
 	// A body has room for a payload in base64, and 256 KiB for the other fields.
 	s.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
 	s.inAllOutboxes = cfg.Handlers.inAllOutboxes()
-	d.Peers.Handle, d.Peers.MaxBody = s.peerHandler(), s.maxBody
+	d.Peers.Handle = s.peerHandler()
+	d.Peers.MaxBody = s.maxBody
 	return s, nil
 }
 

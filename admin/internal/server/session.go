@@ -34,10 +34,13 @@ func (h Handlers) deleteSession(ctx context.Context, r handler.In[handler.None, 
 
 // setCookie sets an HttpOnly, SameSite=Strict cookie. The cookie is also Secure if the client uses HTTPS.
 func (x *exchange) setCookie(c *fiber.Cookie) {
-	c.Path, c.HTTPOnly, c.SameSite = "/", true, fiber.CookieSameSiteStrictMode
+	c.Path = "/"
+	c.HTTPOnly = true
+	c.SameSite = fiber.CookieSameSiteStrictMode
 	c.Secure = x.c.Protocol() == "https" || x.fromProxy() && x.c.Get(fiber.HeaderXForwardedProto) == "https" || strings.HasPrefix(x.s.deps.Console.URL, "https:")
 	if h := hostedOf(x.c); h != nil { // the host's other routes must not receive the token
-		c.Path, c.Secure = h.mount.root(), c.Secure || h.TLS != nil
+		c.Path = h.mount.root()
+		c.Secure = c.Secure || h.TLS != nil
 	}
 	x.c.Cookie(c)
 }

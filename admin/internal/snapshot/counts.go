@@ -33,7 +33,9 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 		f.skipped += total
 		return f
 	}
-	f.retrying, f.exhausted, f.unacked = f.retrying+retryable, f.exhausted+total-retryable, f.unacked+retryable-postponed
+	f.retrying = f.retrying + retryable
+	f.exhausted = f.exhausted + total - retryable
+	f.unacked = f.unacked + retryable - postponed
 	return f
 }
 
@@ -44,7 +46,9 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
 		if status == outbox.StatusFailed {
 			sum := t.ofType[key]
-			sum.Groups, sum.Count, sum.Exhausted = sum.Groups+1, sum.Count+total, sum.Exhausted+total-retryable
+			sum.Groups = sum.Groups + 1
+			sum.Count = sum.Count + total
+			sum.Exhausted = sum.Exhausted + total - retryable
 			t.ofType[key] = sum
 		}
 	}
@@ -79,7 +83,8 @@ func (t *Tally) Counts(name string, undelivered, unacked int) client.Counts {
 	}
 	c.Blocked = min(c.Blocked, running)
 	c.InFlight = running - c.Blocked
-	if c.Pending = undelivered; strings.HasPrefix(name, hookstream.QueuePrefix) { // a queue's messages include its retrying events
+	c.Pending = undelivered
+	if strings.HasPrefix(name, hookstream.QueuePrefix) { // a queue's messages include its retrying events
 		c.Pending = max(undelivered-max(f.unacked-unacked, 0), 0)
 	}
 	c.Waiting = c.Pending + c.InFlight + c.Blocked
@@ -98,7 +103,8 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 	for i := range s.Subscriptions {
 		b := backlog{listed: true}
 		if d := s.Subscriptions[i].Durable; d != nil {
-			b.Undelivered, b.Unacked = int(d.Pending), d.AckPending
+			b.Undelivered = int(d.Pending)
+			b.Unacked = d.AckPending
 		}
 		if name := s.Subscriptions[i].Name; !all[name].listed || s.Subscriptions[i].Durable != nil {
 			all[name] = b
@@ -162,7 +168,8 @@ func (c *Cache) readFailures(ctx context.Context, snap *Snapshot) error {
 		rest, err = c.deps.Schema.FailureSummary(ctx, c.deps.DB, outbox.GroupFilter{})
 	}
 	if err == nil {
-		snap.Failures, snap.unlistedFailures = groups, subtractGroups(rest, groups)
+		snap.Failures = groups
+		snap.unlistedFailures = subtractGroups(rest, groups)
 	}
 	return err
 }
@@ -178,7 +185,9 @@ func subtractGroups(summary, groups []outbox.FailureGroup) (rest []outbox.Failur
 	}
 	for i := range groups {
 		if g, sum := &groups[i], sums[key(&groups[i])]; sum != nil {
-			sum.Total, sum.Retryable, sum.Postponed = sum.Total-g.Total, sum.Retryable-g.Retryable, sum.Postponed-g.Postponed
+			sum.Total = sum.Total - g.Total
+			sum.Retryable = sum.Retryable - g.Retryable
+			sum.Postponed = sum.Postponed - g.Postponed
 		}
 	}
 	for i := range summary {

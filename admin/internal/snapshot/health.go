@@ -15,7 +15,8 @@ const healthTimeout = time.Second
 func (c *Cache) readHealth(ctx context.Context, snap *Snapshot) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
-	if snap.noRelay = false; snap.Relay.LeaseHolder == "" || !snap.IsCurrent(PostgresServer) {
+	snap.noRelay = false
+	if snap.Relay.LeaseHolder == "" || !snap.IsCurrent(PostgresServer) {
 		snap.noRelay, _ = subhealth.NoRelayRuns(ctx, c.deps.Mesh)
 	}
 	snap.oldest = subhealth.ReadOldest(ctx, c.deps.Mesh, snap.Subscriptions, snap.oldest)

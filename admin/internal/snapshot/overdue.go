@@ -29,7 +29,9 @@ func (c *Cache) readSchedules(ctx context.Context, snap *Snapshot) error {
 		return err
 	})
 	if pg, ok := errors.AsType[*pgconn.PgError](err); err == nil || ok && pg.Code == "42501" { // insufficient_privilege
-		snap.Overdue, snap.Recurring, err = late, troubled, nil
+		snap.Overdue = late
+		snap.Recurring = troubled
+		err = nil
 	}
 	return err
 }

@@ -67,7 +67,9 @@ func (p *probe) slow(ctx context.Context, wg *sync.WaitGroup, err error) bool {
 func (c *Cache) recordResults(ctx context.Context, snap *Snapshot, results map[string]error) {
 	before := *snap
 	snap.At = time.Now().UTC()
-	snap.Unreachable, snap.slow, snap.asOf = map[string]time.Time{}, map[string]time.Time{}, map[string]time.Time{}
+	snap.Unreachable = map[string]time.Time{}
+	snap.slow = map[string]time.Time{}
+	snap.asOf = map[string]time.Time{}
 	for server, err := range results {
 		since := cmp.Or(before.Unreachable[server], before.slow[server], snap.At)
 		snap.asOf[server] = before.asOf[server]

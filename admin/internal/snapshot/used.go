@@ -22,7 +22,8 @@ func (c *Cache) readUsed(ctx context.Context, snap *Snapshot) error {
 	}
 	var now used
 	err := readcommitted.DB{Pool: c.deps.DB}.QueryRow(ctx, usedSQL, string(c.deps.Schema)).Scan(&now.Scheduled, &now.Sagas)
-	snap.Used.Scheduled, snap.Used.Sagas = snap.Used.Scheduled || now.Scheduled, snap.Used.Sagas || now.Sagas
+	snap.Used.Scheduled = snap.Used.Scheduled || now.Scheduled
+	snap.Used.Sagas = snap.Used.Sagas || now.Sagas
 	return err
 }
 

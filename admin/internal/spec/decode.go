@@ -148,7 +148,8 @@ func (d *strictDecoder) object(path []string, schema *jsonschema.Schema) (any, b
 		case schema.AdditionalProperties == false:
 			d.skip()
 			d.errs.addUnknown(strings.Join(at, "."))
-			object[key], ok = true, !d.errs.full()
+			object[key] = true
+			ok = !d.errs.full()
 		default:
 			values, _ := schema.AdditionalProperties.(*jsonschema.Schema)
 			object[key], ok = d.element(at, values)
@@ -212,7 +213,8 @@ scan:
 			depth++
 			deepest = max(deepest, depth)
 		case ']', '}':
-			if depth--; depth < 0 {
+			depth--
+			if depth < 0 {
 				break scan
 			}
 		case ',', ':', ' ', '\t', '\r', '\n':
@@ -221,7 +223,8 @@ scan:
 			}
 		}
 	}
-	text, d.body = d.body[:end], d.body[end:]
+	text = d.body[:end]
+	d.body = d.body[end:]
 	return text, deepest
 }
 

@@ -184,7 +184,8 @@ func readParameter(compiler *jsonschema.Compiler, root any, ref string) (p param
 		return p, fmt.Errorf("admin: openapi.yaml: parameter %s: %w", name, err)
 	}
 	value := p.schema
-	if p.repeatable = typeOf(value) == "array"; p.repeatable {
+	p.repeatable = typeOf(value) == "array"
+	if p.repeatable {
 		value = value.Items2020
 	}
 	p.kind = typeOf(value)

@@ -28,7 +28,8 @@ type fieldErrors struct {
 }
 
 func (c *fieldErrors) add(field, format string, args ...any) {
-	c.fields, c.onlyUnknown = append(c.fields, [2]string{field, fmt.Sprintf(format, args...)}), false
+	c.fields = append(c.fields, [2]string{field, fmt.Sprintf(format, args...)})
+	c.onlyUnknown = false
 }
 
 func (c *fieldErrors) addUnknown(field string) {
@@ -132,7 +133,8 @@ func (p parameter) check(c *fieldErrors, values []string) {
 			return
 		}
 		var wrong string
-		if list[i], wrong = p.value(text); wrong != "" {
+		list[i], wrong = p.value(text)
+		if wrong != "" {
 			c.add(p.name, "%s", wrong)
 			return
 		}

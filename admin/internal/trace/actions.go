@@ -28,7 +28,9 @@ func (t *tracer) actions(ctx context.Context) error {
 			id = e.EventId
 		}
 		it := t.itemFor(id)
-		it.At, it.Kind, it.Status = e.At.UTC(), client.TraceItemsKindAudit, string(e.Outcome)
+		it.At = e.At.UTC()
+		it.Kind = client.TraceItemsKindAudit
+		it.Status = string(e.Outcome)
 		it.Summary = fmt.Sprintf("%s by %s: %s%s", e.Action, e.Actor, e.Outcome, reasonSuffix(e.Reason))
 		it.Details = map[string]any{"action": e.Action, "actor": e.Actor, "target": e.Target, "reason": e.Reason}
 		if e.Code != "" {

@@ -27,7 +27,8 @@ func arrangeByCause(steps []client.TraceNode) []client.TraceNode {
 		if known := f.byID[n.Id]; known != nil {
 			known.Matches = known.Matches || n.Matches
 		} else if n.Kind != client.TraceNodeRequest && n.Kind != client.TraceNodeMissing {
-			f.byID[n.Id], all = &n, append(all, &n)
+			f.byID[n.Id] = &n
+			all = append(all, &n)
 		}
 	}
 	slices.SortFunc(all, byTime)
@@ -77,11 +78,16 @@ func (f *forest) attach(n *client.TraceNode) {
 		return
 	}
 	id, tap, _ := strings.Cut(parent.Id, "/")
-	parent.Kind, parent.RecordId = client.TraceNodeMissing, id
+	parent.Kind = client.TraceNodeMissing
+	parent.RecordId = id
 	// A tap's success is stored nowhere, so only the events that it wrote show that it ran.
 	if owner := f.byID[handlerNodeID(lineage.Cause{ID: id})]; tap != "" && owner != nil && owner.Kind == client.TraceNodeHandler {
-		parent.Kind, parent.Name, parent.Tap = client.TraceNodeHandler, tap, true
-		parent.Parent, parent.TraceId, parent.Outbox = owner.Parent, owner.TraceId, owner.Outbox
+		parent.Kind = client.TraceNodeHandler
+		parent.Name = tap
+		parent.Tap = true
+		parent.Parent = owner.Parent
+		parent.TraceId = owner.TraceId
+		parent.Outbox = owner.Outbox
 	}
 	f.attach(parent)
 }
@@ -120,7 +126,8 @@ func summarize(request *client.TraceNode, steps []client.TraceNode) {
 	for i := range steps {
 		n := &steps[i]
 		if u := slices.Index(statesByUrgency, n.State); u >= 0 && u < urgency {
-			urgency, request.State = u, n.State
+			urgency = u
+			request.State = n.State
 		}
 		if ended := n.At.Add(time.Duration(float64(n.TookMs) * float64(time.Millisecond))); ended.After(end) {
 			end = ended

@@ -58,12 +58,14 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		t.addSubject(c.ID, "command", c.DecisionID, c.RetryCount > 0)
 		var items []orderedItem
 		add := func(step, attempt int, at time.Time, it traceItem) {
-			it.At, it.CommandId = at.UTC(), c.ID
+			it.At = at.UTC()
+			it.CommandId = c.ID
 			items = append(items, orderedItem{traceItem: it, position: [3]int{0, step, attempt}})
 		}
 		details := map[string]any{"consumer": c.Consumer, "commandType": c.Type, "status": c.Status, "retryCount": c.RetryCount, "traceId": c.TraceID}
 		if c.DecidedBy != "" || c.Reason != "" {
-			details["decidedBy"], details["reason"] = c.DecidedBy, c.Reason
+			details["decidedBy"] = c.DecidedBy
+			details["reason"] = c.Reason
 		}
 		if c.Status == command.StatusFailed && !c.NextRetryAt.IsZero() {
 			details["nextRetryAt"] = c.NextRetryAt.UTC()

@@ -70,11 +70,13 @@ func (t *tracer) deliveries(ctx context.Context, rows []outbox.Row) error {
 	err = inParallel(len(list), func(i int) error {
 		e := list[i]
 		return t.attempts(ctx, e.ID, ids, func(a *endpoints.Attempt, it *traceItem) {
-			it.Kind, it.Subscription = client.TraceItemsKindWebhookDelivery, endpoints.SubscriptionOf(e.ID)
+			it.Kind = client.TraceItemsKindWebhookDelivery
+			it.Subscription = endpoints.SubscriptionOf(e.ID)
 			it.Summary = fmt.Sprintf("attempt %d at webhook endpoint %s %s%s", a.Number, e.Name, it.Status, errorSuffix(a.ErrorCode, a.Error))
 			it.Details = map[string]any{"endpointId": e.ID, "attempt": a.Number, "status": a.Status, "durationMs": render.Millis(a.Duration)}
 			if batch := a.BatchID(); batch != "" {
-				it.Summary, it.Details["batchId"] = "in "+batch+": "+it.Summary, batch
+				it.Summary = "in " + batch + ": " + it.Summary
+				it.Details["batchId"] = batch
 			}
 			if a.Halved != nil {
 				it.Summary += "; the batch was sent again in halves"
@@ -113,7 +115,8 @@ func (t *tracer) attempts(ctx context.Context, log string, ids map[string]bool, 
 	var items []orderedItem
 	err := endpoints.Attempts{Mesh: t.s.Mesh}.Of(ctx, log, ids, func(a endpoints.Attempt) {
 		it := t.itemFor(a.EventID)
-		it.At, it.Status = a.StartedAt.UTC(), render.AttemptFailed
+		it.At = a.StartedAt.UTC()
+		it.Status = render.AttemptFailed
 		if a.Succeeded {
 			it.Status = render.AttemptSucceeded
 		}

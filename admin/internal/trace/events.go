@@ -80,7 +80,8 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	var items []orderedItem
 	defer func() { t.add(items) }()
 	add := func(chain string, place [3]int, at time.Time, it traceItem) {
-		it.At, it.EventId = at.UTC(), r.ID
+		it.At = at.UTC()
+		it.EventId = r.ID
 		items = append(items, orderedItem{traceItem: it, chain: chain, position: place})
 	}
 	details := map[string]any{"consumer": r.Consumer, "eventType": r.Type, "aggregateType": r.AggregateType, "aggregateId": r.AggregateID, "traceId": r.TraceID, "status": r.Status}
@@ -113,14 +114,16 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 	if r.Held {
 		it := traceItem{Kind: "record", Status: outbox.StatusPending, Summary: "held: its release is under way", Details: map[string]any{"held": true}}
 		if r.HeldBy != "" {
-			it.Summary, it.Details["heldBy"] = "held behind event "+r.HeldBy+": replay or skip that event", r.HeldBy
+			it.Summary = "held behind event " + r.HeldBy + ": replay or skip that event"
+			it.Details["heldBy"] = r.HeldBy
 		}
 		add("", [3]int{r.Generation, stepSettled}, r.UpdatedAt, it)
 	}
 	if r.SettledAt != nil && (r.Status == outbox.StatusDispatched || r.Status == outbox.StatusSkipped) {
 		it := traceItem{Kind: "settled", Status: r.Status, Summary: stateOfStatus(r.Status, false)}
 		if r.Unowned {
-			it.Summary, it.Details = "delivered to taps only: no owner has handled it", map[string]any{"unowned": true}
+			it.Summary = "delivered to taps only: no owner has handled it"
+			it.Details = map[string]any{"unowned": true}
 		}
 		add("", [3]int{r.Generation, stepSettled}, *r.SettledAt, it)
 	}
@@ -134,12 +137,14 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
 			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
-			if it.Details["nextRetryAt"] = rec.NextRetryAt.UTC(); chain == "" {
+			it.Details["nextRetryAt"] = rec.NextRetryAt.UTC()
+			if chain == "" {
 				delete(details, "nextRetryAt") // the owner's failure record already shows the retry time
 			}
 		}
 		if rec.DecidedBy != "" || rec.Reason != "" {
-			it.Details["decidedBy"], it.Details["reason"] = rec.DecidedBy, rec.Reason
+			it.Details["decidedBy"] = rec.DecidedBy
+			it.Details["reason"] = rec.Reason
 		}
 		if rec.DecisionID != "" && rec.DecisionID != outbox.OpReplace {
 			it.Details["jobId"] = rec.DecisionID

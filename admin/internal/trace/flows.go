@@ -71,7 +71,9 @@ func (t *tracer) flow(ctx context.Context, f *flowstate.Flow) {
 		it := traceItem{At: e.At.UTC(), Kind: "saga-step", SagaId: f.ID, Status: e.Kind, Summary: "flow " + f.Definition + ": " + clip.Text(phrase, 400),
 			Details: map[string]any{"flow": true, "name": f.Definition, "step": e.Step}}
 		if e.Kind == flowstate.EntryStarted {
-			it.Kind, it.Status, it.Summary = "saga", string(flowstate.Running), fmt.Sprintf("flow %s started for %s", f.Definition, f.AggregateID)
+			it.Kind = "saga"
+			it.Status = string(flowstate.Running)
+			it.Summary = fmt.Sprintf("flow %s started for %s", f.Definition, f.AggregateID)
 			it.Details = map[string]any{"flow": true, "name": f.Definition, "outcome": string(f.State), "step": f.Step(), "traceId": f.TraceID,
 				"aggregateType": f.AggregateType, "aggregateId": f.AggregateID}
 			if f.Problem != "" && f.State.Finished() {

@@ -55,7 +55,8 @@ func (t *tracer) findPublished(ctx context.Context) (events []published.Event, e
 		if err != nil {
 			return nil, err
 		}
-		if events = append(events, page.Items...); page.NextCursor != "" {
+		events = append(events, page.Items...)
+		if page.NextCursor != "" {
 			t.markIncomplete(fmt.Sprintf("published events beyond the latest %d", len(page.Items)))
 		}
 	}
@@ -78,7 +79,8 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 		state = string(e.Subscribers[0].State)
 	}
 	if e.Position == 0 {
-		summary, state = "waiting for the relay", string(published.NotCopied)
+		summary = "waiting for the relay"
+		state = string(published.NotCopied)
 	}
 	details := map[string]any{
 		"published": true, "eventType": e.Type, "aggregateType": e.AggregateType, "aggregateId": e.AggregateID, "traceId": e.TraceID,
@@ -96,7 +98,8 @@ func (t *tracer) addPublished(e *published.Event) (copies []string) {
 		it := traceItem{At: e.CreatedAt.UTC(), Kind: "record", EventId: e.ID, Status: string(s.State), Details: map[string]any{"subscriber": s.Consumer},
 			Summary: fmt.Sprintf("subscriber %s: %s", s.Consumer, s.State)}
 		if s.CopyID != "" {
-			it.Details["copyId"], copies = s.CopyID, append(copies, s.CopyID)
+			it.Details["copyId"] = s.CopyID
+			copies = append(copies, s.CopyID)
 		}
 		items = append(items, orderedItem{traceItem: it})
 	}

@@ -74,7 +74,8 @@ func (t *tracer) addWriterSagas(ctx context.Context, rows []outbox.Row) error {
 			wrote := false
 			for _, r := range events {
 				if r.CreatedAt.Equal(s.SettledAt) {
-					t.writers[r.ID], wrote = s.ID, true
+					t.writers[r.ID] = s.ID
+					wrote = true
 				}
 			}
 			if !wrote {

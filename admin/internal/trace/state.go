@@ -174,7 +174,8 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		}
 		tap := stalledTap{subscription: endpoints.SubscriptionOf(e.ID), name: "webhook endpoint " + e.Name, reason: reasons[e.ID], wants: wants, endpointID: e.ID}
 		if !e.Queued() {
-			if tap.durable = durables[tap.subscription]; tap.durable == nil {
+			tap.durable = durables[tap.subscription]
+			if tap.durable == nil {
 				continue
 			}
 		}

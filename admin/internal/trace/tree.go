@@ -110,7 +110,8 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 	}
 	whole, traces := client.TraceTree{Id: r.Id}, latest(found)
 	if len(traces) > maxTraces {
-		traces, whole.Incomplete = traces[:maxTraces], []string{moreTraces}
+		traces = traces[:maxTraces]
+		whole.Incomplete = []string{moreTraces}
 	}
 	var wg sync.WaitGroup
 	for i := range parts {
@@ -129,7 +130,8 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 	lacking, withTree := map[string][]string{}, 0 // the outboxes that lack each part
 	for i := range parts {
 		p := &parts[i]
-		if whole.Asked = append(whole.Asked, p.asked); !p.asked.Answered {
+		whole.Asked = append(whole.Asked, p.asked)
+		if !p.asked.Answered {
 			unanswered = append(unanswered, "outbox "+p.asked.Name)
 		}
 		withTree += min(len(p.tree.Nodes), 1)
@@ -154,7 +156,8 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 		}
 		whole.Incomplete = append(whole.Incomplete, what)
 	}
-	whole.Nodes, whole.Incomplete = arrangeByCause(steps), slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
+	whole.Nodes = arrangeByCause(steps)
+	whole.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(whole.Incomplete, unanswered...))))
 	return handler.Out{Body: whole}, nil
 }
 
@@ -166,7 +169,8 @@ type part struct {
 
 // read takes an outbox's answer. If the answer has no tree, the part keeps its earlier one.
 func (p *part) read(a peers.Answer) {
-	if p.asked = a.Summary(); !p.asked.Answered || a.Status == http.StatusNotFound {
+	p.asked = a.Summary()
+	if !p.asked.Answered || a.Status == http.StatusNotFound {
 		return
 	}
 	var answer client.TraceTree
@@ -188,5 +192,7 @@ func (p *part) askAgain(ctx context.Context, others *peers.Peers, r peers.Reques
 }
 
 func (p *part) fail(err error) {
-	p.asked.Answered, p.asked.Reason, p.asked.Detail = false, client.OutboxFailed, err.Error()
+	p.asked.Answered = false
+	p.asked.Reason = client.OutboxFailed
+	p.asked.Detail = err.Error()
 }

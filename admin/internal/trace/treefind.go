@@ -37,7 +37,8 @@ type collector struct {
 func newCollector(ctx context.Context, s *Handlers) *collector {
 	c := &collector{tracer: &tracer{s: s}, written: map[string]outbox.Row{}, log: map[string]published.Event{},
 		commands: map[string]command.Command{}, traces: map[string]time.Time{}, matches: map[string]bool{}, tried: map[string]bool{}}
-	c.mayCommands, c.hidden = c.may(ctx, access.ViewCommands, "commands"), s.HiddenByOutbox(ctx).All
+	c.mayCommands = c.may(ctx, access.ViewCommands, "commands")
+	c.hidden = s.HiddenByOutbox(ctx).All
 	if s.Snapshots != nil && access.ActorOf(ctx).May(access.ViewEndpoints) {
 		c.endpoints = map[string]string{}
 		for _, e := range s.Snapshots.Peek().Endpoints {

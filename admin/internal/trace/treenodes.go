@@ -54,7 +54,8 @@ func (c *collector) eventNode(e *mesh.Event, at time.Time) client.TraceNode {
 	// A writer in SQL can store any text as the cause.
 	cause, _ := lineage.Split(e.TraceState)
 	if id, err := uuid.Parse(cause.ID); err == nil {
-		if cause.ID = id.String(); !bounds.ValidName(cause.Tap, 128) {
+		cause.ID = id.String()
+		if !bounds.ValidName(cause.Tap, 128) {
 			cause.Tap = ""
 		}
 		n.Parent = handlerNodeID(cause)
@@ -70,7 +71,9 @@ func handlerNode(event *client.TraceNode, id, name, state string) client.TraceNo
 
 // ran sets a handler's times from its last attempt. The clocks of two hosts may put the start before the write.
 func ran(handler *client.TraceNode, written, started time.Time, took time.Duration) {
-	handler.At, handler.WaitedMs, handler.TookMs = started.UTC(), render.Millis(max(started.Sub(written), 0)), render.Millis(took)
+	handler.At = started.UTC()
+	handler.WaitedMs = render.Millis(max(started.Sub(written), 0))
+	handler.TookMs = render.Millis(took)
 }
 
 func (c *collector) waits(handler *client.TraceNode, written time.Time) {
@@ -81,7 +84,8 @@ func (c *collector) waits(handler *client.TraceNode, written time.Time) {
 func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.TraceNode) {
 	event := c.eventNode(&r.Event, r.CreatedAt)
 	if r.Status == outbox.StatusScheduled {
-		event.State, event.NotBefore = outbox.StatusScheduled, r.NotBefore.UTC()
+		event.State = outbox.StatusScheduled
+		event.NotBefore = r.NotBefore.UTC()
 		if event.Published {
 			return []client.TraceNode{event}
 		}
@@ -94,7 +98,8 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 		nodes = append(nodes, event)
 	}
 	owner := handlerNode(&event, r.ID, r.Consumer, stateOfEvent(r, ""))
-	owner.Failures, owner.Matches = r.RetryCount, isCopy && c.matches[r.ID]
+	owner.Failures = r.RetryCount
+	owner.Matches = isCopy && c.matches[r.ID]
 	switch {
 	case r.StartedAt != nil && r.Attempt > 0:
 		ran(&owner, event.At, *r.StartedAt, r.Duration)
@@ -102,16 +107,20 @@ func (c *collector) rowNodes(r *outbox.Row, publishedID string) (nodes []client.
 		c.waits(&owner, event.At)
 	}
 	if r.Status == outbox.StatusFailed {
-		owner.ErrorCode, owner.Error = r.ErrorCode, clip.Text(r.ErrorMessage, maxErrorText)
+		owner.ErrorCode = r.ErrorCode
+		owner.Error = clip.Text(r.ErrorMessage, maxErrorText)
 	}
 	nodes = append(nodes, owner)
 	records, _ := c.s.Failures.Of(r.ID)
 	for i := range records {
 		if rec := &records[i]; c.s.Failures.IsTap(rec.Subscription) {
 			tap := handlerNode(&event, r.ID, cmp.Or(c.endpoints[rec.Subscription], rec.Subscription), stateOfStatus(rec.Status, rec.Exhausted))
-			tap.Id, tap.Tap, tap.Failures = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription}), true, rec.RetryCount
+			tap.Id = handlerNodeID(lineage.Cause{ID: r.ID, Tap: rec.Subscription})
+			tap.Tap = true
+			tap.Failures = rec.RetryCount
 			if rec.Status == mesh.RecordFailed {
-				tap.ErrorCode, tap.Error = rec.ErrorCode, clip.Text(rec.ErrorMessage, maxErrorText)
+				tap.ErrorCode = rec.ErrorCode
+				tap.Error = clip.Text(rec.ErrorMessage, maxErrorText)
 			}
 			if n := len(rec.Attempts); n > 0 {
 				ran(&tap, event.At, rec.Attempts[n-1].StartedAt, rec.Attempts[n-1].Duration)
@@ -142,7 +151,8 @@ func (c *collector) publishedNodes(e *published.Event) []client.TraceNode {
 			break
 		}
 		handler := handlerNode(&event, cmp.Or(s.CopyID, firstCopyID(e.ID, s.Consumer)), s.Consumer, string(s.State))
-		handler.RecordId, handler.Failures = s.CopyID, s.RetryCount
+		handler.RecordId = s.CopyID
+		handler.Failures = s.RetryCount
 		if s.State == published.NotCopied {
 			c.waits(&handler, event.At)
 		}
@@ -163,7 +173,8 @@ func firstCopyID(publishedID, consumer string) string {
 func (c *collector) commandNodes(cmd *command.Command) []client.TraceNode {
 	event := c.eventNode(&mesh.Event{ID: cmd.ID, Consumer: cmd.Consumer, Type: cmd.Type, AggregateType: cmd.AggregateType,
 		AggregateID: cmd.AggregateID, TraceID: cmd.TraceID, TraceState: cmd.TraceState}, cmd.CreatedAt)
-	event.Kind, event.OfCommand = client.TraceNodeCommand, true
+	event.Kind = client.TraceNodeCommand
+	event.OfCommand = true
 	handler := handlerNode(&event, cmd.ID, cmd.Consumer, stateOfStatus(cmd.Status, cmd.Exhausted))
 	handler.Failures = cmd.RetryCount
 	switch cmd.Status {
@@ -172,7 +183,8 @@ func (c *collector) commandNodes(cmd *command.Command) []client.TraceNode {
 	case command.StatusRunning:
 		handler.State = "in flight"
 	case command.StatusFailed:
-		handler.ErrorCode, handler.Error = cmd.ErrorCode, clip.Text(c.hidden.Text(cmd.ErrorMessage), maxErrorText)
+		handler.ErrorCode = cmd.ErrorCode
+		handler.Error = clip.Text(c.hidden.Text(cmd.ErrorMessage), maxErrorText)
 	}
 	if n := len(cmd.Attempts); n > 0 {
 		ran(&handler, event.At, cmd.Attempts[n-1].StartedAt, cmd.Attempts[n-1].Duration)

@@ -126,7 +126,8 @@ func (d *document) addOperations(action, eventType string, consumers map[string]
 		list = slices.Compact(list)
 		var deeds []string
 		if list[0] == "" {
-			deeds, list = append(deeds, "publishes "+eventType), list[1:]
+			deeds = append(deeds, "publishes "+eventType)
+			list = list[1:]
 		}
 		if len(list) > 0 {
 			verb := map[string]string{"send": "writes", "receive": "handles"}[action]

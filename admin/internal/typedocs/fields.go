@@ -66,7 +66,8 @@ func spellLikeParents(fields []client.TypeField) {
 		if spelled := folded[strings.ToLower(parent)]; spelled != "" && !exact[parent] {
 			f.Path = spelled + f.Path[len(parent):]
 		}
-		exact[f.Path], folded[strings.ToLower(f.Path)] = true, f.Path
+		exact[f.Path] = true
+		folded[strings.ToLower(f.Path)] = f.Path
 	}
 }
 

@@ -79,7 +79,8 @@ func addWriters(m *client.MeshMap, types usages, file shape.File) {
 		}
 		i := slices.IndexFunc(m.Types, func(t client.MapType) bool { return t.EventType == w.Type })
 		if i < 0 {
-			i, m.Types = len(m.Types), append(m.Types, client.MapType{EventType: w.Type})
+			i = len(m.Types)
+			m.Types = append(m.Types, client.MapType{EventType: w.Type})
 		}
 		if t := &m.Types[i]; len(t.Writers) == 0 && file.Service != "" {
 			t.Writers = []client.MapWriter{{Service: file.Service, Consumer: w.Consumer}}

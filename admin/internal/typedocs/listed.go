@@ -39,8 +39,10 @@ func (s *Schemas) Complete(ctx context.Context, d *handler.Deps, listed []catalo
 		if len(t.Schema) > 0 {
 			continue
 		}
-		if t.Schema = s.types.of(t.Name).schema(); t.Schema != nil && (len(t.Example) == 0 || t.Validate() == nil) {
-			listed[i], derived[t.Name] = t, true
+		t.Schema = s.types.of(t.Name).schema()
+		if t.Schema != nil && (len(t.Example) == 0 || t.Validate() == nil) {
+			listed[i] = t
+			derived[t.Name] = true
 		}
 	}
 	return derived

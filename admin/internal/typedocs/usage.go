@@ -60,7 +60,8 @@ func readUsages(ctx context.Context, d *handler.Deps) (usages, error) {
 }
 
 func (t *usage) addReader(r reader, cannotTell string) {
-	if r.converts = cannotTell == shape.Upcast; !r.shape.IsZero() {
+	r.converts = cannotTell == shape.Upcast
+	if !r.shape.IsZero() {
 		t.readers = append(t.readers, r)
 	}
 	if cannotTell == "" && len(r.shape.Fields()) == 0 && !bytes.Equal(r.shape.JSON(), []byte(`{"type":"object"}`)) {

@@ -35,7 +35,8 @@ func endpointFrom(b *client.WebhookEndpointInput, old endpoints.Endpoint) endpoi
 		e.Settings.OAuth = &webhook.OAuth{TokenURL: o.TokenUrl, ClientID: o.ClientId, ClientSecret: o.ClientSecret, Scopes: o.Scopes, Audience: o.Audience}
 	}
 	if b.Owner != "" {
-		e.Owner, e.Consumers = true, append(e.Consumers, b.Owner)
+		e.Owner = true
+		e.Consumers = append(e.Consumers, b.Owner)
 	}
 	if b.Secret != "" {
 		e.Settings.Secrets = []webhook.Secret{{Value: b.Secret}}
@@ -106,7 +107,11 @@ func configuredEndpointOf(subscription, key string, st *webhook.State) client.We
 }
 
 func withState(to client.WebhookEndpoint, st *webhook.State) client.WebhookEndpoint {
-	to.Enabled, to.EnabledReason, to.EnabledChangedBy, to.EnabledChangedAt, to.FailingSince = !st.Disabled, st.Reason, st.ChangedBy, st.ChangedAt, st.FailingSince
+	to.Enabled = !st.Disabled
+	to.EnabledReason = st.Reason
+	to.EnabledChangedBy = st.ChangedBy
+	to.EnabledChangedAt = st.ChangedAt
+	to.FailingSince = st.FailingSince
 	if st.PausedUntil.After(time.Now()) {
 		to.PausedUntil = st.PausedUntil
 	}

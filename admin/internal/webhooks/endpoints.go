@@ -39,7 +39,8 @@ func (s *Handlers) endpoint(ctx context.Context, id string) (e endpoints.Endpoin
 		if e, err = s.Endpoints.Get(ctx, id); err != nil {
 			return e, st, "", err
 		}
-		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
+		subscription = endpoints.SubscriptionOf(id)
+		key = endpoints.StateKey
 	}
 	if !access.TenantOf(ctx).CanSee(&e) {
 		return endpoints.Endpoint{}, st, "", fmt.Errorf("%w: %.80s", endpoints.ErrNotFound, id)
@@ -205,7 +206,8 @@ func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body 
 	}
 	subscription, key, configured := parseConfiguredID(id)
 	if !configured {
-		subscription, key = endpoints.SubscriptionOf(id), endpoints.StateKey
+		subscription = endpoints.SubscriptionOf(id)
+		key = endpoints.StateKey
 	}
 	reason := ""
 	if body != nil {

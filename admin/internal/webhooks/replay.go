@@ -114,7 +114,8 @@ func (s *Handlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun boo
 	}
 	var targets []jobs.Target
 	err := selected(func(t jobs.Target) error {
-		if targets = append(targets, t); len(targets) > access.MaxTenantReplay {
+		targets = append(targets, t)
+		if len(targets) > access.MaxTenantReplay {
 			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.MaxTenantReplay)}
 		}
 		return nil

@@ -30,7 +30,9 @@ func Billing(s Store) []mesh.Subscription {
 	invoices := outbox.Handle(s.box(), mall.OrderTopic.Subscriber("billing", mesh.FromNow), s.bill)
 	credits := outbox.Handle(s.box(), mall.AfterSaleTopic.Subscriber("billing", mesh.FromNow), s.credit)
 	postage := outbox.Handle(s.box(), ParcelShipped.Subscriber("postage", mesh.FromOldest), s.bookPostage)
-	invoices.Title, credits.Title, postage.Title = "issues invoices", "issues invoices", "books the carrier's fees"
+	invoices.Title = "issues invoices"
+	credits.Title = "issues invoices"
+	postage.Title = "books the carrier's fees"
 	return []mesh.Subscription{invoices, credits, postage}
 }
 

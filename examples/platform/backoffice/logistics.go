@@ -39,7 +39,9 @@ func Logistics(s Store) []mesh.Subscription {
 	packing := outbox.Handle(s.box(), InvoiceIssued.Subscriber("logistics", mesh.FromOldest), s.pack)
 	carrier := outbox.Handle(s.box(), pickupRequested.For("carrier"), s.ship)
 	customs := mesh.Handle(parcelExported.For("customs"), func(context.Context, mesh.Delivery[Parcel]) error { return nil })
-	packing.Title, carrier.Title, customs.Title = "packs parcels", "picks up parcels", "declares exports"
+	packing.Title = "packs parcels"
+	carrier.Title = "picks up parcels"
+	customs.Title = "declares exports"
 	return []mesh.Subscription{packing, carrier, customs}
 }
 

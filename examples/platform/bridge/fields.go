@@ -57,7 +57,8 @@ func field[T any](f *Fields, parse func(json.RawMessage) (T, error), same func(a
 		case err != nil:
 			f.errs = append(f.errs, fmt.Errorf("%s: %w", name, err))
 		case !given:
-			value, first = v, name
+			value = v
+			first = name
 		case !same(v, value):
 			f.errs = append(f.errs, fmt.Errorf("%s and %s differ", first, name))
 		}

@@ -60,7 +60,8 @@ func (s *Service) Receive(ctx context.Context, provider, signature string, body 
 	secret, known := s.Secrets[provider]
 	switch {
 	case !known || !hmac.Equal([]byte(Sign(secret, body)), []byte(signature)):
-		outcome, err = "bad-signature", ErrSignature
+		outcome = "bad-signature"
+		err = ErrSignature
 	case json.Unmarshal(body, &c) != nil:
 		outcome = "unreadable"
 	}

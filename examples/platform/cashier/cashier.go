@@ -104,7 +104,9 @@ func (s *Service) Settle(ctx context.Context, tx pgx.Tx, o *Order, t Transaction
 	}
 	from, to, then := Pending, Success, s.Paid
 	if t.Kind == Refund {
-		from, to, then = Success, Refunded, s.Refunded
+		from = Success
+		to = Refunded
+		then = s.Refunded
 	}
 	switch {
 	case len(known) > 0 && known[0].OrderID == o.ID:

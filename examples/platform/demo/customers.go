@@ -52,7 +52,8 @@ func (d *Demo) act(ctx context.Context, number int64, r *rand.Rand) error {
 		share int
 		do    func(context.Context, *rand.Rand) error
 	}{{45, d.order}, {10, d.checkout}, {10, d.sendBack}, {5, d.topUp}, {10, d.write}, {5, d.rewrite}, {8, d.comment}, {7, d.report}} {
-		if n -= a.share; n < 0 {
+		n -= a.share
+		if n < 0 {
 			return a.do(ctx, r)
 		}
 	}

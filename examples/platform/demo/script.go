@@ -128,7 +128,8 @@ func (d *Demo) operate(args ...string) func(context.Context) error {
 func (d *Demo) types(ctx context.Context, args ...string) (string, error) {
 	typed := make([]string, len(args))
 	for i, a := range args {
-		if typed[i] = a; strings.ContainsAny(a, ` {"`) {
+		typed[i] = a
+		if strings.ContainsAny(a, ` {"`) {
 			typed[i] = "'" + a + "'"
 		}
 	}

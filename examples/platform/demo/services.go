@@ -30,13 +30,15 @@ func (d *Demo) services() []mesh.Subscription {
 		return d.mail(ctx, letter{e.Data.UserID + "@example.com", "Your return " + e.Data.AfterSaleNo + " is " + e.Data.CurrentStatus})
 	})
 	for _, mail := range []*mesh.Subscription{&orderMail, &returnMail} {
-		mail.Title, mail.MaxAttempts = "writes to customers", 4
+		mail.Title = "writes to customers"
+		mail.MaxAttempts = 4
 	}
 
 	search := mesh.Subscribe("search-index", blog.ArticleTopic, mesh.FromOldest, func(ctx context.Context, _ mesh.Delivery[blog.ArticleStatusChanged]) error {
 		return d.work(ctx, 2)
 	})
-	search.Title, search.Concurrency = "finds articles", 2
+	search.Title = "finds articles"
+	search.Concurrency = 2
 
 	// Bookings of one account must come in their order: while one fails, those behind it wait.
 	accounting := mesh.Subscribe("bookkeeping", money.LedgerTopic, mesh.FromOldest, func(_ context.Context, _ mesh.Delivery[money.Entry]) error {
@@ -45,7 +47,8 @@ func (d *Demo) services() []mesh.Subscription {
 		}
 		return nil
 	})
-	accounting.Title, accounting.Ordered = "books money in the order in which it moved", true
+	accounting.Title = "books money in the order in which it moved"
+	accounting.Ordered = true
 	accounting.MaxAttempts = 100
 
 	parcels := mesh.On("shipping", "checkout.order-placed", func(context.Context, mesh.Delivery[shop.Order]) error { return nil })

@@ -86,7 +86,8 @@ func (s *Service) SendBack(ctx context.Context, afterSaleNo, order, reason, rema
 		if len(all) == 0 { // not paid, or sent back already
 			return ErrStatus
 		}
-		if a = all[0]; tag.RowsAffected() == 0 {
+		a = all[0]
+		if tag.RowsAffected() == 0 {
 			return nil
 		}
 		return tell(ctx, tx, a, "none")

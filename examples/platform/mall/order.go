@@ -98,7 +98,10 @@ func (s *Service) Pay(ctx context.Context, tx pgx.Tx, id string, p Payment) erro
 	if o.Status == Paid && o.PaymentTransaction != p.Transaction {
 		return ErrStatus
 	}
-	o.PaymentStatus, o.PaymentTransaction, o.Provider, o.Gateway = "success", p.Transaction, p.Provider, p.Gateway
+	o.PaymentStatus = "success"
+	o.PaymentTransaction = p.Transaction
+	o.Provider = p.Provider
+	o.Gateway = p.Gateway
 	_, err = s.change(ctx, tx, o, Pending, Paid, p.Reason)
 	return err
 }

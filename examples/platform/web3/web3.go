@@ -86,7 +86,12 @@ func (s *Service) Approve(ctx context.Context, review, reviewer string) (applied
 			return ErrRefused
 		}
 		applied = true
-		e.PaymentTransaction, e.Provider, e.OrderStatus, e.Amount, e.Currency, e.OccurredAt = transaction, o.Provider, o.Status, o.Amount, o.Currency, time.Now().UTC()
+		e.PaymentTransaction = transaction
+		e.Provider = o.Provider
+		e.OrderStatus = o.Status
+		e.Amount = o.Amount
+		e.Currency = o.Currency
+		e.OccurredAt = time.Now().UTC()
 		return tell(ctx, tx, e)
 	})
 	return applied && err == nil, err

@@ -62,7 +62,8 @@ func (c *Child) start(ctx context.Context) error {
 	p := &childProcess{done: make(chan struct{}), out: readyLine{ready: make(chan string, 1)}}
 	p.cmd = exec.Command(c.exe, c.args...)
 	p.cmd.Env = append(os.Environ(), c.env...)
-	p.cmd.Stdout, p.cmd.Stderr = &p.out, &p.stderr
+	p.cmd.Stdout = &p.out
+	p.cmd.Stderr = &p.stderr
 	p.cmd.SysProcAttr = child.Attributes(syscall.SIGKILL)
 	wait := func() {
 		p.err = p.cmd.Wait()

@@ -31,7 +31,9 @@ func (c Cluster) apply(opts *server.Options) error {
 	need(opts.ServerName != "", "a ServerName")
 	need(c.Port > 0, "the Cluster's Port")
 	need(len(c.Routes) > 0, "the Cluster's Routes")
-	opts.Cluster.Name, opts.Cluster.Host, opts.Cluster.Port = c.Name, opts.Host, c.Port
+	opts.Cluster.Name = c.Name
+	opts.Cluster.Host = opts.Host
+	opts.Cluster.Port = c.Port
 	opts.Routes = nil
 	for _, route := range c.Routes {
 		u, err := url.Parse(route)

@@ -118,7 +118,11 @@ func options(cfg Config) (*server.Options, error) {
 		}
 	}
 	if cfg.Open {
-		opts.Users, opts.Nkeys, opts.Username, opts.Password, opts.Authorization = nil, nil, "", "", ""
+		opts.Users = nil
+		opts.Nkeys = nil
+		opts.Username = ""
+		opts.Password = ""
+		opts.Authorization = ""
 	}
 	if err := checkPasswords(opts); err != nil {
 		return nil, fmt.Errorf("configuration: %w", err)
@@ -133,7 +137,8 @@ func options(cfg Config) (*server.Options, error) {
 	opts.JetStream = true
 	opts.NoSigs, opts.NoLog = true, true
 	// The configured monitoring port is replaced: several servers may share one configuration and machine.
-	opts.HTTPHost, opts.HTTPPort = "127.0.0.1", cfg.MonitorPort
+	opts.HTTPHost = "127.0.0.1"
+	opts.HTTPPort = cfg.MonitorPort
 	opts.DontListen = cfg.DontListen
 	if cfg.Host != "" {
 		opts.Host = cfg.Host

@@ -94,8 +94,11 @@ func (s Secure) certificates() (cert, key, ca []byte, err error) {
 		return &x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-time.Hour), NotAfter: now.Add(certValidity)}
 	}
 	authority, server := template(1, "jetmesh"), template(2, s.Hosts[0])
-	authority.IsCA, authority.BasicConstraintsValid, authority.KeyUsage = true, true, x509.KeyUsageCertSign
-	server.ExtKeyUsage, server.KeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, x509.KeyUsageDigitalSignature
+	authority.IsCA = true
+	authority.BasicConstraintsValid = true
+	authority.KeyUsage = x509.KeyUsageCertSign
+	server.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+	server.KeyUsage = x509.KeyUsageDigitalSignature
 	for _, host := range append(s.Hosts, "localhost", "127.0.0.1") {
 		if ip := net.ParseIP(host); ip != nil {
 			server.IPAddresses = append(server.IPAddresses, ip)

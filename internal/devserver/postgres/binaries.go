@@ -80,7 +80,9 @@ var versionLine = regexp.MustCompile(`PostgreSQL\) (\d+)`)
 // show up early.
 func (o *systemUser) majorVersion(dir, bin string) (string, error) {
 	cmd := exec.Command(filepath.Join(bin, "postgres"), "--version")
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = dir, environment(), attributes(o, 0)
+	cmd.Dir = dir
+	cmd.Env = environment()
+	cmd.SysProcAttr = attributes(o, 0)
 	out, err := cmd.Output()
 	if o.dropRoot && errors.Is(err, os.ErrPermission) {
 		for _, path := range []string{dir, bin} {

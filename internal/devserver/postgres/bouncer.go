@@ -123,7 +123,9 @@ server_login_retry = 1
 	}
 	defer out.Close()
 	cmd := exec.Command(program, b.path("pgbouncer.ini"))
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = b.cfg.Dir, environment(), attributes(own, syscall.SIGTERM)
+	cmd.Dir = b.cfg.Dir
+	cmd.Env = environment()
+	cmd.SysProcAttr = attributes(own, syscall.SIGTERM)
 	if libraries != "" {
 		cmd.Env = append(cmd.Env, "LD_LIBRARY_PATH="+libraries)
 	}

@@ -71,7 +71,8 @@ func (c *cluster) chooseBinaries(version string) error {
 			return err
 		}
 		if version == "" || version == major {
-			c.bin, c.version = bin, major
+			c.bin = bin
+			c.version = major
 			return nil
 		}
 		have = append(have, fmt.Sprintf("%s (%s)", major, bin))
@@ -107,7 +108,9 @@ func (c *cluster) create(ctx context.Context, durable bool) error {
 		args = append(args, "--no-sync")
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, "initdb"), args...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = c.dir, environment(), attributes(c.owner, syscall.SIGKILL)
+	cmd.Dir = c.dir
+	cmd.Env = environment()
+	cmd.SysProcAttr = attributes(c.owner, syscall.SIGKILL)
 	cmd.WaitDelay = 10 * time.Second // initdb's children may keep its output open a little longer
 	running, err := c.lockWhenUnused(ctx)
 	if err != nil {

@@ -61,8 +61,12 @@ func (s *Server) run(ctx context.Context, port int) error {
 	}
 
 	cmd := exec.Command(filepath.Join(s.cluster.bin, "postgres"), s.arguments(port)...)
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = s.cluster.dir, environment(), attributes(s.cluster.owner, syscall.SIGINT)
-	cmd.Stdout, cmd.Stderr, cmd.ExtraFiles = out, out, []*os.File{running}
+	cmd.Dir = s.cluster.dir
+	cmd.Env = environment()
+	cmd.SysProcAttr = attributes(s.cluster.owner, syscall.SIGINT)
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.ExtraFiles = []*os.File{running}
 	p, err := spawn(cmd, log)
 	running.Close() // from now on only the server's processes hold the lock
 	if err != nil {

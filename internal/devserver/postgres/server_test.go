@@ -182,7 +182,8 @@ func TestServerThatDoesNotStop(t *testing.T) {
 	t.Parallel()
 	s := start(t, Config{Durable: true})
 	query(t, s, "create table kept as select 7 as n")
-	s.stopTimeout, s.quitTimeout = 50*time.Millisecond, 50*time.Millisecond
+	s.stopTimeout = 50 * time.Millisecond
+	s.quitTimeout = 50 * time.Millisecond
 	if err := syscall.Kill(s.Pid(), syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +212,8 @@ func TestConcurrentCalls(t *testing.T) {
 				if err := call(); err != nil {
 					t.Errorf("%s: %v", name, err)
 				}
-				_, _ = s.Pid(), s.Done()
+				_ = s.Pid()
+				_ = s.Done()
 			})
 		}
 	}

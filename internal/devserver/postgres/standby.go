@@ -39,7 +39,9 @@ func (s *Server) copyTo(ctx context.Context, dir string) error {
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(s.cluster.bin, "pg_basebackup"),
 		"--pgdata", data, "--write-recovery-conf", "--checkpoint", "fast", "--no-sync", "--dbname", s.URL("postgres"))
-	cmd.Dir, cmd.Env, cmd.SysProcAttr = data, environment(), attributes(owner, syscall.SIGKILL)
+	cmd.Dir = data
+	cmd.Env = environment()
+	cmd.SysProcAttr = attributes(owner, syscall.SIGKILL)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, tail(string(out)))
 	}

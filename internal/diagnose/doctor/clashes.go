@@ -27,7 +27,8 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 		if c.MaxRetries != nil {
 			f := ok("its processes differ in MaxRetries: %s", strings.Trim(fmt.Sprint(c.MaxRetries), "[]")).
 				level(Warning, "deploy them all with the same setting").fact("maxRetries", c.MaxRetries)
-			f.Check, f.Subject = "subscription.settings", c.Subscription
+			f.Check = "subscription.settings"
+			f.Subject = c.Subscription
 			findings = append(findings, f)
 		}
 	}

@@ -18,7 +18,8 @@ var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Fin
 	}
 	counts, dropped, atLeast := map[flowstate.State]int64{}, int64(0), ""
 	for _, c := range sum.Counts {
-		if counts[c.State] += c.Flows; c.Flows == flowstore.MaxCount {
+		counts[c.State] += c.Flows
+		if c.Flows == flowstore.MaxCount {
 			atLeast = "at least "
 		}
 	}
@@ -35,7 +36,8 @@ var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Fin
 	for _, o := range failovers {
 		f := ok("%d flows were open in a failover %s ago, and have checked their steps: see `jetmesh sagas flows --state %s --name %s`",
 			o.Flows, formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition).fact("count", o.Flows)
-		f.Check, f.Subject = "flows.failover", o.Definition
+		f.Check = "flows.failover"
+		f.Subject = o.Definition
 		findings = append(findings, f)
 	}
 	return findings, err
@@ -68,6 +70,7 @@ func flowFinding(g flowstore.Group) Finding {
 		advice = "fix the cause and retry the flows, or finish their work by hand and resolve them"
 	}
 	f := ok("%s", found).fact("count", g.Count).fact("flowId", first.ID).level(Warning, "see `jetmesh %s`: %s", g.Command(), advice)
-	f.Check, f.Subject = "flows."+g.Condition, first.Definition
+	f.Check = "flows." + g.Condition
+	f.Subject = first.Definition
 	return f
 }

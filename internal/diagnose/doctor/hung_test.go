@@ -17,7 +17,8 @@ func TestProcessWhoseHungHandlerHoldsTheLimitIsNamed(t *testing.T) {
 	hanging, release := context.WithCancel(t.Context())
 	defer release()
 	sub := mesh.Handle(mesh.RawRoute("partner", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-hanging.Done(); return nil })
-	sub.Limit.Concurrency, sub.Timeout = 1, 50*time.Millisecond
+	sub.Limit.Concurrency = 1
+	sub.Timeout = 50 * time.Millisecond
 	p.Mesh.Instance = "shop-7"
 	p.Handle(sub)
 	id := p.Write(meshtest.Event("partner"))[0].Row.ID

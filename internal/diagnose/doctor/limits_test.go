@@ -28,7 +28,8 @@ func TestMeshWorksWithinLimitsOfNATSAndDoctorNamesThem(t *testing.T) {
 	}
 	t.Cleanup(nc.Close)
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	env.NC, env.Mesh.CreateStreams = nc, true
+	env.NC = nc
+	env.Mesh.CreateStreams = true
 	env.Relay(outbox.RelayConfig{})
 	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed),
 		mesh.Handle(mesh.RawRoute("doomed", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))

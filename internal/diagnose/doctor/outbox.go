@@ -24,7 +24,8 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 		return nil, err
 	}
 	l := st.Lease
-	e.lease, e.leaseEnd = l, time.Now().Add(l.Left)
+	e.lease = l
+	e.leaseEnd = time.Now().Add(l.Left)
 	held := l.Held() && !l.Void()
 	f := ok("held by %s, epoch %d", l.Holder, l.Epoch).fact("held", held).fact("holder", l.Holder).fact("epoch", l.Epoch).
 		fact("leftSeconds", seconds(l.Left)).fact("source", st.Source)

@@ -158,7 +158,8 @@ func (b lockHolder) finding() Finding {
 	owner := fmt.Sprintf("process %d (user %s, application %q)", b.PID, b.User, b.Application)
 	advice := fmt.Sprintf("let that transaction finish, or end it: select pg_terminate_backend(%d)", b.PID)
 	if b.PID == 0 {
-		owner, advice = "a prepared transaction", "commit it or roll it back: see postgres.prepared_transactions"
+		owner = "a prepared transaction"
+		advice = "commit it or roll it back: see postgres.prepared_transactions"
 	}
 	level := Error
 	if b.Mode == "a row lock" && b.Table != "meta" { // other rows are unaffected, but meta's row holds the relay's lease

@@ -91,7 +91,8 @@ func (e *examination) refillFinding(tap string, s taptypes.Span, types []string)
 	}
 	from, since := s.Since, ""
 	if from.After(taptypes.UnknownSince) {
-		from, since = from.Add(-refillMarginBefore), " since "+s.Since.Format(time.RFC3339)
+		from = from.Add(-refillMarginBefore)
+		since = " since " + s.Since.Format(time.RFC3339)
 	}
 	command += fmt.Sprintf(" --from %s --to %s", from.Format(time.RFC3339), s.Until.Add(refillMarginAfter+time.Second).Format(time.RFC3339))
 	where := ""

@@ -36,7 +36,9 @@ var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *ex
 	if err != nil { // do not report err: it may quote the password
 		return []Finding{ok("the database URL cannot be parsed").level(Error, "it must look like postgres://user:password@host:5432/database")}, nil
 	}
-	cfg.MaxConns, cfg.MinConns, cfg.MinIdleConns = 2, 0, 0
+	cfg.MaxConns = 2
+	cfg.MinConns = 0
+	cfg.MinIdleConns = 0
 	cfg.ConnConfig.ConnectTimeout = e.Timeout
 	// This mode works through every kind of connection pooler.
 	cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec

@@ -24,7 +24,8 @@ func queueBacklogs(ctx context.Context, e *examination, paused func(queue string
 		if !b.Oldest.IsZero() {
 			waited = max(e.m.Now().Sub(b.Oldest), 0)
 		}
-		events, oldest = events+b.Events(), max(oldest, waited)
+		events = events + b.Events()
+		oldest = max(oldest, waited)
 		f := ok("%d events are waiting, the oldest for %s", b.Events(), formatAge(waited)).fact("waiting", b.Events()).fact("oldest", b.Oldest)
 		switch {
 		case len(b.Gaps) > 0:

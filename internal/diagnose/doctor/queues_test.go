@@ -29,7 +29,9 @@ func TestLateAndFullWebhookQueuesAreNamed(t *testing.T) {
 	store := hookqueue.Of(m)
 	for _, queue := range []string{"hook_late", "hook_late", "hook_full", "hook_paused"} {
 		e := meshtest.Event("webhook")
-		e.ID, e.Source, e.Time = uuid.NewString(), "test", time.Now()
+		e.ID = uuid.NewString()
+		e.Source = "test"
+		e.Time = time.Now()
 		must(store.Register(t.Context(), queue, nil))
 		must(store.Enqueue(t.Context(), queue, e, ""))
 	}

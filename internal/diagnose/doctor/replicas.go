@@ -53,7 +53,8 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 			// Active is 0 if a new leader has not heard from the follower yet.
 			s.reachable = s.reachable || follower.Active > 0
 			if follower.Lag >= maxReplicaLag {
-				s.behind, s.lag = append(s.behind, info.Config.Name), max(s.lag, follower.Lag)
+				s.behind = append(s.behind, info.Config.Name)
+				s.lag = max(s.lag, follower.Lag)
 			}
 		}
 	}

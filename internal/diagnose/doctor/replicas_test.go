@@ -23,7 +23,8 @@ func TestReplicaFaultsAreReportedOncePerServer(t *testing.T) {
 		"catching up":           {well, jetstream.PeerInfo{Active: time.Millisecond, Lag: 50_000}, Warning, "server c is up to 50000 operations behind on 2 streams"},
 		"two dead":              {dead, dead, Error, "no leader with a majority of the replicas for 2 streams"},
 	} {
-		c.b.Name, c.c.Name = "b", "c"
+		c.b.Name = "b"
+		c.c.Name = "c"
 		info := &jetstream.StreamInfo{Config: jetstream.StreamConfig{Replicas: 3}, TimeStamp: now,
 			Cluster: &jetstream.ClusterInfo{Leader: "a", LeaderSince: new(now.Add(-time.Minute)), Replicas: []*jetstream.PeerInfo{&c.b, &c.c}}}
 		if f := replicaFindings([]*jetstream.StreamInfo{info, info}); len(f) != 1 || f[0].Level != c.level || !strings.Contains(f[0].Found, c.found) {

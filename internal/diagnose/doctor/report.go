@@ -95,7 +95,8 @@ func summarizeError(err error) string {
 	var all []string
 	for _, part := range flattenErrors(err) {
 		for line := range strings.Lines(part.Error()) {
-			if line = strings.TrimSpace(line); !slices.Contains(all, line) {
+			line = strings.TrimSpace(line)
+			if !slices.Contains(all, line) {
 				all = append(all, line)
 			}
 		}
@@ -108,7 +109,8 @@ func ok(format string, args ...any) Finding {
 }
 
 func (f Finding) level(l, advice string, args ...any) Finding {
-	f.Level, f.Advice = l, fmt.Sprintf(advice, args...)
+	f.Level = l
+	f.Advice = fmt.Sprintf(advice, args...)
 	return f
 }
 
@@ -133,18 +135,22 @@ func errorFinding(name string, err error) Finding {
 		f.Found = "could not be checked: " + pg.Message
 		f.Advice = "grant " + databaseUser() + " usage on the outbox's schema, select on its tables, and pg_monitor"
 	case errors.As(err, &pg) && pg.Code == "57014": // SQLSTATE query_canceled
-		f.Found, f.Advice = "could not be checked within the time limit: Postgres is busy", "try again"+setting.Name("", ", with a longer --timeout")
+		f.Found = "could not be checked within the time limit: Postgres is busy"
+		f.Advice = "try again" + setting.Name("", ", with a longer --timeout")
 	case errors.Is(err, context.DeadlineExceeded):
-		f.Found, f.Advice = "no answer within the time limit: "+summarizeError(err), "look at the server's load and log, or try again"+setting.Name("", " with a longer --timeout")
+		f.Found = "no answer within the time limit: " + summarizeError(err)
+		f.Advice = "look at the server's load and log, or try again" + setting.Name("", " with a longer --timeout")
 	case errors.As(err, new(*mesh.PermissionError)), errors.Is(err, nats.ErrPermissionViolation):
-		f.Level, f.Advice = Warning, "this NATS user lacks the permission: run doctor as the admin user"
+		f.Level = Warning
+		f.Advice = "this NATS user lacks the permission: run doctor as the admin user"
 	}
 	return f
 }
 
 // formatAge formats a duration for people to read.
 func formatAge(d time.Duration) string {
-	switch d = max(d, 0); {
+	d = max(d, 0)
+	switch {
 	case d < time.Minute:
 		return d.Round(100 * time.Millisecond).String()
 	case d < 48*time.Hour:
@@ -168,7 +174,8 @@ func formatBytes(bytes int64) string {
 	}
 	value, units := float64(bytes)/unit, "KMGTP"
 	for value >= unit && len(units) > 1 {
-		value, units = value/unit, units[1:]
+		value = value / unit
+		units = units[1:]
 	}
 	return fmt.Sprintf("%.1f %ciB", value, units[0])
 }

@@ -33,7 +33,9 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	var late time.Duration
 	for _, g := range groups {
 		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), formatAge(g.Late), g.Why()))
-		advice, ids, late = append(advice, overdueAdvice[g.Reason]), append(ids, g.ID), max(late, g.Late)
+		advice = append(advice, overdueAdvice[g.Reason])
+		ids = append(ids, g.ID)
+		late = max(late, g.Late)
 	}
 	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
 		level(Warning, "%s", strings.Join(advice, "; "))}, nil

@@ -65,7 +65,8 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 	}
 	since := time.Duration(secs * float64(time.Second))
 	f := ok("event %s has made no progress for %s", id, formatAge(since)).fact("eventId", id).fact("stalledSeconds", seconds(since))
-	if f.Subject = consumer; retry {
+	f.Subject = consumer
+	if retry {
 		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
 	}
 	return f.level(Warning, "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace %s` and `jetmesh subs ls`", id), nil

@@ -19,7 +19,8 @@ func TestProcessWhosePoolIsExhaustedIsNamed(t *testing.T) {
 	p := newPatient(t)
 	p.serve()
 	cfg := p.Pool.Config()
-	cfg.MaxConns, cfg.MinConns = 1, 0
+	cfg.MaxConns = 1
+	cfg.MinConns = 0
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +88,10 @@ func TestProcessThatCannotReachItsPostgresIsNamed(t *testing.T) {
 	p := newPatient(t)
 	p.serve()
 	cfg := p.Pool.Config()
-	cfg.MinConns, cfg.ConnConfig.Fallbacks, cfg.ConnConfig.Host = 0, nil, t.TempDir() // a folder without a socket
+	// A folder without a socket.
+	cfg.MinConns = 0
+	cfg.ConnConfig.Fallbacks = nil
+	cfg.ConnConfig.Host = t.TempDir()
 	pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

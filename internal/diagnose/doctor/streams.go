@@ -86,7 +86,8 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	share := float64(used) / float64(limit)
 	f.Found += fmt.Sprintf(" of %s (%.0f %%)", formatBytes(limit), 100*share)
 	if info.Config.Discard == jetstream.DiscardOld {
-		if f.Found += "; when full, it drops the oldest messages"; name == names.AuditStream() && share > streamFullErrorRatio {
+		f.Found += "; when full, it drops the oldest messages"
+		if name == names.AuditStream() && share > streamFullErrorRatio {
 			return f.level(Warning, "audit entries are dropped early, the oldest is from %s: raise max_bytes", info.State.FirstTime.UTC().Format(time.DateOnly))
 		}
 		return f
@@ -111,7 +112,8 @@ func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	if advice != "" {
 		advice += "; or "
 	}
-	switch advice += "give it a larger max_bytes: `jetmesh topology apply --change --size " + name + "=BYTES`"; {
+	advice += "give it a larger max_bytes: `jetmesh topology apply --change --size " + name + "=BYTES`"
+	switch {
 	case share > streamFullErrorRatio:
 		return f.level(Error, "%s", advice)
 	case share > streamFullWarningRatio:

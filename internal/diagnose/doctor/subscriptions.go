@@ -61,7 +61,8 @@ func (e *examination) servedDurables(ctx context.Context, first []mesh.Subscript
 		if d.Waiting > 0 || seen && (d.Delivered != b.Delivered || d.AckFloor != b.AckFloor || d.AckPending != b.AckPending) {
 			served[d.Name] = true
 		}
-		if before[d.Name] = d; !served[d.Name] {
+		before[d.Name] = d
+		if !served[d.Name] {
 			idle++
 		}
 	}
@@ -92,7 +93,8 @@ func (e *examination) lagFinding(s mesh.SubscriptionState, served bool) Finding 
 	d := s.Durable
 	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Pending, d.AckPending).
 		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Pending).fact("ackPending", d.AckPending).fact("served", served)
-	f.Check, f.Subject = "subscription.lag", s.Name
+	f.Check = "subscription.lag"
+	f.Subject = s.Name
 	if e.disabledTaps[s.Name] {
 		f.Found += "; its webhook endpoint is disabled"
 		return f
@@ -157,7 +159,8 @@ func gapFinding(s mesh.SubscriptionState) (Finding, bool) {
 	}
 	f := ok("missed %d messages that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)).
 		level(Warning, "send the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.Name).fact("missed", missed)
-	f.Check, f.Subject = "subscription.gap", s.Name
+	f.Check = "subscription.gap"
+	f.Subject = s.Name
 	return f, true
 }
 
@@ -223,7 +226,8 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 		}
 		if waits := r.Pending + uint64(r.AckPending); !read[source] && waits > 0 {
 			f := ok("%d outcomes are unread: no relay of this outbox is running", waits).fact("waiting", waits)
-			f.Check, f.Subject = "outboxes.unread", source
+			f.Check = "outboxes.unread"
+			f.Subject = source
 			f = f.level(Warning, "%s", e.unreadAdvice(source))
 			findings = append(findings, f)
 		}

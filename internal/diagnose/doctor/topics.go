@@ -35,7 +35,8 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		if r.OmittedTypes > 0 {
 			f := ok("%d of its %d published types do not fit into its report; they are delivered, but not listed or watched", r.OmittedTypes, r.OmittedTypes+len(r.Types)).
 				fact("omittedTypes", r.OmittedTypes).level(Warning, "publish fewer types: put ids and other values into the payload")
-			f.Check, f.Subject = "topics.types", r.Name
+			f.Check = "topics.types"
+			f.Subject = r.Name
 			findings = append(findings, f)
 		}
 	}
@@ -58,8 +59,10 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error
 		}
-		f.Check, f.Subject = checkNameByReason[p.Reason], p.Consumer
-		if listed[f.Check]++; listed[f.Check] > maxListedSubscribers {
+		f.Check = checkNameByReason[p.Reason]
+		f.Subject = p.Consumer
+		listed[f.Check]++
+		if listed[f.Check] > maxListedSubscribers {
 			more++
 			continue
 		}
@@ -87,7 +90,8 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 	}
 	waited := time.Since(p.Since)
 	f := problemFinding(p).fact("oldestSeconds", seconds(waited))
-	if f.Found += "; the oldest has waited for " + formatAge(waited); waited > 10*e.Unpublished {
+	f.Found += "; the oldest has waited for " + formatAge(waited)
+	if waited > 10*e.Unpublished {
 		f.Level = Error
 	}
 	return []Finding{f}, nil

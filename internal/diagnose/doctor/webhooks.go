@@ -41,7 +41,8 @@ var checkWebhooks = check{"webhooks", func(ctx context.Context, e *examination) 
 	queues, err := webhookQueues(ctx, e, &healthy)
 	unsent, sharedErr := sharedGaps(ctx, e)
 	err = errors.Join(err, sharedErr)
-	if findings = slices.Concat(truncateEndpoints(findings), truncateEndpoints(queues), truncateEndpoints(unsent)); len(findings) == 0 && err == nil {
+	findings = slices.Concat(truncateEndpoints(findings), truncateEndpoints(queues), truncateEndpoints(unsent))
+	if len(findings) == 0 && err == nil {
 		findings = []Finding{healthy}
 	}
 	return findings, err
@@ -100,7 +101,8 @@ func webhookQueues(ctx context.Context, e *examination, healthy *Finding) (findi
 	}
 	paused := func(name string) bool { return queues[name].PausedUntil.After(time.Now()) }
 	backlogs, summary, err := queueBacklogs(ctx, e, paused)
-	findings, *healthy = append(findings, backlogs...), summary
+	findings = append(findings, backlogs...)
+	*healthy = summary
 	for _, name := range slices.Sorted(maps.Keys(queues)) {
 		if paused(name) {
 			f := ok("paused until %s", queues[name].PausedUntil.Format(time.RFC3339)).level(Warning, "`jetmesh subs resume %s` ends the pause", name)

@@ -62,7 +62,8 @@ var program = sync.OnceValue(func() string { return version.Read().String() })
 func (h *Checker) Readyz() (status int, body string) {
 	status, lines := http.StatusServiceUnavailable, h.NotReady()
 	if len(lines) == 0 {
-		status, lines = http.StatusOK, []string{"ready"}
+		status = http.StatusOK
+		lines = []string{"ready"}
 		if h.Note != nil {
 			if note := h.Note(); note != "" {
 				lines = append(lines, note)

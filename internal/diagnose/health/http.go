@@ -30,7 +30,8 @@ func (m *Monitor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "readyz":
 		status, body = m.Checker.Readyz()
 	default:
-		status, body = http.StatusNotFound, "not found: try metrics, livez or readyz\n"
+		status = http.StatusNotFound
+		body = "not found: try metrics, livez or readyz\n"
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	w.WriteHeader(status)

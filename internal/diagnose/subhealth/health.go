@@ -80,7 +80,8 @@ type Facts struct {
 
 // SetProcesses takes Running and Hung from the roster. Set Now first.
 func (f *Facts) SetProcesses(processes []roster.Process) {
-	f.Running, f.Hung = map[string]bool{}, map[string]bool{}
+	f.Running = map[string]bool{}
+	f.Hung = map[string]bool{}
 	for i := range processes {
 		p := &processes[i]
 		for _, sub := range p.Subscriptions {
@@ -97,9 +98,11 @@ func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
 	failures, d := f.Failures[sub.Name], sub.Durable
 	h := Health{Retrying: failures.Retrying, Exhausted: failures.Exhausted, Waiting: f.Queued[sub.Name], OldestAt: f.QueuedAt[sub.Name]}
 	if d != nil {
-		h.Waiting, h.OldestAt = h.Waiting+int(d.Lag()), cmp.Or(f.Oldest.of(d), h.OldestAt)
+		h.Waiting = h.Waiting + int(d.Lag())
+		h.OldestAt = cmp.Or(f.Oldest.of(d), h.OldestAt)
 	}
-	if h.State, h.Level = f.state(sub, &h); h.Exhausted > 0 && h.State != Removed {
+	h.State, h.Level = f.state(sub, &h)
+	if h.Exhausted > 0 && h.State != Removed {
 		h.Level = Attention
 	}
 	return h
@@ -174,26 +177,34 @@ func OfSubscriber(s *topics.Subscriber, t *topics.Topic, outboxes []topics.Outbo
 	h, known := subscriptions[s.Subscription]
 	switch {
 	case s.Subscription == "":
-		h.State, h.Level = Healthy, OK
+		h.State = Healthy
+		h.Level = OK
 	case !known:
-		h.State, h.Level = Unknown, Notice
+		h.State = Unknown
+		h.Level = Notice
 	}
 	lacksRelay := func(log topics.Log) bool {
 		return slices.ContainsFunc(outboxes, func(o topics.Outbox) bool { return o.Stale && o.Source == log.Source })
 	}
 	switch {
 	case s.Stopped == topics.StoppedExhausted || s.Stopped == topics.StoppedFailing:
-		h.State, h.Level = Stopped, Attention
+		h.State = Stopped
+		h.Level = Attention
 	case s.AwaitsEmptying:
-		h.State, h.Level = Rebuilding, Attention
+		h.State = Rebuilding
+		h.Level = Attention
 	case s.Stopped == topics.StoppedRebuilding && h.State != NoRelay:
-		h.State, h.Level = Rebuilding, attentionIf(h.Level == Attention)
+		h.State = Rebuilding
+		h.Level = attentionIf(h.Level == Attention)
 	case s.Subscription == "" && s.Consumer != endpoints.TopicsConsumer: // endpoints are taps
-		h.State, h.Level = NoOwner, Notice
+		h.State = NoOwner
+		h.Level = Notice
 	case h.State == Healthy && slices.ContainsFunc(t.Logs, lacksRelay):
-		h.State, h.Level = NoRelay, Notice
+		h.State = NoRelay
+		h.Level = Notice
 	case h.State == Healthy && s.Stopped == topics.StoppedUnsettled:
-		h.State, h.Level = Behind, Notice
+		h.State = Behind
+		h.Level = Notice
 	case h.State == Healthy && s.Lag > 0:
 		h.State = CatchingUp
 	}

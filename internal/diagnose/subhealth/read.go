@@ -147,9 +147,12 @@ func ReadOldest(ctx context.Context, m *mesh.Mesh, subs []mesh.SubscriptionState
 		case !before.at.IsZero() && stalled:
 			all[d.Name] = before
 		case !before.at.IsZero() && m.Now().Sub(before.at) > youngFor:
-			all[d.Name], unread = before, append(unread, d) // its old time stays if it is not read
+			// Its old time stays if it is not read.
+			all[d.Name] = before
+			unread = append(unread, d)
 		default:
-			if all[d.Name] = (oldest{created: d.Created, floor: d.AckFloor}); stalled || previous == nil || d.Lag() > fewWaiting {
+			all[d.Name] = (oldest{created: d.Created, floor: d.AckFloor})
+			if stalled || previous == nil || d.Lag() > fewWaiting {
 				unread = append(unread, d)
 			}
 		}

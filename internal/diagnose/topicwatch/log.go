@@ -96,7 +96,8 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 	if age <= patience {
 		return p, false
 	}
-	p.Events, p.Since = l.Unnumbered.Events+l.Due.Events, l.readAt.Add(-age)
+	p.Events = l.Unnumbered.Events + l.Due.Events
+	p.Since = l.readAt.Add(-age)
 	switch {
 	case p.Events == 0:
 		p.Text = "published events wait"
@@ -108,7 +109,8 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 	}
 	switch {
 	case !active:
-		p.Reason, p.Advice = NoRelay, "run `jetmesh serve`"
+		p.Reason = NoRelay
+		p.Advice = "run `jetmesh serve`"
 		p.Text += ": no active relay"
 	case len(l.ungranted) > 0:
 		p.Reason = NoGrant
@@ -116,10 +118,12 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Advice = fmt.Sprintf("if that is the relay's user: `grant select, insert, update, delete on %[1]s.topic_event, %[1]s.topic_scheduled, %[1]s.topic, %[1]s.topic_subscriber to %[2]s`",
 			l.schema, l.ungranted[0])
 	case reporting:
-		p.Reason, p.Advice = RelayFailing, "see that relay's log, which names the failing step"
+		p.Reason = RelayFailing
+		p.Advice = "see that relay's log, which names the failing step"
 		p.Text += fmt.Sprintf(": the active relay %s does not move them into the log", lease.Holder)
 	default:
-		p.Reason, p.Advice = OldRelay, "upgrade that relay, or stop it so that a standby of 0.3 or newer takes over; no event is lost"
+		p.Reason = OldRelay
+		p.Advice = "upgrade that relay, or stop it so that a standby of 0.3 or newer takes over; no event is lost"
 		p.Text += fmt.Sprintf(": the active relay %s is from before 0.3 and knows no topics", lease.Holder)
 		if m == nil {
 			p.Text += ", or it cannot reach NATS"

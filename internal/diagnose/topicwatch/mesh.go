@@ -172,16 +172,20 @@ func (s subscriber) stopped() Problem {
 	p := Problem{Events: s.lag()}
 	behind := "; " + formatCount(p.Events, "published event") + " not copied"
 	if names := stoppedIn(subscribers.StoppedExhausted); names != "" {
-		p.Reason, p.Text = Exhausted, "copying has stopped in "+names+": too many copies have failed or are postponed, or wait behind such a copy"+behind
+		p.Reason = Exhausted
+		p.Text = "copying has stopped in " + names + ": too many copies have failed or are postponed, or wait behind such a copy" + behind
 		p.Advice = "fix the handler, then replay or skip the events of `jetmesh events ls --status failed --consumer " + s.Consumer + "`"
 	} else if names := stoppedIn(subscribers.StoppedFailing); names != "" {
-		p.Reason, p.Text = Failing, "copying fails in "+names+behind
+		p.Reason = Failing
+		p.Text = "copying fails in " + names + behind
 		p.Advice = "see the relay's log; an open transaction may have written the copy's key"
 	} else if s.tapped && s.owner.Name == "" && s.Consumer != subscribers.WebhookConsumer {
-		p.Reason, p.Text = TapsOnly, "it has taps and no owner, so nothing is copied"+behind
+		p.Reason = TapsOnly
+		p.Text = "it has taps and no owner, so nothing is copied" + behind
 		p.Advice = "start the consumer's handler, or run " + s.unsubscribeCommand(s.Active()[0])
 	} else if names := stoppedIn(subscribers.StoppedUnsettled); names != "" {
-		p.Reason, p.Text = Behind, "copying waits in "+names+" until it has handled its earlier copies"+behind
+		p.Reason = Behind
+		p.Text = "copying waits in " + names + " until it has handled its earlier copies" + behind
 		p.Advice = "see that its subscription runs and is not paused; if its handler is slow, raise its Concurrency"
 	}
 	return p
@@ -212,7 +216,9 @@ func (s subscriber) holdsLog() (p Problem) {
 			if t.Retention == 0 || t.Kept == 0 || lag < t.Kept || s.now.Sub(t.Oldest) < t.Retention+purgeSlack {
 				continue
 			}
-			if types, p.Events = append(types, eventType), p.Events+lag; p.Since.IsZero() || t.Oldest.Before(p.Since) {
+			types = append(types, eventType)
+			p.Events = p.Events + lag
+			if p.Since.IsZero() || t.Oldest.Before(p.Since) {
 				p.Since = t.Oldest
 			}
 		}

@@ -25,7 +25,8 @@ func (c *clock) set(serverTime time.Time) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.serverTime, c.syncedAt = serverTime, time.Now()
+	c.serverTime = serverTime
+	c.syncedAt = time.Now()
 }
 
 func (c *clock) now() time.Time {

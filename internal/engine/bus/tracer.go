@@ -39,7 +39,8 @@ type tracing struct {
 }
 
 func (t *tracing) use(p trace.TracerProvider) {
-	if t.given = p != nil && p != DefaultProvider; !t.given {
+	t.given = p != nil && p != DefaultProvider
+	if !t.given {
 		return
 	}
 	if tracer := Tracer(p); tracer != nil {

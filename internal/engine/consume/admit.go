@@ -50,7 +50,10 @@ func (d *delivery) replayInPlace() {
 		return
 	}
 	if rec.Status == meshtype.RecordReplaying || rec.Generation == h.replay {
-		d.event.Generation, d.event.Failures, d.event.LastAttempt, h.replay = rec.Generation, 0, 0, rec.Generation
+		d.event.Generation = rec.Generation
+		d.event.Failures = 0
+		d.event.LastAttempt = 0
+		h.replay = rec.Generation
 	}
 }
 
@@ -62,7 +65,8 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 	if _, handled := d.r.sub.Handler(&d.event); !handled {
 		return true
 	}
-	if d.permit = d.r.limiter.acquire(ctx, d.startedAt); d.permit == nil {
+	d.permit = d.r.limiter.acquire(ctx, d.startedAt)
+	if d.permit == nil {
 		d.putBack(ctx)
 		return false
 	}

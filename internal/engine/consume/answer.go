@@ -19,7 +19,9 @@ import (
 // finish passes the delivery to the outcome writer, which stores the outcome and then acks or naks the message. If ctx
 // ends while the writer's queue is full, the server redelivers the event.
 func (d *delivery) finish(ctx context.Context, s settlement) {
-	if s.delivery, s.inbox = d, d.onceInboxName(); !d.r.pool.queueOutcome(ctx, s) {
+	s.delivery = d
+	s.inbox = d.onceInboxName()
+	if !d.r.pool.queueOutcome(ctx, s) {
 		d.r.slots.forget(d)
 	}
 }
@@ -70,8 +72,11 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 		return
 	}
 	o := d.outcome()
-	o.Code, o.Message, o.Duration = f.Code, bounds.Clip(f.Text, bounds.MaxErrorText), took
-	o.RetryCount, o.RetryIn = d.currentRecord().RetryCount, f.Delay
+	o.Code = f.Code
+	o.Message = bounds.Clip(f.Text, bounds.MaxErrorText)
+	o.Duration = took
+	o.RetryCount = d.currentRecord().RetryCount
+	o.RetryIn = f.Delay
 	d.waitInRow(ctx, o)
 }
 

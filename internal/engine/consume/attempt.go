@@ -20,7 +20,8 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	switch {
 	case f == nil && d.record == nil && uninterrupted:
 		o := d.outcome()
-		o.Duration, o.Message = took, bounds.Clip(d.note, bounds.MaxErrorText)
+		o.Duration = took
+		o.Message = bounds.Clip(d.note, bounds.MaxErrorText)
 		d.count(attemptSucceeded)
 		mayWait := d.ordered == nil && len(d.event.Payload) <= maxWaitingPayload && !d.r.fewAcksPending.Load() && d.r.sub.Budget == nil
 		d.finish(handlers, settlement{source: d.source(), outcome: o, answer: message.Ack, mayWait: mayWait})
@@ -60,7 +61,9 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 				d.waitInRow(handlers, o)
 				return
 			}
-			d.record, result = tried, storeDone // the row and the dead letter keep the final result
+			// The row and the dead letter keep the final result.
+			d.record = tried
+			result = storeDone
 		}
 		if result == storeDone {
 			break
@@ -122,7 +125,8 @@ func (d *delivery) undoStart(handlers context.Context) {
 func (d *delivery) currentRecord() *meshtype.Record {
 	now := d.r.bus.Now()
 	rec := ledger.NewRecord(&d.event, d.r.sub.Name, now)
-	rec.RetryCount, rec.MaxRetries = d.event.Failures, d.r.sub.retries(&d.event)
+	rec.RetryCount = d.event.Failures
+	rec.MaxRetries = d.r.sub.retries(&d.event)
 	if d.record != nil {
 		*rec = *d.record
 		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
@@ -143,7 +147,8 @@ func (d *delivery) currentRecord() *meshtype.Record {
 func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.Record {
 	rec := d.currentRecord()
 	attempt := meshtype.Attempt{Number: d.attempt, Generation: rec.Generation, Instance: d.r.bus.Instance, StartedAt: d.startedAt, Duration: took}
-	if rec.Inbox = ""; f == nil {
+	rec.Inbox = ""
+	if f == nil {
 		attempt.ErrorMessage = bounds.Clip(d.note, bounds.MaxErrorText)
 		if inbox := d.inbox.Load(); inbox != nil {
 			rec.Inbox = *inbox
@@ -164,10 +169,14 @@ func (d *delivery) outcome() wire.Outcome {
 func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	o := d.outcome()
 	o.RetryCount = rec.RetryCount
-	o.Code, o.Message, o.Exhausted = rec.ErrorCode, rec.ErrorMessage, rec.Exhausted
+	o.Code = rec.ErrorCode
+	o.Message = rec.ErrorMessage
+	o.Exhausted = rec.Exhausted
 	if n := len(rec.Attempts); n > 0 {
 		last := rec.Attempts[n-1]
-		o.Attempt, o.StartedAt, o.Duration = last.Number, last.StartedAt, last.Duration
+		o.Attempt = last.Number
+		o.StartedAt = last.StartedAt
+		o.Duration = last.Duration
 		if o.Succeeded() {
 			o.Message = last.ErrorMessage
 		}

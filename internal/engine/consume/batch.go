@@ -43,9 +43,11 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 	}
 	switch {
 	case !sub.Batches.Routes[route] || d.runsAlone():
-		r.Key, r.Size = d, 1
+		r.Key = d
+		r.Size = 1
 	case d.half != nil:
-		r.Key, r.Size = d.half, d.half.Size
+		r.Key = d.half
+		r.Size = d.half.Size
 	}
 	seat := d.r.gatherer.Join(ctx, r)
 	d.hurryIfFollowed(seat)
@@ -85,7 +87,10 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 	abandoned := d.settling
 	if !abandoned {
 		d.deadline.Store(0)
-		d.half, d.seat, d.failure, d.note = d.seat.Half(), nil, nil, ""
+		d.half = d.seat.Half()
+		d.seat = nil
+		d.failure = nil
+		d.note = ""
 	}
 	d.mu.Unlock()
 	if abandoned {

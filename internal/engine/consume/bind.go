@@ -27,7 +27,8 @@ const (
 // skipped.
 func (r *runner) bind(ctx context.Context) error {
 	share := int64(1)
-	if r.binds++; r.binds > 1 {
+	r.binds++
+	if r.binds > 1 {
 		share = maxBinds / maxRebinds
 	}
 	if err := r.pool.binding.Acquire(ctx, share); err != nil {

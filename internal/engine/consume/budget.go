@@ -28,7 +28,8 @@ func (b *budgetShare) join() (leave func()) {
 		b.mu.Lock()
 		defer b.mu.Unlock()
 		b.shared.Leave(b.charged)
-		b.joined, b.charged = false, 0
+		b.joined = false
+		b.charged = 0
 	}
 }
 

@@ -129,7 +129,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 func (r *runner) activity() (running int, active bool) {
 	r.slots.mu.Lock()
 	defer r.slots.mu.Unlock()
-	if running = r.slots.busy + r.slots.abandoned; r.gatherer != nil {
+	running = r.slots.busy + r.slots.abandoned
+	if r.gatherer != nil {
 		running = r.gatherer.Running()
 	}
 	return running, r.order != nil && r.order.tenure != nil && r.order.tenure.Err() == nil

@@ -97,7 +97,8 @@ func (pool *Pool) findOldestDead(ctx context.Context, stream jetstream.Stream, b
 	}
 	asked := 0
 	for name := range missing {
-		if asked++; asked > maxDeadLetterLookups {
+		asked++
+		if asked > maxDeadLetterLookups {
 			break // later scrapes cover the other subscriptions
 		}
 		first, err := streamread.Head(ctx, stream, 1, jetstream.WithGetMsgSubject(pool.bus.Names.DeadSubject(name, "*", ">")))

@@ -32,7 +32,8 @@ func TestAgesOfManyDeadLettersTakeFewQuestions(t *testing.T) {
 	if err := c.sampleDeadLetters(t.Context(), pool, runners, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if asked = nc.Stats().OutMsgs - asked; asked > 60 {
+	asked = nc.Stats().OutMsgs - asked
+	if asked > 60 {
 		t.Errorf("%d questions", asked)
 	}
 	for i, r := range runners {

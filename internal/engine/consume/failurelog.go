@@ -35,7 +35,8 @@ func (d *delivery) withFailure(ctx context.Context, entry *zerolog.Event, rec *m
 	if !entry.Enabled() {
 		return entry
 	}
-	if ctx = d.event.TraceContext(ctx); d.span != nil {
+	ctx = d.event.TraceContext(ctx)
+	if d.span != nil {
 		ctx = trace.ContextWithSpan(ctx, d.span)
 	}
 	return entry.Ctx(ctx).Str("event_id", d.event.ID).Str("consumer", d.event.Consumer).Str("type", d.event.Type).Str("trace_id", d.event.TraceID).

@@ -36,7 +36,8 @@ func (h *heartbeats) remove(d *delivery) bool {
 	}
 	n := len(h.active) - 1
 	last := h.active[n]
-	h.active[d.activeIndex-1], last.activeIndex = last, d.activeIndex
+	h.active[d.activeIndex-1] = last
+	last.activeIndex = d.activeIndex
 	h.active[n], h.active, d.activeIndex = nil, h.active[:n], 0
 	return true
 }
@@ -51,7 +52,8 @@ func (h *heartbeats) list() []*delivery {
 func (h *heartbeats) beat() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.lapses, h.last = h.missedLocked(), time.Now()
+	h.lapses = h.missedLocked()
+	h.last = time.Now()
 }
 
 // missed counts the lapses, including one that has not ended.

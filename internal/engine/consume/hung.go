@@ -50,7 +50,8 @@ func (d *delivery) checkNotCalled(f *invoke.Failure) {
 	switch {
 	case f == nil || !f.NotCalled:
 	case d.r.hung.has(d.event.ID):
-		f.Postponed, f.Delay = false, -1
+		f.Postponed = false
+		f.Delay = -1
 	default:
 		d.r.log.Warn().Str("event_id", d.event.ID).Str("error", f.Text).Msg("an event has waited too long for its inbox note, trying again")
 	}
@@ -62,7 +63,8 @@ func (h *hungHandlers) describe(s *Subscription) (_ roster.Hung, found bool) {
 	defer h.mu.Unlock()
 	var oldest *delivery
 	for d := range h.running {
-		if oldest = cmp.Or(oldest, d); d.startedAt.Before(oldest.startedAt) {
+		oldest = cmp.Or(oldest, d)
+		if d.startedAt.Before(oldest.startedAt) {
 			oldest = d
 		}
 	}

@@ -73,7 +73,8 @@ func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 func (s *limitState) uncontested(l meshtype.Limit, me limitParticipant) bool {
 	running := 0
 	for _, u := range s.Queue {
-		if running += u.Running; u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
+		running += u.Running
+		if u.ID != me.ID && u.Waiting > 0 && u.present(me.Seen) {
 			return false
 		}
 	}
@@ -94,11 +95,13 @@ func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.D
 	}
 	running, ahead := me.Running, 0
 	for i, u := range s.Queue {
-		if running += u.Running; i < place && u.present(now) {
+		running += u.Running
+		if i < place && u.present(now) {
 			ahead += u.Waiting
 		}
 	}
-	n, first = me.Waiting, now
+	n = me.Waiting
+	first = now
 	if l.Concurrency > 0 {
 		n = min(n, l.Concurrency-running-ahead)
 	}
@@ -111,8 +114,11 @@ func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.D
 		}
 		n = min(n, int((limitReserveAhead-first.Sub(now)+interval)/interval)-ahead)
 	}
-	if n = max(n, 0); n > 0 {
-		me.Running, me.Waiting, place = me.Running+n, me.Waiting-n, len(s.Queue)
+	n = max(n, 0)
+	if n > 0 {
+		me.Running = me.Running + n
+		me.Waiting = me.Waiting - n
+		place = len(s.Queue)
 		s.LastStart = first.Add(time.Duration(n-1) * interval)
 	}
 	if me.Running+me.Waiting > 0 {
@@ -178,7 +184,8 @@ func (l *limiter) run(ctx context.Context) {
 			bus.LogFault(l.r.log, err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
 			again = time.After(min(limitRenewInterval, l.r.sub.AckWait/4))
 		case err == nil && got.n > 0:
-			served, again = time.Now(), time.After(0)
+			served = time.Now()
+			again = time.After(0)
 		case err != nil || me.Waiting > 0:
 			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitReserveAhead))
 		case me.Running > 0:
@@ -213,7 +220,8 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 // slots during the outage, so a silent process may still be running handlers.
 func (l *limiter) justRecovered() bool {
 	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
-		l.reconnects, l.returned = reconnects, time.Now()
+		l.reconnects = reconnects
+		l.returned = time.Now()
 	}
 	return time.Since(l.returned) < limitRecoveryTime
 }

@@ -90,7 +90,8 @@ func (l *limiter) await(ctx context.Context, p *permit) bool {
 func (l *limiter) release(p *permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.running, l.freed = l.running-1, time.Now()
+	l.running = l.running - 1
+	l.freed = time.Now()
 	if !p.used && p.start.After(l.unused) {
 		l.unused = p.start
 	}
@@ -118,7 +119,8 @@ func (l *limiter) reuseLocked() {
 func (l *limiter) grantLocked(start time.Time) {
 	p := popFront(&l.waiting)
 	p.start = start
-	l.running, l.served = l.running+1, time.Now()
+	l.running = l.running + 1
+	l.served = time.Now()
 	close(p.granted)
 }
 
@@ -133,7 +135,8 @@ func (l *limiter) suspendRate(p *permit) {
 
 // use records that a permit's handler starts. After a late start the rate resumes one interval later.
 func (l *limiter) use(p *permit) {
-	if p.used = true; !p.late {
+	p.used = true
+	if !p.late {
 		return
 	}
 	time.AfterFunc(startInterval(l.r.sub.Limit), func() {
@@ -158,6 +161,7 @@ func (l *limiter) demand() (me limitParticipant, unused time.Time) {
 	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
 		me.Waiting = 0
 	}
-	unused, l.unused = l.unused, time.Time{}
+	unused = l.unused
+	l.unused = time.Time{}
 	return me, unused
 }

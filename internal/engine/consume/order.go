@@ -193,7 +193,10 @@ func (o *order) boundTo(created time.Time) bool {
 func (o *order) clear() {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
-	o.tenure, o.takeover, o.lanes, o.r.slots.waiting = nil, nil, newAggregateQueues(), nil
+	o.tenure = nil
+	o.takeover = nil
+	o.lanes = newAggregateQueues()
+	o.r.slots.waiting = nil
 	o.r.slots.signalFreed()
 }
 

@@ -39,7 +39,8 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
 	e, err := event.ParseMessage(h.header, h.data)
 	if err == nil {
-		h.id, h.key = e.ID, aggregateKey{e.AggregateType, e.AggregateID}
+		h.id = e.ID
+		h.key = aggregateKey{e.AggregateType, e.AggregateID}
 	} else {
 		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
 	}
@@ -65,10 +66,12 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 			o.takeover = &takeover{since: time.Now()}
 			o.r.slots.signalFreed()
 		case h.deliverySeq != t.from+1: // the running takeover already covers deliveries lost before it began
-			t.since, t.pending = time.Now(), math.MaxInt
+			t.since = time.Now()
+			t.pending = math.MaxInt
 		}
 	}
-	if o.lastDelivery = h.deliverySeq; meta.NumDelivered > 1 {
+	o.lastDelivery = h.deliverySeq
+	if meta.NumDelivered > 1 {
 		o.lastRedelivery = time.Now()
 	}
 	if known := o.lanes.bySeq[h.seq]; known != nil {
@@ -105,7 +108,11 @@ func (o *order) readyLocked(d *delivery) context.Context {
 		o.promoteLocked(d.lane)
 		return nil
 	}
-	d.msg, d.ordered, d.startedAt, d.interruptions, d.streamCreated = h, h, time.Now(), h.interruptions, h.streamCreated
+	d.msg = h
+	d.ordered = h
+	d.startedAt = time.Now()
+	d.interruptions = h.interruptions
+	d.streamCreated = h.streamCreated
 	d.incarnation = h.incarnation
 	h.delivery = d
 	o.r.slots.watchLocked(d)
@@ -123,7 +130,8 @@ func (o *order) mayCall(d *delivery) bool {
 // endedLocked records that a handler's goroutine has ended. If the handler succeeded, the aggregate's next event may
 // start.
 func (o *order) endedLocked(d *delivery, passed bool) {
-	if o.running[d.ordered.key]--; o.running[d.ordered.key] <= 0 {
+	o.running[d.ordered.key]--
+	if o.running[d.ordered.key] <= 0 {
 		delete(o.running, d.ordered.key)
 	}
 	if passed && d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered {
@@ -146,7 +154,9 @@ func (o *order) scheduleRetry(h *orderedMsg, delay time.Duration) bool {
 		return false
 	}
 	o.lanes.unload(h)
-	h.interruptions, h.delivery, h.succeeded = interruptions, nil, false
+	h.interruptions = interruptions
+	h.delivery = nil
+	h.succeeded = false
 	h.tries++
 	h.due = time.Now().Add(delay)
 	o.lanes.unblock(h)
@@ -177,7 +187,8 @@ func (o *order) startDueRetries(ctx context.Context) {
 		next := time.Hour
 		for len(o.lanes.waiting) > 0 {
 			h := o.lanes.waiting[0]
-			if next = time.Until(h.due); next > 0 {
+			next = time.Until(h.due)
+			if next > 0 {
 				break
 			}
 			o.lanes.stopWaiting(h)

@@ -31,7 +31,8 @@ func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 		o.r.slots.prefetch.handled++ // a message queued behind its aggregate frees prefetch room, like a handled one
 		ahead, blocked := 0, false
 		if ln != nil && len(ln.queue) > 0 {
-			ahead, blocked = len(ln.queue), ln.queue[0].heapIndex > 0
+			ahead = len(ln.queue)
+			blocked = ln.queue[0].heapIndex > 0
 		}
 		// The aggregate's own messages count twice, so that half of the memory is left to other aggregates.
 		if blocked || ahead >= (prefetchBytes-o.lanes.loaded)/h.size {
@@ -82,7 +83,8 @@ func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 		if h.loaded {
 			continue
 		}
-		if bytes += h.size; bytes > readAheadBytes || o.overBudgetLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
+		bytes += h.size
+		if bytes > readAheadBytes || o.overBudgetLocked(bytes) || !o.r.pool.readingAhead.TryAcquire(1) {
 			break
 		}
 		reading.Go(func() {

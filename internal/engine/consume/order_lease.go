@@ -85,13 +85,17 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 		looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 		doc, revision, err := l.ledger.ReadLease(looking, l.subscription)
 		if err == nil && (revision != seen || seenAt.IsZero()) {
-			seen, seenAt = revision, time.Now()
+			seen = revision
+			seenAt = time.Now()
 		}
 		// If the lease still names this process, no other process has taken it, so there is no need to wait.
 		if err == nil && (doc == nil || doc.Released && l.handover.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
 			l.handover.taking(doc) // call before the write, because the write's reply may be lost
 			began := time.Now()
-			l.doc.Epoch, l.doc.Since, l.doc.Released, l.doc.Waiting = 1, time.Now(), false, nil
+			l.doc.Epoch = 1
+			l.doc.Since = time.Now()
+			l.doc.Released = false
+			l.doc.Waiting = nil
 			if doc != nil {
 				l.doc.Epoch = doc.Epoch + 1
 			}
@@ -127,7 +131,9 @@ func (l *lease) renew(ctx context.Context, ends expiry.Deadline, waiting map[str
 
 // release marks the lease as released, so that the next process can take it at once.
 func (l *lease) release(ctx context.Context) error {
-	l.doc.Released, l.doc.Waiting, l.doc.Needs = true, nil, l.handover.offered()
+	l.doc.Released = true
+	l.doc.Waiting = nil
+	l.doc.Needs = l.handover.offered()
 	for {
 		// Stopping cancels a renewal in flight, which the server may still store.
 		if err := l.store(ctx, l.revision); !errors.Is(err, errStaleLeaseWrite) {

@@ -94,7 +94,11 @@ func (h *orderedMsg) NakWithDelay(delay time.Duration) error {
 }
 
 // unload drops the message's content, which the stream still has.
-func (h *orderedMsg) unload() { h.header, h.data, h.loaded = nil, nil, false }
+func (h *orderedMsg) unload() {
+	h.header = nil
+	h.data = nil
+	h.loaded = false
+}
 
 // load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
 // has ended.
@@ -107,7 +111,8 @@ func (d *delivery) load(ctx context.Context) bool {
 		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
 		// read its record.
 		d.r.slots.mu.Lock()
-		h.interruptions, d.interruptions = interruptions, interruptions
+		h.interruptions = interruptions
+		d.interruptions = interruptions
 		h.tries++
 		d.r.slots.mu.Unlock()
 	}
@@ -147,7 +152,8 @@ func (h *orderedMsg) read(ctx context.Context) (*jetstream.RawStreamMsg, error) 
 	}
 	msg, err := stream.GetMsg(ctx, h.seq)
 	if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok {
-		msg, err = large.Head, nil
+		msg = large.Head
+		err = nil
 		msg.Header = registry.StandIn(msg)
 	}
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
@@ -164,7 +170,9 @@ func (h *orderedMsg) read(ctx context.Context) (*jetstream.RawStreamMsg, error) 
 
 // reloadLocked restores the content of an unloaded message.
 func (h *orderedMsg) reloadLocked(msg *jetstream.RawStreamMsg) {
-	h.header, h.data, h.loaded = msg.Header, msg.Data, true
+	h.header = msg.Header
+	h.data = msg.Data
+	h.loaded = true
 	if h.o.lanes.bySeq[h.seq] == h { // the lease may have ended meanwhile
 		h.o.lanes.loaded += h.size
 	}

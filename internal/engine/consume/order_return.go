@@ -42,8 +42,11 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 		return false
 	}
 	o := d.outcome()
-	o.Code, o.Message = wire.CodeHeld, "the subscription sets HoldOnFailure, and this event waits for a relay of 0.3 or newer"
-	o.RetryCount, o.RetryIn, o.Postponed = d.currentRecord().RetryCount, returnedEventDelay, true
+	o.Code = wire.CodeHeld
+	o.Message = "the subscription sets HoldOnFailure, and this event waits for a relay of 0.3 or newer"
+	o.RetryCount = d.currentRecord().RetryCount
+	o.RetryIn = returnedEventDelay
+	o.Postponed = true
 	d.passedOver = true
 	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
 	return true

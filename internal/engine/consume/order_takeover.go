@@ -52,8 +52,11 @@ func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, order
 	if ctx.Err() != nil {
 		return false
 	}
-	o.tenure, o.endTenure, o.lanes = tenure, end, newAggregateQueues()
-	o.lastDelivery, o.lastRedelivery = info.Delivered.Consumer, time.Now()
+	o.tenure = tenure
+	o.endTenure = end
+	o.lanes = newAggregateQueues()
+	o.lastDelivery = info.Delivered.Consumer
+	o.lastRedelivery = time.Now()
 	o.takeover = &takeover{since: time.Now(), foreign: !orderly, pending: info.NumAckPending, upTo: info.Delivered.Stream, from: o.lastDelivery}
 	if orderly {
 		o.takeover.grace = handOverGrace
@@ -134,7 +137,10 @@ func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.
 		due = due && len(o.r.heartbeats.list()) == 0 && min(time.Since(t.recalled), time.Since(o.lastRedelivery)) > retry.Delay(t.recalls, repeatNaksAfter, 32*repeatNaksAfter)
 	}
 	if due && recount {
-		t.foreign, t.pending, t.upTo, t.from = true, info.NumAckPending, info.Delivered.Stream, info.Delivered.Consumer
+		t.foreign = true
+		t.pending = info.NumAckPending
+		t.upTo = info.Delivered.Stream
+		t.from = info.Delivered.Consumer
 	}
 	o.r.slots.mu.Unlock()
 	if !due {

@@ -66,7 +66,8 @@ func (b *batch) add(s settlement) {
 func (b *batch) reuse() {
 	clear(b.outcomes)
 	clear(b.answers)
-	b.outcomes, b.answers = b.outcomes[:0], b.answers[:0]
+	b.outcomes = b.outcomes[:0]
+	b.answers = b.answers[:0]
 	batchPool.Put(b)
 }
 
@@ -124,7 +125,10 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	gathered = map[batchKey]*batch{}
 	size, n, before, began := 0, 0, 0, time.Now()
 	pool.recentOutcomes *= math.Exp(-float64(began.Sub(pool.lastBatch)) / float64(steadyTime))
-	defer func() { pool.recentOutcomes, pool.lastBatch = pool.recentOutcomes+float64(n), began }()
+	defer func() {
+		pool.recentOutcomes = pool.recentOutcomes + float64(n)
+		pool.lastBatch = began
+	}()
 	wait := outcomeWait
 	if pool.recentOutcomes >= steadyOutcomes {
 		wait = maxOutcomeWait
@@ -133,7 +137,8 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	defer tick.Stop()
 	add := func(s settlement) {
 		if !s.mayWait && wait != outcomeWait {
-			wait, before = outcomeWait, n
+			wait = outcomeWait
+			before = n
 			tick.Reset(wait)
 		}
 		key := batchKey{s.source, s.inbox}
@@ -143,7 +148,8 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 			gathered[key] = b
 		}
 		b.add(s)
-		size, n = size+s.outcome.MaxSize(), n+1
+		size = size + s.outcome.MaxSize()
+		n = n + 1
 	}
 	add(first)
 	for n < maxOutcomeBatch && size < room {

@@ -76,7 +76,8 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 	reading, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
 	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, floors.Types.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
-		if first = false; t.Handles(e.Consumer, e.Type) || t.Covers(span) {
+		first = false
+		if t.Handles(e.Consumer, e.Type) || t.Covers(span) {
 			return false
 		}
 		if t.LearnFrom(r.pool.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
@@ -94,7 +95,8 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 	if first {
 		r.log.Info().Str("consumer", e.Consumer).Str("type", e.Type).Msg("the tap passes over this event type, which it has never handled")
 	}
-	p.types, p.readAt = types, began
+	p.types = types
+	p.readAt = began
 	return !types.Handles(e.Consumer, e.Type), nil
 }
 

@@ -104,7 +104,8 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 			return
 		case <-g.ask:
 		case <-again:
-			if again = nil; g.stopIfIdle() {
+			again = nil
+			if g.stopIfIdle() {
 				continue
 			}
 		}
@@ -173,7 +174,8 @@ func (g *pauseGate) pausedUntil(ctx context.Context) (until time.Time, err error
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
 		var checkpoint meshtype.Checkpoint
-		if _, _, err = r.registry.Checkpoints.Load(ctx, durable, &checkpoint); checkpoint.PausedUntil.After(r.bus.Now()) {
+		_, _, err = r.registry.Checkpoints.Load(ctx, durable, &checkpoint)
+		if checkpoint.PausedUntil.After(r.bus.Now()) {
 			until = checkpoint.PausedUntil
 		}
 		if errors.Is(err, jetstream.ErrStreamNotFound) { // the pause was lost with the store

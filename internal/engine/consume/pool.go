@@ -81,7 +81,8 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {
-		runners[i], pool.notices[s.Name] = newRunner(pool, s), make(chan struct{}, 1)
+		runners[i] = newRunner(pool, s)
+		pool.notices[s.Name] = make(chan struct{}, 1)
 	}
 	pool.mu.Lock()
 	pool.runners = runners
@@ -115,7 +116,8 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	oneStarted()
 	for i, r := range runners {
 		running.Go(func() {
-			if refused[i] = pool.serve(taking, i, r, sync.OnceFunc(oneStarted)); refused[i] != nil {
+			refused[i] = pool.serve(taking, i, r, sync.OnceFunc(oneStarted))
+			if refused[i] != nil {
 				refuse()
 			}
 		})

@@ -51,7 +51,11 @@ func (p *prefetch) arrived(size int, now time.Time) {
 }
 
 // ask records that a pull request was sent.
-func (p *prefetch) ask(now time.Time) { p.asked, p.received, p.bytes = now, 0, 0 }
+func (p *prefetch) ask(now time.Time) {
+	p.asked = now
+	p.received = 0
+	p.bytes = 0
+}
 
 // resize adapts the prefetch to the handlers' speed and the round trip.
 func (p *prefetch) resize(sub *Subscription, now time.Time) {
@@ -69,7 +73,8 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 		limit = max(limit, min(int(trip/prefetchStep), memory/(p.bytes/p.received)))
 	}
 	p.extra = min(max(int(p.recent)-sub.Concurrency, 0), limit)
-	p.resized, p.handled = now, 0
+	p.resized = now
+	p.handled = 0
 }
 
 // awaitPrefetch waits until there is enough room for a request, and returns the number of messages to ask for.

@@ -45,7 +45,8 @@ func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
 // Handlers that were fast and have become slow are given no more than slow ones.
 func TestSlowHandlersAreGivenNoMoreThanTheyNeed(t *testing.T) {
 	r := &runner{sub: &Subscription{Concurrency: 100}, gate: new(pauseGate)}
-	r.slots.r, r.slots.freed = r, make(chan struct{}, 1)
+	r.slots.r = r
+	r.slots.freed = make(chan struct{}, 1)
 	r.slots.prefetch = prefetch{handled: 1, resized: time.Now().Add(-time.Hour), recent: 800, extra: 700}
 	if room := r.slots.awaitPrefetch(t.Context()); room != 200 {
 		t.Errorf("%d messages are asked for, want 200", room)

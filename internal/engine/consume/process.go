@@ -55,12 +55,19 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			every = roster.HungReportInterval
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
-			p.SeenAt, p.Hung, p.Starved, written = pool.bus.Now().UTC(), hung, starved, time.Now()
-			if p.LeafNode, p.LeafMaxPayload = "", 0; pool.bus.JS.Link(ctx).Across {
-				p.LeafNode, p.LeafMaxPayload = pool.bus.Conn.ConnectedServerName(), int(pool.bus.Conn.MaxPayload())
+			p.SeenAt = pool.bus.Now().UTC()
+			p.Hung = hung
+			p.Starved = starved
+			written = time.Now()
+			p.LeafNode = ""
+			p.LeafMaxPayload = 0
+			if pool.bus.JS.Link(ctx).Across {
+				p.LeafNode = pool.bus.Conn.ConnectedServerName()
+				p.LeafMaxPayload = int(pool.bus.Conn.MaxPayload())
 			}
 			err := errNoRoomForProcess
-			if shown = shown || !pool.registry.Checkpoints.HalfFull(ctx); shown {
+			shown = shown || !pool.registry.Checkpoints.HalfFull(ctx)
+			if shown {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
 			if bus.Unreachable(err) {
@@ -73,7 +80,9 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		select {
 		case <-tick.C:
 		case <-stopping:
-			p.Stopping, stopping, written = true, nil, time.Time{}
+			p.Stopping = true
+			stopping = nil
+			written = time.Time{}
 		case <-deployed.C:
 			pool.warnOfClashes(ctx, p)
 			deployed.Reset(24 * time.Hour)

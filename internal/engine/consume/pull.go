@@ -97,11 +97,14 @@ func newPuller(r *runner, handlers context.Context) (*puller, error) {
 	}
 	switch {
 	case p.clustered(), r.bus.AcrossLink(): // the durable's server may die while the connection stays up
-		p.expiry, p.heartbeat = pullExpiry, time.Second
+		p.expiry = pullExpiry
+		p.heartbeat = time.Second
 	case r.order != nil: // the request of a stopped process must expire before its lease does
-		p.expiry, p.heartbeat = pullExpiry, pullExpiry/2
+		p.expiry = pullExpiry
+		p.heartbeat = pullExpiry / 2
 	default:
-		p.expiry, p.heartbeat = longPullExpiry, longPullExpiry/2
+		p.expiry = longPullExpiry
+		p.heartbeat = longPullExpiry / 2
 	}
 	p.readable = r.bus.JS.Link(handlers).Readable() - bounds.WireReserve
 	var err error
@@ -189,13 +192,15 @@ func (p *puller) unblock(ctx, handlers context.Context) (err error) {
 		p.blocked = 0
 		return nil
 	}
-	if p.blocked++; p.blocked == 1 {
+	p.blocked++
+	if p.blocked == 1 {
 		retry.Sleep(ctx, pullRetryDelay)
 		return nil
 	}
 	p.blocked = 0
 	var standIn *nats.Msg
-	if standIn, p.lastTooLarge, err = p.r.registry.PullTooLarge(ctx, p.r.durableName(), p.link, p.lastTooLarge); standIn != nil {
+	standIn, p.lastTooLarge, err = p.r.registry.PullTooLarge(ctx, p.r.durableName(), p.link, p.lastTooLarge)
+	if standIn != nil {
 		p.r.slots.take(handlers, standIn)
 	}
 	return err
@@ -211,13 +216,17 @@ func (p *puller) request(batch int) (reply string) {
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
 	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
 	if batch > p.r.sub.nearWindow() { // the request is sized for recent events, and later ones may be slower or larger
-		expiry, heartbeat, maxBytes = largePullExpiry, largePullExpiry/2, prefetchBytes/2
+		expiry = largePullExpiry
+		heartbeat = largePullExpiry / 2
+		maxBytes = prefetchBytes / 2
 	}
 	batch, maxBytes = p.withinBudget(batch, maxBytes)
 	if p.link.Across {
 		maxBytes = min(cmp.Or(maxBytes, p.link.Leaf), p.link.Leaf)
 	}
-	p.batch, p.maxBytes, p.oversized = batch, maxBytes, false
+	p.batch = batch
+	p.maxBytes = maxBytes
+	p.oversized = false
 	p.due.Store(int64(batch))
 	p.markHeard()
 	if !p.unanswered {

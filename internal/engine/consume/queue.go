@@ -97,7 +97,8 @@ func (pool *Pool) callQueued(ctx context.Context, d queuedEvent, a *meshtype.Att
 			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
 		})
 	})
-	a.Duration, a.ErrorMessage = time.Since(a.StartedAt), bounds.Clip(note, bounds.MaxErrorText)
+	a.Duration = time.Since(a.StartedAt)
+	a.ErrorMessage = bounds.Clip(note, bounds.MaxErrorText)
 	return f
 }
 
@@ -108,7 +109,9 @@ func (pool *Pool) recordQueued(ctx context.Context, d queuedEvent, rec *meshtype
 	if rec == nil {
 		rec = ledger.NewRecord(e, d.Queue, pool.bus.Now())
 	}
-	rec.Generation, rec.MaxRetries, rec.UpdatedAt = e.Generation, d.MaxRetries, pool.bus.Now()
+	rec.Generation = e.Generation
+	rec.MaxRetries = d.MaxRetries
+	rec.UpdatedAt = pool.bus.Now()
 	ledger.Conclude(rec, a, f, d.backoff)
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
@@ -117,7 +120,9 @@ func (pool *Pool) recordQueued(ctx context.Context, d queuedEvent, rec *meshtype
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
 		}
-		if changed, room = errors.Is(err, meshtype.ErrConflict), !natsconn.IsStreamFull(err); changed || !room {
+		changed = errors.Is(err, meshtype.ErrConflict)
+		room = !natsconn.IsStreamFull(err)
+		if changed || !room {
 			return nil
 		}
 		return err

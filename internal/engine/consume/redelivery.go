@@ -20,7 +20,8 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 		if err != nil {
 			return err
 		}
-		if d.revision = revision; record != nil || d.record == nil {
+		d.revision = revision
+		if record != nil || d.record == nil {
 			d.record = record
 		}
 		return nil
@@ -147,7 +148,9 @@ func (d *delivery) storeRecord(ctx context.Context, rec *meshtype.Record) (resul
 		revision, err := l.Store(ctx, rec, d.revision)
 		switch {
 		case err == nil:
-			result, d.record, d.revision = storeDone, rec, revision
+			result = storeDone
+			d.record = rec
+			d.revision = revision
 		case errors.Is(err, meshtype.ErrConflict):
 			result = storeConflict
 		case natsconn.IsStreamFull(err) && len(rec.Attempts) > 1:

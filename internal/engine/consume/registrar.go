@@ -107,7 +107,8 @@ func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string)
 			continue
 		}
 		if _, resolved := g.starts[r]; !resolved {
-			if g.starts[r] = from.Time; from.Now {
+			g.starts[r] = from.Time
+			if from.Now {
 				g.starts[r] = g.bus.Now().Add(-subscribers.ClockSlack)
 			}
 		}

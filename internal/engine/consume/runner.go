@@ -73,11 +73,16 @@ func (pool *Pool) runnerOf(sub *Subscription, log zerolog.Logger) *runner {
 
 func newRunner(pool *Pool, sub *Subscription) *runner {
 	r := pool.runnerOf(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
-	r.rebind, r.outdated = make(chan error, 1), make(chan struct{}, 1)
-	r.began, r.meters = time.Now(), pool.meters.forSubscription(sub)
-	r.slots.r, r.slots.freed = r, make(chan struct{}, 1)
-	r.heartbeats.ackWait, r.heartbeats.last = sub.AckWait, r.began
-	r.suspects.slots, r.budget.shared = &r.slots, sub.Budget
+	r.rebind = make(chan error, 1)
+	r.outdated = make(chan struct{}, 1)
+	r.began = time.Now()
+	r.meters = pool.meters.forSubscription(sub)
+	r.slots.r = r
+	r.slots.freed = make(chan struct{}, 1)
+	r.heartbeats.ackWait = sub.AckWait
+	r.heartbeats.last = r.began
+	r.suspects.slots = &r.slots
+	r.budget.shared = sub.Budget
 	r.gate, r.recall = newPauseGate(r), r.newRecall()
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
@@ -120,7 +125,8 @@ func (r *runner) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		var tenure context.Context // ends with the lease of an ordered subscription
 		if r.order != nil {
-			if tenure = r.order.await(ctx); tenure == nil {
+			tenure = r.order.await(ctx)
+			if tenure == nil {
 				break
 			}
 		}

@@ -168,7 +168,8 @@ func (pool *Pool) serverSettings(ctx context.Context, code *Subscription) (_ *Su
 	switch info, err := pool.registry.DurableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
-		sub.AckWait, sub.Ordered = ackWaitOf(cfg, code), code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
+		sub.AckWait = ackWaitOf(cfg, code)
+		sub.Ordered = code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
 		sub.HoldOnFailure = code.HoldOnFailure || registry.Holds(cfg)
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err

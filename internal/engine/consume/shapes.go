@@ -29,7 +29,8 @@ func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
 		err := s.Build.Store(storing, pool.registry.Checkpoints.Bucket, s.Name, starting, pool.bus.Now())
 		cancel()
 		if err == nil || errors.Is(err, readers.ErrNoRoom) {
-			starting, pause = false, storeShapesInterval
+			starting = false
+			pause = storeShapesInterval
 		}
 		if err != nil && ctx.Err() == nil {
 			pool.bus.Log.Debug().Err(err).Str("subscription", s.Name).Msg("cannot store the handlers' shapes; checks cannot tell what they read")

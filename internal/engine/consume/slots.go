@@ -45,7 +45,8 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 		return
 	}
 	d := &delivery{r: s.r, pulled: pulledMsg{nc: s.r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: s.r.interruptions()}
-	d.msg, d.incarnation = &d.pulled, s.r.recall.Incarnation()
+	d.msg = &d.pulled
+	d.incarnation = s.r.recall.Incarnation()
 	d.streamCreated = s.r.streamCreatedAt()
 	s.mu.Lock()
 	s.prefetch.arrived(messageMemory(msg), d.startedAt)
@@ -86,7 +87,8 @@ func (s *slots) fillSlotsLocked(handlers context.Context) {
 		}
 		t := task{popFront(&s.waiting), handlers}
 		if s.r.order != nil {
-			if t.handlers = s.r.order.readyLocked(t.d); t.handlers == nil {
+			t.handlers = s.r.order.readyLocked(t.d)
+			if t.handlers == nil {
 				continue
 			}
 		}

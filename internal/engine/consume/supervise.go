@@ -28,10 +28,12 @@ func (r *runner) supervise(ctx context.Context) {
 	left := 0 // checks that may still be skipped
 	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
 		now := moved{r.taken.Load(), r.round.Load(), r.interruptions()}
-		if left--; left >= 0 && now == last {
+		left--
+		if left >= 0 && now == last {
 			continue
 		}
-		last, left = now, 0
+		last = now
+		left = 0
 		info, err := r.inspect(ctx)
 		if err == nil && info != nil && info.NumPending == 0 && info.NumAckPending == 0 {
 			left = idleChecksSkipped

@@ -19,12 +19,15 @@ func TestStalledDurableIsTold(t *testing.T) {
 		round  uint64
 		want   bool
 	}{
-		"stuck":            {func(*jetstream.ConsumerInfo) {}, true, 1, true},
-		"it moved":         {func(i *jetstream.ConsumerInfo) { i.Delivered.Consumer++ }, true, 1, false},
-		"nothing to do":    {func(i *jetstream.ConsumerInfo) { i.NumPending = 0 }, true, 1, false},
-		"no room":          {func(*jetstream.ConsumerInfo) {}, false, 1, false},
-		"paused":           {func(i *jetstream.ConsumerInfo) { i.Paused = true }, true, 1, false},
-		"at a lower limit": {func(i *jetstream.ConsumerInfo) { i.NumAckPending, i.Config.MaxAckPending = 50, 50 }, true, 1, false},
+		"stuck":         {func(*jetstream.ConsumerInfo) {}, true, 1, true},
+		"it moved":      {func(i *jetstream.ConsumerInfo) { i.Delivered.Consumer++ }, true, 1, false},
+		"nothing to do": {func(i *jetstream.ConsumerInfo) { i.NumPending = 0 }, true, 1, false},
+		"no room":       {func(*jetstream.ConsumerInfo) {}, false, 1, false},
+		"paused":        {func(i *jetstream.ConsumerInfo) { i.Paused = true }, true, 1, false},
+		"at a lower limit": {func(i *jetstream.ConsumerInfo) {
+			i.NumAckPending = 50
+			i.Config.MaxAckPending = 50
+		}, true, 1, false},
 		"full of retries":  {func(i *jetstream.ConsumerInfo) { i.NumAckPending = natsconn.MaxAckPending }, true, 1, false},
 		"just bound again": {func(*jetstream.ConsumerInfo) {}, true, 2, false},
 	} {

@@ -16,7 +16,8 @@ func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
 		cfg.DeliverPolicy = jetstream.DeliverNewPolicy
 	case !s.Since.IsZero():
 		since := s.Since.UTC()
-		cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &since
+		cfg.DeliverPolicy = jetstream.DeliverByStartTimePolicy
+		cfg.OptStartTime = &since
 	default:
 		cfg.DeliverPolicy = jetstream.DeliverAllPolicy
 	}

@@ -58,7 +58,8 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	if h.announced(s.Name, e, time.Time{}) {
 		delete(h.unhandled, key)
 		f := invoke.Failed(event.CodeNoHandler, "waits for another process of subscription %s, which handles event type %s", s.Name, e.Type)
-		f.Postponed, f.Delay = true, otherProcessDelay
+		f.Postponed = true
+		f.Delay = otherProcessDelay
 		return f
 	}
 	f := invoke.Failed(event.CodeNoHandler, "subscription %s has no handler for event type %s of consumer %s", s.Name, e.Type, e.Consumer)
@@ -75,7 +76,8 @@ func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event
 	}
 	h.unhandled[key] = met
 	if left := s.AwaitHandler - now.Sub(met.first); left > time.Millisecond {
-		f.Postponed, f.Delay = true, min(left, handlerCacheRefreshInterval)
+		f.Postponed = true
+		f.Delay = min(left, handlerCacheRefreshInterval)
 	}
 	return f
 }

@@ -76,7 +76,8 @@ func popFront[T any](queue *[]T) T {
 	q := *queue
 	first := q[0]
 	clear(q[:1])
-	if *queue = q[1:]; len(q) == 1 {
+	*queue = q[1:]
+	if len(q) == 1 {
 		*queue = q[:0]
 	}
 	return first

@@ -57,7 +57,8 @@ func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, c
 		if lower := by.Skip(below); lower <= state.FirstSeq {
 			break
 		} else if lower < below {
-			below, window = lower, 4
+			below = lower
+			window = 4
 		}
 		from := state.FirstSeq
 		if below > window+from {
@@ -244,7 +245,8 @@ func (st *Store) DeadLettersFrom(ctx context.Context, seq uint64) (letters []mes
 	if letters, err = st.deadBetween(ctx, []string{all}, seq, seq+deadLetterScanSize); err != nil {
 		return nil, 0, err
 	}
-	if next = seq + deadLetterScanSize; next > state.LastSeq {
+	next = seq + deadLetterScanSize
+	if next > state.LastSeq {
 		next = 0
 	}
 	return letters, next, nil

@@ -35,7 +35,8 @@ func Call(ctx context.Context, value any, handler func(context.Context, []*Seat)
 	s := ctx.Value(seatKey{}).(*Seat)
 	b := s.batch
 	b.g.mu.Lock()
-	s.Value, s.called = value, true
+	s.Value = value
+	s.called = true
 	b.called = append(b.called, s)
 	leads := len(b.called) == 1
 	b.settleSeatLocked()
@@ -69,7 +70,8 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 	}()
 	returned := handler(ctx, seats)
 	if returned != nil { // an error's methods may panic too, as those of a nil pointer do
-		_, _ = returned.Error(), isPostponement(returned)
+		_ = returned.Error()
+		_ = isPostponement(returned)
 	}
 	err = b.checkNotes(returned)
 }
@@ -85,7 +87,8 @@ func isPostponement(err error) bool { return errors.As(err, new(*event.Postponed
 // conclude gives each seat its result, after the handler has returned err. It reports whether some events run again.
 func conclude(seats []*Seat, err error, timedOut bool) (split bool) {
 	if len(seats) == 1 {
-		if seats[0].result = seats[0].Failure(); seats[0].result == nil {
+		seats[0].result = seats[0].Failure()
+		if seats[0].result == nil {
 			seats[0].result = err
 		}
 		return false
@@ -109,7 +112,8 @@ func conclude(seats []*Seat, err error, timedOut bool) (split bool) {
 	for _, part := range [][]*Seat{again[:middle], again[middle:]} {
 		half := &Half{Size: len(part)}
 		for _, s := range part {
-			s.result, s.half = errSplit, half
+			s.result = errSplit
+			s.half = half
 		}
 	}
 	return len(again) > 0

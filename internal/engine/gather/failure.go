@@ -40,7 +40,8 @@ func (s *Seat) Failure() error {
 func (s *Seat) Noted(tx driver.Tx, xid string) {
 	s.batch.failing.Lock()
 	defer s.batch.failing.Unlock()
-	if s.note = (note{tx, xid}); s.failure != nil {
+	s.note = (note{tx, xid})
+	if s.failure != nil {
 		s.undoNoteLocked()
 	}
 }

@@ -129,9 +129,11 @@ func (b *batch) prepare(ctx context.Context, db sibling.Database) {
 func (b *batch) enter(s State) {
 	b.g.mu.Lock()
 	defer b.g.mu.Unlock()
-	switch b.state = s; s {
+	b.state = s
+	switch s {
 	case Connecting:
-		b.holdsSlot, b.since = true, time.Now()
+		b.holdsSlot = true
+		b.since = time.Now()
 	case Ready:
 		b.closeLocked()
 	}

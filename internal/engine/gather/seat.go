@@ -80,7 +80,8 @@ func (s *Seat) Release() {
 
 // settleSeatLocked records that a pending seat has called or left.
 func (b *batch) settleSeatLocked() {
-	if b.pending--; b.pending == 0 && len(b.called) > 0 {
+	b.pending--
+	if b.pending == 0 && len(b.called) > 0 {
 		close(b.seated)
 	}
 }
@@ -92,7 +93,8 @@ func (s *Seat) Abandon() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if b.holdsSlot && g.abandoned < cap(g.slots) {
-		b.holdsSlot, b.abandoned = false, true
+		b.holdsSlot = false
+		b.abandoned = true
 		g.abandoned++
 		<-g.slots
 	}

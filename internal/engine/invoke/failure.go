@@ -43,7 +43,8 @@ func classify(err error) *Failure {
 	f := &Failure{Code: errorCode(err), Text: err.Error(), Delay: -1}
 	f.goType = spans.ErrorType(err, (*event.PermanentError)(nil), (*event.RetryAfterError)(nil), (*undecodableError)(nil))
 	if errors.As(err, new(*undecodableError)) {
-		f.Code, f.Permanent = event.CodeUndecodable, true
+		f.Code = event.CodeUndecodable
+		f.Permanent = true
 	}
 	if errors.As(err, new(*event.PermanentError)) {
 		f.Permanent = true
@@ -52,8 +53,11 @@ func classify(err error) *Failure {
 		f.Delay = after.Delay
 	}
 	if postponed := (*event.PostponedError)(nil); errors.As(err, &postponed) {
-		f.Delay, f.Postponed, f.Permanent = postponed.Delay, true, false
-		f.Outage, f.NotCalled = errors.Is(err, sibling.ErrOutage), errors.Is(err, sibling.ErrNotCalled)
+		f.Delay = postponed.Delay
+		f.Postponed = true
+		f.Permanent = false
+		f.Outage = errors.Is(err, sibling.ErrOutage)
+		f.NotCalled = errors.Is(err, sibling.ErrNotCalled)
 	}
 	if f.NotCalled {
 		f.Code = event.CodeTimeout
@@ -84,7 +88,8 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 		if p := recover(); p != nil {
 			stack := string(debug.Stack())
 			f := Failed(event.CodePanic, "panic: %v\n%s", p, stack)
-			f.goType, f.stack = fmt.Sprintf("%T", p), stack
+			f.goType = fmt.Sprintf("%T", p)
+			f.stack = stack
 			*failed = f
 		} else if !returned {
 			*failed = Failed(event.CodePanic, "handler ended its goroutine (runtime.Goexit)")
@@ -93,9 +98,12 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	err := handler(limited)
 	f := classify(err) // inside the recover, because an error's methods may panic too
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) {
-		f.Code, f.Text, f.Postponed = event.CodeTimeout, fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text), false
+		f.Code = event.CodeTimeout
+		f.Text = fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text)
+		f.Postponed = false
 	}
-	*failed, returned = f, true
+	*failed = f
+	returned = true
 }
 
 // Undecodable returns the error for a payload that does not decode into the handler's type. The event is not retried.

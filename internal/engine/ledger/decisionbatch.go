@@ -51,9 +51,12 @@ func (l *Ledger) DecideMany(ctx context.Context, list []Recorded, passing bool) 
 	defer cancel()
 	for part := range slices.Chunk(list, maxDecisionBatch) {
 		d := decisionOf(part[0].Record)
-		d.At, d.Batch, d.Passing = l.bus.Now(), "batch-"+uuid.NewString(), passing
+		d.At = l.bus.Now()
+		d.Batch = "batch-" + uuid.NewString()
+		d.Passing = passing
 		open, results := l.decide(ctx, d, part...)
-		if errs = append(errs, results...); open {
+		errs = append(errs, results...)
+		if open {
 			opened = append(opened, d)
 		}
 	}
@@ -75,7 +78,9 @@ func (l *Ledger) decide(ctx context.Context, d Decision, list ...Recorded) (open
 		}
 		msgs[i] = l.Message(RecordKey(r.Record), data, r.Revision)
 		if d.Batch != "" {
-			w.EventID, w.EventIDs, w.Generations = "", append(w.EventIDs, r.EventID), append(w.Generations, r.Generation)
+			w.EventID = ""
+			w.EventIDs = append(w.EventIDs, r.EventID)
+			w.Generations = append(w.Generations, r.Generation)
 		}
 	}
 	if err := l.openDecision(ctx, w); err != nil {
@@ -117,7 +122,10 @@ func parseDecisions(data []byte) (list []Decision) {
 		for i, id := range w.EventIDs {
 			d := w.Decision
 			d.At = d.At.UTC()
-			d.EventID, d.Generation, d.Batch, d.Passing = id, w.Generations[i], w.Batch, w.Passing
+			d.EventID = id
+			d.Generation = w.Generations[i]
+			d.Batch = w.Batch
+			d.Passing = w.Passing
 			list = append(list, d)
 		}
 	}

@@ -28,7 +28,8 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 		if slices.Contains(keeps, r.Consumer) {
 			continue
 		}
-		if copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq}); !readable {
+		copied = append(copied, kv.Version{Subject: msg.Subject, Revision: msg.Seq})
+		if !readable {
 			continue
 		}
 		r.Subscription = to

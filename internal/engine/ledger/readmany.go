@@ -24,7 +24,8 @@ func (l *Ledger) readMany(ctx context.Context, subscription string, eventIDs []s
 	// The first read goes through the client, which reports a missing permission at once.
 	list[0].Record, list[0].Revision, err = l.Record(ctx, subscription, eventIDs[0])
 	if errors.Is(err, meshtype.ErrUnreadable) {
-		list[0].Err, err = err, nil
+		list[0].Err = err
+		err = nil
 	}
 	if err != nil || len(list) == 1 {
 		return err
@@ -101,7 +102,8 @@ func parseRecordResponse(msg *nats.Msg) (r Recorded, err error) {
 		}
 	}
 	if err := json.Unmarshal(answer.Message.Data, &r.Record); err != nil {
-		r.Record, r.Err = nil, fmt.Errorf("mesh: failure record: %w: %w", meshtype.ErrUnreadable, err)
+		r.Record = nil
+		r.Err = fmt.Errorf("mesh: failure record: %w: %w", meshtype.ErrUnreadable, err)
 	}
 	return r, nil
 }

@@ -34,8 +34,12 @@ func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Rec
 
 // Conclude adds a finished attempt to the record and updates its status. f is nil for a success.
 func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event.Backoff) {
-	r.Status, r.Starts, r.NextRetryAt = meshtype.RecordDispatched, 0, time.Time{}
-	r.ErrorCode, r.ErrorMessage, r.Exhausted = "", "", false
+	r.Status = meshtype.RecordDispatched
+	r.Starts = 0
+	r.NextRetryAt = time.Time{}
+	r.ErrorCode = ""
+	r.ErrorMessage = ""
+	r.Exhausted = false
 	if f != nil {
 		r.FailWith(f, b)
 		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage

@@ -56,7 +56,8 @@ func (l *Ledger) HasRoom(ctx context.Context, log zerolog.Logger) bool {
 func (l *Ledger) MarkFull(log zerolog.Logger) {
 	l.usage.mu.Lock()
 	defer l.usage.mu.Unlock()
-	l.usage.checkedAt, l.usage.full = time.Now(), true
+	l.usage.checkedAt = time.Now()
+	l.usage.full = true
 	l.usage.warnLocked(log, l.Stream)
 }
 

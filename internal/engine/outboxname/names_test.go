@@ -17,7 +17,8 @@ func TestOutboxesGetUniqueNames(t *testing.T) {
 		"shop.mesh":     {Source: "id-000005", Database: "shop.mesh", Since: time.Unix(1, 0)},
 		"outbox-000006": {Source: "id-000006"},
 	} {
-		entries[e.Source], want[e.Source] = e, name
+		entries[e.Source] = e
+		want[e.Source] = name
 	}
 	if got := Unique(entries); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)

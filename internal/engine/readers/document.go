@@ -78,7 +78,8 @@ func NewBuild(readers []shape.Reader, writers []shape.Writer) *Build {
 func (b *Build) take(s *shape.Shape) (hash string) {
 	if !s.IsZero() {
 		hash = s.Hash()
-		b.shapes[hash], *s = s.JSON(), shape.Shape{}
+		b.shapes[hash] = s.JSON()
+		*s = shape.Shape{}
 	}
 	return hash
 }

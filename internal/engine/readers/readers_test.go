@@ -82,7 +82,8 @@ func TestDocumentIsBoundedAndWrittenOnlyOnChange(t *testing.T) {
 	if err := reading("f0").Store(t.Context(), b.Bucket, "mail", false, time.Now()); err != nil {
 		t.Fatal(err)
 	}
-	if d, _ = b.read("mail"); d.Version(reading("f0").Hash) == nil || d.Versions[maxVersions-1].Hash != latest.Hash {
+	d, _ = b.read("mail")
+	if d.Version(reading("f0").Hash) == nil || d.Versions[maxVersions-1].Hash != latest.Hash {
 		t.Errorf("got %v, want the version that still runs restored, but not as the latest", hashes(d.Versions))
 	}
 }

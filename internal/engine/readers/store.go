@@ -49,7 +49,10 @@ func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription strin
 		if (have != nil && !have.NoRoom || hasRoom(ctx, bucket)) && d.put(v, b.shapes, starting || isLatest, limit) {
 			return true
 		}
-		refused, v.NoRoom, v.Readers, v.Writers = ErrNoRoom, true, nil, nil
+		refused = ErrNoRoom
+		v.NoRoom = true
+		v.Readers = nil
+		v.Writers = nil
 		return found && !placed && d.put(v, nil, starting, limit)
 	})
 	return errors.Join(err, refused)

@@ -63,7 +63,8 @@ func (b *Board) Watch(ctx context.Context) {
 	var from, reconnects uint64
 	for retry.Sleep(ctx, b.interval()) == nil {
 		if n := b.bus.Conn.Stats().Reconnects; n != reconnects { // the bucket may have been recreated
-			from, reconnects = 0, n
+			from = 0
+			reconnects = n
 		}
 		for {
 			msg, err := b.next(ctx, from+1)
@@ -135,7 +136,8 @@ func (b *Board) processes(ctx context.Context, subscription string, since time.T
 		if err != nil {
 			return nil, err
 		}
-		b.listed, b.listedAt = all, began
+		b.listed = all
+		b.listedAt = began
 	}
 	for _, p := range b.listed {
 		if p.Subscription(subscription) != nil {

@@ -186,7 +186,11 @@ func (m *Member) conduct(ctx context.Context, revision uint64, durable *jetstrea
 	}
 	closing, stop := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 	defer stop()
-	_ = m.change(closing, c.ID, func(c *call) { c.Closed, c.Recalled, c.Answers = true, err == nil, nil }) // otherwise it expires
+	_ = m.change(closing, c.ID, func(c *call) {
+		c.Closed = true
+		c.Recalled = err == nil
+		c.Answers = nil
+	}) // otherwise it expires
 	return err
 }
 
@@ -256,7 +260,8 @@ func (m *Member) nakUnheld(ctx context.Context, durable *jetstream.ConsumerInfo,
 	}
 	chunks := recentSequences/chunkSize + maxEarlierChunks
 	naks.Choose = func(first, last uint64) ([]uint64, error) {
-		if chunks--; chunks < 0 || sweeping.Err() != nil {
+		chunks--
+		if chunks < 0 || sweeping.Err() != nil {
 			return nil, errEnoughChunks
 		}
 		return unheld(first, last)
@@ -297,7 +302,8 @@ func (m *Member) answer(ctx context.Context) {
 	}) == nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.answered, m.answeredAfter = c.ID, interruptions
+		m.answered = c.ID
+		m.answeredAfter = interruptions
 	}
 }
 

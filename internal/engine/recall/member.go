@@ -88,7 +88,9 @@ func (m *Member) Join(ctx context.Context, durable *jetstream.ConsumerInfo) {
 	m.replicated.Store(durable.Cluster != nil && len(durable.Cluster.Replicas) > 0)
 	m.mu.Lock()
 	again := m.created.Equal(durable.Created)
-	if m.created, m.leadership = durable.Created, natsconn.Leadership(durable.Cluster); !again {
+	m.created = durable.Created
+	m.leadership = natsconn.Leadership(durable.Cluster)
+	if !again {
 		m.acks = recentAcks{}
 		m.incarnation.Add(1)
 	}
@@ -150,7 +152,8 @@ func (m *Member) see(c call) {
 	if known && c.revision < m.latest.revision || !known && c.Opened.Before(m.latest.Opened) && m.withheld.Load() != nil {
 		return // an outdated copy
 	}
-	switch m.latest = c; {
+	m.latest = c
+	switch {
 	case c.Closed:
 		m.withheld.Store(nil)
 	case !known && c.open(m.board.bus.Now()):

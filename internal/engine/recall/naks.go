@@ -81,7 +81,8 @@ func nextMatch(ctx context.Context, stream jetstream.Stream, next map[string]uin
 				next[filter] = msg.Sequence
 			}
 		}
-		if first = min(first, next[filter]); first-from < chunkSize {
+		first = min(first, next[filter])
+		if first-from < chunkSize {
 			return from, nil // the match is within one chunk, so the other filters cannot change the result
 		}
 	}

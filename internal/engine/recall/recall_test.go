@@ -282,7 +282,10 @@ func (e *env) process() *process {
 		e.starts[d.ID]++
 		return nil
 	})
-	sub.AckWait, sub.Timeout, sub.Ordered, sub.Concurrency = time.Hour, 10*time.Minute, e.ordered, 256
+	sub.AckWait = time.Hour
+	sub.Timeout = 10 * time.Minute
+	sub.Ordered = e.ordered
+	sub.Concurrency = 256
 	handling := *e.Env
 	handling.NC = nc
 	p.mesh, p.stop = handling.Handle(sub)

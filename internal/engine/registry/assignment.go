@@ -55,7 +55,9 @@ func (reg *Registry) assign(ctx context.Context, subscription string, edit func(
 // unassign lets a subscription's code decide again which consumers it has.
 func (reg *Registry) unassign(ctx context.Context, subscription string) error {
 	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, floors.Assignment.Key(subscription), func(a *Assignment, found bool) bool {
-		a.ID, a.Lost, a.Gained = uuid.NewString(), nil, nil
+		a.ID = uuid.NewString()
+		a.Lost = nil
+		a.Gained = nil
 		return found
 	})
 	return err
@@ -87,7 +89,8 @@ func (s sequenceList) MarshalJSON() ([]byte, error) {
 	var packed []byte
 	last := uint64(0)
 	for _, seq := range s {
-		packed, last = binary.AppendUvarint(packed, seq-last), seq
+		packed = binary.AppendUvarint(packed, seq-last)
+		last = seq
 	}
 	return json.Marshal(packed)
 }
@@ -103,7 +106,8 @@ func (s *sequenceList) UnmarshalJSON(data []byte) error {
 		if n <= 0 {
 			return errors.New("the list of sequences is damaged")
 		}
-		packed, last = packed[n:], last+step
+		packed = packed[n:]
+		last = last + step
 		*s = append(*s, last)
 	}
 	return nil

@@ -245,8 +245,10 @@ func (reg *Registry) awaitStopped(ctx context.Context, d *meshtype.Durable, wait
 		if err != nil {
 			return nil, err
 		}
-		if idlePolls++; len(busy) > 0 || info.NumWaiting > 0 || info.NumAckPending != unacked {
-			idlePolls, unacked = 0, info.NumAckPending
+		idlePolls++
+		if len(busy) > 0 || info.NumWaiting > 0 || info.NumAckPending != unacked {
+			idlePolls = 0
+			unacked = info.NumAckPending
 		}
 		switch late := time.Since(began) > wait; {
 		case idlePolls == idlePollsNeeded:

@@ -18,12 +18,17 @@ const clockSkew = 5 * time.Second
 
 // SetPosition sets the checkpoint to the durable's ack floor.
 func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
-	f.Subscription, f.Kind, f.Consumers, f.Ordered = d.Subscription, d.Kind, d.Consumers, d.Ordered
+	f.Subscription = d.Subscription
+	f.Kind = d.Kind
+	f.Consumers = d.Consumers
+	f.Ordered = d.Ordered
 	f.HoldOnFailure = d.HoldOnFailure
 	if !sameStream(f, stream) {
 		f.Counted = nil
 	}
-	f.StreamCreated, f.Seq, f.At = stream.Created, d.AckFloor, stream.TimeStamp
+	f.StreamCreated = stream.Created
+	f.Seq = d.AckFloor
+	f.At = stream.TimeStamp
 }
 
 // sameStream reports whether the checkpoint belongs to this stream, or to the stream that it was copied from.
@@ -57,7 +62,9 @@ func streamLostTail(ctx context.Context, f *meshtype.Checkpoint, stream jetstrea
 
 // StartAtCheckpoint sets cfg so that a new durable starts after the checkpoint.
 func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetstream.Stream, cfg *jetstream.ConsumerConfig) error {
-	cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverAllPolicy, 0, nil
+	cfg.DeliverPolicy = jetstream.DeliverAllPolicy
+	cfg.OptStartSeq = 0
+	cfg.OptStartTime = nil
 	if !sameStream(f, stream.CachedInfo()) {
 		return nil
 	}
@@ -68,10 +75,12 @@ func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetst
 	if cut {
 		// All remaining acked messages are older than the checkpoint.
 		since := f.At.Add(-clockSkew).UTC()
-		cfg.DeliverPolicy, cfg.OptStartTime = jetstream.DeliverByStartTimePolicy, &since
+		cfg.DeliverPolicy = jetstream.DeliverByStartTimePolicy
+		cfg.OptStartTime = &since
 		return nil
 	}
-	cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, f.Seq+1
+	cfg.DeliverPolicy = jetstream.DeliverByStartSequencePolicy
+	cfg.OptStartSeq = f.Seq + 1
 	return nil
 }
 

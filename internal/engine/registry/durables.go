@@ -57,7 +57,8 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
 		HoldOnFailure: Holds(cfg),
 	}
-	if d.Paused = info.Paused; d.Paused && cfg.PauseUntil != nil {
+	d.Paused = info.Paused
+	if d.Paused && cfg.PauseUntil != nil {
 		d.PausedUntil = *cfg.PauseUntil
 	}
 	if text := cfg.Metadata[metaConsumers]; text != "" {

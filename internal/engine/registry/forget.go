@@ -27,7 +27,8 @@ func (reg *Registry) forgetFailures(ctx context.Context, subscription string) (d
 			continue // another subscription has the name now
 		}
 		n, err := reg.bus.JS.PurgeSubject(ctx, reg.bus.Names.DeadStream(), reg.bus.Names.DeadSubject(name, "*", ">"))
-		if done.DeadLetters += n; err != nil {
+		done.DeadLetters += n
+		if err != nil {
 			return done, err
 		}
 	}

@@ -38,8 +38,11 @@ func addTapGap(f *meshtype.Checkpoint, g meshtype.Gap) {
 }
 
 func joinGap(g *meshtype.Gap, o meshtype.Gap) {
-	g.Consumers, g.Open = union(g.Consumers, o.Consumers), union(g.Open, o.Open)
-	g.From, g.To, g.Count = min(g.From, o.From), max(g.To, o.To), g.Count+o.Count
+	g.Consumers = union(g.Consumers, o.Consumers)
+	g.Open = union(g.Open, o.Open)
+	g.From = min(g.From, o.From)
+	g.To = max(g.To, o.To)
+	g.Count = g.Count + o.Count
 	if o.Since.Before(g.Since) {
 		g.Since = o.Since
 	}
@@ -96,7 +99,8 @@ func (reg *Registry) recordGap(ctx context.Context, stream jetstream.Stream, d m
 		if !sameStream(f, stream.CachedInfo()) {
 			SetPosition(f, d, stream.CachedInfo())
 		}
-		if g, fault = reg.predictGap(ctx, stream, d, consumer, f.Counted[consumer], before); fault != nil || g.Count == 0 {
+		g, fault = reg.predictGap(ctx, stream, d, consumer, f.Counted[consumer], before)
+		if fault != nil || g.Count == 0 {
 			return false
 		}
 		addTapGap(f, g)
@@ -217,7 +221,8 @@ func (reg *Registry) MarkRefilled(ctx context.Context, subscription, consumer st
 			if at < 0 || g.Since.Before(from) || g.Until.After(to) {
 				continue
 			}
-			g.Open, changed = slices.Delete(g.Open, at, at+1), true
+			g.Open = slices.Delete(g.Open, at, at+1)
+			changed = true
 			if len(g.Open) == 0 {
 				g.RefilledAt = time.Now()
 			}

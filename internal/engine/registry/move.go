@@ -57,7 +57,8 @@ type plannedOwner struct {
 
 // MoveConsumers is the NATS side of outbox's Operator.Move.
 func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store MoveStore) (done meshtype.Moved, err error) {
-	mv.Consumers, mv.Wait = union(mv.Consumers, nil), cmp.Or(mv.Wait, defaultStopWait)
+	mv.Consumers = union(mv.Consumers, nil)
+	mv.Wait = cmp.Or(mv.Wait, defaultStopWait)
 	switch {
 	case !bounds.ValidName(mv.To, bounds.MaxConsumer):
 		return done, check.Errorf("to", "must be 1 to 64 of A-Z a-z 0-9 _ -, not %.80q", mv.To)
@@ -68,7 +69,8 @@ func (reg *Registry) MoveConsumers(ctx context.Context, mv meshtype.Move, store 
 	}
 	err = reg.runChange(ctx, moveCommand(mv), func(ctx context.Context, j *changeJournal) error {
 		if j.Plan == nil {
-			if j.Inbox = cmp.Or(j.Inbox, store.Target()); j.Inbox != store.Target() {
+			j.Inbox = cmp.Or(j.Inbox, store.Target())
+			if j.Inbox != store.Target() {
 				return refuseChange("the interrupted move copied notes to %s, this one to %s: nothing was moved; run it again with the right %s",
 					j.Inbox, store.Target(), setting.Name("MoveOptions.ToInbox", "--to-inbox-url"))
 			}
@@ -107,9 +109,11 @@ func (reg *Registry) checkMove(ctx context.Context, mv meshtype.Move, done *mesh
 		return from, to, err
 	}
 	if to, err = reg.Subscription(ctx, mv.To); errors.Is(err, meshtype.ErrNoSubscription) || err == nil && to.Durable == nil && to.Floor.RenamedTo != "" {
-		to, err = meshtype.SubscriptionState{Name: mv.To, Kind: meshtype.KindOwner}, nil
+		to = meshtype.SubscriptionState{Name: mv.To, Kind: meshtype.KindOwner}
+		err = nil
 	}
-	if done.Consumers = mv.Consumers; len(mv.Consumers) == 0 {
+	done.Consumers = mv.Consumers
+	if len(mv.Consumers) == 0 {
 		done.Consumers = from.Consumers
 	}
 	switch foreign := except(done.Consumers, from.Consumers); {
@@ -201,7 +205,8 @@ func (reg *Registry) findHandled(ctx context.Context, info *jetstream.ConsumerIn
 		h := ackedMessages{UpTo: d.Delivered, At: info.TimeStamp}
 		// An earlier move may have left acked messages to skip that the durable has not reached yet.
 		if earlier := a.Handled[consumer]; earlier.UpTo > h.UpTo && earlier.UpTo <= stream.CachedInfo().State.LastSeq && earlier.At.After(natsconn.FirstCreated(stream.CachedInfo())) {
-			h.UpTo, h.Except = earlier.UpTo, slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
+			h.UpTo = earlier.UpTo
+			h.Except = slices.DeleteFunc(earlier.Except, func(seq uint64) bool { return seq <= d.Delivered })
 		}
 		if d.AckPending > 0 { // the server does not say which messages are unacked
 			for _, filter := range reg.filtersFor(d.Subscription, consumer) {

@@ -75,7 +75,8 @@ func (reg *Registry) applyMove(ctx context.Context, p *movePlan) error {
 func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner, gained, lost []string) error {
 	name, checkpoint := o.Checkpoint.Subscription, o.Checkpoint
 	_, err := reg.assign(ctx, name, func(a *Assignment) {
-		a.Gained, a.Lost = union(except(a.Gained, lost), gained), union(except(a.Lost, gained), lost)
+		a.Gained = union(except(a.Gained, lost), gained)
+		a.Lost = union(except(a.Lost, gained), lost)
 		a.Handled = map[string]ackedMessages{}
 		for _, consumer := range checkpoint.Consumers {
 			a.Handled[consumer] = p.Handled[consumer]
@@ -85,7 +86,9 @@ func (reg *Registry) placeOwner(ctx context.Context, p *movePlan, o plannedOwner
 		return err
 	}
 	if len(checkpoint.Consumers) == 0 {
-		checkpoint.Consumers, checkpoint.RenamedTo, checkpoint.PausedUntil = lost, p.To.Checkpoint.Subscription, time.Time{}
+		checkpoint.Consumers = lost
+		checkpoint.RenamedTo = p.To.Checkpoint.Subscription
+		checkpoint.PausedUntil = time.Time{}
 	}
 	durable := reg.bus.Names.OwnerDurable(name)
 	for try := 1; ; try++ { // a process of release 0.1 may make the durable meanwhile, with the consumers of its code

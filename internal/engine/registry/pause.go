@@ -94,7 +94,8 @@ func (reg *Registry) applyPause(ctx context.Context, durable string, until time.
 			return s, fmt.Errorf("%w with a durable: %.80q", meshtype.ErrNoSubscription, durable)
 		case s.Floor == nil || s.Floor.PausedUntil.Equal(until):
 			// A cluster answers before the durable's leader has applied the change, so its info may be a moment behind.
-			s.Durable.Paused, s.Durable.PausedUntil = accepted.Paused, time.Time{}
+			s.Durable.Paused = accepted.Paused
+			s.Durable.PausedUntil = time.Time{}
 			if accepted.Paused {
 				s.Durable.PausedUntil = accepted.PauseUntil
 			}

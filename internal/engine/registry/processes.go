@@ -24,7 +24,8 @@ func (reg *Registry) SkipsUnowned(ctx context.Context, subscription string) (ski
 		if p.Subscription(subscription) == nil {
 			continue
 		}
-		if skips = p.SkipsUnowned; !skips {
+		skips = p.SkipsUnowned
+		if !skips {
 			break
 		}
 	}

@@ -73,8 +73,12 @@ func (reg *Registry) RefilterSubscription(ctx context.Context, name string, cons
 		return 0, err
 	}
 	checkpoint, err = kv.Change(ctx, reg.Checkpoints.Bucket, durable, func(f *meshtype.Checkpoint, _ bool) bool {
-		f.Subscription, f.Kind, f.Consumers = name, s.Kind, consumers
-		f.StreamCreated, f.Seq, f.At = stream.CachedInfo().Created, place, stream.CachedInfo().TimeStamp
+		f.Subscription = name
+		f.Kind = s.Kind
+		f.Consumers = consumers
+		f.StreamCreated = stream.CachedInfo().Created
+		f.Seq = place
+		f.At = stream.CachedInfo().TimeStamp
 		return true
 	})
 	if err != nil {

@@ -93,7 +93,8 @@ func (reg *Registry) RenameSubscription(ctx context.Context, from, to string, fo
 		return err
 	}
 
-	checkpoint.Subscription, checkpoint.RenamedTo = to, ""
+	checkpoint.Subscription = to
+	checkpoint.RenamedTo = ""
 	checkpoint.Renames = append(checkpoint.Renames, meshtype.Rename{From: from, At: time.Now()})
 	_, err = kv.Change(ctx, reg.Checkpoints.Bucket, wire.DurableName(reg.bus.Names, old.Kind, to), func(f *meshtype.Checkpoint, found bool) bool {
 		*f = checkpoint

@@ -75,7 +75,8 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 			return fmt.Errorf("mesh: change durable %s: %w", cfg.Durable, err)
 		}
 		_, err = kv.Change(ctx, reg.Checkpoints.Bucket, cfg.Durable, func(f *meshtype.Checkpoint, found bool) bool {
-			f.Ordered, f.HoldOnFailure = ordered, hold
+			f.Ordered = ordered
+			f.HoldOnFailure = hold
 			return found
 		})
 		return err

@@ -58,7 +58,10 @@ func (reg *Registry) Subscriptions(ctx context.Context) ([]meshtype.Subscription
 			s = new(meshtype.SubscriptionState)
 			byDurable[d.Name] = s
 		}
-		s.Name, s.Kind, s.Consumers, s.Durable = d.Subscription, d.Kind, d.Consumers, &d
+		s.Name = d.Subscription
+		s.Kind = d.Kind
+		s.Consumers = d.Consumers
+		s.Durable = &d
 	}
 	list := make([]meshtype.SubscriptionState, 0, len(byDurable))
 	for _, key := range slices.Sorted(maps.Keys(byDurable)) {
@@ -102,7 +105,10 @@ func (reg *Registry) stateOf(ctx context.Context, durable string) (s meshtype.Su
 	}
 	d, found, err := reg.Durable(ctx, durable)
 	if found {
-		s.Name, s.Kind, s.Consumers, s.Durable = d.Subscription, d.Kind, d.Consumers, &d
+		s.Name = d.Subscription
+		s.Kind = d.Kind
+		s.Consumers = d.Consumers
+		s.Durable = &d
 	}
 	return s, err
 }

@@ -59,7 +59,8 @@ func (reg *Registry) PullTooLarge(ctx context.Context, durable string, link nats
 	// The server does not tell which message it delivered again, so the large unacked ones take turns.
 	from, delivery := max(now.AckFloor.Stream, after)+1, 2
 	if now.Delivered.Stream > before.Delivered.Stream {
-		from, delivery = before.Delivered.Stream+1, 1
+		from = before.Delivered.Stream + 1
+		delivery = 1
 	}
 	head, err := reg.bus.JS.FirstLarger(ctx, stream, FiltersOf(now.Config), from, now.Delivered.Stream, link.Deliverable())
 	if head == nil {

@@ -21,7 +21,8 @@ func (b *HeaderBuffer) Set(key, value string) {
 	}
 	if b.n == len(b.keys) || b.keys[b.n] != key {
 		b.dropStale()
-		b.keys, b.header[key] = append(b.keys, key), b.values[b.n]
+		b.keys = append(b.keys, key)
+		b.header[key] = b.values[b.n]
 	}
 	b.values[b.n][0] = value
 	b.n++

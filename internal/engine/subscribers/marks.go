@@ -34,12 +34,14 @@ type Keep struct {
 func (m *Marks) Merge(other Marks) (changed bool) {
 	for ours, theirs := range map[*int]int{&m.Paused: other.Paused, &m.Resumed: other.Resumed, &m.Emptied: other.Emptied, &m.Lost: other.Lost} {
 		if theirs > *ours {
-			*ours, changed = theirs, true
+			*ours = theirs
+			changed = true
 		}
 	}
 	for ours, theirs := range map[*time.Time]time.Time{&m.PausedAt: other.PausedAt, &m.EditedAt: other.EditedAt} {
 		if theirs.After(*ours) {
-			*ours, changed = theirs, true
+			*ours = theirs
+			changed = true
 		}
 	}
 	for eventType, theirs := range other.Keep {

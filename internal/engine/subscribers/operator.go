@@ -34,7 +34,8 @@ func (s Store) IndexChange(ctx context.Context) (revision uint64, at time.Time, 
 	err = s.bucket.Use(ctx, func(stream jetstream.Stream) error {
 		msg, err := stream.GetLastMsgForSubject(ctx, s.bucket.Subject(floors.SubscriberIndex))
 		if err == nil {
-			revision, at = msg.Sequence, msg.Time
+			revision = msg.Sequence
+			at = msg.Time
 		}
 		return err
 	})

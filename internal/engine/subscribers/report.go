@@ -54,14 +54,16 @@ func (r Report) Fit(maxBytes int, subscribed func(eventType string) bool) Report
 			break
 		}
 		fitting := int(float64(kept) * 0.98 * float64(maxBytes) / float64(len(data)))
-		r, kept = r.without(types[fitting:kept]), fitting
+		r = r.without(types[fitting:kept])
+		kept = fitting
 	}
 	return r
 }
 
 // without omits types. It does not change the maps of r.
 func (r Report) without(types []string) Report {
-	r.Types, r.Consumers = maps.Clone(r.Types), maps.Clone(r.Consumers)
+	r.Types = maps.Clone(r.Types)
+	r.Consumers = maps.Clone(r.Consumers)
 	for _, eventType := range types {
 		if purged := r.Types[eventType].PurgedUntil; purged.After(r.OmittedPurgedUntil) {
 			r.OmittedPurgedUntil = purged

@@ -129,7 +129,8 @@ func (s Store) Update(ctx context.Context, consumers []string, edit func(*Subscr
 	err = s.changeIndex(ctx, func(index *Index) (changed bool) {
 		for i, consumer := range consumers {
 			if revisions[i] > index.Consumers[consumer] {
-				index.Consumers[consumer], changed = revisions[i], true
+				index.Consumers[consumer] = revisions[i]
+				changed = true
 			}
 		}
 		return changed

@@ -37,9 +37,11 @@ type Topic struct {
 // Merge combines other into s, and reports whether s changed. The higher rebuild count wins. For each type the later
 // change by an operator wins, and otherwise the earlier start.
 func (s *Subscriber) Merge(other Subscriber) (changed bool) {
-	s.Consumer, changed = other.Consumer, s.Marks.Merge(other.Marks)
+	s.Consumer = other.Consumer
+	changed = s.Marks.Merge(other.Marks)
 	if other.Run > s.Run {
-		s.Run, changed = other.Run, true
+		s.Run = other.Run
+		changed = true
 	}
 	for eventType, theirs := range other.Topics {
 		if ours, known := s.Topics[eventType]; !known || theirs.overrides(ours) {
@@ -62,7 +64,8 @@ func (s *Subscriber) Set(eventType string, t Topic) {
 	if s.Topics == nil {
 		s.Topics = map[string]Topic{}
 	}
-	t.Start, t.ChangedAt = t.Start.Truncate(time.Microsecond).UTC(), t.ChangedAt.Truncate(time.Microsecond).UTC()
+	t.Start = t.Start.Truncate(time.Microsecond).UTC()
+	t.ChangedAt = t.ChangedAt.Truncate(time.Microsecond).UTC()
 	s.Topics[eventType] = t
 }
 

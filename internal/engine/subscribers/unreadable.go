@@ -74,7 +74,8 @@ func (s Store) loadSubscriber(ctx context.Context, consumer string) (sub Subscri
 		return sub, revision, nil, err
 	}
 	var stored envelope[Subscriber]
-	if corrupt = json.Unmarshal(data, &stored); corrupt == nil {
+	corrupt = json.Unmarshal(data, &stored)
+	if corrupt == nil {
 		corrupt = stored.Value.validate(consumer)
 	}
 	if corrupt != nil {

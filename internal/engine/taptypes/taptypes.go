@@ -132,7 +132,8 @@ func (t *Types) Pass(e Span, now time.Time) (first bool) {
 	if now.After(e.Until) {
 		e.Until = now
 	}
-	e.Since, e.Until = e.Since.UTC(), e.Until.Add(spanLookahead).UTC()
+	e.Since = e.Since.UTC()
+	e.Until = e.Until.Add(spanLookahead).UTC()
 	if len(t.Passed) >= maxSpans && !slices.ContainsFunc(t.Passed, e.SameKey) {
 		e.Type = Any
 	}

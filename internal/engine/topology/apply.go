@@ -89,7 +89,8 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 	var errs []error
 	var refusal error
 	mayCreate := sync.OnceValue(func() bool {
-		if refusal = confirmed(ctx, m.checkNotElsewhere); refusal == nil {
+		refusal = confirmed(ctx, m.checkNotElsewhere)
+		if refusal == nil {
 			refusal = confirmed(ctx, func(ctx context.Context) error { return m.checkRoom(ctx, t) })
 		}
 		return refusal == nil
@@ -108,7 +109,8 @@ func (m *Manager) applyTopology(ctx context.Context, t meshtype.Topology, r mesh
 		case created[want.Name]:
 			st.State = meshtype.StreamCreated
 		}
-		states, errs = append(states, st), append(errs, st.Err)
+		states = append(states, st)
+		errs = append(errs, st.Err)
 	}
 	return states, joinMissing(errs)
 }

@@ -42,7 +42,8 @@ func (m *Manager) createStream(ctx context.Context, t meshtype.Topology, asked, 
 		s, err := m.bus.JS.CreateStream(ctx, cfg)
 		again := false
 		if tooManyConsumers(err) {
-			again, cfg.MaxConsumers = cfg.MaxConsumers != 0, 0
+			again = cfg.MaxConsumers != 0
+			cfg.MaxConsumers = 0
 		}
 		if _, is := natsconn.RefusedWith(err, codeMaxBytesRequired); is {
 			again = natsconn.LowerLimit(&cfg.MaxBytes, min(withDefaults(t).MaxLedger, fallbackMaxBytes))

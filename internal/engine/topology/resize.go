@@ -53,7 +53,8 @@ func (m *Manager) ChangeStreams(ctx context.Context, t meshtype.Topology, sizes 
 			case st.Err != nil:
 				st.State = meshtype.StreamFailed
 			case len(changes) > 0:
-				st.State, st.Note = meshtype.StreamChanged, strings.Join(changes, "; ")
+				st.State = meshtype.StreamChanged
+				st.Note = strings.Join(changes, "; ")
 			case st.State == meshtype.StreamDiffers: // the stream differed from t, but sizes overrides t
 				st.State = meshtype.StreamExists
 			}
@@ -112,7 +113,8 @@ func (m *Manager) raiseAckPending(ctx context.Context, events jetstream.Stream) 
 	durables, _, err := m.bus.JS.Durables(ctx, m.bus.Names.EventsStream())
 	for _, d := range durables {
 		cfg := d.Config
-		if cfg.MaxAckPending = natsconn.WantedAckPending(cfg); cfg.MaxAckPending == d.Config.MaxAckPending {
+		cfg.MaxAckPending = natsconn.WantedAckPending(cfg)
+		if cfg.MaxAckPending == d.Config.MaxAckPending {
 			continue
 		}
 		c, err := natsconn.PutWithinAckLimit(ctx, cfg, events.UpdateConsumer)

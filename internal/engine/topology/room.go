@@ -25,7 +25,8 @@ func Divide(total, maxStream int64) (t meshtype.Topology, hooks meshtype.Webhook
 	}
 	capped := func(size int64) int64 { return min(size, cmp.Or(maxStream, size)) }
 	t.MaxLedger, t.MaxDeadBytes = capped(total/24), capped(total/12)
-	hooks.QueueBytes, hooks.FailureBytes = t.MaxLedger, min(t.MaxLedger, 128<<20)
+	hooks.QueueBytes = t.MaxLedger
+	hooks.FailureBytes = min(t.MaxLedger, 128<<20)
 	rest := total - hooks.QueueBytes - hooks.FailureBytes
 	for _, cfg := range requiredStreams(t, meshtype.Names{})[1:] { // all but the events stream
 		rest -= cmp.Or(cfg.MaxBytes, min(t.MaxLedger, fallbackMaxBytes))
@@ -59,7 +60,9 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 	}
 	limits, of, copies := tier.Limits, "the NATS account", int64(replicas)
 	if name != "" {
-		of, copies = "tier "+name+" of the NATS account", 1 // a tier's limit is for one replica
+		// A tier's limit is for one replica.
+		of = "tier " + name + " of the NATS account"
+		copies = 1
 	}
 	var streams int
 	var needed int64
@@ -77,7 +80,8 @@ func (m *Manager) checkRoom(ctx context.Context, t meshtype.Topology) error {
 			}
 			cfg.MaxBytes = limit
 		}
-		streams, needed = streams+1, needed+cfg.MaxBytes
+		streams = streams + 1
+		needed = needed + cfg.MaxBytes
 	}
 	if limits.MaxStreams > 0 && tier.Streams+streams > limits.MaxStreams {
 		return fmt.Errorf("mesh: %s allows %d streams and has %d, and the mesh needs %d more: have max_streams raised", of, limits.MaxStreams, tier.Streams, streams)

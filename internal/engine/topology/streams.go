@@ -145,7 +145,8 @@ func (m *Manager) Streams(ctx context.Context) ([]*jetstream.StreamInfo, error) 
 	}
 	if m.bus.RoleOr(meshtype.RoleAdmin) == meshtype.RoleAdmin {
 		optional, err := m.optionalStreams(ctx)
-		list, errs = append(list, optional...), append(errs, err)
+		list = append(list, optional...)
+		errs = append(errs, err)
 	}
 	return list, errors.Join(errs...)
 }

@@ -36,7 +36,8 @@ func (m *Manager) ApplyWebhookStreams(ctx context.Context, sizes meshtype.Webhoo
 				return err
 			}
 		}
-		if states = nil; queues {
+		states = nil
+		if queues {
 			states = append(states, m.applyOptional(ctx, sizes.QueueBytes, sizes.QueueDepth, jetstream.StreamConfig{
 				Name: n.Queues(), Subjects: []string{n.QueueSubject("*")}, Description: "events that wait for webhook endpoints", Replicas: replicas,
 				MaxBytes: 512 << 20, MaxMsgsPerSubject: defaultQueueDepth, Discard: jetstream.DiscardNew, DiscardNewPerSubject: true, Duplicates: events.CachedInfo().Config.Duplicates,
@@ -65,16 +66,20 @@ func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jet
 	}
 	want := cfg
 	want.Replicas = replicas
-	want.MaxBytes, want.MaxMsgsPerSubject = cmp.Or(bytes, cfg.MaxBytes), cmp.Or(depth, cfg.MaxMsgsPerSubject)
+	want.MaxBytes = cmp.Or(bytes, cfg.MaxBytes)
+	want.MaxMsgsPerSubject = cmp.Or(depth, cfg.MaxMsgsPerSubject)
 	switch {
 	case errors.Is(err, nats.ErrPermissionViolation):
-		st.State, st.Note = meshtype.StreamSkipped, "add the rights of `jetmesh topology permissions` to use it"
+		st.State = meshtype.StreamSkipped
+		st.Note = "add the rights of `jetmesh topology permissions` to use it"
 		return st
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		st.State = meshtype.StreamCreated
 		_, err = m.createStream(ctx, meshtype.Topology{Replicas: replicas}, jetstream.StreamConfig{MaxBytes: bytes}, want)
 		if api := (*jetstream.APIError)(nil); errors.As(err, &api) && slices.Contains(noRoomErrorCodes, api.ErrorCode) && bytes == 0 {
-			st.State, st.Note, err = meshtype.StreamSkipped, api.Description, nil
+			st.State = meshtype.StreamSkipped
+			st.Note = api.Description
+			err = nil
 		}
 	case err != nil, want.MaxBytes == cfg.MaxBytes && want.MaxMsgsPerSubject == cfg.MaxMsgsPerSubject && replicas == cfg.Replicas:
 	case cfg.Discard == jetstream.DiscardNew && s.CachedInfo().State.Msgs > 0 && (want.MaxBytes < cfg.MaxBytes || want.MaxMsgsPerSubject < cfg.MaxMsgsPerSubject):
@@ -84,7 +89,8 @@ func (m *Manager) applyOptional(ctx context.Context, bytes, depth int64, cfg jet
 		_, err = m.bus.JS.UpdateStream(ctx, want)
 	}
 	if err != nil {
-		st.State, st.Err = meshtype.StreamFailed, fmt.Errorf("mesh: apply stream %s: %w", cfg.Name, err)
+		st.State = meshtype.StreamFailed
+		st.Err = fmt.Errorf("mesh: apply stream %s: %w", cfg.Name, err)
 	}
 	return st
 }

@@ -59,7 +59,8 @@ func (v *View) forgetDead(eventID string, seq uint64) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	left := slices.DeleteFunc(slices.Clone(v.dead[eventID]), func(s uint64) bool { return s == seq })
-	if v.dead[eventID] = left; len(left) == 0 {
+	v.dead[eventID] = left
+	if len(left) == 0 {
 		delete(v.dead, eventID)
 	}
 }

@@ -25,7 +25,8 @@ func (v *View) countFailure(old, rec *cachedRecord) {
 		return
 	}
 	c := v.failures[rec.Subscription]
-	if c.attempts += int64(n); rec.Exhausted {
+	c.attempts += int64(n)
+	if rec.Exhausted {
 		c.exhausted++
 	}
 	v.failures[rec.Subscription] = c

@@ -67,7 +67,8 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 		if g == nil {
 			g = &FailureGroup{Subscription: r.Subscription, Source: r.Source, Consumer: r.Consumer, EventType: r.EventType, AggregateType: r.AggregateType, Status: r.Status,
 				ErrorCode: r.ErrorCode, Error: errorgroup.Pattern(r.ErrorMessage), Fingerprint: r.fingerprint, FirstSeenAt: r.CreatedAt}
-			groups[k], list = g, append(list, g)
+			groups[k] = g
+			list = append(list, g)
 			variants[g] = variantTally{}
 		}
 		g.add(&r.Record)
@@ -75,7 +76,8 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 	}
 	for g, tally := range variants {
 		copy(g.variants[:], tally.largest())
-		g.VariantCount, g.Sample = len(tally), g.variants[0].Sample
+		g.VariantCount = len(tally)
+		g.Sample = g.variants[0].Sample
 	}
 	return list, v.freshness()
 }
@@ -94,7 +96,8 @@ func (r *cachedRecord) group(causes map[string]errorSignature) {
 		c = errorSignature{errorgroup.Pattern(r.ErrorMessage), errorgroup.Variant(r.ErrorMessage)}
 		causes[r.ErrorMessage] = c
 	}
-	r.fingerprint, r.variant = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern), c.variant
+	r.fingerprint = errorgroup.Fingerprint(r.Consumer, r.EventType, r.AggregateType, r.ErrorCode, c.pattern)
+	r.variant = c.variant
 }
 
 // Fingerprint returns the fingerprint of a dead letter's failure group. Without a record it uses the letter's own

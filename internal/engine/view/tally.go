@@ -90,7 +90,9 @@ func (t *Tally) Summaries(all iter.Seq[Counted], want func(*TallyKey) bool) []me
 			s = &meshtype.Summary{Consumer: key.Consumer, EventType: key.Type, AggregateType: key.AggregateType, Status: key.Status}
 			sums[key] = s
 		}
-		s.Total, s.Retryable, s.Exhausted = s.Total+g.total, s.Retryable+g.retryable, s.Exhausted+g.exhausted
+		s.Total = s.Total + g.total
+		s.Retryable = s.Retryable + g.retryable
+		s.Exhausted = s.Exhausted + g.exhausted
 		if g.last.After(s.LastUpdatedAt) {
 			s.LastUpdatedAt = g.last
 		}
@@ -110,7 +112,8 @@ func (t *Tally) refresh(all iter.Seq[Counted]) {
 	stale := false
 	for _, g := range t.groups {
 		if g.stale {
-			g.last, stale = time.Time{}, true
+			g.last = time.Time{}
+			stale = true
 		}
 	}
 	if !stale {

@@ -112,11 +112,14 @@ func (t variantTally) add(r *cachedRecord) {
 		c = &countedVariant{FailureVariant: meshtype.FailureVariant{Key: r.variant}}
 		t[r.variant] = c
 	}
-	if c.Total++; r.Status == meshtype.RecordFailed && !r.Exhausted {
+	c.Total++
+	if r.Status == meshtype.RecordFailed && !r.Exhausted {
 		c.Retryable++
 	}
 	if !r.UpdatedAt.Before(c.sampledAt) {
-		c.sampledAt, c.Sample, c.Error = r.UpdatedAt, r.EventID, r.ErrorMessage
+		c.sampledAt = r.UpdatedAt
+		c.Sample = r.EventID
+		c.Error = r.ErrorMessage
 	}
 }
 

@@ -138,7 +138,8 @@ func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[s
 	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
 		return nil, nil, err
 	}
-	taps, owners = map[string]bool{}, map[string]string{}
+	taps = map[string]bool{}
+	owners = map[string]string{}
 	v.mu.Lock()
 	maps.Copy(taps, v.taps) // a removed subscription keeps its kind
 	maps.Copy(owners, v.owners)
@@ -193,7 +194,8 @@ func (s *snapshot) countAgain(r *meshtype.Record, n int) {
 	if !failedAgain(r) {
 		return
 	}
-	if s.failedAgain[r.DecisionID] += n; s.failedAgain[r.DecisionID] == 0 {
+	s.failedAgain[r.DecisionID] += n
+	if s.failedAgain[r.DecisionID] == 0 {
 		delete(s.failedAgain, r.DecisionID)
 	}
 }

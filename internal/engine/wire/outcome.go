@@ -72,7 +72,8 @@ func EarlierFailures(attempts []meshtype.Attempt) []meshtype.Attempt {
 			continue
 		}
 		data, err := json.Marshal(a)
-		if size += len(data) + len(`,`); err != nil || size > maxEarlierBytes {
+		size += len(data) + len(`,`)
+		if err != nil || size > maxEarlierBytes {
 			break
 		}
 		failed = append(failed, a)
@@ -125,11 +126,16 @@ func (b OutcomeBatch) Encode() ([]byte, error) {
 			w.Failed = append(w.Failed, *o)
 			continue
 		}
-		again, retried = again || o.Generation != 0, retried || o.RetryCount != 0
+		again = again || o.Generation != 0
+		retried = retried || o.RetryCount != 0
 		s.EventID = append(s.EventID, o.EventID)
-		s.Generation, s.Attempt, s.RetryCount = append(s.Generation, o.Generation), append(s.Attempt, o.Attempt), append(s.RetryCount, o.RetryCount)
-		s.StartedAt, s.Duration = append(s.StartedAt, o.StartedAt.UnixMicro()), append(s.Duration, int64(o.Duration))
-		s.StreamSeq, s.PublishedAt = append(s.StreamSeq, o.StreamSeq), append(s.PublishedAt, o.PublishedAt.UnixMicro())
+		s.Generation = append(s.Generation, o.Generation)
+		s.Attempt = append(s.Attempt, o.Attempt)
+		s.RetryCount = append(s.RetryCount, o.RetryCount)
+		s.StartedAt = append(s.StartedAt, o.StartedAt.UnixMicro())
+		s.Duration = append(s.Duration, int64(o.Duration))
+		s.StreamSeq = append(s.StreamSeq, o.StreamSeq)
+		s.PublishedAt = append(s.PublishedAt, o.PublishedAt.UnixMicro())
 		if o.Message != "" && s.Message == nil {
 			s.Message = make([]string, len(s.EventID)-1, n)
 		}
@@ -179,7 +185,8 @@ func ParseOutcomes(data []byte) (OutcomeBatch, error) {
 			return OutcomeBatch{}, fmt.Errorf("mesh: decode outcomes: the failure of event %.80q has no code", w.Failed[i].EventID)
 		}
 	}
-	if b.Outcomes = append(b.Outcomes, w.Failed...); len(b.Outcomes) == 0 {
+	b.Outcomes = append(b.Outcomes, w.Failed...)
+	if len(b.Outcomes) == 0 {
 		return OutcomeBatch{}, errors.New("mesh: decode outcomes: the message holds no outcome")
 	}
 	return b, nil
@@ -194,7 +201,8 @@ func scanSuccesses(data []byte) (storedBatch, bool) {
 	n := len(s.EventID)
 	s.Attempt = scanList(in.after(`,"att":`), n, func() int { return int(in.number(31)) })
 	micros := func() int64 { return int64(in.number(63)) }
-	s.StartedAt, s.Duration = scanList(in.after(`,"start":`), n, micros), scanList(in.after(`,"dur":`), n, micros)
+	s.StartedAt = scanList(in.after(`,"start":`), n, micros)
+	s.Duration = scanList(in.after(`,"dur":`), n, micros)
 	s.StreamSeq = scanList(in.after(`,"seq":`), n, func() uint64 { return in.number(63) })
 	s.PublishedAt = scanList(in.after(`,"pub":`), n, micros)
 	if !in.after(`}}`).done() {
@@ -219,8 +227,12 @@ func (s *successColumns) rows(more int) ([]Outcome, error) {
 	rows := make([]Outcome, n, n+more)
 	for i := range rows {
 		o := &rows[i]
-		o.EventID, o.Attempt, o.Duration, o.StreamSeq = s.EventID[i], s.Attempt[i], time.Duration(s.Duration[i]), s.StreamSeq[i]
-		o.StartedAt, o.PublishedAt = time.UnixMicro(s.StartedAt[i]).UTC(), time.UnixMicro(s.PublishedAt[i]).UTC()
+		o.EventID = s.EventID[i]
+		o.Attempt = s.Attempt[i]
+		o.Duration = time.Duration(s.Duration[i])
+		o.StreamSeq = s.StreamSeq[i]
+		o.StartedAt = time.UnixMicro(s.StartedAt[i]).UTC()
+		o.PublishedAt = time.UnixMicro(s.PublishedAt[i]).UTC()
 		if len(s.Generation) > 0 {
 			o.Generation = s.Generation[i]
 		}

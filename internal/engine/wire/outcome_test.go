@@ -66,7 +66,8 @@ func TestOutcomeIsNeverLargerThanItsBound(t *testing.T) {
 			Number: math.MaxInt, Generation: math.MaxInt, Instance: strings.Repeat("<", bounds.MaxAggregate), StartedAt: year9999, Duration: math.MaxInt64,
 			ErrorCode: strings.Repeat("c", bounds.MaxConsumer), ErrorMessage: o.Message,
 		}
-		if o.Earlier = EarlierFailures(slices.Repeat([]meshtype.Attempt{failed}, KeptAttempts)); len(o.Earlier) == 0 {
+		o.Earlier = EarlierFailures(slices.Repeat([]meshtype.Attempt{failed}, KeptAttempts))
+		if len(o.Earlier) == 0 {
 			t.Errorf("no room for an earlier attempt with a text of %.5q", text)
 		}
 		data, err := OutcomeBatch{Instance: strings.Repeat("<", bounds.MaxAggregate), Outcomes: []Outcome{o}}.Encode()
@@ -81,16 +82,23 @@ func TestOutcomesAreReadAsTheyWereWritten(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 678_000, time.UTC)
 	ok := Outcome{EventID: "a", Attempt: 1, StartedAt: at, Duration: 1234, StreamSeq: math.MaxUint64, PublishedAt: at.Add(-time.Second)}
 	later, retried := ok, ok
-	later.EventID, later.Generation, later.Attempt = "b", 3, 2
-	retried.EventID, retried.RetryCount = "c", 4
+	later.EventID = "b"
+	later.Generation = 3
+	later.Attempt = 2
+	retried.EventID = "c"
+	retried.RetryCount = 4
 	failed := Outcome{EventID: "d", Attempt: 1, Code: "error", Message: "no", RetryCount: 1, RetryIn: time.Second, StartedAt: at, PublishedAt: at}
 	retold := retried
-	retold.EventID, retold.Earlier = "e", []meshtype.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
+	retold.EventID = "e"
+	retold.Earlier = []meshtype.Attempt{{Number: 3, Generation: 1, Instance: "j", StartedAt: at, Duration: 5, ErrorCode: "error", ErrorMessage: "no"}}
 	again := failed
-	again.EventID, again.Earlier = "f", retold.Earlier
+	again.EventID = "f"
+	again.Earlier = retold.Earlier
 	noted, postponed := later, failed
-	noted.EventID, noted.Message = "g", "answered 200"
-	postponed.EventID, postponed.Postponed = "h", true
+	noted.EventID = "g"
+	noted.Message = "answered 200"
+	postponed.EventID = "h"
+	postponed.Postponed = true
 	for _, outcomes := range [][]Outcome{{ok}, {ok, later}, {ok, retried}, {failed}, {retold}, {noted, ok}, {ok, later, retried, retold, noted, failed, again, postponed}} {
 		want := OutcomeBatch{Instance: "i", Outcomes: outcomes}
 		data, err := want.Encode()

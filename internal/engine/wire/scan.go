@@ -16,12 +16,16 @@ func newScanner(data []byte) *scanner { return &scanner{rest: string(data)} }
 // done reports whether the whole input was read without a mismatch.
 func (s *scanner) done() bool { return !s.failed && s.rest == "" }
 
-func (s *scanner) fail() { s.rest, s.failed = "", true }
+func (s *scanner) fail() {
+	s.rest = ""
+	s.failed = true
+}
 
 // after skips text. The scan fails if the input does not continue with text.
 func (s *scanner) after(text string) *scanner {
 	var found bool
-	if s.rest, found = strings.CutPrefix(s.rest, text); !found {
+	s.rest, found = strings.CutPrefix(s.rest, text)
+	if !found {
 		s.fail()
 	}
 	return s
@@ -58,7 +62,8 @@ func (s *scanner) number(bits int) (n uint64) {
 func scanList[T any](s *scanner, n int, element func() T) []T {
 	list := make([]T, 0, n)
 	for s.after("["); !s.failed; s.rest = s.rest[1:] {
-		if list = append(list, element()); !strings.HasPrefix(s.rest, ",") {
+		list = append(list, element())
+		if !strings.HasPrefix(s.rest, ",") {
 			break
 		}
 	}

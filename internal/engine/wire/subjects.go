@@ -28,7 +28,8 @@ func MentionsMesh(n meshtype.Names, subject string) bool {
 func ParseEventSubject(n meshtype.Names, subject string) (consumer, eventType string) {
 	rest, ok := strings.CutPrefix(subject, n.Prefix()+".events.")
 	if !ok {
-		if rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay."); ok {
+		rest, ok = strings.CutPrefix(subject, n.Prefix()+".replay.")
+		if ok {
 			_, rest, ok = strings.Cut(rest, ".")
 		}
 	}

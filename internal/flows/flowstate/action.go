@@ -74,7 +74,8 @@ func (t *transition) askAnew(s *Step) {
 	if number, err := strconv.Atoi(strings.TrimPrefix(s.Key, t.ID+"/")); err == nil {
 		s.Key = t.key(number + MaxSteps - 1)
 	}
-	s.StartedAt, s.Had = t.m.Now, nil
+	s.StartedAt = t.m.Now
+	s.Had = nil
 	t.ask(s)
 }
 
@@ -90,7 +91,9 @@ func (t *transition) resolve() {
 }
 
 func (t *transition) erase() {
-	t.Data, t.Error, t.Erased = json.RawMessage("null"), "", true
+	t.Data = json.RawMessage("null")
+	t.Error = ""
+	t.Erased = true
 	for i := range t.LooseEnds {
 		t.LooseEnds[i].Answer.Payload = nil
 	}

@@ -44,7 +44,9 @@ func (t *transition) readData() bool {
 	if t.def.Converts && string(data) != string(t.Data) {
 		t.Format = 1
 	}
-	t.Data, t.Blank, t.read = data, blank, true
+	t.Data = data
+	t.Blank = blank
+	t.read = true
 	return true
 }
 
@@ -97,14 +99,17 @@ func (t *transition) passOver(i int) {
 			next.Answer, next.Had, s.Answer = s.Answer, []string{s.answerType()}, next.Answer
 		}
 	}
-	s.Status, s.NotNeeded, s.Answer = StepDone, true, nil
+	s.Status = StepDone
+	s.NotNeeded = true
+	s.Answer = nil
 	t.log(Entry{Kind: EntryNotNeeded, Step: s.Name})
 }
 
 func (t *transition) apply(s *Step, def *StepDefinition) (done bool, err error) {
 	apply, refuses, reason := def.Apply, false, ""
 	if e := def.event(s.answerType()); e != nil {
-		if apply = e.Apply; e.Refuses != nil {
+		apply = e.Apply
+		if e.Refuses != nil {
 			refuses, reason, err = e.Refuses(t.Data, *s.Answer)
 		}
 	}
@@ -115,7 +120,11 @@ func (t *transition) apply(s *Step, def *StepDefinition) (done bool, err error) 
 	if err != nil {
 		return false, err
 	}
-	if t.Data, s.Status, s.Answer, t.Attempts = data, StepDone, nil, 0; apply != nil {
+	t.Data = data
+	s.Status = StepDone
+	s.Answer = nil
+	t.Attempts = 0
+	if apply != nil {
 		t.noteBlank()
 	}
 	if refuses {
@@ -138,7 +147,8 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 			s.Until = slices.MaxFunc([]time.Time{s.Until, t.m.Now}, time.Time.Compare).UTC()
 		}
 	}
-	s.StartedAt, s.Within = t.m.Now, def.Within
+	s.StartedAt = t.m.Now
+	s.Within = def.Within
 	if s.asks() && s.Until.Equal(t.m.Now) && !t.pastNoReturn() { // the request would only be undone again
 		t.timeOut(s)
 		return nil
@@ -147,7 +157,9 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 		if s.Request, err = def.Request(t.Data); err != nil {
 			return err
 		}
-		s.Key, s.To, s.Undo = t.key(i), def.To, def.Undo
+		s.Key = t.key(i)
+		s.To = def.To
+		s.Undo = def.Undo
 	}
 	t.ask(s)
 	return nil
@@ -158,7 +170,8 @@ func (t *transition) ask(s *Step) {
 	kind, within := EntryAwaiting, s.Within
 	switch {
 	case s.Kind == KindSleep: // a retry does not change when it ends
-		kind, within = EntrySleeping, max(cmp.Or(s.Until, s.StartedAt.Add(s.Within)).Sub(t.m.Now), 0)
+		kind = EntrySleeping
+		within = max(cmp.Or(s.Until, s.StartedAt.Add(s.Within)).Sub(t.m.Now), 0)
 	case !s.Until.Before(t.m.Now):
 		within = s.Until.Sub(t.m.Now)
 	}
@@ -207,8 +220,11 @@ func (t *transition) refuse(s *Step, reason, eventID string) {
 
 // turnBack begins to undo the flow.
 func (t *transition) turnBack(kind, step, reason string) {
-	t.State, t.Cause = Undoing, &Cause{Kind: kind, Step: step, Reason: clean(reason)}
-	t.Problem, t.Error, t.Attempts = "", "", 0
+	t.State = Undoing
+	t.Cause = &Cause{Kind: kind, Step: step, Reason: clean(reason)}
+	t.Problem = ""
+	t.Error = ""
+	t.Attempts = 0
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		if s.Status == StepWaiting {
@@ -216,7 +232,8 @@ func (t *transition) turnBack(kind, step, reason string) {
 		}
 		if s.Awaits != "" && s.Answer != nil { // it has happened, and the flow will not get to it
 			answer := *s.Answer
-			answer.Type, s.Answer = s.answerType(), nil
+			answer.Type = s.answerType()
+			s.Answer = nil
 			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: answer})
 		}
 	}

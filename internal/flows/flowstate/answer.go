@@ -29,8 +29,11 @@ func (t *transition) listens(s *Step) bool {
 
 // take gives the step the message as its answer, and moves on.
 func (t *transition) take(s *Step, kind string) {
-	t.State, t.Problem, t.Error = Running, "", ""
-	s.Status, s.Answer = StepAnswered, t.answer()
+	t.State = Running
+	t.Problem = ""
+	t.Error = ""
+	s.Status = StepAnswered
+	s.Answer = t.answer()
 	t.log(Entry{Kind: kind, Step: s.Name, EventID: t.m.EventID})
 	t.advance()
 }

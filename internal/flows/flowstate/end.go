@@ -48,7 +48,10 @@ func (t *transition) reopen() {
 	if t.State.Finished() {
 		t.Ended = t.State
 	}
-	t.State, t.Problem, t.Error, t.Attempts = Running, "", "", 0
+	t.State = Running
+	t.Problem = ""
+	t.Error = ""
+	t.Attempts = 0
 	if t.Cause != nil {
 		t.State = Undoing
 	}
@@ -75,7 +78,8 @@ func (t *transition) undoAgain() (found bool) {
 		s := t.stepNamed(l.Step)
 		again := l.Answer.Type == TypeReplied && (s.undoable() || s.Undo != Undo{} && s.Status == StepDone)
 		if again {
-			s.Status, found = StepDone, true
+			s.Status = StepDone
+			found = true
 		}
 		return again
 	})
@@ -84,7 +88,8 @@ func (t *transition) undoAgain() (found bool) {
 
 // end finishes a flow that has no step left.
 func (t *transition) end() {
-	if t.State = Done; t.Cause != nil {
+	t.State = Done
+	if t.Cause != nil {
 		t.State = Undone
 	}
 	if t.Ended == "" {
@@ -133,7 +138,9 @@ func (t *transition) rest() {
 	if l.Answer.Type == TypeReplied {
 		late = fmt.Sprintf("step %s has had its effect, but the flow is %s, and has not undone it", l.Step, t.State)
 	}
-	t.Problem, t.Error, t.DueAt = LateAnswer, clean(cmp.Or(l.Mismatch, late)), time.Time{}
+	t.Problem = LateAnswer
+	t.Error = clean(cmp.Or(l.Mismatch, late))
+	t.DueAt = time.Time{}
 	if l.Mismatch != "" {
 		t.Problem = Mismatch
 	}
@@ -146,8 +153,15 @@ func (t *transition) rest() {
 // Lost returns a flagged record for a success whose flow does not exist, because a failover has lost its start or it was
 // purged. Its aggregate id is its UUID, so that it keeps no flow from starting. The caller has set ID and TraceID.
 func Lost(def *Definition, f Flow, aggregateID string, m Message) Result {
-	f.Definition, f.AggregateType, f.AggregateID, f.Data = def.Name, def.AggregateType, f.ID, []byte("null")
-	f.State, f.StartedAt, f.Steps, f.Retention, f.BarrierRetention = Resolved, m.Now, []Step{}, def.Retention, def.BarrierRetention
+	f.Definition = def.Name
+	f.AggregateType = def.AggregateType
+	f.AggregateID = f.ID
+	f.Data = []byte("null")
+	f.State = Resolved
+	f.StartedAt = m.Now
+	f.Steps = []Step{}
+	f.Retention = def.Retention
+	f.BarrierRetention = def.BarrierRetention
 	t := begin(def, f, m)
 	t.ignore(EntryForeign, "")
 	t.found(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, aggregateID)})

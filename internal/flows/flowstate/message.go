@@ -75,7 +75,8 @@ type EventDefinition struct {
 func (d *StepDefinition) stored() Step {
 	s := Step{Name: d.Name, Kind: d.Kind, Status: StepPending}
 	for i, e := range d.Events {
-		if s.Of = append(s.Of, e.AggregateType); i == 0 {
+		s.Of = append(s.Of, e.AggregateType)
+		if i == 0 {
 			s.Awaits = e.Type
 		} else {
 			s.Or = append(s.Or, e.Type)
@@ -104,7 +105,8 @@ func (d *Definition) Concerns(eventType, aggregateType string) bool {
 	known := false
 	for i := range d.Steps {
 		if e := d.Steps[i].event(eventType); e != nil {
-			if known = true; e.AggregateType == "" || e.AggregateType == aggregateType {
+			known = true
+			if e.AggregateType == "" || e.AggregateType == aggregateType {
 				return true
 			}
 		}

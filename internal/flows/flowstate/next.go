@@ -20,7 +20,11 @@ const (
 // Start begins a flow, of which the caller has set ID, AggregateID, TraceID, BeganAt and Data. It fails if the first step
 // cannot begin.
 func Start(def *Definition, f Flow, now time.Time) (Result, error) {
-	f.Definition, f.AggregateType, f.State, f.StartedAt, f.Version = def.Name, def.AggregateType, Running, now, 1
+	f.Definition = def.Name
+	f.AggregateType = def.AggregateType
+	f.State = Running
+	f.StartedAt = now
+	f.Version = 1
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
 		f.Steps = append(f.Steps, def.Steps[i].stored())
@@ -77,7 +81,10 @@ type transition struct {
 }
 
 func begin(def *Definition, f Flow, m Message) *transition {
-	f.Steps, f.History, f.LooseEnds, f.Version = slices.Clone(f.Steps), slices.Clone(f.History), slices.Clone(f.LooseEnds), f.Version+1
+	f.Steps = slices.Clone(f.Steps)
+	f.History = slices.Clone(f.History)
+	f.LooseEnds = slices.Clone(f.LooseEnds)
+	f.Version = f.Version + 1
 	return &transition{Flow: f, def: def, m: m}
 }
 
@@ -104,30 +111,42 @@ func (t *transition) timer() {
 }
 
 func (t *transition) wait(d time.Duration) {
-	t.Problem, t.Error, t.Attempts, t.Since = "", "", 0, t.m.Now
+	t.Problem = ""
+	t.Error = ""
+	t.Attempts = 0
+	t.Since = t.m.Now
 	t.setTimer(d)
 }
 
 // stall schedules another attempt after 1 s, 2 s, 4 s and so on, or gives up.
 func (t *transition) stall(problem, text string) {
-	if t.Attempts++; t.Attempts >= t.def.MaxAttempts {
+	t.Attempts++
+	if t.Attempts >= t.def.MaxAttempts {
 		t.die(problem, text)
 		return
 	}
 	if t.Attempts == 1 {
 		t.log(Entry{Kind: EntryStalled, Step: t.Step(), Text: text})
 	}
-	t.Problem, t.Error = problem, clean(text)
+	t.Problem = problem
+	t.Error = clean(text)
 	t.setTimer(min(time.Second<<min(t.Attempts-1, 10), maxPause))
 }
 
 func (t *transition) die(problem, text string) {
-	t.State, t.Problem, t.Error, t.Since = Dead, problem, clean(text), t.m.Now
-	t.Timer, t.DueAt = t.Timer+1, time.Time{}
+	t.State = Dead
+	t.Problem = problem
+	t.Error = clean(text)
+	t.Since = t.m.Now
+	t.Timer = t.Timer + 1
+	t.DueAt = time.Time{}
 	t.log(Entry{Kind: string(Dead), Step: t.Step(), Text: text})
 }
 
-func (t *transition) setTimer(d time.Duration) { t.Timer, t.DueAt = t.Timer+1, t.m.Now.Add(d) }
+func (t *transition) setTimer(d time.Duration) {
+	t.Timer = t.Timer + 1
+	t.DueAt = t.m.Now.Add(d)
+}
 
 // ignore records a message that changes nothing. It keeps none of the sender's text, which could follow an erasure.
 func (t *transition) ignore(kind, step string) {
@@ -146,9 +165,11 @@ func (t *transition) ignore(kind, step string) {
 
 func (t *transition) log(e Entry) {
 	if len(t.History) >= maxHistory {
-		t.History, t.Omitted = slices.Delete(t.History, 1, 2), t.Omitted+1
+		t.History = slices.Delete(t.History, 1, 2)
+		t.Omitted = t.Omitted + 1
 	}
-	e.At, e.Text = t.m.Now, clean(e.Text)
+	e.At = t.m.Now
+	e.Text = clean(e.Text)
 	t.History = append(t.History, e)
 }
 

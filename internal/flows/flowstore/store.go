@@ -101,11 +101,13 @@ func (s Store) List(ctx context.Context, f Filter, limit int, cursor string) (pa
 	if err := checkLimit(limit); err != nil {
 		return nil, "", err
 	}
-	if cursor = cmp.Or(cursor, uuid.Max.String()); !isUUID(cursor) {
+	cursor = cmp.Or(cursor, uuid.Max.String())
+	if !isUUID(cursor) {
 		return nil, "", errCursor
 	}
 	states := f.States
-	if f.States = nil; len(states) == 0 {
+	f.States = nil
+	if len(states) == 0 {
 		states = flowstate.States()
 	}
 	where, args := f.where(limit+1, cursor, stateNames(states))

@@ -57,7 +57,8 @@ func scanRow(scan anydriver.Scanner) (r Row, err error) {
 	if err := scan(&r.ID, &r.Definition, &r.AggregateID, &r.TraceID, &r.TimerID, &now, &progress, &data, &history); err != nil {
 		return r, err
 	}
-	r.Now, r.Data = time.UnixMicro(now).UTC(), json.RawMessage(data)
+	r.Now = time.UnixMicro(now).UTC()
+	r.Data = json.RawMessage(data)
 	if err := errors.Join(json.Unmarshal([]byte(progress), &r.Flow), json.Unmarshal([]byte(history), &r.History)); err != nil {
 		return r, fmt.Errorf("decode flow %s: %w", r.ID, err)
 	}
@@ -185,7 +186,8 @@ func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err e
 		diedAt = f.Since.UTC().Format(time.RFC3339Nano)
 	}
 	if !f.DueAt.IsZero() {
-		dueAt, timerID = f.DueAt.UTC().Format(time.RFC3339Nano), old.TimerID
+		dueAt = f.DueAt.UTC().Format(time.RFC3339Nano)
+		timerID = old.TimerID
 		if f.Timer != old.Timer {
 			// The timer's aggregate is the flow itself, so that erasing the application's aggregate leaves it alone.
 			timerID = uuid.Must(uuid.NewV7()).String()

@@ -89,11 +89,14 @@ func declaredFields(t reflect.Type) (all []field) {
 					next = append(next, embedded{inner, f.index, unsettable})
 					continue
 				case inlined && (inner.Kind() == reflect.Map || inner == reflect.TypeFor[json.RawMessage]()):
-					f.name, f.otherKeys = "\x00"+sf.Name, true // no key has this name
+					// No key has this name.
+					f.name = "\x00" + sf.Name
+					f.otherKeys = true
 				}
 				f.otherKeys = f.otherKeys || isSecondVersion() && slices.ContainsFunc(options[1:], func(o string) bool { return strings.HasPrefix(o, "case:") })
 				f.optional = unsettable || f.otherKeys || slices.Contains(options[1:], "omitempty") || slices.Contains(options[1:], "omitzero")
-				if all = append(all, f); twice {
+				all = append(all, f)
+				if twice {
 					all = append(all, f) // a struct embedded twice at one level: the duplicates hide each other
 				}
 			}

@@ -75,7 +75,8 @@ func missingElement(t reflect.Type, g *presentFields, length int) string {
 func missingEntry(t reflect.Type, g *presentFields) (first string) {
 	for _, e := range g.entries {
 		if path := missingPath(t, e.value); path != "" {
-			if path = "." + e.key + path; first == "" || path < first {
+			path = "." + e.key + path
+			if first == "" || path < first {
 				first = path
 			}
 		}

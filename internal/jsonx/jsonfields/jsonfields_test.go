@@ -43,7 +43,9 @@ func (g *generator) structType(depth int) reflect.Type {
 		case depth == 0 || kind < 2:
 			tag += pick(g, "", "", ",omitzero")
 		case kind < 4:
-			f.Type, f.Anonymous, tag = g.structType(depth-1), true, pick(g, "", "", "", tag)
+			f.Type = g.structType(depth - 1)
+			f.Anonymous = true
+			tag = pick(g, "", "", "", tag)
 			if tag == "" && g.IntN(3) == 0 {
 				f.Type = reflect.PointerTo(f.Type)
 			}
@@ -51,7 +53,8 @@ func (g *generator) structType(depth int) reflect.Type {
 			f.Type = g.structType(depth - 1)
 			f.Type = pick(g, f.Type, reflect.ArrayOf(2, f.Type))
 		default:
-			f.Type, tag = g.container(g.structType(depth-1)), tag+",omitzero"
+			f.Type = g.container(g.structType(depth - 1))
+			tag = tag + ",omitzero"
 		}
 		f.Tag = reflect.StructTag(`json:"` + tag + `"`)
 		fields = append(fields, f)
@@ -95,7 +98,8 @@ func (g *generator) members(t reflect.Type) (members []string) {
 	for f := range t.Fields() {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
 		if name == "" || name == "a'b" {
-			if name = f.Name; f.Anonymous {
+			name = f.Name
+			if f.Anonymous {
 				if f.Type.Kind() == reflect.Pointer {
 					f.Type = f.Type.Elem()
 				}

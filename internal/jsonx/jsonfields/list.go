@@ -29,7 +29,8 @@ func Of(t reflect.Type) (fields []Field) {
 			}
 		}
 		options := strings.Split(t.FieldByIndex(f.index).Tag.Get("json"), ",")[1:]
-		out.OmitEmpty, out.OmitZero = slices.Contains(options, "omitempty"), slices.Contains(options, "omitzero")
+		out.OmitEmpty = slices.Contains(options, "omitempty")
+		out.OmitZero = slices.Contains(options, "omitzero")
 		kind := f.typ.Kind()
 		if kind == reflect.Pointer && f.typ.Name() == "" {
 			kind = f.typ.Elem().Kind()

@@ -57,7 +57,8 @@ func (w Writer) encoding() string { return encodingOf(w.ContentType, !w.Shape.Is
 
 func encodingOf(contentType string, shaped bool) string {
 	media, _, _ := strings.Cut(strings.ToLower(contentType), ";")
-	switch media = strings.TrimSpace(media); {
+	media = strings.TrimSpace(media)
+	switch {
 	case shaped || media == "application/json" || strings.HasSuffix(media, "+json"):
 		return "JSON"
 	case media == "application/octet-stream": // of mesh.Raw, whose events may say otherwise
@@ -97,7 +98,8 @@ func (c *comparison) value(w, r *node, path string, optional bool) {
 		if kind := scalarFault(w, r); kind != "" {
 			reads, written := r.describe(), w.describe()
 			if reads == written {
-				reads, written = cmp.Or(r.Format, reads), cmp.Or(w.Format, written)
+				reads = cmp.Or(r.Format, reads)
+				written = cmp.Or(w.Format, written)
 			}
 			c.found.add(kind, path, "reads %s (%s), which is written as %s", label(path), reads, written)
 		}
@@ -132,7 +134,9 @@ func (c *comparison) object(w, r *node, path string) {
 
 func (c *comparison) keys(w, r *node, path string) {
 	anyKey := &node{Type: types{name: text}}
-	switch w, r = cmp.Or(w, anyKey), cmp.Or(r, anyKey); {
+	w = cmp.Or(w, anyKey)
+	r = cmp.Or(r, anyKey)
+	switch {
 	case w.Opaque != "" || r.Opaque != "":
 		c.found.add(Opaque, path, "reads %s, whose keys are %s, whose form is unknown", label(path), cmp.Or(r.Opaque, w.Opaque))
 	case scalarFault(w, r) != "":
@@ -149,7 +153,8 @@ func (c *comparison) fields(w, r *node, path string) {
 			if written[name] && len(names) == 1 {
 				c.found.add(Altered, join(path, name), setTwice, label(join(path, name)))
 			}
-			written[name], always[name] = true, always[name] || w.requires(key)
+			written[name] = true
+			always[name] = always[name] || w.requires(key)
 		}
 		switch at := join(path, key); {
 		case len(names) == 1:
@@ -187,7 +192,8 @@ func (r Reader) refusesNull(n *node) bool {
 			break
 		}
 		var null bool
-		if n, null = r.Shape.resolve(n.Items); null {
+		n, null = r.Shape.resolve(n.Items)
+		if null {
 			return false
 		}
 	}
@@ -201,7 +207,8 @@ func (n *node) isJSONNumber() bool { return n.Type.name == number && n.Format ==
 func scalarFault(w, r *node) Kind {
 	wType, rType := w.Type.name, r.Type.name
 	if w.Quoted != "" && (r.Quoted != "" || r.isJSONNumber()) {
-		wType, rType = w.Quoted, cmp.Or(r.Quoted, number)
+		wType = w.Quoted
+		rType = cmp.Or(r.Quoted, number)
 	} else if r.Quoted != "" {
 		return Mismatch
 	}

@@ -42,7 +42,8 @@ func derive(t reflect.Type, writes bool) Shape {
 }
 
 func (d *deriver) node(t reflect.Type) *node {
-	if d.nodes++; d.nodes > maxNodes {
+	d.nodes++
+	if d.nodes > maxNodes {
 		return &node{}
 	}
 	if t.Name() == "" { // only a named type can contain itself
@@ -104,7 +105,8 @@ func (d *deriver) inline(t reflect.Type) *node {
 func (d *deriver) special(t reflect.Type) *node {
 	own, asText := jsonfields.Unmarshals, jsonfields.UnmarshalsText
 	if d.writes {
-		own, asText = jsonfields.Marshals, jsonfields.MarshalsText
+		own = jsonfields.Marshals
+		asText = jsonfields.MarshalsText
 	}
 	switch p := reflect.PointerTo(t); {
 	case t == reflect.TypeFor[time.Time]():
@@ -189,7 +191,8 @@ func (d *deriver) object(t reflect.Type) *node {
 		case f.Unsettable:
 			field = &node{Opaque: "a field behind an unexported embedded pointer"}
 		}
-		if n.Properties[f.Name] = field; !optional {
+		n.Properties[f.Name] = field
+		if !optional {
 			n.Required = append(n.Required, f.Name)
 		}
 	}
@@ -202,7 +205,8 @@ func quote(n *node) {
 		n.Type = types{}
 		return
 	}
-	n.Quoted, n.Type.name = n.Type.name, text
+	n.Quoted = n.Type.name
+	n.Type.name = text
 }
 
 // withoutNil removes null from a field that is omitted when it is nil, unless it points to something that can be nil.

@@ -104,10 +104,13 @@ func (f File) Encode() []byte {
 
 // AsOfThirdRelease returns the file without what release 0.3 did not write.
 func (f File) AsOfThirdRelease() File {
-	f.Flows, f.Readers = nil, slices.Clone(f.Readers)
+	f.Flows = nil
+	f.Readers = slices.Clone(f.Readers)
 	for i := range f.Readers {
 		r := &f.Readers[i]
-		r.Ignores, r.ContentType, r.From = false, "", ""
+		r.Ignores = false
+		r.ContentType = ""
+		r.From = ""
 	}
 	return f
 }

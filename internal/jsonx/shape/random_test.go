@@ -87,7 +87,9 @@ func randomStruct(rng *rand.Rand, depth int) plan {
 func randomField(rng *rand.Rand, depth int) fieldPlan {
 	f := fieldPlan{name: randomName(rng), options: randomOptions(rng), typ: randomType(rng, depth)}
 	if depth > 0 && rng.IntN(6) == 0 {
-		f.embedded, f.name, f.typ = true, pick(rng, "", "", "", "a"), randomStruct(rng, depth-1)
+		f.embedded = true
+		f.name = pick(rng, "", "", "", "a")
+		f.typ = randomStruct(rng, depth-1)
 		if rng.IntN(2) == 0 {
 			f.typ = plan{kind: reflect.Pointer, elem: new(f.typ)}
 		}

@@ -116,7 +116,8 @@ func (s Shape) resolve(n *node) (_ *node, null bool) {
 		case n == nil:
 			return unreadable, null
 		case len(n.AnyOf) > 0:
-			n, null = n.AnyOf[0], true
+			n = n.AnyOf[0]
+			null = true
 		case n.Ref != "":
 			n = s.root.Defs[strings.TrimPrefix(n.Ref, defsPrefix)]
 		case n.Opaque == "" && !slices.Contains([]string{object, array, text, integer, number, boolean}, n.Type.name):
@@ -174,7 +175,8 @@ func (s Shape) Fields() (fields []Field) {
 	seen := map[*node]bool{}
 	var walk func(n *node, path string)
 	walk = func(n *node, path string) {
-		if n, _ = s.resolve(n); n == unreadable || seen[n] {
+		n, _ = s.resolve(n)
+		if n == unreadable || seen[n] {
 			return
 		}
 		seen[n] = true
@@ -184,7 +186,8 @@ func (s Shape) Fields() (fields []Field) {
 			field, _ := s.resolve(n.Properties[name])
 			typ := field.describe()
 			for _, inner := range []*node{field.Items, field.Values} {
-				if inner, _ = s.resolve(inner); inner != unreadable {
+				inner, _ = s.resolve(inner)
+				if inner != unreadable {
 					typ += " of " + inner.describe()
 				}
 			}

@@ -92,7 +92,8 @@ func TestFieldsAndTheirReaders(t *testing.T) {
 func TestReasonsNameTheField(t *testing.T) {
 	strict := reader[struct{ Cents, At, Lines json.RawMessage }]()
 	demanding := reader[one[line]]()
-	strict.RefuseUnknown, demanding.RequireFields = true, true
+	strict.RefuseUnknown = true
+	demanding.RequireFields = true
 	for want, got := range map[string]shape.Result{
 		"safe": shape.Compare(writer[order](), reader[struct{ Cents float64 }]()),
 		`breaks: reads "Lines[].Name" (string), which is not written`: shape.Compare(

@@ -31,7 +31,8 @@ func DriftOf(s Shape, stored []byte) (d Drift) {
 }
 
 func (d *Drift) value(s Shape, v any, n *node, path string) {
-	if n, _ = s.resolve(n); n.Opaque != "" {
+	n, _ = s.resolve(n)
+	if n.Opaque != "" {
 		return
 	}
 	switch v := v.(type) {
@@ -60,7 +61,8 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 		}
 		names := n.fieldsFor(key)
 		for _, name := range names {
-			if present[name] = true; value != nil {
+			present[name] = true
+			if value != nil {
 				add(&d.Present, name)
 			}
 			d.value(s, value, n.Properties[name], join(path, name))

@@ -58,19 +58,26 @@ func (t *trial) value(v any, r *node, path string, optional bool) {
 		}
 		return
 	case map[string]any:
-		if stored, fits = object, r.Type.name == object; fits {
+		stored = object
+		fits = r.Type.name == object
+		if fits {
 			t.object(v, r, path)
 		}
 	case []any:
-		if stored, fits = array, r.Type.name == array || r.Encoding != ""; fits {
+		stored = array
+		fits = r.Type.name == array || r.Encoding != ""
+		if fits {
 			t.array(v, r, path)
 		}
 	case string:
-		stored, fits = text, textFits(v, r)
+		stored = text
+		fits = textFits(v, r)
 	case json.Number:
-		stored, fits = number, scalarFits(v, r.Type.name, r.Format)
+		stored = number
+		fits = scalarFits(v, r.Type.name, r.Format)
 	case bool:
-		stored, fits = boolean, r.Type.name == boolean
+		stored = boolean
+		fits = r.Type.name == boolean
 	}
 	switch {
 	case fits:
@@ -139,7 +146,8 @@ func (t *trial) key(key string, r *node, path string) {
 func (t *trial) absent(r *node, present map[string]bool, path string) {
 	kind, verb := Missing, "reads"
 	if t.reader.RequireFields {
-		kind, verb = Refused, "requires"
+		kind = Refused
+		verb = "requires"
 	}
 	for _, name := range r.Required {
 		if at := join(path, name); !present[name] {

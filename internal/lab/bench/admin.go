@@ -93,7 +93,8 @@ func RunAdmin(ctx context.Context, cfg Config) (Admin, error) {
 		return Admin{}, err
 	}
 	r.summarize()
-	r.RSS, r.Conditions = round(b.peakRSS["admin admin"], 1), b.result.Conditions
+	r.RSS = round(b.peakRSS["admin admin"], 1)
+	r.Conditions = b.result.Conditions
 	return r, nil
 }
 
@@ -101,11 +102,15 @@ func RunAdmin(ctx context.Context, cfg Config) (Admin, error) {
 func (r *Admin) summarize() {
 	var without, with, cost []float64
 	for i, one := range r.Round {
-		without, with, cost = append(without, one.Without), append(with, one.With), append(cost, 100*(1-one.With/one.Without))
+		without = append(without, one.Without)
+		with = append(with, one.With)
+		cost = append(cost, 100*(1-one.With/one.Without))
 		r.Round[i].Without, r.Round[i].With = round(one.Without, 0), round(one.With, 0)
 	}
-	r.EndToEnd, r.EndToEndAdmin = round(median(without), 0), round(median(with), 0)
-	r.Cost, r.CostSpread = round(median(cost), 2), round(spread(cost), 2)
+	r.EndToEnd = round(median(without), 0)
+	r.EndToEndAdmin = round(median(with), 0)
+	r.Cost = round(median(cost), 2)
+	r.CostSpread = round(spread(cost), 2)
 }
 
 func (b *bench) admin(ctx context.Context, p *phase, r *Admin) error {

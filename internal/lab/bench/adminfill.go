@@ -95,7 +95,10 @@ func (b *bench) failedEvents(ctx context.Context) ([]failedEvent, error) {
 	}
 	list, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (e failedEvent, err error) {
 		err = row.Scan(&e.ID, &e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.TraceID, &e.At)
-		e.Payload, e.ContentType, e.Source, e.Time = b.payload, mesh.DefaultContentType, b.source, e.At
+		e.Payload = b.payload
+		e.ContentType = mesh.DefaultContentType
+		e.Source = b.source
+		e.Time = e.At
 		return e, err
 	})
 	if err != nil {

@@ -43,7 +43,8 @@ func RunAged(ctx context.Context, cfg Config) (Aged, error) {
 	if err := b.measure(ctx, step{"aged", aged}, b.freshStep(&r.Aging)); err != nil {
 		return Aged{}, err
 	}
-	r.MaxRSS, r.Conditions = round(b.peakRSS["aged"], 1), b.result.Conditions
+	r.MaxRSS = round(b.peakRSS["aged"], 1)
+	r.Conditions = b.result.Conditions
 	return r, nil
 }
 
@@ -51,7 +52,8 @@ func RunAged(ctx context.Context, cfg Config) (Aged, error) {
 func (b *bench) freshStep(a *Aging) step {
 	return step{"fresh", func(ctx context.Context, p *phase) (err error) {
 		a.Fresh, err = b.measureBacklogs(ctx, p)
-		a.Ratio, a.Costs = round(a.Aged/a.Fresh, 3), b.result.Costs
+		a.Ratio = round(a.Aged/a.Fresh, 3)
+		a.Costs = b.result.Costs
 		return err
 	}}
 }

@@ -36,10 +36,15 @@ func RunAlways(ctx context.Context, cfg Config) (Always, error) {
 	if err := b.measure(ctx, step{"raw", raw}, step{"relay", b.relay}, step{"bare_relay", bare}); err != nil {
 		return Always{}, err
 	}
-	r.Ratio, r.BareRatio, r.OfBare = round(b.result.Relay/r.RawBatch, 3), round(r.BareRelay/r.RawBatch, 3), round(b.result.Relay/r.BareRelay, 3)
-	r.RawBatch, r.RawSingle, r.Relay = round(r.RawBatch, 0), round(r.RawSingle, 0), round(b.result.Relay, 0)
+	r.Ratio = round(b.result.Relay/r.RawBatch, 3)
+	r.BareRatio = round(r.BareRelay/r.RawBatch, 3)
+	r.OfBare = round(b.result.Relay/r.BareRelay, 3)
+	r.RawBatch = round(r.RawBatch, 0)
+	r.RawSingle = round(r.RawSingle, 0)
+	r.Relay = round(b.result.Relay, 0)
 	r.BareRelay = round(r.BareRelay, 0)
-	r.MaxRSS, r.Conditions = round(b.peakRSS["relay"], 1), b.result.Conditions
+	r.MaxRSS = round(b.peakRSS["relay"], 1)
+	r.Conditions = b.result.Conditions
 	return r, nil
 }
 

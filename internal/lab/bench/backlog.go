@@ -192,7 +192,8 @@ func await(ctx context.Context, what string, interval time.Duration, remaining f
 		case left == 0:
 			return nil
 		case left != last:
-			last, moved = left, time.Now()
+			last = left
+			moved = time.Now()
 		case time.Since(moved) > stallTimeout:
 			return fmt.Errorf("waited %s in vain for %s: %d left", stallTimeout, what, left)
 		}

@@ -89,7 +89,8 @@ func (h *bareHandlers) handle(msg jetstream.Msg) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.source = source
-	if h.ids = append(h.ids, id); len(h.ids) == bareOutcomeBatch {
+	h.ids = append(h.ids, id)
+	if len(h.ids) == bareOutcomeBatch {
 		h.flushLocked()
 	}
 }

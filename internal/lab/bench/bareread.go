@@ -78,7 +78,8 @@ func (r *BareRelay) read(ctx context.Context, last int64) ([]int64, []*nats.Msg,
 			return nil, nil, fmt.Errorf("read rows: %w", err)
 		}
 		e.Sequence = last
-		seqs, messages = append(seqs, last), append(messages, e.Message(r.names.EventSubject(e.Consumer, e.Type), e.MsgID()))
+		seqs = append(seqs, last)
+		messages = append(messages, e.Message(r.names.EventSubject(e.Consumer, e.Type), e.MsgID()))
 	}
 	if err := rows.Err(); err != nil {
 		return nil, nil, fmt.Errorf("read rows: %w", err)

@@ -123,7 +123,8 @@ func (r *BareRelay) run(ctx context.Context) (err error) {
 
 // prepare returns the update loop and the publish function for the relay's mode.
 func (r *BareRelay) prepare(ctx context.Context, fail func(error)) (update func(context.Context) error, publish publishRows, err error) {
-	r.acked, r.query = make(chan []publishedRow, maxQueuedReads), r.schema.SQL(bareRows)
+	r.acked = make(chan []publishedRow, maxQueuedReads)
+	r.query = r.schema.SQL(bareRows)
 	update = r.markAll
 	if r.settles() {
 		update = r.settleAll
@@ -163,10 +164,12 @@ func (r *BareRelay) singlePublisher(fail func(error)) (publishRows, error) {
 				return
 			}
 			if acks == len(open) {
-				open, acks = <-sent, 0
+				open = <-sent
+				acks = 0
 			}
 			open[acks].streamSeq = ack.Sequence
-			if acks++; acks == len(open) {
+			acks++
+			if acks == len(open) {
 				r.acked <- open
 			}
 		}),

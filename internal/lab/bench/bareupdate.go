@@ -25,7 +25,8 @@ func (r *BareRelay) markAll(ctx context.Context) error {
 		}
 		seqs, streamSeqs := make([]int64, len(rows)), make([]int64, len(rows))
 		for i, row := range rows {
-			seqs[i], streamSeqs[i] = row.seq, int64(row.streamSeq)
+			seqs[i] = row.seq
+			streamSeqs[i] = int64(row.streamSeq)
 		}
 		if _, err := r.writer.Exec(ctx, update, seqs, streamSeqs); err != nil {
 			return fmt.Errorf("mark rows: %w", err)

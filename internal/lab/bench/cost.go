@@ -35,7 +35,9 @@ func compareCPU(costs []Cost) (c CPUComparison) {
 	// No handler runs in the relay phases: this process only watches them.
 	withoutHandlers := func(c Cost) float64 { return round(c.Postgres+c.NATS+c.Relay, 1) }
 	if relay, bare := withoutHandlers(of["relay"]), withoutHandlers(of["bare_relay"]); relay > 0 && bare > 0 {
-		c.RelayCPU, c.BareRelayCPU, c.RelayOfBareByCPU = relay, bare, round(bare/relay, 3)
+		c.RelayCPU = relay
+		c.BareRelayCPU = bare
+		c.RelayOfBareByCPU = round(bare/relay, 3)
 	}
 	c.EndToEndOfBareByCPU = round(of["bare_end_to_end"].Total/of["end_to_end"].Total, 3)
 	return c

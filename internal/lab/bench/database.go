@@ -49,8 +49,10 @@ func (b *bench) startPostgres(ctx context.Context, dir string) error {
 			return err
 		}
 		b.closers = append(b.closers, private.Stop)
-		b.postgresDone, b.postgresPid = private.Done(), private.Pid()
-		server, whose = private.URL("postgres"), "a private server"
+		b.postgresDone = private.Done()
+		b.postgresPid = private.Pid()
+		server = private.URL("postgres")
+		whose = "a private server"
 	}
 	name := "jetmesh_bench_" + strings.ToLower(rand.Text()[:8])
 	b.databaseName = name

@@ -58,7 +58,9 @@ func RunFlows(ctx context.Context, cfg Config) (Flows, error) {
 	if err := b.measure(ctx, steps...); err != nil {
 		return Flows{}, err
 	}
-	r.Once, r.Conditions, r.Costs = b.result.Once, b.result.Conditions, b.result.Costs
+	r.Once = b.result.Once
+	r.Conditions = b.result.Conditions
+	r.Costs = b.result.Costs
 	r.Ratio = round(2*flowSteps*r.Rate/r.Once, 3)
 	return r, nil
 }

@@ -14,7 +14,8 @@ import (
 func (p *phase) startHandlers(ctx context.Context, fn mesh.Handler) error {
 	stop, err := p.runHandlers(ctx, fn)
 	if err == nil {
-		p.stops, p.stopHandlers = append(p.stops, stop), stop
+		p.stops = append(p.stops, stop)
+		p.stopHandlers = stop
 	}
 	return err
 }

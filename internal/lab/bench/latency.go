@@ -52,7 +52,8 @@ func (p *phase) timeSchedule(ctx context.Context, w *stopwatch) (p50, p99 float6
 		return 0, 0, err
 	}
 	all := w.latencies(p.warmUpEvents(), n)
-	p50, p99 = measure.Milliseconds(percentile(all, 50)), measure.Milliseconds(percentile(all, 99))
+	p50 = measure.Milliseconds(percentile(all, 50))
+	p99 = measure.Milliseconds(percentile(all, 99))
 	p.logf("%[1]s_p50_ms %.3[2]f, %[1]s_p99_ms %.3[3]f, largest %.3f, of %d events", p.name, p50, p99, measure.Milliseconds(all[len(all)-1]), len(all))
 	return p50, p99, nil
 }
@@ -89,7 +90,8 @@ func (b *bench) writeOnSchedule(ctx context.Context, w *stopwatch, n int) error 
 	for worker := range errs {
 		wg.Go(func() {
 			for i := range due {
-				if errs[worker] = b.writeTimed(ctx, w, i); errs[worker] != nil {
+				errs[worker] = b.writeTimed(ctx, w, i)
+				if errs[worker] != nil {
 					cancel()
 					return
 				}

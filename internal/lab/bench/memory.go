@@ -30,8 +30,10 @@ func RunMemory(ctx context.Context, cfg Config) (Memory, error) {
 		return Memory{}, err
 	}
 	r.Ratio = round(b.peakRSS[large]/b.peakRSS[small], 3)
-	r.SmallRSS, r.LargeRSS = round(b.peakRSS[small], 1), round(b.peakRSS[large], 1)
-	r.SmallRate, r.LargeRate = round(r.SmallRate, 0), round(r.LargeRate, 0)
+	r.SmallRSS = round(b.peakRSS[small], 1)
+	r.LargeRSS = round(b.peakRSS[large], 1)
+	r.SmallRate = round(r.SmallRate, 0)
+	r.LargeRate = round(r.LargeRate, 0)
 	r.Conditions = b.result.Conditions
 	return r, nil
 }

@@ -58,12 +58,15 @@ func (b *bench) writeOverhead(ctx context.Context, _ *phase) error {
 			}
 		}
 		if round > 0 { // round 0 only prepares the statements
-			plains, writes = append(plains, rates[plain]), append(writes, rates[write])
+			plains = append(plains, rates[plain])
+			writes = append(writes, rates[write])
 			overheads = append(overheads, rates[plain]/rates[write])
 		}
 	}
 	r := &b.result
-	r.PlainInsert, r.Write, r.WriteCost = round(median(plains), 0), round(median(writes), 0), round(median(overheads), 3)
+	r.PlainInsert = round(median(plains), 0)
+	r.Write = round(median(writes), 0)
+	r.WriteCost = round(median(overheads), 3)
 	b.logf("write_per_s %.0f, plain_insert_per_s %.0f", r.Write, r.PlainInsert)
 	return nil
 }

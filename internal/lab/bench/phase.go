@@ -105,7 +105,8 @@ func (p *phase) startRelay(ctx context.Context) error {
 func (p *phase) startRelayProcess(ctx context.Context, ready string, args ...string) error {
 	r, stop, err := p.startServing(ctx, "relay", ready, args...)
 	if err == nil {
-		p.relayProcess, p.stopRelay = r, stop
+		p.relayProcess = r
+		p.stopRelay = stop
 	}
 	return err
 }

@@ -195,7 +195,8 @@ func (r *purgeRun) measure(ctx context.Context, p *phase) error {
 	r.sumUp(w, s)
 	p.logf("%s: %s", r.Phase, r.verdict())
 	r.into.Held = r.into.Held && r.Held
-	r.into.Phases, r.into.Samples = append(r.into.Phases, r.PurgeResult), append(r.into.Samples, r.samples...)
+	r.into.Phases = append(r.into.Phases, r.PurgeResult)
+	r.into.Samples = append(r.into.Samples, r.samples...)
 	return nil
 }
 
@@ -223,7 +224,8 @@ func (b *bench) samplePurge(ctx context.Context, s *PurgeSample, unhandled, rate
 	if err := b.pool.SendBatch(ctx, batch).Close(); err != nil {
 		return fmt.Errorf("read the tables' sizes: %w", err)
 	}
-	s.Backlog, s.Oldest = max(s.Backlog, unhandled), round(s.Oldest, 0)
+	s.Backlog = max(s.Backlog, unhandled)
+	s.Oldest = round(s.Oldest, 0)
 	for _, size := range []*float64{&s.Rows, &s.Inbox, &s.Log} {
 		*size = round(*size/(1<<20), 1)
 	}
@@ -259,7 +261,9 @@ func (r *purgeRun) sumUp(w *stopwatch, s schedule) {
 	for _, sample := range window {
 		backlogs = append(backlogs, float64(sample.Backlog))
 	}
-	r.Seconds, r.Backlog, r.Size = last.Seconds, int(median(backlogs)), round(last.Rows+last.Inbox+last.Log, 0)
+	r.Seconds = last.Seconds
+	r.Backlog = int(median(backlogs))
+	r.Size = round(last.Rows+last.Inbox+last.Log, 0)
 	r.Held = r.Steady && float64(max(r.Backlog, last.Backlog)) <= maxBehind.Seconds()*float64(r.Rate)
 
 	from, _ := s.events(len(r.samples) - len(window))

@@ -30,8 +30,10 @@ func (b *bench) raw(ctx context.Context, p *phase) error {
 	if err != nil {
 		return err
 	}
-	b.rawPublishRates, b.rawConsumeRates = append(b.rawPublishRates, published), append(b.rawConsumeRates, consumed)
-	b.result.RawPublish, b.result.RawConsume = median(b.rawPublishRates), median(b.rawConsumeRates)
+	b.rawPublishRates = append(b.rawPublishRates, published)
+	b.rawConsumeRates = append(b.rawConsumeRates, consumed)
+	b.result.RawPublish = median(b.rawPublishRates)
+	b.result.RawConsume = median(b.rawConsumeRates)
 	b.logf("raw_publish_per_s %.0f, raw_consume_per_s %.0f", published, consumed)
 	return nil
 }
@@ -50,7 +52,8 @@ func (b *bench) complete(e *mesh.Event) error {
 	if err != nil {
 		return fmt.Errorf("make an event id: %w", err)
 	}
-	e.ID, e.Source = id.String(), b.source
+	e.ID = id.String()
+	e.Source = b.source
 	e.Sequence = 100_000                           // a typical number of digits
 	e.Time = time.Now().Truncate(time.Microsecond) // Postgres stores microseconds
 	e.Trace(context.Background())

@@ -126,7 +126,8 @@ func (b *bench) makeBatch(from, n int) ([]*nats.Msg, error) {
 func markBatch(batch []*nats.Msg) {
 	id := []string{uuid.NewString()}
 	for i, msg := range batch {
-		msg.Header[headerBatchID], msg.Header[headerBatchSeq] = id, []string{strconv.Itoa(i + 1)}
+		msg.Header[headerBatchID] = id
+		msg.Header[headerBatchSeq] = []string{strconv.Itoa(i + 1)}
 	}
 	batch[len(batch)-1].Header[headerBatchCommit] = []string{"1"}
 }

@@ -87,7 +87,10 @@ func (b *bench) rawConsume(ctx context.Context, n int) (float64, error) {
 		return 0, err
 	}
 	cfg := owner.Config
-	cfg.Name, cfg.Durable, cfg.Description, cfg.Metadata = "", "raw", "", nil
+	cfg.Name = ""
+	cfg.Durable = "raw"
+	cfg.Description = ""
+	cfg.Metadata = nil
 	durable, err := b.js.CreateConsumer(ctx, b.mesh.Names.EventsStream(), cfg)
 	if err != nil {
 		return 0, fmt.Errorf("create durable: %w", err)

@@ -98,7 +98,8 @@ func (t *receiverTurn) check(req *http.Request) {
 	_, err := webhook.Verify(req, webhookSecret)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.headers, t.err = slices.Sorted(maps.Keys(req.Header)), err
+	t.headers = slices.Sorted(maps.Keys(req.Header))
+	t.err = err
 }
 
 // rate returns the counted requests per second.

@@ -76,9 +76,12 @@ type Conditions struct {
 func (r *Result) finish() {
 	r.RelayRatio = round(r.Relay/r.RawPublish, 3)
 	r.EndToEndRatio = round(r.EndToEnd/r.RawPublish, 3)
-	r.RelayOfBare, r.EndToEndOfBare = round(r.Relay/r.BareRelay, 3), round(r.EndToEnd/r.BareEndToEnd, 3)
-	r.P50OfBare, r.P99OfBare = round(r.LatencyP50/r.BareLatencyP50, 3), round(r.LatencyP99/r.BareLatencyP99, 3)
-	r.BatchOfOnce, r.BatchOfEmpty = round(r.OnceBatch/r.Once, 3), round(r.OnceBatch/r.EndToEnd, 3)
+	r.RelayOfBare = round(r.Relay/r.BareRelay, 3)
+	r.EndToEndOfBare = round(r.EndToEnd/r.BareEndToEnd, 3)
+	r.P50OfBare = round(r.LatencyP50/r.BareLatencyP50, 3)
+	r.P99OfBare = round(r.LatencyP99/r.BareLatencyP99, 3)
+	r.BatchOfOnce = round(r.OnceBatch/r.Once, 3)
+	r.BatchOfEmpty = round(r.OnceBatch/r.EndToEnd, 3)
 	r.CPUComparison = compareCPU(r.Costs)
 	for _, rate := range []*float64{&r.BareRelay, &r.BareEndToEnd, &r.RawPublish, &r.RawConsume, &r.Insert, &r.Relay, &r.EndToEnd, &r.OnceBatch} {
 		*rate = round(*rate, 0)

@@ -130,10 +130,16 @@ func (b *bench) start(ctx context.Context) error {
 		return err
 	}
 	b.closers = append(b.closers, func() error { return os.RemoveAll(dir) })
-	b.result.Events, b.result.Payload, b.result.Rate, b.result.Seconds = b.Events, b.Payload, b.Rate, b.Duration.Seconds()
+	b.result.Events = b.Events
+	b.result.Payload = b.Payload
+	b.result.Rate = b.Rate
+	b.result.Seconds = b.Duration.Seconds()
 	b.result.SilenceSeconds = b.Silence.Seconds()
-	b.result.Concurrency, b.result.Connections = b.Concurrency, insertConnections
-	b.result.CPUs, b.result.GoVersion, b.result.GCPercent = runtime.NumCPU(), runtime.Version(), gcPercent
+	b.result.Concurrency = b.Concurrency
+	b.result.Connections = insertConnections
+	b.result.CPUs = runtime.NumCPU()
+	b.result.GoVersion = runtime.Version()
+	b.result.GCPercent = gcPercent
 	if err := b.startPostgres(ctx, filepath.Join(dir, "postgres")); err != nil {
 		return err
 	}

@@ -93,7 +93,8 @@ func (b *bench) sagaRound(ctx context.Context, r *SagaRound) error {
 			if err != nil {
 				return err
 			}
-			if begun[i] += n; turn > 0 {
+			begun[i] += n
+			if turn > 0 {
 				counted[i] += n
 				took[i] += time.Since(began)
 			}
@@ -129,12 +130,18 @@ func runFor(duration time.Duration, workers int, do func(n int) error) (int, err
 func (r *Saga) summarize() {
 	var durable, commits, memory, business, durableRatio, memoryRatio []float64
 	for i, one := range r.Each {
-		durable, commits = append(durable, one.Durable), append(commits, one.Commits)
-		memory, business = append(memory, one.Memory), append(business, one.Business)
-		durableRatio, memoryRatio = append(durableRatio, one.Durable/one.Commits), append(memoryRatio, one.Memory/one.Business)
+		durable = append(durable, one.Durable)
+		commits = append(commits, one.Commits)
+		memory = append(memory, one.Memory)
+		business = append(business, one.Business)
+		durableRatio = append(durableRatio, one.Durable/one.Commits)
+		memoryRatio = append(memoryRatio, one.Memory/one.Business)
 		r.Each[i] = SagaRound{one.Round, round(one.Durable, 0), round(one.Commits, 0), round(one.Memory, 0), round(one.Business, 0)}
 	}
-	r.DurableRatio, r.MemoryRatio = round(median(durableRatio), 3), round(median(memoryRatio), 3)
-	r.Durable, r.Commits = round(median(durable), 0), round(median(commits), 0)
-	r.Memory, r.Business = round(median(memory), 0), round(median(business), 0)
+	r.DurableRatio = round(median(durableRatio), 3)
+	r.MemoryRatio = round(median(memoryRatio), 3)
+	r.Durable = round(median(durable), 0)
+	r.Commits = round(median(commits), 0)
+	r.Memory = round(median(memory), 0)
+	r.Business = round(median(business), 0)
 }

@@ -15,7 +15,8 @@ const countedSagas = 20
 func (b *bench) countSagas(ctx context.Context, r *Saga) error {
 	cfg := b.pool.Config()
 	trips := new(tripCounter)
-	cfg.ConnConfig.Tracer, cfg.MaxConns = trips, 1
+	cfg.ConnConfig.Tracer = trips
+	cfg.MaxConns = 1
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return fmt.Errorf("connect to Postgres: %w", err)

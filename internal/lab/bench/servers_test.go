@@ -176,7 +176,8 @@ func TestStorageIsThatOfTheOutbox(t *testing.T) {
 func TestOldRowsLeaveTheOutboxItsIndexesAndOptions(t *testing.T) {
 	t.Parallel()
 	b := onPostgres(t)
-	b.Stored, b.Waiting = 30, 7
+	b.Stored = 30
+	b.Waiting = 7
 	ask := func(query string) (answer string) {
 		t.Helper()
 		if err := b.pool.QueryRow(t.Context(), query).Scan(&answer); err != nil {
@@ -206,7 +207,8 @@ func TestRawBatchesAreStoredWhole(t *testing.T) {
 	if b.mesh, err = mesh.New(nc, mesh.Config{Prefix: "mesh"}); err != nil {
 		t.Fatal(err)
 	}
-	b.nc, b.js = nc, b.mesh.JetStream()
+	b.nc = nc
+	b.js = b.mesh.JetStream()
 	if err := b.mesh.ApplyTopology(t.Context(), mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 1 << 20}); err != nil {
 		t.Fatal(err)
 	}

@@ -63,7 +63,9 @@ func (r *Snapshot) measure(ctx context.Context, p *phase) error {
 		{name: "published", consumer: subscriber, call: `publish('` + busyType + `', 'order', '1', '{}')`},
 	}
 	for _, l := range loads {
-		l.phase, l.watch, l.writes = p, newStopwatch(intervals*perInterval), make([]time.Duration, intervals*perInterval)
+		l.phase = p
+		l.watch = newStopwatch(intervals * perInterval)
+		l.writes = make([]time.Duration, intervals*perInterval)
 	}
 	stop, err := p.runMesh(ctx, func(m *mesh.Mesh) {
 		for _, l := range loads {

@@ -74,8 +74,11 @@ func RunSteady(ctx context.Context, cfg Config) (Steady, error) {
 	if err := b.measure(ctx, steps...); err != nil {
 		return Steady{}, err
 	}
-	r.FullLoad, r.MaxRSS, r.Conditions = round(r.FullLoad, 0), round(b.peakRSS["steady"], 1), b.result.Conditions
-	r.Concurrency, r.Connections = b.Concurrency, insertConnections
+	r.FullLoad = round(r.FullLoad, 0)
+	r.MaxRSS = round(b.peakRSS["steady"], 1)
+	r.Conditions = b.result.Conditions
+	r.Concurrency = b.Concurrency
+	r.Connections = insertConnections
 	return r, nil
 }
 
@@ -108,7 +111,11 @@ func (b *bench) steady(ctx context.Context, p *phase, r *Steady) error {
 		return fmt.Errorf("%d events per second for %s are more than %d: choose a lower rate or a shorter time", rate, b.Duration, maxSteadyEvents)
 	}
 	b.logf("%d events per second, %d in a transaction, for %s", rate, s.batch, s.start(s.parts))
-	r.Rate, r.Events, r.Batch, r.Seconds, r.PartSeconds = rate, s.total()-1, s.batch, (time.Duration(s.parts) * s.part).Seconds(), s.part.Seconds()
+	r.Rate = rate
+	r.Events = s.total() - 1
+	r.Batch = s.batch
+	r.Seconds = (time.Duration(s.parts) * s.part).Seconds()
+	r.PartSeconds = s.part.Seconds()
 	w := newStopwatch(s.total())
 	if err := p.startTimed(ctx, w); err != nil {
 		return err
@@ -230,8 +237,14 @@ func (b *bench) parts(ctx context.Context, w *stopwatch, s schedule, began time.
 // summarize copies the results of the first and the last part, and computes their ratios.
 func (r *Steady) summarize() {
 	first, last := r.Parts[0], r.Parts[len(r.Parts)-1]
-	r.FirstPerS, r.FirstP50, r.FirstP99, r.FirstBacklog = first.Settled, first.P50, first.P99, first.Backlog
-	r.LastPerS, r.LastP50, r.LastP99, r.LastBacklog = last.Settled, last.P50, last.P99, last.Backlog
+	r.FirstPerS = first.Settled
+	r.FirstP50 = first.P50
+	r.FirstP99 = first.P99
+	r.FirstBacklog = first.Backlog
+	r.LastPerS = last.Settled
+	r.LastP50 = last.P50
+	r.LastP99 = last.P99
+	r.LastBacklog = last.Backlog
 	r.Decay = round(last.Settled/first.Settled, 3)
 	r.P99Ratio = round(last.P99/first.P99, 3)
 	r.TableGrowth = round(last.TableBytes/first.TableBytes, 3)

@@ -42,7 +42,8 @@ func (b *bench) storage(ctx context.Context, events int, s *Storage) error {
 	if err := b.statistics(ctx, events, s); err != nil {
 		return err
 	}
-	s.TableBytes, s.IndexBytes = round(float64(before.table)/float64(events), 0), round(float64(before.indexes)/float64(events), 0)
+	s.TableBytes = round(float64(before.table)/float64(events), 0)
+	s.IndexBytes = round(float64(before.indexes)/float64(events), 0)
 	s.Bytes = s.TableBytes + s.IndexBytes
 	b.logf("per event %.0f bytes of the table, %.0f of indexes, %.0f of the log", s.TableBytes, s.IndexBytes, s.WALBytes)
 	return nil
@@ -74,7 +75,8 @@ func (b *bench) statistics(ctx context.Context, events int, s *Storage) error {
 		if err != nil {
 			return 0, fmt.Errorf("read Postgres's statistics: %w", err)
 		}
-		s.HOTShare, s.Updates = round(float64(hot)/float64(updated), 4), round(float64(updated)/float64(events), 3)
+		s.HOTShare = round(float64(hot)/float64(updated), 4)
+		s.Updates = round(float64(updated)/float64(events), 3)
 		return max(0, events-int(min(inserted, updated))), nil
 	})
 }
@@ -113,7 +115,8 @@ func (b *bench) countByPart(ctx context.Context, s schedule, began time.Time) (w
 	if err != nil {
 		return nil, nil, fmt.Errorf("count rows: %w", err)
 	}
-	written, settled = make([]int, s.parts+1), make([]int, s.parts+1)
+	written = make([]int, s.parts+1)
+	settled = make([]int, s.parts+1)
 	var part, in, out, all int
 	_, err = pgx.ForEachRow(rows, []any{&part, &in, &out}, func() error {
 		all += out

@@ -126,7 +126,8 @@ func (p *phase) handleBacklog(ctx context.Context, sub mesh.Subscription, t *tal
 	var rate float64
 	err = await(ctx, "events to be handled", 10*time.Millisecond, func() (int, error) {
 		handled, took := t.read()
-		if rate = round(perSecond(handled-1, took), 0); took >= p.Duration {
+		rate = round(perSecond(handled-1, took), 0)
+		if took >= p.Duration {
 			return 0, nil
 		}
 		return max(0, n-handled), nil
@@ -147,7 +148,8 @@ type tally struct {
 func (t *tally) handle(context.Context, mesh.Delivery[[]byte]) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.last = time.Now(); t.calls == 0 {
+	t.last = time.Now()
+	if t.calls == 0 {
 		t.first = t.last
 	}
 	t.calls++

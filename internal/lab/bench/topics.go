@@ -102,16 +102,20 @@ func RunTopics(ctx context.Context, cfg Config) (Topics, error) {
 	if err := b.measure(ctx, steps...); err != nil {
 		return Topics{}, err
 	}
-	r.EndToEnd, r.HistoryRSS = b.result.EndToEnd, round(b.peakRSS["history"], 1)
+	r.EndToEnd = b.result.EndToEnd
+	r.HistoryRSS = round(b.peakRSS["history"], 1)
 	r.Conditions, r.Costs = b.result.Conditions, b.result.Costs
 	r.finish()
 	return r, nil
 }
 
 func (r *Topics) finish() {
-	r.Ratio1, r.Ratio5, r.Ratio20 = round(r.Rate1/r.EndToEnd, 3), round(r.Rate5/r.EndToEnd, 3), round(r.Rate20/r.EndToEnd, 3)
+	r.Ratio1 = round(r.Rate1/r.EndToEnd, 3)
+	r.Ratio5 = round(r.Rate5/r.EndToEnd, 3)
+	r.Ratio20 = round(r.Rate20/r.EndToEnd, 3)
 	r.LatencyRatio = round(r.PublishP50/r.WriteP50, 3)
-	r.WriteP50, r.PublishP50 = round(r.WriteP50, 3), round(r.PublishP50, 3)
+	r.WriteP50 = round(r.WriteP50, 3)
+	r.PublishP50 = round(r.PublishP50, 3)
 	for _, rate := range []*float64{&r.EndToEnd, &r.Rate1, &r.Rate5, &r.Rate20, &r.Write, &r.Publish0, &r.Publish20, &r.HistoryRate} {
 		*rate = round(*rate, 0)
 	}
@@ -156,7 +160,8 @@ func (r *Topics) measureWriter(ctx context.Context, p *phase) error {
 			key, end := fmt.Sprintf("writer-%d-%d", round, turn), time.Now().Add(p.Duration/(rounds*time.Duration(len(variants))))
 			rate, err := commitWhile(func(i int) bool { return i < insertConnections || time.Now().Before(end) }, func(i int) error {
 				e := p.event(key, i)
-				e.Consumer, e.Type = variants[v].consumer, variants[v].eventType
+				e.Consumer = variants[v].consumer
+				e.Type = variants[v].eventType
 				return p.write(ctx, p.service.pool, e)
 			})
 			if err != nil {
@@ -170,7 +175,10 @@ func (r *Topics) measureWriter(ctx context.Context, p *phase) error {
 	for i := range rounds {
 		ratios = append(ratios, rates[unheard][i]/rates[heard][i])
 	}
-	r.Write, r.Publish0, r.Publish20, r.WriterRatio = median(rates[write]), median(rates[unheard]), median(rates[heard]), round(median(ratios), 3)
+	r.Write = median(rates[write])
+	r.Publish0 = median(rates[unheard])
+	r.Publish20 = median(rates[heard])
+	r.WriterRatio = round(median(ratios), 3)
 	p.logf("publish_0_per_s %.0f, publish_20_per_s %.0f", r.Publish0, r.Publish20)
 	return nil
 }

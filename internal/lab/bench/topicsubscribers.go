@@ -67,7 +67,8 @@ func (r *Topics) measureHistory(ctx context.Context, p *phase) error {
 	if err := a.awaitSettled(ctx); err != nil {
 		return err
 	}
-	r.HistoryRate, r.HistoryEvents = perSecond(p.Stored, time.Since(began)), p.Stored
+	r.HistoryRate = perSecond(p.Stored, time.Since(began))
+	r.HistoryEvents = p.Stored
 	p.logf("history_per_s %.0f", r.HistoryRate)
 	return a.checkCopies(ctx)
 }

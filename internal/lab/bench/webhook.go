@@ -86,11 +86,18 @@ func (p *phase) webhookRound(ctx context.Context, r *WebhookRound) error {
 func (r *Webhook) summarize() {
 	var delivered, bare, nine, others, ratios, kept []float64
 	for i, one := range r.Each {
-		delivered, bare, nine, others = append(delivered, one.Delivered), append(bare, one.Bare), append(nine, one.Nine), append(others, one.Others)
-		ratios, kept = append(ratios, one.Delivered/one.Bare), append(kept, 100*one.Others/one.Nine)
+		delivered = append(delivered, one.Delivered)
+		bare = append(bare, one.Bare)
+		nine = append(nine, one.Nine)
+		others = append(others, one.Others)
+		ratios = append(ratios, one.Delivered/one.Bare)
+		kept = append(kept, 100*one.Others/one.Nine)
 		r.Each[i] = WebhookRound{one.Round, round(one.Delivered, 0), round(one.Bare, 0), round(one.Nine, 0), round(one.Others, 0)}
 	}
-	r.Ratio, r.Kept = round(median(ratios), 3), round(median(kept), 1)
-	r.Delivered, r.Bare = round(median(delivered), 0), round(median(bare), 0)
-	r.Nine, r.Others = round(median(nine), 0), round(median(others), 0)
+	r.Ratio = round(median(ratios), 3)
+	r.Kept = round(median(kept), 1)
+	r.Delivered = round(median(delivered), 0)
+	r.Bare = round(median(bare), 0)
+	r.Nine = round(median(nine), 0)
+	r.Others = round(median(others), 0)
 }

@@ -159,7 +159,9 @@ func (w *webhookVariants) deliver(ctx context.Context, cfg webhook.Config, stuck
 	runtime.GC()
 	turn := w.receiver.begin(stuck > 0)
 	stop, err := w.runSubscription(ctx, func(m *mesh.Mesh) mesh.Subscription {
-		cfg.Consumer, cfg.Mesh, cfg.Logger = consumer, m, w.Logger
+		cfg.Consumer = consumer
+		cfg.Mesh = m
+		cfg.Logger = w.Logger
 		return webhook.Subscription(cfg)
 	})
 	if err != nil {

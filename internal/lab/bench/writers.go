@@ -62,11 +62,15 @@ func RunWriters(ctx context.Context, cfg Config) (Writers, error) {
 	}
 	r := Writers{Rounds: cfg.Rounds, Seconds: cfg.Duration.Seconds(), Connections: cfg.Connections, Conditions: b.result.Conditions}
 	losses := w.losses(wakeNever, wakeMesh)
-	r.Loss, r.LossSpread = round(median(losses), 2), round(spread(losses), 2)
-	r.AlwaysLoss, r.RelayLoss = round(median(w.losses(wakeNever, wakeAlways)), 2), round(median(w.losses(noRelay, wakeNever)), 2)
+	r.Loss = round(median(losses), 2)
+	r.LossSpread = round(spread(losses), 2)
+	r.AlwaysLoss = round(median(w.losses(wakeNever, wakeAlways)), 2)
+	r.RelayLoss = round(median(w.losses(noRelay, wakeNever)), 2)
 	r.Asleep = round(100*float64(w.asleepSamples)/float64(w.samples), 1)
-	r.Never, r.Mesh = round(median(w.rates[wakeNever]), 0), round(median(w.rates[wakeMesh]), 0)
-	r.Always, r.Alone = round(median(w.rates[wakeAlways]), 0), round(median(w.rates[noRelay]), 0)
+	r.Never = round(median(w.rates[wakeNever]), 0)
+	r.Mesh = round(median(w.rates[wakeMesh]), 0)
+	r.Always = round(median(w.rates[wakeAlways]), 0)
+	r.Alone = round(median(w.rates[noRelay]), 0)
 	for i := range cfg.Rounds {
 		rate := func(wake wakeUp) float64 { return round(w.rates[wake][i], 0) }
 		r.Each = append(r.Each, WritersRound{i + 1, rate(noRelay), rate(wakeNever), rate(wakeMesh), rate(wakeAlways)})
@@ -183,10 +187,12 @@ func (w *writers) commitAll(ctx context.Context, conns []*pgxpool.Conn, key stri
 	for i, conn := range conns {
 		wg.Go(func() {
 			for now := time.Duration(0); now < writersWarmUp+w.Duration && !over.Load(); {
-				if errs[i] = w.write(ctx, conn, w.event(key, int(next.Add(1)-1))); errs[i] != nil {
+				errs[i] = w.write(ctx, conn, w.event(key, int(next.Add(1)-1)))
+				if errs[i] != nil {
 					over.Store(true) // stop the other writers
 				}
-				if now = time.Since(began); now > writersWarmUp {
+				now = time.Since(began)
+				if now > writersWarmUp {
 					counted.Add(1)
 				}
 			}

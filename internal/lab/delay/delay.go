@@ -122,7 +122,8 @@ func deliver(ctx context.Context, to net.Conn, queue <-chan chunk) {
 				continue // drain the queue, so that receive can end
 			}
 		}
-		if due = append(due, c.data); len(queue) == 0 || len(due) == maxChunksPerWrite {
+		due = append(due, c.data)
+		if len(queue) == 0 || len(due) == maxChunksPerWrite {
 			flush()
 		}
 	}

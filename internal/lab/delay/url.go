@@ -48,6 +48,7 @@ func Postgres(server string, roundTrip time.Duration) (*Proxy, string, error) {
 	query := u.Query()
 	query.Del("host")
 	query.Del("port")
-	u.Host, u.RawQuery = p.Addr(), query.Encode()
+	u.Host = p.Addr()
+	u.RawQuery = query.Encode()
 	return p, u.String(), nil
 }

@@ -121,7 +121,8 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if !wanted {
 		return report, errors.Join(err, os.RemoveAll(dir))
 	}
-	if report.Dir = dir; err != nil {
+	report.Dir = dir
+	if err != nil {
 		err = fmt.Errorf("%w (see %s)", err, dir)
 	}
 	return report, err

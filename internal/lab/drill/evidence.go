@@ -80,7 +80,8 @@ const selectRows = `
 // collect reads the tables and journals. All processes must have stopped.
 func (d *drill) collect(ctx context.Context) (Evidence, error) {
 	e := Evidence{Effects: map[string]int{}, Wipes: d.wipes, Failovers: d.failovers, Faults: d.injected, Pauses: d.pauses}
-	e.Webhooks, e.HookOutages = d.receiver.ledger, d.hookOutages
+	e.Webhooks = d.receiver.ledger
+	e.HookOutages = d.hookOutages
 	var err error
 	if e.Orders, err = queryAll[Order](ctx, d, `
 		select event_id::text, key, consumer, aggregate, n, round, due from drill_order where not cancelled order by aggregate, round, n`); err != nil {

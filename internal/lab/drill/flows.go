@@ -104,7 +104,8 @@ func (o *oracle) checkFlows() (counts FlowCounts) {
 	}
 	named, flagged := map[string]bool{}, map[string]bool{}
 	for _, f := range o.e.Flows.Named {
-		named[f.ID], flagged[f.ID] = true, flagged[f.ID] || f.Flagged
+		named[f.ID] = true
+		flagged[f.ID] = flagged[f.ID] || f.Flagged
 	}
 	counts.Named = len(named)
 	for _, f := range o.e.Flows.Left {
@@ -138,8 +139,11 @@ func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, nam
 	canFinish := f.Trouble == "" || f.Trouble == workload.DoneFails
 	if end.Done {
 		counts.Done++
-	} else if counts.Undone++; canFinish {
-		counts.Late++
+	} else {
+		counts.Undone++
+		if canFinish {
+			counts.Late++
+		}
 	}
 	answers := []int{workload.StepReserve, workload.StepPay, workload.StepBook, workload.StepShipped}
 	if end.Done && (!canFinish || !slices.Equal(end.Answers, answers)) {

@@ -178,7 +178,8 @@ func (o *oracle) checkComplete(h topicHistory, c *SubscriberCounts, handled map[
 	s, begun := c.Subscriber, map[string]bool{} // by aggregate
 	for _, p := range o.e.Publications {
 		if s.Takes(p.Type) && (!s.Is(workload.Now) || begun[p.Aggregate] || h.open[p.EventID].to > h.subscribed[s]) {
-			if c.Due++; !handled[p.EventID] {
+			c.Due++
+			if !handled[p.EventID] {
 				o.addFinding("topic-lost", p.EventID, "(number %d of %s) had no effect at %s", p.N, p.Aggregate, s)
 			}
 		}

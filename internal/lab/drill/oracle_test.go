@@ -89,7 +89,8 @@ func newStory(t *testing.T) *story {
 	s.note(fine, workload.Begin, 1)
 	s.note(fine, workload.Succeeded, 1)
 	// A command that failed, and was executed once more since its store was lost.
-	s.fated[undo], s.fated["undo rolled back"] = uuid.NewString(), uuid.NewString()
+	s.fated[undo] = uuid.NewString()
+	s.fated["undo rolled back"] = uuid.NewString()
 	s.Commands = []Command{{ID: s.fated[undo], Status: "dispatched", Ended: true}}
 	s.note(undo, workload.Enqueued, 0)
 	s.note(undo, workload.Executing, 1)
@@ -218,11 +219,13 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 		{"its key was free again, and it is not handled", func(s *story) { s.again(fine, workload.Plain) }, "handled again"},
 		{"its key was free again, and it is taken for a duplicate", func(s *story) {
 			row := s.again(fine, workload.Plain)
-			row.Status, row.DuplicateOf = "skipped", s.fated[fine]
+			row.Status = "skipped"
+			row.DuplicateOf = s.fated[fine]
 		}, "key again"},
 		{"it is taken for a duplicate of another action", func(s *story) {
 			row := s.again(fine, workload.Plain)
-			row.Status, row.DuplicateOf = "skipped", s.fated[fails]
+			row.Status = "skipped"
+			row.DuplicateOf = s.fated[fails]
 		}, "handled again,status again"},
 		{"it is skipped and its key was not written before", func(s *story) { s.row(fine).Status = "skipped" }, "status fine"},
 		{"a transactional handler did the action before a truncate", func(s *story) { s.again(once, workload.Once) }, ""},
@@ -236,10 +239,15 @@ func TestOracleFindsWhatIsWrong(t *testing.T) {
 		{"scheduled, and on time", func(s *story) { s.Orders[0].Due = &epoch }, ""},
 		{"scheduled, and early", func(s *story) { s.Orders[0].Due = new(epoch.Add(time.Second)) }, "schedule fine"},
 		{"cancelled, and gone", func(s *story) {
-			s.Orders, s.Rows, s.Cancelled = s.Orders[1:], s.Rows[1:], []string{s.fated[fine]}
+			s.Orders = s.Orders[1:]
+			s.Rows = s.Rows[1:]
+			s.Cancelled = []string{s.fated[fine]}
 			s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff)
 		}, ""},
-		{"cancelled, and delivered", func(s *story) { s.Orders, s.Cancelled = s.Orders[1:], []string{s.fated[fine]} }, "phantom fine,schedule fine"},
+		{"cancelled, and delivered", func(s *story) {
+			s.Orders = s.Orders[1:]
+			s.Cancelled = []string{s.fated[fine]}
+		}, "phantom fine,schedule fine"},
 		{"tapped, and never given to its owner", func(s *story) {
 			s.forget(fine, workload.Begin, workload.Succeeded, workload.CutOff)
 			s.note(fine, workload.Tapped, 1)

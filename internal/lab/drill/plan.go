@@ -226,9 +226,11 @@ func draw(r *rand.Rand, kind Kind) Fault {
 		most, least := short, short/20
 		switch n := r.IntN(10); {
 		case n == 9:
-			most, least = long, middle
+			most = long
+			least = middle
 		case n >= 6:
-			most, least = middle, short
+			most = middle
+			least = short
 		}
 		return (least + time.Duration(r.Int64N(int64(most-least)))).Round(time.Millisecond)
 	}

@@ -36,7 +36,8 @@ func (d *drill) checkBooks(ctx context.Context) error {
 			waiting += int(l.Waiting)
 		}
 		if waiting < fewest || fewest == 0 {
-			fewest, since = waiting, time.Now()
+			fewest = waiting
+			since = time.Now()
 		}
 		if waiting > 0 && time.Since(since) < settleIdleTimeout {
 			continue

@@ -54,8 +54,11 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 	if !seen && hash.Sum32()%50 == 0 {
 		w.WriteHeader(http.StatusInternalServerError)
-	} else if receipt.Successes++; receipt.Successes == 1 {
-		receipt.Accepted = time.Now()
+	} else {
+		receipt.Successes++
+		if receipt.Successes == 1 {
+			receipt.Accepted = time.Now()
+		}
 	}
 	r.ledger[hook] = receipt
 }

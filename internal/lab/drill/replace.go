@@ -131,7 +131,8 @@ func (d *drill) checkListing(ctx context.Context, l listing, before map[string]b
 			short++
 		}
 		if there := len(before) - len(missing); there < worst {
-			worst, without = there, slices.Min(missing)
+			worst = there
+			without = slices.Min(missing)
 		}
 	}
 	d.logf("%d lists of %s while %s caught up, %d of them incomplete", lists, l.name, node, short)

@@ -49,7 +49,8 @@ func (r *Report) countFeatures(e Evidence) {
 	o := newOracle(e)
 	r.Features = FeatureCounts{Cancelled: len(e.Cancelled), PeakRunning: o.checkLimit(), Pauses: len(e.Pauses)}
 	r.Webhooks = o.checkWebhooks()
-	r.Published, r.Subscribers = len(e.Publications), o.checkLedger()
+	r.Published = len(e.Publications)
+	r.Subscribers = o.checkLedger()
 	r.Flows = o.checkFlows()
 	ownerBegan := time.Duration(math.MaxInt64)
 	for _, order := range e.Orders {

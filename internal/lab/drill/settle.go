@@ -34,7 +34,8 @@ func (d *drill) count(ctx context.Context) (settled, open int, err error) {
 		(select count(*) from mesh.outbox`+judged+` + (select count(*) from mesh.scheduled`+judged+`,
 		(select count(*) from `+openWork+judged, d.ownerStarted.Load())
 	for _, c := range counts {
-		settled, open = settled+c.Written-c.Open, open+c.Open
+		settled = settled + c.Written - c.Open
+		open = open + c.Open
 	}
 	return settled, open, err
 }
@@ -84,7 +85,8 @@ func (d *drill) awaitSettled(ctx context.Context, idleTimeout time.Duration) (le
 		case open == 0:
 			return 0, nil
 		case open < left || left == 0: // compared with the latest count, not the lowest: rows, outcomes and webhooks take turns
-			left, since = open, time.Now()
+			left = open
+			since = time.Now()
 		default:
 			left = open
 		}

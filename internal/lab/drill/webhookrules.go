@@ -37,7 +37,9 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 				continue
 			}
 			delay := receipt.Accepted.Sub(row.CreatedAt)
-			n.Accepted, n.Repeats, n.LongestDelay = n.Accepted+1, n.Repeats+receipt.Successes-1, max(n.LongestDelay, delay)
+			n.Accepted = n.Accepted + 1
+			n.Repeats = n.Repeats + receipt.Successes - 1
+			n.LongestDelay = max(n.LongestDelay, delay)
 			if delay > maxWebhookDelay {
 				o.addFinding("webhook", order.EventID, "took %s to endpoint %s", delay.Round(time.Second), e.name)
 			}
@@ -47,7 +49,8 @@ func (o *oracle) checkWebhooks() (n WebhookCounts) {
 			if !e.ordered || !follows || inFlightDuring(o.e.HookOutages, Row{CreatedAt: o.rows[ahead.EventID].CreatedAt, UpdatedAt: accepted}) {
 				continue
 			}
-			if n.InOrder++; receipt.Arrived.Before(accepted) {
+			n.InOrder++
+			if receipt.Arrived.Before(accepted) {
 				o.addFinding("webhook-order", order.EventID, "(number %d of %s) reached endpoint %s %s before that accepted event %s ahead of it",
 					order.N, order.Aggregate, e.name, accepted.Sub(receipt.Arrived), ahead.EventID)
 			}

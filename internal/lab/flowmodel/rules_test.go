@@ -70,7 +70,12 @@ func (w *world) checkEffects() {
 
 // progress returns a flow without its records of messages.
 func progress(f flowstate.Flow) flowstate.Flow {
-	f.History, f.Version, f.Omitted, f.Format, f.LooseEnds, f.Steps = nil, 0, 0, 0, nil, slices.Clone(f.Steps)
+	f.History = nil
+	f.Version = 0
+	f.Omitted = 0
+	f.Format = 0
+	f.LooseEnds = nil
+	f.Steps = slices.Clone(f.Steps)
 	for i := range f.Steps {
 		f.Steps[i].Had = nil
 	}

@@ -90,7 +90,8 @@ func (w *world) newStep(name string) flowstate.StepDefinition {
 	}
 	kind := w.IntN(8)
 	if kind < 2 {
-		s.Events, s.Apply = []flowstate.EventDefinition{{Type: name, Apply: s.Apply}}, nil
+		s.Events = []flowstate.EventDefinition{{Type: name, Apply: s.Apply}}
+		s.Apply = nil
 		return s
 	}
 	s.To = flowstate.Address{Consumer: name, Type: "do"}
@@ -114,7 +115,10 @@ func (w *world) logf(format string, args ...any) {
 	w.log = append(w.log, fmt.Sprint(w.now.Sub(w.flow.StartedAt), " ", fmt.Sprintf(format, args...)))
 }
 
-func (w *world) post(l letter) { w.inFlight, w.sent = append(w.inFlight, l), append(w.sent, l) }
+func (w *world) post(l letter) {
+	w.inFlight = append(w.inFlight, l)
+	w.sent = append(w.sent, l)
+}
 
 func (w *world) take(from *[]letter) letter {
 	i := w.IntN(len(*from))
@@ -287,7 +291,8 @@ func (w *world) distort(m flowstate.Message) (_ flowstate.Message, keep bool) {
 	case w.defect == noKeys:
 		m.Key = w.flow.Steps[i].Key
 	case w.defect == timeoutRefuses && m.Timer == w.flow.Timer && w.flow.Steps[i].Status == flowstate.StepWaiting && w.flow.Steps[i].Key != "":
-		m.Type, m.Key = flowstate.TypeRefused, w.flow.Steps[i].Key
+		m.Type = flowstate.TypeRefused
+		m.Key = w.flow.Steps[i].Key
 	case w.defect == dropEarlyEvents && !strings.HasPrefix(m.Type, "flow."):
 		return m, w.flow.Steps[i].Awaits == m.Type
 	}
@@ -305,7 +310,8 @@ func (w *world) commit(r flowstate.Result) {
 	progress, _ := json.Marshal(r.Flow)
 	w.require(json.Unmarshal(progress, &w.flow) == nil, "pure", "the flow cannot be read back: %s", progress)
 	if w.flow.Timer != old.Timer {
-		w.timer, w.dueAt = nil, w.flow.DueAt
+		w.timer = nil
+		w.dueAt = w.flow.DueAt
 		if !w.dueAt.IsZero() && (w.defect != lostTimer || w.flow.Problem == "") {
 			w.timer = &flowstate.Message{Type: flowstate.TypeTimer, Timer: w.flow.Timer}
 		}
@@ -318,7 +324,9 @@ func (w *world) commit(r flowstate.Result) {
 }
 
 func clone(f flowstate.Flow) flowstate.Flow {
-	f.Data, f.Steps, f.History = slices.Clone(f.Data), slices.Clone(f.Steps), slices.Clone(f.History)
+	f.Data = slices.Clone(f.Data)
+	f.Steps = slices.Clone(f.Steps)
+	f.History = slices.Clone(f.History)
 	f.LooseEnds = slices.Clone(f.LooseEnds)
 	if f.Cause != nil {
 		f.Cause = new(*f.Cause)

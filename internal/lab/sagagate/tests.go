@@ -55,7 +55,8 @@ func (t testBinary) build(ctx context.Context, flags ...string) error {
 // run runs one test, and then kills any processes that the test left running.
 func (t testBinary) run(ctx context.Context, test string, timeout time.Duration) (output []byte, err error) {
 	cmd := exec.CommandContext(ctx, t.program(), "-test.v", "-test.run", "^"+test+"$", "-test.timeout", timeout.String(), "-rapid.nofailfile")
-	cmd.Dir, cmd.Env = "saga", append(os.Environ(), "TMPDIR="+t.dir)
+	cmd.Dir = "saga"
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.dir)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.WaitDelay = 10 * time.Second // a stopped child process may keep the output pipe open
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }

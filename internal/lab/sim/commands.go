@@ -21,7 +21,8 @@ var commands = feature{
 		{"command {new} in={outbox} script={script} tx={tx}", 5, enqueue},
 		{"skip-command {mark}", 1, onCommand(func(api *client.Client, c *commandRecord) error {
 			_, err := api.SkipCommand(call(), c.id, client.Action{Reason: "the history says so"})
-			if c.skipped = c.skipped || !refused(err); err == nil {
+			c.skipped = c.skipped || !refused(err)
+			if err == nil {
 				c.skippedAt = time.Now()
 			}
 			return err

@@ -60,7 +60,9 @@ func debounce(w *world, l line) bool {
 		}
 		return nil
 	}, func() {
-		if e.committed, e.void = time.Now(), ""; before != nil {
+		e.committed = time.Now()
+		e.void = ""
+		if before != nil {
 			before.void = "it was replaced by " + e.Mark
 		}
 	}) && before != nil
@@ -107,7 +109,8 @@ func (e *event) debounce(ctx context.Context, tx pgx.Tx, bySQL bool) (replaced b
 		err = tx.QueryRow(ctx, call, quiet, m.Consumer, m.Type, m.AggregateID, string(m.Payload), quietAtMost, m.TraceID).Scan(&e.id, &replaced)
 		return replaced, err
 	}
-	m.NotBefore, m.Debounce = time.Time{}, mesh.Debounce{Quiet: quiet, AtMost: quietAtMost}
+	m.NotBefore = time.Time{}
+	m.Debounce = mesh.Debounce{Quiet: quiet, AtMost: quietAtMost}
 	write := outbox.New(nil).Write
 	if e.consumer == "" {
 		write = outbox.New(nil).Publish

@@ -54,7 +54,8 @@ func onRow(act func(*world, line, *database, client.Event) bool) func(*world, li
 		for _, db := range w.databases {
 			list, _ := all(w.admin(db).Events(call(), client.ListEventsParams{TraceId: l.target()})) // an outbox that does not answer has no target
 			for _, row := range slices.Backward(list) {
-				rows, homes[row.Id] = append(rows, row), db
+				rows = append(rows, row)
+				homes[row.Id] = db
 			}
 		}
 		if open := filter(rows, func(row client.Event) bool { return row.Status != client.EventStatusDispatched }); len(open) > 0 {
@@ -91,8 +92,10 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 	if err != nil || json.Unmarshal(shown.Payload, &fields) != nil || fields == nil || fields["script"] == "write" {
 		return false
 	}
-	if fields["edited"] = true; fields["cents"] != nil {
-		fields["cents"], fields["Script"] = price/2, ""
+	fields["edited"] = true
+	if fields["cents"] != nil {
+		fields["cents"] = price / 2
+		fields["Script"] = ""
 	}
 	_, err = w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(fields)), Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
@@ -159,7 +162,8 @@ func (w *world) timesMarked(mark string) int {
 // dropScheduled cancels a scheduled event of a mark, which may be a flow's deadline.
 func dropScheduled(w *world, l line) bool {
 	list, _ := all(w.adminAt(l).ScheduledEvents(call()))
-	if list = filter(list, func(row client.Event) bool { return row.TraceId == l.target() }); len(list) == 0 {
+	list = filter(list, func(row client.Event) bool { return row.TraceId == l.target() })
+	if len(list) == 0 {
 		return false
 	}
 	_, err := w.adminAt(l).CancelScheduledEvent(call(), list[0].Id, client.Action{Reason: "the history says so"})

@@ -68,7 +68,8 @@ func checkErased(w *world) {
 	done := map[string]bool{}
 	for mark := range erased {
 		if aggregate := w.event(mark).Aggregate; !done[aggregate] {
-			if done[aggregate] = true; !erase(w, line{"erase", aggregate, "skip=yes"}) {
+			done[aggregate] = true
+			if !erase(w, line{"erase", aggregate, "skip=yes"}) {
 				w.fail("unfinished", "erase", "the erasure of %s fails in a healthy mesh", aggregate)
 				return
 			}

@@ -67,7 +67,8 @@ func (w *world) gather() *facts {
 	var errs error
 	for _, db := range w.databases {
 		list, err := all(w.admin(db).Events(within(time.Minute)))
-		rows[db], errs = list, errors.Join(errs, err)
+		rows[db] = list
+		errs = errors.Join(errs, err)
 	}
 	letters, err := all(w.admin(w.databases[0]).DeadLetters(within(time.Minute)))
 	f := w.observe() // last, so that it has every success that the rows show

@@ -10,7 +10,8 @@ var kills = feature{
 		{"crash {victim} after={request} nth={||2|3}", 5, func(w *world, l line) bool {
 			left := max(number(l.arg("nth")), 1)
 			return w.setTrap(l, l.arg("after"), left, "kills", func(i *instance) fate {
-				if left--; left > 0 {
+				left--
+				if left > 0 {
 					return arrives
 				}
 				i.noteKill()

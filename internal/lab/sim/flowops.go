@@ -20,12 +20,14 @@ func startFlow(w *world, l line) bool {
 	state.flows = append(state.flows, r)
 	exists, data := false, shipment{Mark: r.mark, Script: r.script, Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
-		if ctx = mesh.WithTraceID(ctx, r.mark); w.settings["field"] != "cents" {
+		ctx = mesh.WithTraceID(ctx, r.mark)
+		if w.settings["field"] != "cents" {
 			err = shipping[renamed](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, renamed(data))
 		} else {
 			err = shipping[shipment](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, data)
 		}
-		if exists = errors.Is(err, flow.ErrExists); exists {
+		exists = errors.Is(err, flow.ErrExists)
+		if exists {
 			return nil
 		}
 		return err
@@ -58,7 +60,8 @@ func cancelFlow(w *world, l line) bool {
 	}, func() {
 		for _, r := range state.flows {
 			if r.mark == mark {
-				r.cancelled, r.tooLate = r.cancelled || answer == nil, r.tooLate || answer != nil
+				r.cancelled = r.cancelled || answer == nil
+				r.tooLate = r.tooLate || answer != nil
 			}
 		}
 	})

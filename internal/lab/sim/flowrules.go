@@ -53,7 +53,8 @@ func checkFlows(w *world, f *facts) {
 		flagged := i >= 0 && !late && (shown[i].State == client.FlowDead || shown[i].Problem != "" || shown[i].Overdue)
 		owed, invoices := price, 0
 		if w.settings["steps"] == "all" {
-			if invoices = 1; r.script == "free" {
+			invoices = 1
+			if r.script == "free" {
 				owed = 0
 			}
 		}

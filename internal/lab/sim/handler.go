@@ -26,10 +26,15 @@ var eventTypes = []string{"order.created", "order.renamed"}
 func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Subscription) {
 	for _, kind := range eventTypes {
 		s := i.handler(reader, i.route(reader, consumer, kind), once)
-		s.MaxAttempts, s.Timeout, s.AckWait, s.Concurrency = maxAttempts, handlerTimeout, i.settings.duration("ack-wait"), 2
+		s.MaxAttempts = maxAttempts
+		s.Timeout = handlerTimeout
+		s.AckWait = i.settings.duration("ack-wait")
+		s.Concurrency = 2
 		s.Backoff = mesh.Backoff{Base: time.Second, Cap: 4 * time.Second}
-		s.Ordered, s.HoldOnFailure = i.settings["ordered"] != "no", i.settings["ordered"] == "hold"
-		s.BatchSize, s.Limit = number(i.settings["batch"]), limitOf(i.settings)
+		s.Ordered = i.settings["ordered"] != "no"
+		s.HoldOnFailure = i.settings["ordered"] == "hold"
+		s.BatchSize = number(i.settings["batch"])
+		s.Limit = limitOf(i.settings)
 		subs = append(subs, s)
 	}
 	return subs
@@ -118,7 +123,10 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 	defer func() {
 		if !i.wire.isDead() {
 			i.log.Info().Err(err).Msgf("%s has run %s", reader, r.Mark)
-			i.world.journal.add(func(*journal) { r.ended, r.succeeded = time.Now(), err == nil })
+			i.world.journal.add(func(*journal) {
+				r.ended = time.Now()
+				r.succeeded = err == nil
+			})
 		}
 	}()
 	if err = i.world.follow(ctx, d.Data, earlier); err == nil && effect != nil {

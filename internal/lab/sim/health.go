@@ -21,7 +21,8 @@ func checkHealth(w *world, f *facts) {
 	}
 	health, attention := map[string]*client.SubscriptionHealth{}, 0
 	for _, sub := range subs.Items {
-		if health[sub.Name] = sub.Health; sub.Health.Level == "attention" {
+		health[sub.Name] = sub.Health
+		if sub.Health.Level == "attention" {
 			attention++
 		}
 		dead := sub.Kind == "owner" && slices.ContainsFunc(f.rows[w.databases[0]], func(row client.Event) bool {

@@ -28,7 +28,8 @@ var lasting = feature{
 			tx.commit()
 		}
 		abandoned := state.abandoned
-		if *state = (lastingState{}); abandoned != nil {
+		*state = (lastingState{})
+		if abandoned != nil {
 			w.start(abandoned)
 		}
 	},

@@ -5,7 +5,8 @@ import "jetmesh/admin/client"
 func onLetter(discard bool) func(*world, line) bool {
 	return func(w *world, l line) bool {
 		letters, _ := all(w.adminAt(l).DeadLetters(call()))
-		if letters = filter(letters, func(d client.DeadLetter) bool { return d.TraceId == l.target() }); len(letters) == 0 {
+		letters = filter(letters, func(d client.DeadLetter) bool { return d.TraceId == l.target() })
+		if len(letters) == 0 {
 			return false
 		}
 		return w.decideLetter(w.adminAt(l), letters[number(l.arg("pick"))%len(letters)], discard)

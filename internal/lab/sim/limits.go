@@ -27,7 +27,8 @@ func checkLimit(w *world, f *facts) {
 	last := map[string]run{}
 	for _, r := range filter(f.runs, func(r run) bool { return w.reader(r.reader) != nil && r.reader != "hook" }) {
 		before, ok := last[r.reader]
-		if last[r.reader] = r; !ok || w.troubled(before.began, r.began) {
+		last[r.reader] = r
+		if !ok || w.troubled(before.began, r.began) {
 			continue
 		}
 		w.acted("limits")

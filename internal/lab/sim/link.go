@@ -50,7 +50,8 @@ func signal(c chan struct{}) {
 // await waits for a signal or the earliest of the times that are still to come.
 func await(c chan struct{}, times ...time.Time) {
 	var timeout <-chan time.Time
-	if times = slices.DeleteFunc(times, func(t time.Time) bool { return !t.After(time.Now()) }); len(times) > 0 {
+	times = slices.DeleteFunc(times, func(t time.Time) bool { return !t.After(time.Now()) })
+	if len(times) > 0 {
 		timeout = time.After(time.Until(slices.MinFunc(times, time.Time.Compare)))
 	}
 	select {
@@ -183,7 +184,8 @@ func (l *link) next() (request []byte) {
 		}
 		over := l.broken || l.closed && n == 0 && !frozen
 		if !over && !frozen {
-			request, l.out = l.out[:n], l.out[n:]
+			request = l.out[:n]
+			l.out = l.out[n:]
 		}
 		l.wire.mu.Unlock()
 		if over {

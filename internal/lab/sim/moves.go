@@ -51,7 +51,8 @@ func move(w *world, _ line) bool {
 		}
 		return false
 	}
-	r.subscription, state.to = state.to, ""
+	r.subscription = state.to
+	state.to = ""
 	w.deploy("owner", r.subscription)
 	return true
 }

@@ -34,7 +34,9 @@ func (servers adminTransport) RoundTrip(r *http.Request) (*http.Response, error)
 		return answer.Result(), nil
 	}
 	r = r.Clone(r.Context())
-	if r.Host, r.RemoteAddr = adminHost, "127.0.0.1:1"; r.Body == nil {
+	r.Host = adminHost
+	r.RemoteAddr = "127.0.0.1:1"
+	if r.Body == nil {
 		r.Body = http.NoBody
 	}
 	servers[0].serving.Load().(http.Handler).ServeHTTP(answer, r)

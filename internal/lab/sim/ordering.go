@@ -27,7 +27,8 @@ func reorder(w *world, l line) bool {
 		return r.name != "hook" && (r.name != "audit" || w.settings["tap-ordered"] == "no")
 	})
 	for _, r := range handlers {
-		r.orderedSince, r.holds = time.Time{}, r.holds || to == "hold"
+		r.orderedSince = time.Time{}
+		r.holds = r.holds || to == "hold"
 	}
 	for _, r := range handlers {
 		ordered, hold := to != "no", to == "hold" && r.owner == nil
@@ -40,7 +41,8 @@ func reorder(w *world, l line) bool {
 	}
 	w.deploy("ordered", to)
 	for _, r := range handlers {
-		if r.holds = to == "hold" && r.owner == nil; to != "no" {
+		r.holds = to == "hold" && r.owner == nil
+		if to != "no" {
 			r.orderedSince = time.Now()
 		}
 	}

@@ -69,7 +69,10 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 	}
 
 	r := Result{Lasted: time.Since(w.began), Outcome: facts.outcome()}
-	w.journal.add(func(j *journal) { r.Violations, r.Acted = j.violations, slices.Sorted(maps.Keys(j.acted)) })
+	w.journal.add(func(j *journal) {
+		r.Violations = j.violations
+		r.Acted = slices.Sorted(maps.Keys(j.acted))
+	})
 	return r
 }
 

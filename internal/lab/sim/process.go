@@ -93,7 +93,8 @@ func (w *world) start(p *process) bool {
 	p.down.end()
 	i := w.newInstance(p.name)
 	ctx, cancel := context.WithCancel(context.Background())
-	p.running, i.cancel = i, cancel
+	p.running = i
+	i.cancel = cancel
 	go func() {
 		defer close(i.done)
 		for {
@@ -142,7 +143,8 @@ func (w *world) kill(p *process) bool {
 	}
 	i.die()
 	i.crashed.Load().end()
-	p.running, p.down = nil, w.trouble(p.name)
+	p.running = nil
+	p.down = w.trouble(p.name)
 	return true
 }
 
@@ -180,7 +182,8 @@ func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(contex
 	return mesh.KeepConnected(ctx, i.connect, func(ctx context.Context, nc *nats.Conn) error {
 		m := must(mesh.New(nc, i.meshConfig(role)))
 		t := &meshaccess.Engine(m).Bus.Tuning
-		t.MaxConns, t.NewBucketGrace = 3, 3*time.Minute
+		t.MaxConns = 3
+		t.NewBucketGrace = 3 * time.Minute
 		t.MaxUnsettled = number(i.settings["copies"])
 		t.CopyBatch = max(t.MaxUnsettled/10, 1)
 		return run(ctx, m)

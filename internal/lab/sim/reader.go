@@ -35,9 +35,12 @@ const (
 )
 
 func (w *world) addReader(r *reader) *reader {
-	r.subscription, r.excused, r.repeats = cmp.Or(r.subscription, r.name), map[string]string{}, map[string]int{}
+	r.subscription = cmp.Or(r.subscription, r.name)
+	r.excused = map[string]string{}
+	r.repeats = map[string]int{}
 	if w.settings["ordered"] != "no" && r.name != "hook" || r.name == "audit" && w.settings["tap-ordered"] == "yes" {
-		r.orderedSince, r.holds = w.began, w.settings["ordered"] == "hold" && r.owner == nil
+		r.orderedSince = w.began
+		r.holds = w.settings["ordered"] == "hold" && r.owner == nil
 	}
 	w.readers = append(w.readers, r)
 	return r

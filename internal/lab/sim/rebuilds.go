@@ -18,7 +18,8 @@ var rebuilds = feature{
 		// A lost store may forget a resume that no relay has seen. Then the operator is asked again.
 		state := stateOf[rebuildState](w)
 		if sub, err := w.admin(w.databases[0]).GetSubscription(call(), "report"); err == nil && len(sub.AwaitsEmptying) > 0 && state.pending == nil {
-			state.pending, state.answer.Done = new(client.TopicRebuildAction), true
+			state.pending = new(client.TopicRebuildAction)
+			state.answer.Done = true
 		}
 		w.finishRebuild()
 	},
@@ -93,7 +94,8 @@ func (w *world) finishRebuild() bool {
 				w.excuse("report", e.Mark, "its rebuild was given up")
 			}
 		}
-		if state.answer = answer; !answer.Done {
+		state.answer = answer
+		if !answer.Done {
 			return false
 		}
 	}

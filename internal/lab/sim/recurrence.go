@@ -35,8 +35,11 @@ var recurrence = feature{
 		}
 		e := event{payload: newPayload("t"+i.settings["timer"], "3", ""), consumer: "orders", kind: eventTypes[0]}
 		r := outbox.Recurring{Name: "timer", Every: i.settings.duration("timer"), Event: e.message()}
-		if r.Event.TraceID = ""; r.Every == time.Minute {
-			r.Every, r.Cron, r.Zone = 0, "* * * * *", "UTC"
+		r.Event.TraceID = ""
+		if r.Every == time.Minute {
+			r.Every = 0
+			r.Cron = "* * * * *"
+			r.Zone = "UTC"
 		}
 		return []mesh.Subscription{outbox.New(i.pools[w.databases[0]]).Recur(r)}
 	},
@@ -110,7 +113,8 @@ func recur(w *world, l line) bool {
 	}
 	every, cron, began := new(duration(l.arg("every"))), (*string)(nil), w.databaseTime()
 	if *every == time.Minute {
-		every, cron = nil, new("* * * * *")
+		every = nil
+		cron = new("* * * * *")
 	}
 	_, err := db.pool.Exec(within(3*time.Second), `select mesh.recur($1, $2, $3, 'order', $4, $5::text, cron => $6, every => $7, missed => $8, skip_unsettled => $9)`,
 		l.arg("name"), recipient(l), eventTypes[0], p.Aggregate, string(must(json.Marshal(p))), cron, every, cmp.Or(l.arg("missed"), "one"), l.arg("skip") != "")
@@ -155,7 +159,8 @@ func (w *world) adoptOccurrences(amidOperator bool) {
 			w.acted("recurrence")
 			for _, r := range w.readers {
 				if amidOperator {
-					r.excused[o.Payload.Mark], r.repeats[o.Payload.Mark] = "it was made during an operator's command", 2
+					r.excused[o.Payload.Mark] = "it was made during an operator's command"
+					r.repeats[o.Payload.Mark] = 2
 				}
 			}
 		}
@@ -201,7 +206,8 @@ func checkOccurrences(w *world, _ *facts) {
 				continue
 			}
 			before, repeated := last[o.Name]
-			if last[o.Name] = o; repeated && !o.At.After(before.At) || o.Made.Before(o.At) {
+			last[o.Name] = o
+			if repeated && !o.At.After(before.At) || o.Made.Before(o.At) {
 				w.fail("occurrence", o.Name, "%s stands for %s and was made at %s, after one for %s", o.Payload.Mark, w.clock(o.At), w.clock(o.Made), w.clock(before.At))
 			}
 			w.checkNotPaused(o, changes)

@@ -90,7 +90,8 @@ func (s *search) withoutKnown(h History, violations []Violation) History {
 // count notes a result, and shrinks the first failure of its kind.
 func (s *search) count(seed uint64, h History, r Result, p *player, began time.Time) {
 	s.mu.Lock()
-	s.histories, s.lasted = s.histories+1, s.lasted+r.Lasted
+	s.histories = s.histories + 1
+	s.lasted = s.lasted + r.Lasted
 	for i, a := range r.Acted {
 		for _, b := range r.Acted[i+1:] {
 			s.met[[2]string{a, b}] = true
@@ -103,7 +104,8 @@ func (s *search) count(seed uint64, h History, r Result, p *player, began time.T
 		if i >= 0 {
 			name = "known: " + s.known[i].Name
 		}
-		if s.seen[name]++; i < 0 {
+		s.seen[name]++
+		if i < 0 {
 			fmt.Printf("%s, seed %d: %.400s\n", time.Since(began).Round(time.Second), seed, v)
 			s.t.Fail()
 			if regexp.MustCompile("^(" + *until + ")$").MatchString(v.Rule) {
@@ -128,7 +130,9 @@ func (p *player) judge(h History) Result {
 	r, _ := p.play(h)
 	if twin := Twin(h); twin != nil && len(r.Violations) == 0 {
 		other, _ := p.play(twin)
-		if r.Violations, r.Lasted = other.Violations, r.Lasted+other.Lasted; len(r.Violations) == 0 && !slices.Equal(r.Outcome, other.Outcome) {
+		r.Violations = other.Violations
+		r.Lasted = r.Lasted + other.Lasted
+		if len(r.Violations) == 0 && !slices.Equal(r.Outcome, other.Outcome) {
 			r.Violations = []Violation{{"equivalence", "handlers", fmt.Sprintf("the effects are %q, but with other drivers, batches and processes %q", r.Outcome, other.Outcome)}}
 		}
 	}

@@ -13,7 +13,8 @@ func Shrink(h History, v Violation, runs int, fails func(History) bool) History 
 		if runs <= 0 || smaller.String() == h.String() {
 			return false
 		}
-		if runs--; !fails(smaller) {
+		runs--
+		if !fails(smaller) {
 			return false
 		}
 		h = smaller

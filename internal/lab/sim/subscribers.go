@@ -21,7 +21,9 @@ type topicState struct {
 }
 
 func (w *world) register(r registration, changed bool, err error) bool {
-	if r.answered, r.sure = time.Now(), changed && err == nil; !refused(err) {
+	r.answered = time.Now()
+	r.sure = changed && err == nil
+	if !refused(err) {
 		state := stateOf[topicState](w)
 		state.registrations = append(state.registrations, r)
 	}

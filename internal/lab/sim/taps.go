@@ -37,7 +37,8 @@ var taps = feature{
 	subscriptions: func(_ *world, i *instance) (subs []mesh.Subscription) {
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
-				s.HoldOnFailure, s.Ordered = false, s.Ordered || i.settings["tap-ordered"] == "yes"
+				s.HoldOnFailure = false
+				s.Ordered = s.Ordered || i.settings["tap-ordered"] == "yes"
 				subs = append(subs, mesh.Tap("audit", s))
 			}
 		}

@@ -47,7 +47,8 @@ func awaitEvent(w *world, l line) bool {
 			a.result, err = outbox.New(e.outbox.pool).Wait(within(40*time.Second), e.id, a.subscriber)
 		}
 		missing, _ := errors.AsType[*client.Error](err)
-		a.at, a.unknown = time.Now(), errors.Is(err, outbox.ErrNotFound) || missing != nil && missing.Code == client.CodeNotFound
+		a.at = time.Now()
+		a.unknown = errors.Is(err, outbox.ErrNotFound) || missing != nil && missing.Code == client.CodeNotFound
 		w.journal.add(func(*journal) { *stateOf[answers](w) = append(*stateOf[answers](w), a) })
 	}()
 	return true

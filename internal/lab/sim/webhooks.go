@@ -89,7 +89,9 @@ func createEndpoint(w *world) {
 		MaxRetries: maxAttempts, Ordered: w.settings["hook-ordered"] == "yes", RequestTimeoutSeconds: int(handlerTimeout.Seconds()),
 	}))
 	time.Sleep(time.Second)
-	state.id, state.created, r.subscription = e.Id, time.Now(), e.Subscription
+	state.id = e.Id
+	state.created = time.Now()
+	r.subscription = e.Subscription
 	if w.settings["hook-ordered"] == "yes" {
 		r.orderedSince = state.created
 	}
@@ -150,7 +152,8 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 	if !on {
 		_, err := api.DisableWebhookEndpoint(call(), state.id, client.Action{Reason: "the history says so"})
 		if !refused(err) {
-			r.stopped, state.disabled = "disabled", append(state.disabled, &span{from: time.Now()})
+			r.stopped = "disabled"
+			state.disabled = append(state.disabled, &span{from: time.Now()})
 		}
 		return err == nil
 	}

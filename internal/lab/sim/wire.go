@@ -57,7 +57,8 @@ func (w *wire) catch(request func() string) *trap {
 	defer w.mu.Unlock()
 	for i, t := range w.traps {
 		if requestKinds[t.kind].MatchString(request()) {
-			if t.times--; t.times <= 0 {
+			t.times--
+			if t.times <= 0 {
 				w.traps = slices.Delete(w.traps, i, i+1)
 			}
 			return t
@@ -79,7 +80,12 @@ func (w *wire) change(do func()) {
 // freeze holds back all traffic. What was sent meanwhile arrives late, even if the sender has given up.
 func (w *wire) freeze(d time.Duration) { w.change(func() { w.frozenUntil = time.Now().Add(d) }) }
 
-func (w *wire) heal() { w.change(func() { w.frozenUntil, w.traps = time.Time{}, nil }) }
+func (w *wire) heal() {
+	w.change(func() {
+		w.frozenUntil = time.Time{}
+		w.traps = nil
+	})
+}
 
 // cut breaks the connections. With forGood, the process cannot open others.
 func (w *wire) cut(forGood bool) {
@@ -113,7 +119,8 @@ func (w *wire) dial(p protocol, open func() (net.Conn, error)) (net.Conn, error)
 	}
 	l := &link{Conn: server, wire: w, protocol: p, readable: make(chan struct{}, 1), sendable: make(chan struct{}, 1)}
 	w.mu.Lock()
-	w.links[l], l.broken = true, w.dead
+	w.links[l] = true
+	l.broken = w.dead
 	w.mu.Unlock()
 	go l.send()
 	go l.receive()

@@ -96,7 +96,9 @@ func (w *world) write(l line, consumer string) bool {
 		}
 		return err
 	}, func() {
-		if e.committed, e.void = time.Now(), ""; existed {
+		e.committed = time.Now()
+		e.void = ""
+		if existed {
 			e.void = "its key was taken"
 		} else if !e.notBefore.IsZero() {
 			w.acted("scheduling")
@@ -128,10 +130,13 @@ func (e *event) writeBySQL(ctx context.Context, tx pgx.Tx) (existed bool, err er
 	function, args := `mesh.publish(`, []any{m.Type, m.AggregateID, string(m.Payload), m.IdempotencyKey, m.TraceID, pgtype.Timestamptz{Time: m.NotBefore, Valid: !m.NotBefore.IsZero()}}
 	named := `, not_before => $6`
 	if m.Consumer != "" {
-		function, args, named = `mesh.schedule($6, $7, `, append(args, m.Consumer), ""
+		function = `mesh.schedule($6, $7, `
+		args = append(args, m.Consumer)
+		named = ""
 	}
 	if m.Consumer != "" && m.NotBefore.IsZero() {
-		function, args = `mesh.write($6, `, slices.Delete(args, 5, 6)
+		function = `mesh.write($6, `
+		args = slices.Delete(args, 5, 6)
 	}
 	err = tx.QueryRow(ctx, `select r->>'id', (r->>'existed')::bool from `+function+`$1, 'order', $2, $3::text, idempotency_key => $4, trace_id => $5`+named+`) r`, args...).Scan(&e.id, &existed)
 	return existed, err

@@ -130,7 +130,8 @@ func (d design) steps() []step {
 func (d design) publish(s *state, e int) {
 	if !s.begun[e] && (e == 0 || s.ended[e-1] || d.twoAggregates) {
 		s.lastSeq++
-		s.begun[e], s.open[e] = true, row{seq: s.lastSeq, createdAt: s.clock}
+		s.begun[e] = true
+		s.open[e] = row{seq: s.lastSeq, createdAt: s.clock}
 	}
 }
 
@@ -139,7 +140,8 @@ func (d design) end(s *state, e int, commit bool) {
 		return
 	}
 	r := s.open[e]
-	s.ended[e], s.open[e] = true, row{}
+	s.ended[e] = true
+	s.open[e] = row{}
 	if !commit {
 		return
 	}
@@ -147,9 +149,13 @@ func (d design) end(s *state, e int, commit bool) {
 		r.createdAt = 0 // nothing reads it, and fewer states remain
 	}
 	if d.copyBySeq {
-		r.position, r.numberedAt, s.db.head = r.seq, s.clock, max(s.db.head, r.seq)
+		r.position = r.seq
+		r.numberedAt = s.clock
+		s.db.head = max(s.db.head, r.seq)
 	}
-	s.db.log[e], s.due[e], s.late[e] = r, s.joined, s.lagging
+	s.db.log[e] = r
+	s.due[e] = s.joined
+	s.late[e] = s.lagging
 }
 
 func (d design) join(s *state) {
@@ -168,7 +174,8 @@ func (d design) registerAgain(s *state) {
 		return
 	}
 	if s.remembered == unregistered {
-		if s.remembered = oldest; d.fromNow {
+		s.remembered = oldest
+		if d.fromNow {
 			s.clock++
 			s.remembered = s.clock
 		}
@@ -189,7 +196,8 @@ func (d design) exit(s *state) {
 func (s *state) sync() {
 	start := earlier(s.registered, s.db.start)
 	if start != s.db.start {
-		s.db.start, s.db.place = start, 0
+		s.db.start = start
+		s.db.place = 0
 		for _, r := range s.db.log {
 			if r.position > 0 && r.numberedAt < start {
 				s.db.place = max(s.db.place, r.position)
@@ -297,7 +305,8 @@ func (s *state) crash() {
 
 func (s *state) lag() {
 	if !s.lagging && !s.failedOver {
-		s.lagging, s.standby = true, s.db
+		s.lagging = true
+		s.standby = s.db
 	}
 }
 
@@ -306,8 +315,13 @@ func (s *state) failOver() {
 	if !s.lagging {
 		return
 	}
-	s.db, s.standby, s.lagging, s.failedOver, s.relay = s.standby, database{}, false, true, relayMemory{}
-	s.ended, s.open = s.begun, [events]row{}
+	s.db = s.standby
+	s.standby = database{}
+	s.lagging = false
+	s.failedOver = true
+	s.relay = relayMemory{}
+	s.ended = s.begun
+	s.open = [events]row{}
 	for e, lost := range s.late {
 		s.due[e] = s.due[e] && !lost
 	}
@@ -316,7 +330,9 @@ func (s *state) failOver() {
 
 func (s *state) wipe() {
 	if !s.wiped {
-		s.wiped, s.registered, s.newBucket = true, unregistered, true
+		s.wiped = true
+		s.registered = unregistered
+		s.newBucket = true
 	}
 }
 

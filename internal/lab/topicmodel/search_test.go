@@ -45,7 +45,8 @@ func (d design) search() (rule string, path []string, states int) {
 				nodes = append(nodes, node{*next, int32(i), int8(j)})
 			}
 		}
-		if rule = d.brokenRule(s, idle); rule != "" {
+		rule = d.brokenRule(s, idle)
+		if rule != "" {
 			for ; i > 0; i = int(nodes[i].parent) {
 				path = append(path, steps[nodes[i].step].name)
 			}

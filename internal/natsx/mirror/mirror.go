@@ -50,7 +50,11 @@ func (m *Mirror[T]) Target() *T { return cmp.Or(m.loading, m.data) }
 func (m *Mirror[T]) Loading() bool { return m.loading != nil }
 
 // Synced records that Target holds every message that was stored before at, and ends a reload.
-func (m *Mirror[T]) Synced(at streamread.Moment) { m.data, m.loading, m.asOf = m.Target(), nil, at }
+func (m *Mirror[T]) Synced(at streamread.Moment) {
+	m.data = m.Target()
+	m.loading = nil
+	m.asOf = at
+}
 
 // AsOf returns the moment of the last call of Synced, or zero before the first.
 func (m *Mirror[T]) AsOf() streamread.Moment { return m.asOf }
@@ -96,7 +100,8 @@ func (m *Mirror[T]) beginReload() {
 	m.cfg.Lock.Lock()
 	defer m.cfg.Lock.Unlock()
 	if m.cfg.Strict {
-		m.data, m.asOf = m.cfg.New(), streamread.Moment{}
+		m.data = m.cfg.New()
+		m.asOf = streamread.Moment{}
 	} else {
 		m.loading = m.cfg.New()
 	}

@@ -66,7 +66,8 @@ func (g *JS) Durables(ctx context.Context, stream string) (infos []*jetstream.Co
 			}
 		}
 		// Missing durables count in the offset too.
-		if offset += page.Limit; page.Limit <= 0 || offset >= page.Total {
+		offset += page.Limit
+		if page.Limit <= 0 || offset >= page.Total {
 			return infos, unanswered, nil
 		}
 	}
@@ -84,7 +85,8 @@ func (g *JS) PurgeSubject(ctx context.Context, stream, filter string) (n int, er
 	for next := uint64(1); ; {
 		msg, err := s.GetMsg(ctx, next, jetstream.WithGetMsgSubject(filter))
 		if large, ok := errors.AsType[*TooLargeError](err); ok {
-			msg, err = large.Head, nil
+			msg = large.Head
+			err = nil
 		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return n, nil
@@ -124,7 +126,8 @@ func (g *JS) SetStreamFields(ctx context.Context, stream string, fields map[stri
 func (g *JS) CountSubjects(ctx context.Context, stream, filter string) (info *jetstream.StreamInfo, err error) {
 	s, err := g.Stream(ctx, stream)
 	if err == nil {
-		if info = s.CachedInfo(); info.State.Msgs > 0 {
+		info = s.CachedInfo()
+		if info.State.Msgs > 0 {
 			info, err = s.Info(ctx, jetstream.WithSubjectFilter(filter))
 		}
 	}
@@ -154,7 +157,8 @@ func (g *JS) ObserveDurable(ctx context.Context, stream, durable string) (a Acti
 		if a.Pulled {
 			break
 		}
-		floor, err = info.AckFloor.Consumer, retry.Sleep(ctx, 50*time.Millisecond)
+		floor = info.AckFloor.Consumer
+		err = retry.Sleep(ctx, 50*time.Millisecond)
 	}
 	return a, err
 }

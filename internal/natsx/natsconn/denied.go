@@ -96,7 +96,8 @@ func parseDenial(nc *nats.Conn, err error) *Denial {
 func (d *denials) notify(nc *nats.Conn, e *Denial) {
 	d.mu.Lock()
 	if e.Inbox {
-		d.inboxDenial, d.inboxReconnects = e, nc.Stats().Reconnects
+		d.inboxDenial = e
+		d.inboxReconnects = nc.Stats().Reconnects
 	}
 	var first, last []*denialWatcher
 	for w := range d.watchers {
@@ -185,7 +186,8 @@ func (g *JS) Rights(ctx context.Context, log zerolog.Logger) natsrights.Rights {
 func (g *JS) MayPublish(ctx context.Context, subject string) bool {
 	rights := g.denials.rights.Load()
 	if rights == nil {
-		if rights = new(g.Rights(ctx, zerolog.Nop())); ctx.Err() == nil && g.Conn().IsConnected() {
+		rights = new(g.Rights(ctx, zerolog.Nop()))
+		if ctx.Err() == nil && g.Conn().IsConnected() {
 			g.denials.rights.Store(rights)
 		}
 	}

@@ -33,7 +33,8 @@ func inheritUser(servers []string) []string {
 
 // parseServer parses a server URL. Like the client, it accepts a URL without a scheme.
 func parseServer(server string) (*url.URL, error) {
-	if server = strings.TrimSpace(server); !strings.Contains(server, "://") {
+	server = strings.TrimSpace(server)
+	if !strings.Contains(server, "://") {
 		server = "//" + server
 	}
 	return url.Parse(server)

@@ -49,7 +49,8 @@ func PutWithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put fu
 		}
 		metadata := map[string]string{metaWantedAckPending: strconv.Itoa(cfg.MaxAckPending)}
 		maps.Copy(metadata, cfg.Metadata)
-		cfg.MaxAckPending, cfg.Metadata = limit, metadata
+		cfg.MaxAckPending = limit
+		cfg.Metadata = metadata
 	}
 }
 

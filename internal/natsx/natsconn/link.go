@@ -112,7 +112,8 @@ func (g *JS) lookUpLink(ctx context.Context, l *Link) error {
 		}
 		domain = info.Domain
 	}
-	if l.Across = domain != g.Conn().ConnectedDomain(); !l.Across || g.link.recordedHub == nil {
+	l.Across = domain != g.Conn().ConnectedDomain()
+	if !l.Across || g.link.recordedHub == nil {
 		return nil
 	}
 	hub, err := g.link.recordedHub(ctx)
@@ -159,7 +160,8 @@ func (g *JS) CheckSend(ctx context.Context, size int) error {
 			s.passed = size
 			return nil
 		}
-		s.lost, s.lostExpires = size, time.Now().Add(linkMemory)
+		s.lost = size
+		s.lostExpires = time.Now().Add(linkMemory)
 	}
 	return fmt.Errorf("%w: %d bytes did not pass the leaf node's link, so the hub's max_payload is smaller", nats.ErrMaxPayload, s.lost)
 }

@@ -140,7 +140,8 @@ func (g *JS) scan(ctx context.Context, stream string, filters []string, from uin
 			if wanted(raw) {
 				return raw, nil
 			}
-			left, silent = meta.NumPending, false
+			left = meta.NumPending
+			silent = false
 		}
 		if silent || ctx.Err() != nil {
 			return nil, fmt.Errorf("look at the sizes in stream %s: %w", stream, cmp.Or(ctx.Err(), fetched.Error(), nats.ErrTimeout))

@@ -115,7 +115,8 @@ type connectWatcher struct {
 func (f *connectWatcher) watch(o *nats.Options) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.server, f.cause = serverFields(o), errors.New("no answer from a NATS server")
+	f.server = serverFields(o)
+	f.cause = errors.New("no answer from a NATS server")
 	f.timer = time.AfterFunc(connectGrace, f.check)
 	o.ReconnectErrCB = func(nc *nats.Conn, err error) {
 		f.recordFailure(nc, err)
@@ -132,7 +133,8 @@ func (f *connectWatcher) watch(o *nats.Options) {
 func (f *connectWatcher) recordFailure(nc *nats.Conn, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.nc = nc; err != nil {
+	f.nc = nc
+	if err != nil {
 		f.cause = err
 	}
 }

@@ -61,7 +61,8 @@ func (g *JS) PublishAll(ctx context.Context, msgs ...*nats.Msg) ([]*jetstream.Pu
 	defer silence.Stop()
 	futures := make([]jetstream.PubAckFuture, len(msgs))
 	for i, msg := range msgs {
-		if errs[i] = cmp.Or(context.Cause(ctx), g.checkMsg(ctx, msg)); errs[i] == nil {
+		errs[i] = cmp.Or(context.Cause(ctx), g.checkMsg(ctx, msg))
+		if errs[i] == nil {
 			futures[i], errs[i] = g.PublishMsgAsync(msg, jetstream.WithStallWait(PublishTimeout))
 		}
 		if errs[i] == nil {

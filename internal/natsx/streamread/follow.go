@@ -183,7 +183,8 @@ func (w *followState) runConsumer(ctx context.Context) error {
 func (w *followState) catchUp(ctx context.Context, stream jetstream.Stream, last uint64) (took bool, err error) {
 	more := true
 	found, err := w.readFromLeader(ctx, stream, w.next, maxLeaderReads, func(m *Message) bool {
-		if more = m.Seq < last; m.Seq <= last {
+		more = m.Seq < last
+		if m.Seq <= last {
 			took = true
 			w.take(m)
 		}
@@ -201,7 +202,11 @@ func (w *followState) recreated(info *jetstream.StreamInfo) bool {
 }
 
 func (w *followState) begin(info *jetstream.StreamInfo) {
-	w.created, w.next, w.mismatchSince, w.readStarted, w.readDuration = info.Created, 1, time.Time{}, time.Now(), 0
+	w.created = info.Created
+	w.next = 1
+	w.mismatchSince = time.Time{}
+	w.readStarted = time.Now()
+	w.readDuration = 0
 	if w.OnBegin != nil {
 		w.OnBegin()
 	}

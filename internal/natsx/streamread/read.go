@@ -93,7 +93,8 @@ func (s Source) Between(ctx context.Context, from, before uint64, fn func(*Messa
 			return nil // stop now, or listing a bucket under constant writes might never end
 		}
 		agreed = agrees
-		if burst = minLeaderReads; next == began {
+		burst = minLeaderReads
+		if next == began {
 			burst = min(2*burst, maxLeaderReads)
 		}
 	}
@@ -141,7 +142,8 @@ func (s Source) readFromLeader(ctx context.Context, stream jetstream.Stream, nex
 	for ; found < limit; found++ {
 		raw, err := stream.GetMsg(ctx, next, jetstream.WithGetMsgSubject(s.Subject))
 		if large, ok := errors.AsType[*natsconn.TooLargeError](err); ok && s.HeadersOnly {
-			raw, err = large.Head, nil
+			raw = large.Head
+			err = nil
 		}
 		if errors.Is(err, jetstream.ErrMsgNotFound) {
 			return found, nil

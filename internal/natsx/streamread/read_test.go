@@ -154,7 +154,8 @@ func TestListThatIsCancelledBeforeItsEndIsAnError(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	n := 0
 	err := s.source(">").All(ctx, func(*streamread.Message) bool {
-		if n++; n == 100 { // the last one that the consumer knows
+		n++
+		if n == 100 { // the last one that the consumer knows
 			s.put("new", "1")
 			cancel()
 		}
@@ -208,7 +209,8 @@ func follow(t testing.TB, s streamread.Source, every time.Duration) (f *follower
 			OnBegin: func() {
 				f.mu.Lock()
 				defer f.mu.Unlock()
-				f.keys, f.begun = map[string]string{}, f.begun+1
+				f.keys = map[string]string{}
+				f.begun = f.begun + 1
 			},
 			OnMessage: func(m *streamread.Message) {
 				f.mu.Lock()

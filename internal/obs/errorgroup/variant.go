@@ -63,7 +63,8 @@ func trimToCodes(text string) string {
 			continue
 		}
 		if digits == 3 {
-			from, to = min(from, max(i-digits-context, 0)), min(i+context, len(text))
+			from = min(from, max(i-digits-context, 0))
+			to = min(i+context, len(text))
 		}
 		digits = 0
 	}

@@ -26,7 +26,8 @@ type Failure struct {
 
 // kind returns the failure without the parts that differ from event to event.
 func (f Failure) kind() Failure {
-	f.ID, f.Text = "", errorgroup.Pattern(f.Text)
+	f.ID = ""
+	f.Text = errorgroup.Pattern(f.Text)
 	return f
 }
 
@@ -53,7 +54,8 @@ func (fl *FailureLimiter) First(f Failure) bool {
 	fl.mu.Lock()
 	defer fl.mu.Unlock()
 	if fl.timer == nil {
-		fl.kinds, fl.timer = map[Failure]*repeats{}, time.AfterFunc(summaryInterval, fl.tick)
+		fl.kinds = map[Failure]*repeats{}
+		fl.timer = time.AfterFunc(summaryInterval, fl.tick)
 	}
 	seen := fl.kinds[kind]
 	if seen == nil {
@@ -63,7 +65,8 @@ func (fl *FailureLimiter) First(f Failure) bool {
 		}
 		seen = &fl.overflow
 	}
-	seen.count, seen.last = seen.count+1, f
+	seen.count = seen.count + 1
+	seen.last = f
 	return false
 }
 

@@ -86,7 +86,8 @@ func describe(info *debug.BuildInfo, module, publishedFrom string) Info {
 		if dep.Path != module {
 			continue
 		}
-		if found.Version = dep.Version; dep.Replace != nil {
+		found.Version = dep.Version
+		if dep.Replace != nil {
 			found.Version = dep.Replace.Version // "" if replaced by a directory, whichever version go.mod requires
 		}
 	}

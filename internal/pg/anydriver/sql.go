@@ -52,7 +52,8 @@ func SQLTx(tx SQLMethods) (SQL, error) {
 		return SQL{}, fmt.Errorf("is a %T, which is not a transaction: begin one, and pass that", tx)
 	}
 	// bun.Tx drops the arguments of $1, $2, …, so use the *sql.Tx that it embeds.
-	if v = reflect.Indirect(v); v.Kind() == reflect.Struct {
+	v = reflect.Indirect(v)
+	if v.Kind() == reflect.Struct {
 		for i := range v.NumField() {
 			if f := v.Field(i); f.Type() == reflect.TypeFor[*sql.Tx]() && v.Type().Field(i).Anonymous {
 				return SQLTx(f.Interface().(*sql.Tx))

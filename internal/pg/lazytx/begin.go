@@ -30,7 +30,8 @@ func (s *session) beginWithText(ctx context.Context, sql string) (tag pgconn.Com
 	begin, tag, err := s.sendText(traced, beginPrefix+sql)
 	correctPosition(err)
 	s.traceEnd(traced, tag, err)
-	if s.begun = begin.String() != ""; !s.begun {
+	s.begun = begin.String() != ""
+	if !s.begun {
 		err = s.handleBeginFailure(ctx, err)
 	}
 	return tag, s.begun || err != nil, err
@@ -95,7 +96,8 @@ func (s *session) handleBeginFailure(ctx context.Context, err error) error {
 	case early && ctx.Err() == nil: // pgx closes the connection if it cannot encode an argument of a batch
 		// Take the closed connection out of the pool, whose cleanup would race with this session's use of it.
 		s.pooled.Hijack()
-		if s.pooled = nil; s.acquire(ctx) == nil {
+		s.pooled = nil
+		if s.acquire(ctx) == nil {
 			return nil
 		}
 	}

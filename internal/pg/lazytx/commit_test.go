@@ -35,7 +35,8 @@ func TestCommitTimesOut(t *testing.T) {
 	t.Cleanup(proxy.Stop)
 	host, port, _ := net.SplitHostPort(proxy.Listen)
 	n, _ := strconv.Atoi(port)
-	cfg.Host, cfg.Port = host, uint16(n)
+	cfg.Host = host
+	cfg.Port = uint16(n)
 	conn, err := pgx.ConnectConfig(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

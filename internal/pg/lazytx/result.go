@@ -25,7 +25,8 @@ func (f *firstResult) finish(err error) error {
 	if f.simpleProtocol {
 		correctPosition(err)
 	}
-	f.results, f.err = nil, err
+	f.results = nil
+	f.err = err
 	return err
 }
 
@@ -33,7 +34,8 @@ func (f *firstResult) query() (pgx.Rows, error) {
 	rows, err := f.results.Query()
 	if err != nil {
 		// In the extended protocol pgx reports a failed execution only through Rows.Err.
-		if err = f.finish(err); !f.simpleProtocol && !f.notExecuted {
+		err = f.finish(err)
+		if !f.simpleProtocol && !f.notExecuted {
 			err = nil
 		}
 		return rows, err

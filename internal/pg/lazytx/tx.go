@@ -51,7 +51,9 @@ func OnConn(ctx context.Context, conn *pgx.Conn) (*Tx, error) {
 func (s *session) acquire(ctx context.Context) error {
 	pooled, err := s.pool.Acquire(ctx)
 	if err == nil {
-		s.pooled, s.conn, s.config = pooled, pooled.Conn(), configOf(pooled.Conn())
+		s.pooled = pooled
+		s.conn = pooled.Conn()
+		s.config = configOf(pooled.Conn())
 	}
 	return err
 }
@@ -67,7 +69,8 @@ func (tx *Tx) ensureBegun(ctx context.Context) error {
 		return nil
 	}
 	_, err := tx.conn.Exec(ctx, "begin")
-	if tx.begun = err == nil; err != nil && !pgconn.SafeToRetry(err) {
+	tx.begun = err == nil
+	if err != nil && !pgconn.SafeToRetry(err) {
 		_ = tx.conn.Close(ctx) // later statements must not commit without this one
 	}
 	return err

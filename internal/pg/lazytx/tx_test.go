@@ -134,7 +134,8 @@ func TestTxBehavesLikeATransactionOfPgx(t *testing.T) {
 	ctx, direct := t.Context(), withTable(t)
 	for mode := pgx.QueryExecModeCacheStatement; mode <= pgx.QueryExecModeSimpleProtocol; mode++ {
 		cfg := direct.Config()
-		cfg.MaxConns, cfg.ConnConfig.DefaultQueryExecMode = 1, mode
+		cfg.MaxConns = 1
+		cfg.ConnConfig.DefaultQueryExecMode = mode
 		cfg.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
 			_, err := conn.Prepare(ctx, "add one", `insert into t values (1) returning n`)
 			return err

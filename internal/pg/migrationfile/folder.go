@@ -36,7 +36,9 @@ func readFolder(dir, schema string, format Format) (f folder, err error) {
 			continue
 		}
 		if number, err := strconv.ParseInt(numbered[1], 10, 64); err == nil && number > f.number {
-			f.last, f.number, f.digits = name, number, len(numbered[1])
+			f.last = name
+			f.number = number
+			f.digits = len(numbered[1])
 		}
 		paired := strings.HasSuffix(name, ".up.sql") || strings.HasSuffix(name, ".down.sql")
 		if strings.HasSuffix(name, ".sql") && paired != (format == GolangMigrate) {
@@ -59,7 +61,8 @@ func next(number int64, notBefore time.Time) int64 {
 	if err != nil {
 		return number + 1
 	}
-	if t = t.Add(time.Second); t.Before(notBefore) {
+	t = t.Add(time.Second)
+	if t.Before(notBefore) {
 		t = notBefore.UTC()
 	}
 	number, _ = strconv.ParseInt(t.Format(timestamp), 10, 64) // 14 digits

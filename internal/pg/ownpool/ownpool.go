@@ -36,7 +36,9 @@ func OpenAtMost(app *pgxpool.Pool, conns int32) (own *pgxpool.Pool, release func
 	defer mu.Unlock()
 	if open[app] == nil {
 		cfg := app.Config()
-		cfg.MinConns, cfg.MinIdleConns, cfg.MaxConnIdleTime = 0, 0, min(cfg.MaxConnIdleTime, maxIdleTime)
+		cfg.MinConns = 0
+		cfg.MinIdleConns = 0
+		cfg.MaxConnIdleTime = min(cfg.MaxConnIdleTime, maxIdleTime)
 		cfg.MaxConns = min(cfg.MaxConns, conns)
 		pool, err := pooler.NewPool(context.Background(), cfg)
 		if err != nil {

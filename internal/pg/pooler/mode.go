@@ -78,7 +78,8 @@ func adapt(cfg *pgxpool.Config) {
 			looking, cancel := context.WithTimeout(ctx, c.ConnectTimeout) // pgxpool sets a default
 			defer cancel()
 			behind, err := Behind(looking, conn.PgConn())
-			if data[behindKey] = behind; behind {
+			data[behindKey] = behind
+			if behind {
 				found.Store(true)
 			}
 			if behind || err != nil {

@@ -110,7 +110,8 @@ func TestExhaustedTransactionPoolerIsNotTakenForSessionMode(t *testing.T) {
 	calls := 0
 	// A slow handler takes the only session after the first question, and frees it for the second.
 	behindHandler := func(ctx context.Context) (uint32, error) {
-		if calls++; calls == 2 {
+		calls++
+		if calls == 2 {
 			must(handler.Exec(ctx, `commit`).ReadAll())
 		}
 		pid, err := own(ctx)

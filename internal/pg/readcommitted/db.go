@@ -93,7 +93,8 @@ func (r *rows) Next() bool {
 func (r *rows) Close() {
 	r.Rows.Close()
 	if r.results != nil {
-		r.err, r.results = r.db.end(r.ctx, r.results), nil
+		r.err = r.db.end(r.ctx, r.results)
+		r.results = nil
 	}
 }
 

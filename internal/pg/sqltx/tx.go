@@ -82,7 +82,8 @@ func (e ender[T]) Commit(ctx context.Context) error {
 	if err != nil && strings.HasSuffix(err.Error(), "operation in a failed transaction") {
 		return pgx.ErrTxCommitRollback
 	}
-	if e.committed = err == nil; err != nil || !confirms {
+	e.committed = err == nil
+	if err != nil || !confirms {
 		return err
 	}
 	// The statement has no parameters, so that no driver prepares it outside a transaction.

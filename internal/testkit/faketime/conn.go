@@ -109,7 +109,10 @@ func (c *conn) send(compose func() ([]byte, error)) error {
 // Close closes only the sending half. The pump reads on until the backend has exited and released its locks.
 func (c *conn) Close() error {
 	c.db.setClock()
-	c.update(func() { c.closed, c.session.ending = true, true })
+	c.update(func() {
+		c.closed = true
+		c.session.ending = true
+	})
 	_ = c.socket.(interface{ CloseWrite() error }).CloseWrite()
 	signal(c.wake)
 	return nil

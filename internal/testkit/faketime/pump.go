@@ -76,7 +76,10 @@ func (c *conn) receive(within time.Duration) bool {
 		return false
 	}
 	var notified bool
-	c.update(func() { notified, c.err = c.session.answer(&c.inbox, c.buf[:n]), err })
+	c.update(func() {
+		notified = c.session.answer(&c.inbox, c.buf[:n])
+		c.err = err
+	})
 	c.db.changed(c, notified)
 	return true
 }

@@ -57,20 +57,26 @@ func (s *session) request(p []byte) (out []byte) {
 	s.requests = append(s.requests, p...)
 	if !s.started {
 		// A request to cancel starts like a session. It is never ready, and ends when Postgres closes the connection.
-		if out, s.requests = cut(s.requests, 0); out == nil {
+		out, s.requests = cut(s.requests, 0)
+		if out == nil {
 			return nil
 		}
-		s.started, s.owed, out = true, append(s.owed, client), bytes.Clone(out)
+		s.started = true
+		s.owed = append(s.owed, client)
+		out = bytes.Clone(out)
 	}
 	for {
 		var message []byte
-		if message, s.requests = cut(s.requests, 1); message == nil {
+		message, s.requests = cut(s.requests, 1)
+		if message == nil {
 			return out
 		}
 		switch message[0] {
 		case 'Q', 'S', 'F': // Query, Sync, FunctionCall
 			out = s.prepareIfIdle(out)
-			s.owed, s.unsynced, s.prompts = append(s.owed, client), false, 0
+			s.owed = append(s.owed, client)
+			s.unsynced = false
+			s.prompts = 0
 		case 'P', 'B', 'D', 'E', 'C': // Parse, Bind, Describe, Execute, Close
 			out = s.prepareIfIdle(out)
 			s.unsynced = true
@@ -128,7 +134,8 @@ func (s *session) answer(inbox *bytes.Buffer, p []byte) (notified bool) {
 	s.answers = append(s.answers, p...)
 	for {
 		var message []byte
-		if message, s.answers = cut(s.answers, 1); message == nil {
+		message, s.answers = cut(s.answers, 1)
+		if message == nil {
 			return notified
 		}
 		switch body := message[5:]; message[0] {
@@ -158,9 +165,12 @@ func (s *session) answer(inbox *bytes.Buffer, p []byte) (notified bool) {
 			message = s.explain(message)
 		case 'Z': // ReadyForQuery
 			by := s.owed[0]
-			s.owed, s.inTransaction, s.statement = s.owed[1:], body[0] != 'I', statement{}
+			s.owed = s.owed[1:]
+			s.inTransaction = body[0] != 'I'
+			s.statement = statement{}
 			if s.notifying {
-				notified, s.notifying = true, s.inTransaction
+				notified = true
+				s.notifying = s.inTransaction
 			}
 			if by == kit {
 				continue
@@ -199,9 +209,11 @@ func (s *session) report(body []byte) bool {
 	case "sleep":
 		s.statement.sleepsUntil = time.UnixMicro(n).Add(-s.skew)
 	case "lock_timeout":
-		s.forSession.lock, s.current.lock = d, d
+		s.forSession.lock = d
+		s.current.lock = d
 	case "statement_timeout":
-		s.forSession.statement, s.current.statement = d, d
+		s.forSession.statement = d
+		s.current.statement = d
 	case "local_lock_timeout":
 		s.current.lock = d
 	case "local_statement_timeout":

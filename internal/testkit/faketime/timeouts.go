@@ -39,7 +39,9 @@ var (
 func (t *timeouts) waitUntil(lockWait string, deadlocked bool) (until time.Time, cancel bool) {
 	s, now := &t.statement, time.Now()
 	if lockWait != s.lockWait {
-		s.lockWait, s.lockSince, s.canceled = lockWait, now, false
+		s.lockWait = lockWait
+		s.lockSince = now
+		s.canceled = false
 	}
 	locked := lockWait != "" && !s.canceled
 	switch {
@@ -57,15 +59,19 @@ func (t *timeouts) waitUntil(lockWait string, deadlocked bool) (until time.Time,
 	}
 	var first *expiry
 	if end := s.lockSince.Add(t.current.lock); locked && t.current.lock > 0 && !end.After(until) {
-		until, first = end, lockTimeout
+		until = end
+		first = lockTimeout
 	}
 	if end := s.since.Add(t.current.statement); t.current.statement > 0 && !end.After(until) {
-		until, first = end, statementTimeout
+		until = end
+		first = statementTimeout
 	}
 	if until.After(now) {
 		return until, false
 	}
-	s.canceled, s.expired, s.sleepsUntil = true, first, time.Time{}
+	s.canceled = true
+	s.expired = first
+	s.sleepsUntil = time.Time{}
 	return time.Time{}, true
 }
 

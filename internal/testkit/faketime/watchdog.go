@@ -26,7 +26,8 @@ func (w *watchdog) beat() (stop func()) {
 func (w *watchdog) watch(test string) (stop func()) {
 	still := 0
 	return everySecond(func() {
-		if still++; w.moved.Swap(false) {
+		still++
+		if w.moved.Swap(false) {
 			still = 0
 		}
 		if still >= patience || still >= 3 && waitOnlyForMutexes() {

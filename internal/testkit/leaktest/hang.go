@@ -45,7 +45,8 @@ func watch(ended <-chan struct{}) {
 			if !known {
 				began = time.Now()
 			}
-			if waiting[g.text] = began; time.Since(began) >= hangTimeout {
+			waiting[g.text] = began
+			if time.Since(began) >= hangTimeout {
 				fmt.Printf("--- FAIL: %s hangs\n", test)
 				WriteStacks(os.Stdout)
 				os.Exit(1)
@@ -126,7 +127,8 @@ func WriteStacks(w io.Writer) {
 			continue
 		}
 		text := "[" + g.state + "]\n" + own
-		if count[text]++; count[text] == 1 {
+		count[text]++
+		if count[text] == 1 {
 			order = append(order, text)
 		}
 	}

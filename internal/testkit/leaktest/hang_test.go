@@ -40,7 +40,8 @@ func TestTestThatWaitsForItsTurnDoesNotHang(t *testing.T) {
 		"os/exec.(*Cmd).Run()\n\tx.go:1\nMODULE/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1":                 "",
 		"sync.(*WaitGroup).Wait()\n\tx.go:1\nMODULE/mesh.(*Mesh).Run()\n\tx.go:1\ncreated by MODULE/mesh_test.TestA\n\tx": "",
 	} {
-		frames, want = strings.ReplaceAll(frames, "MODULE", version.Module), strings.ReplaceAll(want, "MODULE", version.Module)
+		frames = strings.ReplaceAll(frames, "MODULE", version.Module)
+		want = strings.ReplaceAll(want, "MODULE", version.Module)
 		if got := (stack{text: frames}).blockedTest(); got != want {
 			t.Errorf("%q: %q, want %q", frames, got, want)
 		}

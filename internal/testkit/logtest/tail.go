@@ -43,7 +43,8 @@ func (w *tail) Write(p []byte) (int, error) {
 			w.lines[n-1] = append(w.lines[n-1], line...)
 			continue
 		}
-		if w.lines = append(w.lines, bytes.Clone(line)); len(w.lines) > tailLines {
+		w.lines = append(w.lines, bytes.Clone(line))
+		if len(w.lines) > tailLines {
 			w.lines = w.lines[1:]
 			w.dropped++
 		}

@@ -133,14 +133,16 @@ func (h *testServer) templateFor(steps ...func(context.Context, string) error) *
 		h.templates = make(map[string]*templateDB)
 	}
 	h.templates[key] = s
-	if s.name, s.err = h.admin.create("template0"); s.err != nil {
+	s.name, s.err = h.admin.create("template0")
+	if s.err != nil {
 		return s
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for _, step := range steps {
 		s.err = errors.New("it did not return") // remains if step exits the goroutine, as t.Fatal does
-		if s.err = step(ctx, h.admin.url(s.name)); s.err != nil {
+		s.err = step(ctx, h.admin.url(s.name))
+		if s.err != nil {
 			return s
 		}
 	}

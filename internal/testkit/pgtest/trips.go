@@ -18,7 +18,8 @@ func CountTrips(tb testing.TB, url string, mode pgx.QueryExecMode) (*pgxpool.Poo
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)
 	}
-	cfg.MaxConns, cfg.ConnConfig.DefaultQueryExecMode = 1, mode
+	cfg.MaxConns = 1
+	cfg.ConnConfig.DefaultQueryExecMode = mode
 	trips, dial := new(atomic.Int64), cfg.ConnConfig.DialFunc
 	cfg.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool { return false }
 	cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {

@@ -37,7 +37,9 @@ func Start(tb testing.TB, root, config string) *Server {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, child.Attributes(syscall.SIGKILL)
+	cmd.Stdout = log
+	cmd.Stderr = log
+	cmd.SysProcAttr = child.Attributes(syscall.SIGKILL)
 	ended := make(chan error, 1)
 	if err := child.Start(cmd, func() { ended <- cmd.Wait() }); err != nil {
 		tb.Fatal(err)

@@ -47,7 +47,8 @@ func ForAPIRequest(console string, asked *url.URL) string {
 		chosen.Set("outbox", outbox)
 	}
 	if id == "failure-summary" {
-		if one = false; page == "events" {
+		one = false
+		if page == "events" {
 			page = "failures"
 		}
 	}

@@ -26,7 +26,8 @@ func ID(text string) string {
 // Lines returns the lines of a text that are not blank, trimmed.
 func Lines(text string) (lines []string) {
 	for line := range strings.Lines(text) {
-		if line = trim(line); line != "" {
+		line = trim(line)
+		if line != "" {
 			lines = append(lines, line)
 		}
 	}
@@ -66,10 +67,14 @@ func IDs(text, column string) (ids []string, err error) {
 	}
 	at, header := 0, rows[0].cells
 	if ruled && !slices.ContainsFunc(header, isID) || slices.ContainsFunc(header, idColumn.MatchString) {
-		if rows = rows[1:]; countFilled(header) == 1 {
+		rows = rows[1:]
+		if countFilled(header) == 1 {
 			at = slices.IndexFunc(header, func(name string) bool { return name != "" })
-		} else if at = slices.IndexFunc(header, func(name string) bool { return strings.EqualFold(name, column) }); at < 0 {
-			return nil, fmt.Errorf("the table has no column %s: select only the ids", column)
+		} else {
+			at = slices.IndexFunc(header, func(name string) bool { return strings.EqualFold(name, column) })
+			if at < 0 {
+				return nil, fmt.Errorf("the table has no column %s: select only the ids", column)
+			}
 		}
 	} else {
 		header = nil
@@ -118,7 +123,8 @@ func parseTable(text string, comma rune) (rows []row, err error) {
 		data.WriteByte('\n') // a blank line in its place keeps the line numbers right
 	}
 	r := csv.NewReader(strings.NewReader(data.String()))
-	r.FieldsPerRecord, r.LazyQuotes = -1, true
+	r.FieldsPerRecord = -1
+	r.LazyQuotes = true
 	if comma != 0 {
 		r.Comma = comma
 	} else if i := strings.IndexAny(data.String(), "|,;\t"); i >= 0 {

@@ -18,7 +18,8 @@ const maxTitleLines = 20
 // the delimiter that the file declares, or 0.
 func withoutPreamble(text, column string) (table string, comma rune) {
 	if found := separatorLine.FindStringSubmatch(text); found != nil {
-		text, comma = strings.Repeat("\n", strings.Count(found[0], "\n"))+text[len(found[0]):], rune(found[1][0])
+		text = strings.Repeat("\n", strings.Count(found[0], "\n")) + text[len(found[0]):]
+		comma = rune(found[1][0])
 	}
 	lines := strings.SplitAfterN(text, "\n", maxTitleLines+1)
 	header := headerLine(lines[:min(len(lines), maxTitleLines)], column, comma)

@@ -22,14 +22,17 @@ func Duration(text string) (time.Duration, error) {
 	text = stripQuotes(text)
 	sign, days, rest := "", "0", text
 	if found := leadingDays.FindStringSubmatch(text); found != nil {
-		sign, days, rest = found[1], found[2], "0s"+found[3]
+		sign = found[1]
+		days = found[2]
+		rest = "0s" + found[3]
 	}
 	hours, daysErr := time.ParseDuration(days + "h")
 	d, err := time.ParseDuration(rest)
 	if daysErr != nil || err != nil || hours > (math.MaxInt64-max(d, 0))/24 {
 		return 0, errDuration
 	}
-	if d += 24 * hours; sign == "-" {
+	d += 24 * hours
+	if sign == "-" {
 		d = -d
 	}
 	return d, nil

@@ -47,7 +47,8 @@ func ReadYAML(path string, content Content) (YAML, error) {
 		if err := f.check(top, 0, &budget); err != nil {
 			return f, err
 		}
-		switch top = Resolve(top); {
+		top = Resolve(top)
+		switch {
 		case top.Kind == yaml.MappingNode:
 			all.Content = append(all.Content, top.Content...)
 		case !isNull(top):
@@ -81,7 +82,8 @@ const (
 // check rejects recursive or excessive aliases, and values that YAML drops because it reads them as a tag or an anchor.
 func (f YAML) check(n *yaml.Node, depth int, budget *int) error {
 	*budget--
-	switch n = Resolve(n); {
+	n = Resolve(n)
+	switch {
 	case depth > maxDepth || *budget < 0:
 		return f.errorf(n, "is nested too deeply, or its aliases repeat too much")
 	case n.Kind == yaml.ScalarNode && n.Value == "" && (n.Anchor != "" && isNull(n) || !strings.HasPrefix(n.ShortTag(), "!!")):
@@ -117,7 +119,8 @@ func (f YAML) entries(mapping *yaml.Node) ([]Entry, error) {
 			errs = append(errs, f.errorf(key, "a name is expected"))
 		case key.ShortTag() == "!!merge":
 			more, err := f.mergedEntries(value)
-			merged, errs = append(merged, more...), append(errs, err)
+			merged = append(merged, more...)
+			errs = append(errs, err)
 		case key.Style == 0 && trim(key.Value) != key.Value:
 			errs = append(errs, f.errorf(key, "a no-break space or an invisible character stands beside the name: delete it, and indent with plain spaces"))
 		case lines[key.Value] > 0:
@@ -142,7 +145,8 @@ func (f YAML) mergedEntries(value *yaml.Node) (all []Entry, err error) {
 		sources = value.Content
 	}
 	for _, source := range sources {
-		if source = Resolve(source); source.Kind != yaml.MappingNode {
+		source = Resolve(source)
+		if source.Kind != yaml.MappingNode {
 			return nil, f.errorf(source, "<< takes a mapping, or a list of mappings")
 		}
 		more, err := f.entries(source)

@@ -112,7 +112,8 @@ var decimal = regexp.MustCompile(`^(-?)(0|[1-9]\d*|[1-9]\d{0,2}(?:_\d{3})+)?(?:\
 // jsonValue converts a node to a JSON value as it was written: numbers keep their digits, and dates and codes become
 // strings.
 func (f YAML) jsonValue(n *yaml.Node) (any, error) {
-	switch n = Resolve(n); n.Kind {
+	n = Resolve(n)
+	switch n.Kind {
 	case yaml.MappingNode:
 		entries, err := f.entries(n)
 		object := map[string]any{}

@@ -97,11 +97,15 @@ func (p *jsonParser) node() *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode, Line: p.line, Value: fmt.Sprint(token)}
 	switch token := token.(type) {
 	case nil:
-		n.Tag, n.Value = "!!null", "null"
+		n.Tag = "!!null"
+		n.Value = "null"
 	case string:
-		n.Tag, n.Style = "!!str", yaml.DoubleQuotedStyle
+		n.Tag = "!!str"
+		n.Style = yaml.DoubleQuotedStyle
 	case json.Delim:
-		if n.Kind, n.Value = yaml.SequenceNode, ""; token == '{' {
+		n.Kind = yaml.SequenceNode
+		n.Value = ""
+		if token == '{' {
 			n.Kind = yaml.MappingNode
 		}
 		for p.More() {

@@ -178,7 +178,8 @@ func (w *Watch) noteConnection() bool {
 	defer w.mu.Unlock()
 	reconnects := w.nc.Stats().Reconnects
 	w.longOutage = w.longOutage || reconnects != w.reconnects && time.Since(w.connectedAt) > w.maxOutage
-	w.connectedAt, w.reconnects = time.Now(), reconnects
+	w.connectedAt = time.Now()
+	w.reconnects = reconnects
 	return true
 }
 

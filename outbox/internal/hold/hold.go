@@ -28,7 +28,8 @@ returning o.seq`
 func QueueHold(batch *pgx.Batch, schema store.Schema, rows []Row, held map[int64]bool) {
 	seqs, generations := make([]int64, len(rows)), make([]int, len(rows))
 	for i, r := range rows {
-		seqs[i], generations[i] = r.Seq, r.Generation
+		seqs[i] = r.Seq
+		generations[i] = r.Generation
 	}
 	batch.Queue(schema.SQL(holdRows), seqs, generations).Query(func(rows pgx.Rows) error {
 		var seq int64
@@ -55,8 +56,11 @@ func QueueReturned(batch *pgx.Batch, schema store.Schema, returned []*wire.Outco
 	ids, generations, attempts := make([]string, n), make([]int, n), make([]int, n)
 	streamSeqs, published := make([]int64, n), make([]time.Time, n)
 	for i, o := range returned {
-		ids[i], generations[i], attempts[i] = o.EventID, o.Generation, o.Attempt
-		streamSeqs[i], published[i] = int64(o.StreamSeq), o.PublishedAt
+		ids[i] = o.EventID
+		generations[i] = o.Generation
+		attempts[i] = o.Attempt
+		streamSeqs[i] = int64(o.StreamSeq)
+		published[i] = o.PublishedAt
 	}
 	statement := schema.SQL(holdReturnedRows + condition + ` returning o.consumer`)
 	batch.Queue(statement, store.UUIDs(ids), generations, attempts, streamSeqs, published).Query(collectInto(consumers))

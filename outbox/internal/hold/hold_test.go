@@ -299,7 +299,9 @@ func TestHoldSurvivesAPauseAndAMove(t *testing.T) {
 	_, err := e.op.Move(t.Context(), mesh.Move{From: "ledger", To: "books"}, outbox.MoveOptions{NoInbox: true})
 	e.must(err)
 	moved := e.subscription()
-	moved.Name, moved.HoldOnFailure = "books", false // the durable has it
+	// The durable has it.
+	moved.Name = "books"
+	moved.HoldOnFailure = false
 	e.Handle(moved)
 	e.relay()
 	e.write("a", 1)
@@ -356,7 +358,8 @@ func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 		return e.mesh.SetSubscription(t.Context(), name, mesh.Settings{HoldOnFailure: new(true)}, 0)
 	}
 	unordered, ordered := e.subscription(), e.subscription()
-	unordered.Ordered, ordered.HoldOnFailure = false, false
+	unordered.Ordered = false
+	ordered.HoldOnFailure = false
 	refused(run(unordered), "true if HoldOnFailure is set")
 	refused(run(mesh.Tap("stats", e.subscription())), "a tap has no rows")
 

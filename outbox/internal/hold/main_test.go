@@ -74,7 +74,9 @@ func (e *env) book(_ context.Context, d mesh.Delivery[int]) error {
 }
 
 func holding(s mesh.Subscription) mesh.Subscription {
-	s.Ordered, s.HoldOnFailure, s.MaxRetries = true, true, 2
+	s.Ordered = true
+	s.HoldOnFailure = true
+	s.MaxRetries = 2
 	s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 5 * time.Millisecond}
 	return s
 }

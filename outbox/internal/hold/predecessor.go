@@ -40,7 +40,10 @@ func QueuePredecessors(batch *pgx.Batch, schema store.Schema, rows []Row, found 
 	n := len(rows)
 	seqs, consumers, types, ids := make([]int64, n), make([]string, n), make([]string, n), make([]string, n)
 	for i, r := range rows {
-		seqs[i], consumers[i], types[i], ids[i] = r.Seq, r.Consumer, r.AggregateType, r.AggregateID
+		seqs[i] = r.Seq
+		consumers[i] = r.Consumer
+		types[i] = r.AggregateType
+		ids[i] = r.AggregateID
 	}
 	batch.Queue(schema.SQL(selectPredecessors), seqs, consumers, types, ids).Query(func(rows pgx.Rows) error {
 		var seq int64

@@ -154,7 +154,8 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 					return err
 				}
 			}
-			noted, known = true, len(fresh) == 0
+			noted = true
+			known = len(fresh) == 0
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				markRunning(ctx, t)

@@ -12,7 +12,8 @@ import (
 func (db *DB[Tx]) Capacity() (pool any, connections int) {
 	defer func() {
 		if recover() != nil { // a user's type around a nil pool: its deliveries report that
-			pool, connections = db, 0
+			pool = db
+			connections = 0
 		}
 	}()
 	switch p := db.Pool.(type) {

@@ -115,7 +115,8 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 					return err
 				}
 			}
-			noted, known = true, !first
+			noted = true
+			known = !first
 			db.learnName(inbox)
 			if !run.Takes(n.Event) {
 				log(readmodel.Superseded)

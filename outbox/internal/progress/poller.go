@@ -52,7 +52,8 @@ func Wait(ctx context.Context, key any, look Lookup, id, consumer string) (e Eve
 		pollers[key] = p
 		go p.run(key, look)
 	}
-	p.waiters[w], p.newest = true, time.Now()
+	p.waiters[w] = true
+	p.newest = time.Now()
 	mu.Unlock()
 	p.wake()
 
@@ -122,11 +123,14 @@ func (p *poller) poll(look Lookup, waiters []*waiter) (pause time.Duration, left
 		case !p.waiters[w]:
 			continue
 		case err != nil && !found:
-			if w.err = err; !lasting {
+			w.err = err
+			if !lasting {
 				continue
 			}
 		default:
-			if w.event, w.err = e, nil; state == Waiting {
+			w.event = e
+			w.err = nil
+			if state == Waiting {
 				continue
 			}
 		}

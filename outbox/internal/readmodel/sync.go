@@ -99,8 +99,11 @@ func (m *Model) transact(ctx context.Context, store subscribers.Store, step func
 		if r.request == "" {
 			return false
 		}
-		if changed = s.Merge(r.registration); s.Reset.ID == r.request && s.Reset.Run == 0 {
-			s.Reset.Run, s.Reset.Error, changed = r.registration.Run, "", true
+		changed = s.Merge(r.registration)
+		if s.Reset.ID == r.request && s.Reset.Run == 0 {
+			s.Reset.Run = r.registration.Run
+			s.Reset.Error = ""
+			changed = true
 		}
 		return changed
 	})

@@ -44,7 +44,8 @@ func (p *purger) purgeDeadLetters(ctx context.Context, cutoff time.Time, open ma
 				return fmt.Errorf("purge dead letters: %w", err)
 			}
 		}
-		if seq = next; seq != 0 {
+		seq = next
+		if seq != 0 {
 			if err := store.Throttle(ctx, time.Since(began)); err != nil {
 				return err
 			}

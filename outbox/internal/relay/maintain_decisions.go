@@ -96,7 +96,8 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 		case row.Generation >= d.Generation && s.routes.subscription(row.Consumer) == d.Subscription:
 			s.known[d] = decisionApplied
 		default:
-			behind, behindIDs = append(behind, d), append(behindIDs, d.EventID)
+			behind = append(behind, d)
+			behindIDs = append(behindIDs, d.EventID)
 		}
 	}
 	if len(behind) == 0 {

@@ -56,7 +56,8 @@ func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint
 			return first, err
 		}
 		if replay < below {
-			replays[tap.Subscription], until = replay, min(until, replay)
+			replays[tap.Subscription] = replay
+			until = min(until, replay)
 		}
 	}
 	if err := t.trimAndRepublish(ctx, first, until); err != nil || until == below {

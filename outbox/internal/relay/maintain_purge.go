@@ -102,7 +102,9 @@ select place.seq, place.more, place.looked, (select count(*) from looked where s
 // purgeRows deletes settled rows that are past the retention, with their attempts.
 func (p *purger) purgeRows(ctx context.Context) error {
 	if time.Since(p.fullScanAt) >= rereadInterval(p.cfg.Retention, p.keptRows, fullScanInterval) {
-		p.cursor, p.fullScanAt, p.keptRows = 0, time.Now(), 0
+		p.cursor = 0
+		p.fullScanAt = time.Now()
+		p.keptRows = 0
 	}
 	for {
 		began := time.Now()
@@ -112,7 +114,8 @@ func (p *purger) purgeRows(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("purge rows: %w", err)
 		}
-		p.cursor, p.keptRows = place, p.keptRows+int(passed-gone)
+		p.cursor = place
+		p.keptRows = p.keptRows + int(passed-gone)
 		p.stats.purged.Add(gone)
 		p.stats.purgeScanned.Add(looked)
 		if !more {
@@ -209,7 +212,9 @@ func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
 			if mine[n.EventID] || open[recordKey(n.Subscription, n.EventID)] {
 				continue
 			}
-			places, subscriptions, events = append(places, n.Place), append(subscriptions, n.Subscription), append(events, n.EventID)
+			places = append(places, n.Place)
+			subscriptions = append(subscriptions, n.Subscription)
+			events = append(events, n.EventID)
 		}
 		p.keptRecords += len(list) - len(places)
 		var gone int64

@@ -85,7 +85,9 @@ func (d *dueSchedule) plan(source string, previous progress.Event) (events []occ
 			d.Skipped++
 			continue
 		}
-		d.Last, d.LastID, unsettled = o.At, recurring.EventID(source, d.Name, o.At), true
+		d.Last = o.At
+		d.LastID = recurring.EventID(source, d.Name, o.At)
+		unsettled = true
 		events = append(events, occurrence{d.Name, d.LastID, o.At, o.Missed})
 	}
 	return events, missed
@@ -107,7 +109,8 @@ func (s *session) recur(ctx context.Context) (int, error) {
 		schedules, err = store.QueryAll(ctx, tx, func(row pgx.CollectableRow) (*dueSchedule, error) {
 			d, every := new(dueSchedule), int64(0)
 			err := row.Scan(&d.Name, &d.timing.Cron, &d.timing.Zone, &every, &d.missed, &d.since, &d.first, &d.now, &d.inTest, &d.skipUnsettled, &d.previousID)
-			if d.timing.Every = time.Duration(every) * time.Millisecond; d.skipUnsettled && d.previousID != "" {
+			d.timing.Every = time.Duration(every) * time.Millisecond
+			if d.skipUnsettled && d.previousID != "" {
 				previousIDs = append(previousIDs, d.previousID)
 			}
 			return d, err
@@ -126,7 +129,8 @@ func (s *session) recur(ctx context.Context) (int, error) {
 				break
 			}
 			made, n := d.plan(s.sourceID, previous[d.previousID])
-			events, missed = append(events, made...), missed+n
+			events = append(events, made...)
+			missed = missed + n
 		}
 		changes, _ := json.Marshal(schedules) // their times are within the years that JSON allows
 		made, _ := json.Marshal(events)

@@ -153,7 +153,8 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked, &m.recurring); err != nil {
 		return m, err
 	}
-	if requeue = requeue && blocked; !due && !requeue {
+	requeue = requeue && blocked
+	if !due && !requeue {
 		return m, nil
 	}
 	var newlyTaken int

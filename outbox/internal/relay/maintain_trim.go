@@ -160,7 +160,8 @@ func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, b
 		if seq < below && s.durable != "" && !slices.Contains(by, s.durable) {
 			by = append(by, s.durable)
 		}
-		if needed = min(needed, seq); s.ordered {
+		needed = min(needed, seq)
+		if s.ordered {
 			held = min(held, seq)
 		}
 	}

@@ -126,10 +126,12 @@ func (c *meshCollector) refresh() ([]*jetstream.StreamInfo, map[string]uint64) {
 // fillRatio returns how full a stream is, by bytes or by messages, whichever is higher.
 func fillRatio(s *jetstream.StreamInfo) (share float64, limited bool) {
 	if limit := s.Config.MaxBytes; limit > 0 {
-		share, limited = float64(s.State.Bytes)/float64(limit), true
+		share = float64(s.State.Bytes) / float64(limit)
+		limited = true
 	}
 	if limit := s.Config.MaxMsgs; limit > 0 {
-		share, limited = max(share, float64(s.State.Msgs)/float64(limit)), true
+		share = max(share, float64(s.State.Msgs)/float64(limit))
+		limited = true
 	}
 	return share, limited
 }

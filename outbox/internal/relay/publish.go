@@ -299,7 +299,8 @@ func (p *publisher) stored(it *item) {
 		p.drop(it)
 		return
 	}
-	it.row.streamSeq, it.row.publishedAt = it.streamSeq, time.Now()
+	it.row.streamSeq = it.streamSeq
+	it.row.publishedAt = time.Now()
 	p.release(it)
 	p.inFlightRows = append(p.inFlightRows, it.row)
 }
@@ -324,7 +325,8 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 	it.tries++
 	p.s.stats.publishErrors.Add(1)
 	if isMessageError(err) {
-		if it.refusals++; it.refusals >= p.s.cfg.MaxAttempts {
+		it.refusals++
+		if it.refusals >= p.s.cfg.MaxAttempts {
 			p.parked = append(p.parked, rejection{it, err})
 			p.drop(it)
 			p.s.wake.signal()
@@ -360,8 +362,10 @@ func (p *publisher) drain() {
 	p.closeGate()
 	p.awaitAcks(ctx)
 	p.mu.Lock()
-	p.stop()                                                                  // the next session republishes the duplicates that are still unverified
-	p.byMsg, p.batches = map[*nats.Msg]*item{}, map[*nats.Msg][]outgoingMsg{} // ignore late acks
+	p.stop() // the next session republishes the duplicates that are still unverified
+	// Ignore late acks.
+	p.byMsg = map[*nats.Msg]*item{}
+	p.batches = map[*nats.Msg][]outgoingMsg{}
 	closed := p.closed
 	p.closed = true
 	p.mu.Unlock()
@@ -381,7 +385,9 @@ func (p *publisher) awaitAcks(ctx context.Context) {
 	defer p.wakeOnCancel(ctx)()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.unsent, p.gate.ready = nil, nil // these were never sent, but would count as in flight
+	// These were never sent, but would count as in flight.
+	p.unsent = nil
+	p.gate.ready = nil
 	for ctx.Err() == nil && (len(p.byMsg) > 0 || p.batched > 0 || p.verifying > 0) {
 		p.room.Wait()
 	}

@@ -105,7 +105,8 @@ func (a *ackTracker) recordAck(n uint64, now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if n > a.highestAcked {
-		a.highestAcked, a.highestAckedAt = n, now
+		a.highestAcked = n
+		a.highestAckedAt = now
 	}
 }
 

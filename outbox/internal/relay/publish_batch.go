@@ -98,7 +98,8 @@ func (p *publisher) writeAll(list []outgoingMsg, atomic bool) error {
 		if atomic {
 			buffer.Set("Nats-Batch-Id", batchID)
 			buffer.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
-			if answered = list[len(list)-1].msg; o.msg == answered {
+			answered = list[len(list)-1].msg
+			if o.msg == answered {
 				buffer.Set("Nats-Batch-Commit", "1")
 			} else {
 				publish = p.s.m.Conn().PublishMsg

@@ -26,7 +26,8 @@ func (r *paceRun) publish(n int) {
 	for n > 0 {
 		size, rate, batches, window := 1, r.single, r.batches, r.window(4096, 0)
 		if batches {
-			size, rate = maxBatch, r.batch
+			size = maxBatch
+			rate = r.batch
 		} else {
 			r.singly++
 		}
@@ -59,7 +60,9 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 			t.Errorf("%s: %+v; want the faster mode, and a trial of batches only below fastSingleRate", name, r.modeChooser)
 		}
 		r.idle() // in the next backlog the other way is tried again
-		r.now, r.single, r.batch = r.now.Add(2*trialInterval), c.batch, c.single
+		r.now = r.now.Add(2 * trialInterval)
+		r.single = c.batch
+		r.batch = c.single
 		r.publish(20_000)
 		if r.batches != c.changed {
 			t.Errorf("%s, changed: %+v; want the mode that is faster after the change", name, r.modeChooser)
@@ -75,7 +78,8 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 		t.Errorf("%d went singly, %d flips, %+v; want batches, no flip, and only one short trial of single messages", r.singly, r.flips, r.modeChooser)
 	}
 	r.idle()
-	r.now, r.singly = r.now.Add(2*trialInterval), 0
+	r.now = r.now.Add(2 * trialInterval)
+	r.singly = 0
 	r.publish(100_000)
 	if !r.batches || r.flips != 1 || r.singly == 0 || r.singly > 4*minTrialMessages+1 {
 		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.modeChooser)

@@ -98,10 +98,12 @@ func (h *aggregateHolder) publish(ctx context.Context, items []*item) error {
 		if follows && !inBatch {
 			waits = p.Held || p.Exhausted && h.routes.holdsOnFailure(it.event.Consumer) || p.Waiting && !h.publisher.inFlight(p.ID)
 		}
-		if holdsNow[it.event.ID] = waits; waits {
+		holdsNow[it.event.ID] = waits
+		if waits {
 			holding = append(holding, rows[i])
 		}
-		if it.after = p.ID; !follows {
+		it.after = p.ID
+		if !follows {
 			it.after = sibling.AfterNothing
 		}
 	}
@@ -192,7 +194,9 @@ func (h *aggregateHolder) step(ctx context.Context) error {
 		return err
 	}
 	h.seen += page.Rows - len(free)
-	h.scan.from, h.scan.took, h.scan.found = page.Last, h.scan.took+time.Since(began), h.scan.found || len(free) > 0
+	h.scan.from = page.Last
+	h.scan.took = h.scan.took + time.Since(began)
+	h.scan.found = h.scan.found || len(free) > 0
 	if page.Rows == hold.PageSize {
 		return nil
 	}
@@ -201,7 +205,8 @@ func (h *aggregateHolder) step(ctx context.Context) error {
 		pause = max(pause, 9*h.scan.took)
 	}
 	h.stats.held.Store(int64(h.seen))
-	h.scan, h.seen = statusScan{next: time.Now().Add(pause)}, 0
+	h.scan = statusScan{next: time.Now().Add(pause)}
+	h.seen = 0
 	return h.loadConsumers(ctx)
 }
 

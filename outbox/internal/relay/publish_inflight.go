@@ -186,7 +186,8 @@ func (p *publisher) lowestSeq() (seq int64, ok bool) {
 	defer p.mu.Unlock()
 	for _, row := range p.byID {
 		if !ok || row.seq < seq {
-			seq, ok = row.seq, true
+			seq = row.seq
+			ok = true
 		}
 	}
 	return seq, ok

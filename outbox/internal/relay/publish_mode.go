@@ -60,12 +60,16 @@ func (p *modeChooser) index(batches bool) int {
 }
 
 func (p *modeChooser) switchTo(batches bool) {
-	p.batches, p.began, p.n, p.losses = batches, time.Time{}, 0, 0
+	p.batches = batches
+	p.began = time.Time{}
+	p.n = 0
+	p.losses = 0
 }
 
 // idle discards the current measurement, because the reader has run out of events.
 func (p *modeChooser) idle() {
-	p.began, p.n = time.Time{}, 0
+	p.began = time.Time{}
+	p.n = 0
 	if !p.fixed && p.batches && p.modes[1].rate == 0 {
 		p.switchTo(false) // an unfinished trial of batches proves nothing
 	}
@@ -77,7 +81,8 @@ func (p *modeChooser) acked(batches bool, n int, now time.Time) {
 		return
 	}
 	if p.began.IsZero() {
-		p.began, p.n = now, 0
+		p.began = now
+		p.n = 0
 		return
 	}
 	p.n += n
@@ -88,13 +93,16 @@ func (p *modeChooser) acked(batches bool, n int, now time.Time) {
 	present, other := &p.modes[p.index(batches)], p.modes[p.index(!batches)]
 	rate := float64(p.n) / took.Seconds()
 	if !batches && rate >= fastSingleRate {
-		p.fastAt, p.modes[1], p.rechecks = now, modeRate{}, 0
+		p.fastAt = now
+		p.modes[1] = modeRate{}
+		p.rechecks = 0
 	}
 	if present.rate > 0 && now.Sub(present.at) < trialInterval {
 		rate = (rate + present.rate) / 2
 	}
 	*present = modeRate{rate, now}
-	p.began, p.n = now, 0
+	p.began = now
+	p.n = 0
 	rest := trialInterval
 	if other.rate == 0 {
 		rest = p.pause
@@ -112,7 +120,8 @@ func (p *modeChooser) acked(batches bool, n int, now time.Time) {
 	case p.batchesWin() == batches:
 		p.losses = 0
 	default:
-		if p.losses++; p.losses > 1 { // require two losses, so that one disk stall does not switch modes
+		p.losses++
+		if p.losses > 1 { // require two losses, so that one disk stall does not switch modes
 			p.switchTo(!batches)
 		}
 	}

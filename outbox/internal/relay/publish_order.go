@@ -103,7 +103,8 @@ func (p *publisher) advanceGate(it *item) {
 		return
 	}
 	next := queue[0]
-	if queue = queue[1:]; len(queue) > 0 {
+	queue = queue[1:]
+	if len(queue) > 0 {
 		p.gate.queues[key] = queue
 	} else {
 		delete(p.gate.queues, key)
@@ -173,7 +174,8 @@ func (r *reader) publishInOrder(ctx context.Context, items []*item) error {
 			return err
 		}
 		n := len(items)
-		if more = left; more { // items with a higher seq than the last late commit wait for the next query
+		more = left
+		if more { // items with a higher seq than the last late commit wait for the next query
 			n, _ = slices.BinarySearchFunc(items, late[len(late)-1].seq, func(it *item, seq int64) int { return cmp.Compare(it.seq, seq) })
 		}
 		portion := append(late, items[:n]...)

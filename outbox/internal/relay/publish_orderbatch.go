@@ -34,10 +34,12 @@ func (p *publisher) takeFollowers(first *item) []*item {
 		}
 		followers = append(followers, it)
 	}
-	if n = len(followers); n == 0 {
+	n = len(followers)
+	if n == 0 {
 		return nil
 	}
-	if g.queues[key] = queue[n:]; n == len(queue) {
+	g.queues[key] = queue[n:]
+	if n == len(queue) {
 		delete(g.queues, key)
 	}
 	g.queued -= n
@@ -57,7 +59,9 @@ func (p *publisher) requeue(batch []outgoingMsg, err error) {
 		queue = append(queue, o.it)
 	}
 	g.queued += len(queue)
-	g.current[key], g.queues[key], g.refusedAt = first, append(queue, g.queues[key]...), time.Now()
+	g.current[key] = first
+	g.queues[key] = append(queue, g.queues[key]...)
+	g.refusedAt = time.Now()
 	if atomicDisabled(err) {
 		p.s.pace.refused(err, g.refusedAt)
 	}

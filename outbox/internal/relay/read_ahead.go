@@ -35,7 +35,9 @@ func (r *reader) readAhead(ctx context.Context) error {
 		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
 			cursor = max(cursor, r.ahead[consumer])
 		}
-		consumers, cursors, ordered = append(consumers, consumer), append(cursors, cursor), append(ordered, inOrder)
+		consumers = append(consumers, consumer)
+		cursors = append(cursors, cursor)
+		ordered = append(ordered, inOrder)
 	}
 	limit := r.readLimit()
 	n := min(len(consumers), limit) // the other consumers get a later turn, since their order is random

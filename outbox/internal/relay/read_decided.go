@@ -93,7 +93,8 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval},
 		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval},
 	} {
-		if c.skipped = c.from == 0 && began.Before(c.next); !c.skipped {
+		c.skipped = c.from == 0 && began.Before(c.next)
+		if !c.skipped {
 			steps = append(steps, c)
 		}
 	}
@@ -127,7 +128,8 @@ func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more 
 			return nil, false, err
 		}
 		if truncated {
-			last, more = items[len(items)-1].seq, true
+			last = items[len(items)-1].seq
+			more = true
 		}
 	}
 	c.took += time.Since(began)

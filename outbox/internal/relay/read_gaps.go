@@ -58,7 +58,8 @@ func (h *seqGaps) ranges() (from, to []int64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, x := range h.list {
-		from, to = append(from, x.from), append(to, x.to)
+		from = append(from, x.from)
+		to = append(to, x.to)
 	}
 	return from, to
 }

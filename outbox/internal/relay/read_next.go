@@ -62,7 +62,9 @@ func (r *reader) advance(seq int64) {
 
 func (r *reader) nextQuery(passing []string) rowQuery {
 	q := r.newQuery(nextRows, r.cursor, r.sequenceFile, passing)
-	q.publishable, q.settings, q.conn = publishableNow, forceGenericPlan, r.readConn
+	q.publishable = publishableNow
+	q.settings = forceGenericPlan
+	q.conn = r.readConn
 	return q
 }
 

@@ -91,7 +91,8 @@ func (r *reader) recordSizes(got rowsRead) {
 func (q rowQuery) statement() string {
 	text, fits := selectSmallRows, "octet_length(r.payload) <= "+strconv.Itoa(store.MaxReadBytes/q.limit)
 	if q.large {
-		text, fits = strings.ReplaceAll(selectLargeRows, "{{bytes}}", strconv.Itoa(store.MaxReadBytes)), "true"
+		text = strings.ReplaceAll(selectLargeRows, "{{bytes}}", strconv.Itoa(store.MaxReadBytes))
+		fits = "true"
 	}
 	text = strings.ReplaceAll(text, "{{fits}}", fits)
 	text = strings.ReplaceAll(text, "{{publishable}}", q.publishable)
@@ -185,10 +186,16 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 	}
 	texts := string(r.texts)
 	for i, field := range [textColumnCount]*string{&e.Consumer, &e.Type, &e.AggregateType, &e.AggregateID, &e.IdempotencyKey, &e.ContentType, &e.TraceID, &it.tracked} {
-		*field, texts = texts[:len(raw[i])], texts[len(raw[i]):]
+		*field = texts[:len(raw[i])]
+		texts = texts[len(raw[i]):]
 	}
-	e.ID, e.Source, e.Time, e.Payload = uuid.UUID(r.id.Bytes).String(), source, r.time.Time, r.payload
-	e.Sequence, e.Position, e.LoggedAt = r.seq, r.position.Int64, r.loggedAt.Time
+	e.ID = uuid.UUID(r.id.Bytes).String()
+	e.Source = source
+	e.Time = r.time.Time
+	e.Payload = r.payload
+	e.Sequence = r.seq
+	e.Position = r.position.Int64
+	e.LoggedAt = r.loggedAt.Time
 	if r.history != nil {
 		var past struct {
 			Published, Early              bool
@@ -198,10 +205,15 @@ func (r *itemRow) item(raw [][]byte, source string) (*item, error) {
 		if err := json.Unmarshal(r.history, &past); err != nil {
 			return nil, fmt.Errorf("decode the history of event %s: %w", e.ID, err)
 		}
-		it.publishedBefore, it.due, it.streamSeq = past.Published, !past.Early, past.StreamSeq
-		e.Generation, e.Failures, e.LastAttempt = past.Generation, past.Failures, past.Attempt
+		it.publishedBefore = past.Published
+		it.due = !past.Early
+		it.streamSeq = past.StreamSeq
+		e.Generation = past.Generation
+		e.Failures = past.Failures
+		e.LastAttempt = past.Attempt
 	}
-	if e.Republished = it.tracked == store.TrackRepublish || it.tracked == store.TrackRedeliver; e.Republished {
+	e.Republished = it.tracked == store.TrackRepublish || it.tracked == store.TrackRedeliver
+	if e.Republished {
 		it.lostSeq = it.streamSeq
 	}
 	store.SetMaxRetries(e, r.maxRetries)

@@ -148,7 +148,8 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 		consumers = consumers[n:]
 		cursors, ordered := make([]int64, n), make([]bool, n)
 		for i, consumer := range asked {
-			cursors[i], ordered[i] = r.waiting[consumer], r.routes.inOrder(consumer)
+			cursors[i] = r.waiting[consumer]
+			ordered[i] = r.routes.inOrder(consumer)
 		}
 		items, truncated, err := r.query(ctx, from, asked, cursors, ordered, upTo, share)
 		if err != nil {
@@ -188,7 +189,8 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 			r.waiting[it.event.Consumer] = it.seq
 			continue
 		}
-		if early = r.publisher.earlierInFlight(it); early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
+		early = r.publisher.earlierInFlight(it)
+		if early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
 			return i, early
 		}
 		r.waiting[it.event.Consumer] = it.seq

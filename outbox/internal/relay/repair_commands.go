@@ -53,7 +53,8 @@ func (c *commandColumns) add(o *wire.Outcome) {
 		}
 		at = len(c.ids)
 		c.at[o.EventID] = at
-		c.ids, c.ended = append(c.ids, o.EventID), append(c.ended, nil)
+		c.ids = append(c.ids, o.EventID)
+		c.ended = append(c.ended, nil)
 	}
 	if o.Command != sibling.CommandMade {
 		ended := o.Command == sibling.CommandEnded
@@ -126,7 +127,9 @@ func (k *commandRestorer) check(ctx context.Context) error {
 	}
 	if k.target != "" || is.last < k.known.last || k.known.name != "" && !k.known.continuedBy(info, k.sourceID) {
 		if k.target != is.name {
-			k.target, k.cursor, k.firstPassAt = is.name, 0, time.Time{}
+			k.target = is.name
+			k.cursor = 0
+			k.firstPassAt = time.Time{}
 		}
 		if !k.firstPassAt.IsZero() && time.Since(k.firstPassAt) < k.tuning.LateCommandWindow {
 			return nil
@@ -135,7 +138,8 @@ func (k *commandRestorer) check(ctx context.Context) error {
 			return err
 		}
 		if k.firstPassAt.IsZero() { // plan a second pass, for commands that are reported late
-			k.firstPassAt, k.cursor = time.Now(), 0
+			k.firstPassAt = time.Now()
+			k.cursor = 0
 			return nil
 		}
 	}
@@ -144,7 +148,8 @@ func (k *commandRestorer) check(ctx context.Context) error {
 	if err := k.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("record the state of the command bucket: %w", err)
 	}
-	k.known, k.target = &is, ""
+	k.known = &is
+	k.target = ""
 	return nil
 }
 
@@ -192,7 +197,8 @@ func (k *commandRestorer) restore(ctx context.Context) error {
 		if err := k.lease.commit(ctx, batch); err != nil {
 			return fmt.Errorf("restore commands: %w", err)
 		}
-		k.cursor, total = next, total+back
+		k.cursor = next
+		total = total + back
 		if back > 0 {
 			k.wake.signal()
 		}

@@ -104,7 +104,9 @@ func (c *inboxCheck) mayBeHere(inbox string) bool {
 func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*wire.Outcome) ([]suspectRow, error) {
 	ids, generations, streamSeqs := make([]string, len(outcomes)), make([]int, len(outcomes)), make([]int64, len(outcomes))
 	for i, o := range outcomes {
-		ids[i], generations[i], streamSeqs[i] = o.EventID, o.Generation, int64(o.StreamSeq)
+		ids[i] = o.EventID
+		generations[i] = o.Generation
+		streamSeqs[i] = int64(o.StreamSeq)
 	}
 	if err := r.reopenUnowned(ctx, ids, generations); err != nil {
 		return nil, err

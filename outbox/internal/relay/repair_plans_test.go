@@ -101,8 +101,10 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			var seqs, streamSeqs []int64
 			var outcomes []*wire.Outcome
 			for _, u := range rows {
-				seqs, streamSeqs = append(seqs, u.seq), append(streamSeqs, u.streamSeq)
-				ids, outcomes = append(ids, u.id), append(outcomes, &wire.Outcome{EventID: u.id, Generation: 2})
+				seqs = append(seqs, u.seq)
+				streamSeqs = append(streamSeqs, u.streamSeq)
+				ids = append(ids, u.id)
+				outcomes = append(outcomes, &wire.Outcome{EventID: u.id, Generation: 2})
 			}
 			repair := func(name, repaired string, do func() error) {
 				read.Store(0)

@@ -172,7 +172,8 @@ func (r *reclaimer) findTrimmed(ctx context.Context, info *jetstream.StreamInfo,
 	}
 	for i := range list {
 		u := &list[i]
-		if u.tracked = r.statusIfGone(u, messageMissing); uint64(u.streamSeq) < below {
+		u.tracked = r.statusIfGone(u, messageMissing)
+		if uint64(u.streamSeq) < below {
 			u.tracked = store.TrackRepublish
 		}
 	}
@@ -332,7 +333,9 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	for chunk := range slices.Chunk(list, 1000) {
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))
 		for i, u := range chunk {
-			seqs[i], streamSeqs[i], tracked[i] = u.seq, u.streamSeq, u.tracked
+			seqs[i] = u.seq
+			streamSeqs[i] = u.streamSeq
+			tracked[i] = u.tracked
 		}
 		batch := r.lease.fenced(3 * time.Second)
 		batch.Queue(forceIndexScans)

@@ -161,7 +161,8 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		return err
 	}
 	more, err := r.recheckRecords(ctx)
-	if again += more; err != nil {
+	again += more
+	if err != nil {
 		return err
 	}
 	if err := r.tellFlows(ctx, owners, earlier); err != nil {

@@ -60,11 +60,13 @@ func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 			if err != nil {
 				return again, err
 			}
-			if more = len(rows) == suspectBatch; more {
+			more = len(rows) == suspectBatch
+			if more {
 				seq = rows[len(rows)-1].seq
 			}
 			n, err := r.deliverAgain(ctx, rows)
-			if again += n; err != nil {
+			again += n
+			if err != nil {
 				return again, err
 			}
 		}
@@ -79,7 +81,8 @@ func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var generations []int
 	err = meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
-			ids, generations = append(ids, rec.EventID), append(generations, rec.Generation)
+			ids = append(ids, rec.EventID)
+			generations = append(generations, rec.Generation)
 		}
 	})
 	if err == nil {
@@ -95,7 +98,8 @@ func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 			return again, err
 		}
 		n, err := r.deliverAgain(ctx, rows)
-		if again += n; err != nil {
+		again += n
+		if err != nil {
 			return again, err
 		}
 	}
@@ -220,7 +224,10 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 				again++
 			}
 			if as >= 0 {
-				ids, streamSeqs, generations, next = append(ids, d.id), append(streamSeqs, d.streamSeq), append(generations, d.generation), append(next, as)
+				ids = append(ids, d.id)
+				streamSeqs = append(streamSeqs, d.streamSeq)
+				generations = append(generations, d.generation)
+				next = append(next, as)
 			}
 		}
 	}

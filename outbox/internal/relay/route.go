@@ -97,7 +97,8 @@ func (t *routes) admit(consumer string, bytes int) bool {
 		return false
 	default:
 		o.credit--
-		if o.byteCredit -= int64(bytes); o.byteCredit <= 0 && t.lagShare.bytes > 0 {
+		o.byteCredit -= int64(bytes)
+		if o.byteCredit <= 0 && t.lagShare.bytes > 0 {
 			o.credit = 0
 		}
 		return true
@@ -296,7 +297,11 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 			t.appeared = append(t.appeared, consumer)
 		}
 	}
-	t.owners, t.tapped, t.durables, t.all, t.lastSeqAtListing = owners, tapped, durables, list, upTo
+	t.owners = owners
+	t.tapped = tapped
+	t.durables = durables
+	t.all = list
+	t.lastSeqAtListing = upTo
 	t.setOrderedLocked(list)
 	return len(t.appeared) > 0, lagging
 }
@@ -314,7 +319,8 @@ func (t *routes) setOrderedLocked(list []mesh.Durable) {
 			continue
 		}
 		for _, consumer := range d.Consumers {
-			if ordered[consumer] = true; !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
+			ordered[consumer] = true
+			if !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
 				t.appeared = append(t.appeared, consumer)
 			}
 		}

@@ -52,7 +52,8 @@ func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
 	routes := routes{maxLag: 10}
 	at := func(floor uint64, created int64) mesh.Durable {
 		d := ownerOf("orders", 0, "orders")
-		d.AckFloor, d.Created = floor, time.Unix(created, 0)
+		d.AckFloor = floor
+		d.Created = time.Unix(created, 0)
 		return d
 	}
 	routes.claimTimeout = time.Hour

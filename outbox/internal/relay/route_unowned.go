@@ -69,7 +69,9 @@ func (s *settler) commitMarks(ctx context.Context, batch *pgx.Batch, rows []*inF
 		if i, known := at[row.unowned]; known {
 			seqs[i] = min(seqs[i], row.seq)
 		} else {
-			at[row.unowned], consumers, seqs = len(seqs), append(consumers, row.unowned), append(seqs, row.seq)
+			at[row.unowned] = len(seqs)
+			consumers = append(consumers, row.unowned)
+			seqs = append(seqs, row.seq)
 		}
 	}
 	if len(consumers) > 0 {

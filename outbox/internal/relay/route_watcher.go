@@ -135,7 +135,8 @@ func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) err
 	if err != nil && !errors.As(err, &unanswered) {
 		return err
 	}
-	if l.incomplete = unanswered != nil; l.incomplete {
+	l.incomplete = unanswered != nil
+	if l.incomplete {
 		list = l.routes.withUnanswered(list, unanswered.Durables)
 	}
 	l.subscriptions.set(list, time.Now())
@@ -150,7 +151,8 @@ func (l *routeWatcher) list(ctx context.Context, info *jetstream.StreamInfo) err
 	for _, d := range lagging {
 		l.logLag(d)
 	}
-	l.consumers, l.listedAt = info.State.Consumers, time.Now()
+	l.consumers = info.State.Consumers
+	l.listedAt = time.Now()
 	return nil
 }
 

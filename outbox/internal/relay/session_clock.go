@@ -45,9 +45,12 @@ func (c *dbClock) observe(epoch int64, dbTime, sentAt, repliedAt time.Time) {
 		c.jumpedAt = c.localTime
 		c.offset += dbTime.Sub(c.dbTime.Add(repliedAt.Sub(c.localTime)))
 	}
-	c.epoch, c.dbTime, c.localTime = epoch, dbTime, repliedAt
+	c.epoch = epoch
+	c.dbTime = dbTime
+	c.localTime = repliedAt
 	if repliedAt.Sub(sentAt) < minClockOffset {
-		c.exactDB, c.exactLocal = dbTime, repliedAt
+		c.exactDB = dbTime
+		c.exactLocal = repliedAt
 	}
 }
 

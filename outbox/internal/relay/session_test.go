@@ -19,7 +19,8 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, pace: modeChooser{fixed: true}}}
 			pings := 0
 			ping := func(context.Context) error {
-				if pings++; pings%3 != 0 {
+				pings++
+				if pings%3 != 0 {
 					time.Sleep(50 * time.Millisecond) // a busy machine
 				}
 				time.Sleep(trip)
@@ -30,7 +31,8 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 			if rows, messages := s.readLimit(), (&publisher{s: s}).window(); rows != want.rows || messages != want.messages {
 				t.Errorf("%s away: %d rows and %d messages at once, want %+v", trip, rows, messages, want)
 			}
-			if s.cfg.GrowBatchSize = false; s.readLimit() != 1000 {
+			s.cfg.GrowBatchSize = false
+			if s.readLimit() != 1000 {
 				t.Errorf("%s away: the configured batch size grew to %d", trip, s.readLimit())
 			}
 		}

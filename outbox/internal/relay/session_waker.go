@@ -89,7 +89,8 @@ func (w *waker) listen(ctx context.Context) error {
 			}
 			now, queued := time.Now(), false
 			if now.Sub(previous) < time.Second && now.Sub(checked) > traffic.QueueCheckInterval { // a lone event costs no check
-				checked, queued = now, w.commitsQueue(ctx)
+				checked = now
+				queued = w.commitsQueue(ctx)
 			}
 			previous = now
 			if err := w.record(ctx, func(t *traffic.Meter) { t.Notified(now, queued) }); err != nil {

@@ -180,7 +180,9 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			total++
 			s.stats.outcome(o)
 			if s.recovery.checkpoint.isSuspect(o) {
-				unsure, unsureGenerations, unsureSeqs = append(unsure, o.EventID), append(unsureGenerations, o.Generation), append(unsureSeqs, int64(o.StreamSeq))
+				unsure = append(unsure, o.EventID)
+				unsureGenerations = append(unsureGenerations, o.Generation)
+				unsureSeqs = append(unsureSeqs, int64(o.StreamSeq))
 			}
 			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.began) { // a bridge of 0.1 reports nothing
 				outlived = append(outlived, o.EventID)

@@ -59,22 +59,33 @@ func newSettleColumns(capacity int) settleColumns {
 func (c *settleColumns) add(o *wire.Outcome, instance string) int {
 	at := len(c.ids)
 	c.ids = append(c.ids, "")
-	c.generations, c.attempts = append(c.generations, 0), append(c.attempts, 0)
-	c.retryCounts, c.retryIn = append(c.retryCounts, 0), append(c.retryIn, nil)
-	c.codes, c.messages = append(c.codes, nil), append(c.messages, nil)
+	c.generations = append(c.generations, 0)
+	c.attempts = append(c.attempts, 0)
+	c.retryCounts = append(c.retryCounts, 0)
+	c.retryIn = append(c.retryIn, nil)
+	c.codes = append(c.codes, nil)
+	c.messages = append(c.messages, nil)
 	c.instance = append(c.instance, 0)
-	c.started, c.durations = append(c.started, time.Time{}), append(c.durations, 0)
-	c.streamSeqs, c.published, c.postponed = append(c.streamSeqs, 0), append(c.published, time.Time{}), append(c.postponed, false)
+	c.started = append(c.started, time.Time{})
+	c.durations = append(c.durations, 0)
+	c.streamSeqs = append(c.streamSeqs, 0)
+	c.published = append(c.published, time.Time{})
+	c.postponed = append(c.postponed, false)
 	c.set(at, o, instance)
 	return at
 }
 
 func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
-	c.ids[at], c.generations[at], c.attempts[at] = o.EventID, o.Generation, o.Attempt
-	c.retryIn[at], c.codes[at], c.messages[at] = nil, nil, nil
+	c.ids[at] = o.EventID
+	c.generations[at] = o.Generation
+	c.attempts[at] = o.Attempt
+	c.retryIn[at] = nil
+	c.codes[at] = nil
+	c.messages[at] = nil
 	if !o.Succeeded() {
 		code, message := store.CleanText(o.Code), store.CleanText(o.Message)
-		c.codes[at], c.messages[at] = &code, &message
+		c.codes[at] = &code
+		c.messages[at] = &message
 		if !o.Exhausted {
 			ms := measure.Milliseconds(o.RetryIn)
 			c.retryIn[at] = &ms
@@ -86,8 +97,12 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 		known = len(c.instances)
 		c.instances = append(c.instances, instance)
 	}
-	c.instance[at], c.started[at], c.durations[at] = known+1, o.StartedAt, measure.Milliseconds(o.Duration)
-	c.streamSeqs[at], c.published[at], c.postponed[at] = int64(o.StreamSeq), o.PublishedAt, o.Postponed
+	c.instance[at] = known + 1
+	c.started[at] = o.StartedAt
+	c.durations[at] = measure.Milliseconds(o.Duration)
+	c.streamSeqs[at] = int64(o.StreamSeq)
+	c.published[at] = o.PublishedAt
+	c.postponed[at] = o.Postponed
 }
 
 // olderThan reports whether o supersedes the outcome at index at.
@@ -109,7 +124,9 @@ func (c *settleColumns) args() []any {
 	generations, retryCounts := c.generations, c.retryCounts
 	retryIn, codes, messages := c.retryIn, c.codes, c.messages
 	if !slices.ContainsFunc(codes, func(code *string) bool { return code != nil }) {
-		retryIn, codes, messages = nil, nil, nil
+		retryIn = nil
+		codes = nil
+		messages = nil
 	}
 	positive := func(n int) bool { return n > 0 }
 	if !slices.ContainsFunc(generations, positive) {
@@ -161,10 +178,13 @@ type attemptColumns struct {
 
 func (c *attemptColumns) add(o *wire.Outcome, instance string) {
 	c.ids = append(c.ids, o.EventID)
-	c.generations, c.attempts = append(c.generations, o.Generation), append(c.attempts, o.Attempt)
+	c.generations = append(c.generations, o.Generation)
+	c.attempts = append(c.attempts, o.Attempt)
 	c.instances = append(c.instances, instance)
-	c.started, c.durations = append(c.started, o.StartedAt), append(c.durations, measure.Milliseconds(o.Duration))
-	c.codes, c.messages = append(c.codes, store.CleanText(o.Code)), append(c.messages, store.CleanText(o.Message))
+	c.started = append(c.started, o.StartedAt)
+	c.durations = append(c.durations, measure.Milliseconds(o.Duration))
+	c.codes = append(c.codes, store.CleanText(o.Code))
+	c.messages = append(c.messages, store.CleanText(o.Message))
 }
 
 // addEarlier adds an earlier failed attempt that an outcome carries.

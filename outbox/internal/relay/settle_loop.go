@@ -130,7 +130,8 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 			s.log.Error().Err(err).Str("subject", msg.Subject()).Msg("outcomes are unreadable, their events stay unsettled")
 			msg.TermWithReason("unreadable")
 		} else {
-			got, n = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)}), n+len(batch.Outcomes)
+			got = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)})
+			n = n + len(batch.Outcomes)
 		}
 		var wait time.Duration
 		switch {

@@ -41,8 +41,12 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
 		now := time.Now()
 		for i, row := range chunk {
-			seqs[i], streamSeqs[i], ages[i] = row.seq, int64(row.streamSeq), measure.Milliseconds(now.Sub(row.publishedAt))
-			generations[i], done[i], ids[i] = row.generation, row.unowned != "", row.id
+			seqs[i] = row.seq
+			streamSeqs[i] = int64(row.streamSeq)
+			ages[i] = measure.Milliseconds(now.Sub(row.publishedAt))
+			generations[i] = row.generation
+			done[i] = row.unowned != ""
+			ids[i] = row.id
 		}
 		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {

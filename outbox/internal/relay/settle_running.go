@@ -24,8 +24,11 @@ type runningColumns struct {
 }
 
 func (c *runningColumns) add(o *wire.Outcome, instance string) {
-	c.ids, c.instances, c.started = append(c.ids, o.EventID), append(c.instances, instance), append(c.started, o.StartedAt)
-	c.generations, c.attempts = append(c.generations, o.Working.Generation), append(c.attempts, o.Working.Attempt)
+	c.ids = append(c.ids, o.EventID)
+	c.instances = append(c.instances, instance)
+	c.started = append(c.started, o.StartedAt)
+	c.generations = append(c.generations, o.Working.Generation)
+	c.attempts = append(c.attempts, o.Working.Attempt)
 }
 
 func (c *runningColumns) args() []any {

@@ -43,7 +43,9 @@ func (w *sweep) step(ctx context.Context) error {
 		return err
 	}
 	if now := time.Now(); now.Sub(w.at) >= w.tuning.TrackInterval && w.low.Load() >= w.upTo {
-		w.upTo, w.nextUpTo, w.at = w.nextUpTo, w.settler.markedUpTo(), now
+		w.upTo = w.nextUpTo
+		w.nextUpTo = w.settler.markedUpTo()
+		w.at = now
 	}
 	return w.advance(ctx)
 }

@@ -21,14 +21,16 @@ func SetPollInterval(r *Relay, d time.Duration) { r.cfg.PollInterval = d }
 func SetClockBack(r *Relay, by time.Duration, at time.Time) {
 	r.clock.mu.Lock()
 	defer r.clock.mu.Unlock()
-	r.clock.dbTime, r.clock.localTime = r.clock.dbTime.Add(at.Sub(r.clock.localTime)+by), at
+	r.clock.dbTime = r.clock.dbTime.Add(at.Sub(r.clock.localTime) + by)
+	r.clock.localTime = at
 }
 
 // A Purger runs a relay's purge passes on demand, with any retention.
 type Purger struct{ p *purger }
 
 func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
-	r.cfg.Retention, r.cfg.InboxRetention = retention, inbox
+	r.cfg.Retention = retention
+	r.cfg.InboxRetention = inbox
 	return &Purger{&purger{session: &session{Relay: r, lease: &lease{relay: r}, sourceID: source}, handingOver: new(routes).handingOver}}
 }
 
@@ -44,7 +46,8 @@ func (p *Purger) Rows(ctx context.Context) (gone, looked int64, err error) {
 	if err := p.join(ctx); err != nil {
 		return 0, 0, err
 	}
-	gone, looked = p.p.stats.purged.Load(), p.p.stats.purgeScanned.Load()
+	gone = p.p.stats.purged.Load()
+	looked = p.p.stats.purgeScanned.Load()
 	err = p.p.purgeRows(ctx)
 	return p.p.stats.purged.Load() - gone, p.p.stats.purgeScanned.Load() - looked, err
 }

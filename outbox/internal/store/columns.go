@@ -82,7 +82,8 @@ func SetHeaders(e *mesh.Event, column []byte) error {
 			e.Headers[key] = text
 		}
 	}
-	e.TraceParent, e.TraceState = e.Headers[traceParentKey], e.Headers[traceStateKey]
+	e.TraceParent = e.Headers[traceParentKey]
+	e.TraceState = e.Headers[traceStateKey]
 	delete(e.Headers, traceParentKey)
 	delete(e.Headers, traceStateKey)
 	if len(e.Headers) == 0 {
@@ -104,7 +105,8 @@ func setPlainHeaders(e *mesh.Event, text string) bool {
 		name, rest, _ := strings.Cut(text, `"`)
 		rest, isString := strings.CutPrefix(rest, `: "`)
 		value, rest, _ := strings.Cut(rest, `"`)
-		if text, more = strings.CutPrefix(rest, `, "`); !isString || !more && rest != "}" {
+		text, more = strings.CutPrefix(rest, `, "`)
+		if !isString || !more && rest != "}" {
 			return false
 		}
 		switch {
@@ -118,7 +120,9 @@ func setPlainHeaders(e *mesh.Event, text string) bool {
 			headers[name] = value
 		}
 	}
-	e.Headers, e.TraceParent, e.TraceState = headers, parent, state
+	e.Headers = headers
+	e.TraceParent = parent
+	e.TraceState = state
 	return true
 }
 

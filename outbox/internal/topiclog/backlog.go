@@ -55,7 +55,9 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 	for consumer, s := range l.backlog {
 		lags := l.lags(s)
 		if !lags {
-			s.stoppedAt, s.failures, s.batch = time.Time{}, 0, 0
+			s.stoppedAt = time.Time{}
+			s.failures = 0
+			s.batch = 0
 		} else if s.stoppedAt.IsZero() {
 			s.stoppedAt = now
 		}
@@ -95,7 +97,8 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	for _, s := range list {
 		consumers = append(consumers, s.Consumer)
 		if s.batch > 0 {
-			limit, lockTimeout = s.batch, copyLockTimeout/10
+			limit = s.batch
+			lockTimeout = copyLockTimeout / 10
 		}
 	}
 	l.mu.Unlock()
@@ -117,12 +120,15 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	for _, s := range list {
 		s.servedAt = time.Now()
 		if err == nil && slices.ContainsFunc(moves, func(m move) bool { return m.consumer == s.Consumer }) {
-			if s.failures, s.batch = 0, 2*s.batch; s.batch > l.Tuning.CopyBatch {
+			s.failures = 0
+			s.batch = 2 * s.batch
+			if s.batch > l.Tuning.CopyBatch {
 				s.batch = 0
 			}
 			continue
 		}
-		s.failures, s.batch = s.failures+1, 1
+		s.failures = s.failures + 1
+		s.batch = 1
 		s.nextAttempt = s.servedAt.Add(retry.Delay(s.failures, 5*time.Millisecond, maxBacklogPause))
 		if err == nil { // the tables differ from the state: a reply was lost, or they were changed by hand
 			s.unsettled.counted = false

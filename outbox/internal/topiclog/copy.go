@@ -189,7 +189,8 @@ func (l *Log) applyMoves(moves []move) {
 			l.loaded.Store(false)
 			continue
 		}
-		s.places[m.eventType], s.stoppedAt = m.place, time.Time{}
+		s.places[m.eventType] = m.place
+		s.stoppedAt = time.Time{}
 		s.unsettled.copies += m.copies
 		s.unsettled.bytes += m.bytes
 	}

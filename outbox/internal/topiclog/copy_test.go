@@ -163,7 +163,9 @@ func TestKeysAndIDsOfCopies(t *testing.T) {
 	e.exec(e.Pool, `update mesh.topic_event set idempotency_key = case idempotency_key when 'a-4' then $1 end where idempotency_key in ('a-4', 'a-5')`, long)
 	e.exec(e.Pool, `update mesh.topic_event set content_type = $1, payload = '' where idempotency_key = 'a-6'`, mesh.ErasedContentType)
 	same, other := meshtest.Event("c"), meshtest.Event("c")
-	same.Type, same.IdempotencyKey, other.IdempotencyKey = "a", "c:a-2", "c:a-3"
+	same.Type = "a"
+	same.IdempotencyKey = "c:a-2"
+	other.IdempotencyKey = "c:a-3"
 	e.Write(same, other)
 	e.subscribe("c", oldest, "a")
 	e.relay()

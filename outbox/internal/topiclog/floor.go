@@ -43,7 +43,10 @@ select e.seq, ` + sequenceFile + `, pg_snapshot_xmin(pg_current_snapshot())::tex
 	case when e.seq is not null then pg_current_xact_id()::text::bigint else 0 end
 from (select (select seq from {{schema}}.topic_event where ` + unnumbered(1) + ` order by seq limit 1) offset 0) e (seq)`
 
-func (f *floor) recordStep(numbered int) { f.numbered, f.missed = f.numbered+numbered, numbered == 0 }
+func (f *floor) recordStep(numbered int) {
+	f.numbered = f.numbered + numbered
+	f.missed = numbered == 0
+}
 
 // due reports whether to call findUnnumbered even if an event is known to wait.
 func (f *floor) due() bool { return f.numbered >= floorStep || f.missed && time.Now().After(f.recheck) }
@@ -64,18 +67,22 @@ func (l *Log) findUnnumbered(ctx context.Context) (found bool, err error) {
 	if sequence != f.sequence {
 		*f = floor{sequence: sequence}
 	}
-	if f.numbered, f.missed = 0, false; from == 0 {
+	f.numbered = 0
+	f.missed = false
+	if from == 0 {
 		f.recheck = began.Add(max(minRecheck, recheckFactor*min(time.Since(began), time.Second)))
 	}
 	if f.nextXID != 0 && oldestXID > f.nextXID {
-		f.seq, f.nextXID = f.next, 0
+		f.seq = f.next
+		f.nextXID = 0
 	}
 	if first == nil {
 		return false, nil
 	}
 	f.seq = min(f.seq, *first)
 	if f.nextXID == 0 || *first < f.next {
-		f.next, f.nextXID = *first, xid
+		f.next = *first
+		f.nextXID = xid
 	}
 	return true, nil
 }

@@ -45,14 +45,16 @@ func (l *Log) liveLoop(ctx context.Context) {
 			l.pacer.unsampled += numbered
 		}
 		if err != nil {
-			if failures++; failures > 1 {
+			failures++
+			if failures > 1 {
 				l.failed(ctx, "number", err)
 				_ = retry.Sleep(ctx, retry.Delay(failures, 10*time.Millisecond, 2*time.Second)) // the loop checks ctx
 			}
 			continue
 		}
 		notifies := l.notifies.Load()
-		failures, expected = 0, more || numbered > 0 && !notifies
+		failures = 0
+		expected = more || numbered > 0 && !notifies
 		switch {
 		case more:
 			continue
@@ -191,7 +193,8 @@ func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *l
 		if at.After(r.headTime) {
 			r.headTime = at
 		}
-		r.heads[eventType], r.numbered = position, max(r.numbered, int(position-head))
+		r.heads[eventType] = position
+		r.numbered = max(r.numbered, int(position-head))
 		r.more = r.numbered >= maxNumbered
 	})
 }
@@ -202,7 +205,9 @@ func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTi
 	var made bool
 	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds()},
 		[]any{&m.eventType, &m.place, &r.headTime, &m.bytes, &m.consumer, &made, &r.more}, func() {
-			r.heads[m.eventType], r.numbered, m.copies = m.place, 1, 1
+			r.heads[m.eventType] = m.place
+			r.numbered = 1
+			m.copies = 1
 			if !made {
 				m.copies, m.bytes = 0, 0
 			}
@@ -261,7 +266,8 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 	defer l.mu.Unlock()
 	l.applyMoves(r.moves)
 	l.session.Arrived(r.numbered)
-	l.head, l.headTime = head+int64(r.numbered), r.headTime
+	l.head = head + int64(r.numbered)
+	l.headTime = r.headTime
 	for eventType, position := range r.heads {
 		l.heads[eventType] = position
 		for _, s := range l.byType[eventType] {

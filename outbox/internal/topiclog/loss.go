@@ -13,7 +13,8 @@ func (l *Log) noteSurvey(asked subscribers.Subscriber) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.all[asked.Consumer]; s != nil && s.survey.ID != asked.Survey.ID {
-		s.survey, s.loss = asked.Survey, subscribers.Loss{}
+		s.survey = asked.Survey
+		s.loss = subscribers.Loss{}
 		l.wakeRuns.send()
 	}
 }

@@ -26,7 +26,8 @@ const (
 
 func TestMain(m *testing.M) {
 	meshtest.Tuning.Lease = 15 * time.Second
-	meshtest.Tuning.ReportInterval, meshtest.Tuning.LogPurgeInterval = 200*time.Millisecond, 200*time.Millisecond
+	meshtest.Tuning.ReportInterval = 200 * time.Millisecond
+	meshtest.Tuning.LogPurgeInterval = 200 * time.Millisecond
 	meshtest.Tuning.NewBucketGrace, meshtest.Tuning.MaxParked = newBucketGrace, maxParked
 	os.Exit(leaktest.Run(func() int { return pgtest.Run(m) }))
 }

@@ -85,7 +85,8 @@ func (c *collector) countUnnumbered() []float64 {
 		pool, release := ownpool.Borrow(c.db.Pool)
 		defer release()
 		_ = readcommitted.DB{Pool: pool}.Send(ctx, batch) // after an error the gauges are omitted
-		c.waiting, c.countedAt = waiting, time.Now()
+		c.waiting = waiting
+		c.countedAt = time.Now()
 	}
 	return c.waiting
 }

@@ -41,5 +41,8 @@ func (l *Log) sample(batch *pgx.Batch, queue func()) {
 	var before, after int64 // the session's counter may include earlier transactions
 	l.queue(batch, pagesRead, nil, []any{&before}, nil)
 	queue()
-	l.queue(batch, pagesRead, nil, []any{&after}, func() { p.pages, p.unsampled = after-before, 0 })
+	l.queue(batch, pagesRead, nil, []any{&after}, func() {
+		p.pages = after - before
+		p.unsampled = 0
+	})
 }

@@ -26,7 +26,8 @@ type purger struct {
 // step purges for a moment, right after reading the registrations. It reports whether the pass has more to do.
 func (p *purger) step(ctx context.Context) (more bool, err error) {
 	if s := p.Metrics.survey.Load(); len(p.types) == 0 && s != nil && len(s.expired) > 0 && time.Now().After(p.next) {
-		p.types, p.next = s.expired, time.Now().Add(store.PurgeInterval(p.Retention, p.Tuning.LogPurgeInterval))
+		p.types = s.expired
+		p.next = time.Now().Add(store.PurgeInterval(p.Retention, p.Tuning.LogPurgeInterval))
 	}
 	if len(p.types) == 0 {
 		return false, nil

@@ -99,7 +99,9 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if s := l.all[consumer]; s != nil {
-		s.endedRun, s.unsettled.counted, s.unsettled.nextCount = run, false, time.Time{}
+		s.endedRun = run
+		s.unsettled.counted = false
+		s.unsettled.nextCount = time.Time{}
 	}
 	l.reports.urgent.Store(true)
 	l.wakeSync.send()

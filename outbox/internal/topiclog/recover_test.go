@@ -152,7 +152,8 @@ func TestWrittenEventsGoOnWithoutGrantsOnTopics(t *testing.T) {
 	limited := meshtest.On(t, pgtest.Reopen(t, e.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = role }), e.NC)
 	r, _ := limited.Relay(outbox.RelayConfig{})
 	written := meshtest.Event("c")
-	written.Type, written.Payload = "a", []byte("1")
+	written.Type = "a"
+	written.Payload = []byte("1")
 	e.Write(written)
 	j.expect(t, span(1, 1))
 	meshtest.Await(t, "a report that has applied nothing", func() bool {

@@ -147,7 +147,9 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 	if err := l.send(ctx, batch); err != nil {
 		return s, fmt.Errorf("survey the log: %w", err)
 	}
-	s.report.Index, s.report.Types, s.report.Consumers = l.registrations.index, types, progress
+	s.report.Index = l.registrations.index
+	s.report.Types = types
+	s.report.Consumers = progress
 	return s, nil
 }
 
@@ -155,7 +157,8 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	progress, lagging = map[string]subscribers.Progress{}, []string{}
+	progress = map[string]subscribers.Progress{}
+	lagging = []string{}
 	for consumer, s := range l.all {
 		p := subscribers.Progress{Run: s.endedRun, Loss: s.loss}
 		if l.backlog[consumer] != nil {

@@ -100,7 +100,8 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	err = s.commit(ctx, batch)
 	switch {
 	case keyInUse(err):
-		if s.batch = 1; len(ids) == 1 {
+		s.batch = 1
+		if len(ids) == 1 {
 			s.blocked[ids[0]] = time.Now().Add(blockedPause + time.Duration(len(s.blocked))*10*dueLockTimeout)
 		}
 		return true, nil

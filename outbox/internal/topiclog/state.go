@@ -106,7 +106,8 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 		marks               []byte
 	)
 	l.queue(batch, selectHeads, nil, []any{&eventType, &position, &at}, func() {
-		heads[eventType], head = position, max(head, position)
+		heads[eventType] = position
+		head = max(head, position)
 		if at.After(headTime) {
 			headTime = at
 		}
@@ -121,7 +122,9 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 		if m := (subscribers.Marks{}); marks != nil && json.Unmarshal(marks, &m) == nil {
 			s.Marks.Merge(m)
 		}
-		s.Run, head = max(s.Run, run), max(head, position) // a new position must be above every place
+		// A new position must be above every place.
+		s.Run = max(s.Run, run)
+		head = max(head, position)
 		if !removed {
 			s.places[eventType] = position
 		}
@@ -131,7 +134,9 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.heads, l.head, l.headTime = heads, head, headTime
+	l.heads = heads
+	l.head = head
+	l.headTime = headTime
 	l.setSubscribers(all)
 	if head > 0 || len(all) > 0 {
 		l.used.Store(true)
@@ -142,11 +147,13 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 
 // setSubscribers replaces the subscribers, and keeps what the loops know about them.
 func (l *Log) setSubscribers(all map[string]*subscriber) {
-	l.byType, l.backlog = map[string][]*subscriber{}, map[string]*subscriber{}
+	l.byType = map[string][]*subscriber{}
+	l.backlog = map[string]*subscriber{}
 	for consumer, s := range all {
 		if known := l.all[consumer]; known != nil {
 			known.Subscriber, known.places = s.Subscriber, s.places
-			s, all[consumer] = known, known
+			s = known
+			all[consumer] = known
 		}
 		for eventType := range s.places {
 			l.byType[eventType] = append(l.byType[eventType], s)

@@ -68,7 +68,8 @@ func (l *Log) sync(ctx context.Context) error {
 	}
 	lost := revision < r.index || !slices.Contains(index.Outboxes, l.Source)
 	if r.stale.Swap(false) || lost || time.Since(r.fullAt) >= fullSyncInterval {
-		r.revisions, r.fullAt = nil, time.Now()
+		r.revisions = nil
+		r.fullAt = time.Now()
 	} else if revision == r.index && r.revisions != nil && len(r.corrupt) == 0 {
 		return nil
 	}
@@ -129,7 +130,8 @@ func (l *Log) sync(ctx context.Context) error {
 		}
 		l.Logger.Warn().Int("subscribers", len(lacking)).Msg("NATS had lost subscribers: restored them from the database")
 	}
-	r.index, r.revisions = revision, map[string]uint64{}
+	r.index = revision
+	r.revisions = map[string]uint64{}
 	r.synced.Store(true)
 	maps.Copy(r.revisions, index.Consumers)
 	return nil
@@ -152,7 +154,8 @@ func (l *Log) holdTapsOnly(ctx context.Context) error {
 	l.mu.Lock()
 	for consumer, s := range l.all {
 		if len(s.places) > 0 && l.session.TapsOnly(consumer) {
-			if consumers = append(consumers, consumer); l.backlog[consumer] == nil {
+			consumers = append(consumers, consumer)
+			if l.backlog[consumer] == nil {
 				l.loaded.Store(false) // the next load moves it between two steps
 			}
 		}
@@ -168,7 +171,8 @@ func (l *Log) holdTapsOnly(ctx context.Context) error {
 	batch := l.begin(time.Second)
 	batch.Queue(l.Schema.SQL(`update {{schema}}.topic_subscriber set taps_only = not taps_only where taps_only <> (consumer = any($1))`), consumers)
 	err := l.commit(ctx, batch)
-	if r.tapsOnly = consumers; err != nil {
+	r.tapsOnly = consumers
+	if err != nil {
 		r.tapsOnly = nil
 	}
 	return err

@@ -167,7 +167,8 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 	}
 	// A written event that forwards the header is not a copy.
 	written := meshtest.Event("c")
-	written.Type, written.Payload = "a", []byte("100")
+	written.Type = "a"
+	written.Payload = []byte("100")
 	written.Headers = map[string]string{mesh.PublishedIDHeader: scan[string](e, `select min(id::text) from mesh.topic_event`)}
 	e.Write(written)
 	e.publish("a", 4, 300)

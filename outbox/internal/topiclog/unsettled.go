@@ -93,7 +93,8 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
-		s.unsettled.failed, s.unsettled.nextCount = true, time.Now().Add(maxBacklogPause)
+		s.unsettled.failed = true
+		s.unsettled.nextCount = time.Now().Add(maxBacklogPause)
 		return fmt.Errorf("count the copies of %s: %w", consumer, err)
 	}
 	switch {
@@ -106,7 +107,9 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	if u.pause == maxCountPause && u.copies >= before { // all stalled subscribers together take a tenth of the time
 		pause = max(pause, 10*took*time.Duration(waiting))
 	}
-	u.counted, u.failed, u.nextCount = true, false, time.Now().Add(min(pause, 30*time.Second))
+	u.counted = true
+	u.failed = false
+	u.nextCount = time.Now().Add(min(pause, 30*time.Second))
 	s.unsettled = u
 	return nil
 }
@@ -115,7 +118,11 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 // events and their followers in its process, so their rows do not show that they wait on purpose.
 func (l *Log) parkInProcess(ctx context.Context, consumer string, u *unsettled) {
 	owner, _, err := meshaccess.Engine(l.Mesh).Registry.Owner(ctx, consumer) // after an error, the next count asks again
-	if u.inProcess = err == nil && owner.Ordered && owner.Pending == 0 && owner.Waiting > 0 && owner.AckPending >= u.copies; u.inProcess {
-		u.parked, u.followerBytes, u.copies, u.bytes = u.parked+u.copies, u.followerBytes+u.bytes, 0, 0
+	u.inProcess = err == nil && owner.Ordered && owner.Pending == 0 && owner.Waiting > 0 && owner.AckPending >= u.copies
+	if u.inProcess {
+		u.parked = u.parked + u.copies
+		u.followerBytes = u.followerBytes + u.bytes
+		u.copies = 0
+		u.bytes = 0
 	}
 }

@@ -51,7 +51,8 @@ func TestAfterAQueueOnlyAnIdleRelaySleepsForAWhile(t *testing.T) {
 	if !tr.Heavy(now, 0) || !tr.Light(now.Add(3*time.Second), 0) {
 		t.Error("want polling at 10 events a second, and sleep 3 s after the last")
 	}
-	if now = offer(&tr.rows, now.Add(queueMemory), 10); !tr.Light(now, 0) {
+	now = offer(&tr.rows, now.Add(queueMemory), 10)
+	if !tr.Light(now, 0) {
 		t.Error("the queue is never forgotten")
 	}
 }

@@ -281,7 +281,8 @@ func (b *tab) press(text string) {
 		if met() { // a busy page gets the click late
 			return true
 		}
-		before, at = at, eval[[]float64](b, where, text)
+		before = at
+		at = eval[[]float64](b, where, text)
 		if at == nil || !slices.Equal(at, before) {
 			return false
 		}

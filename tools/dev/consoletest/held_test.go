@@ -25,7 +25,9 @@ func TestHeldAggregateLeadsToItsExhaustedEvent(t *testing.T) {
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
 	e := meshtest.Event("ledger")
-	e.Type, e.AggregateType, e.AggregateID = "payment.booked", "account", "A-1"
+	e.Type = "payment.booked"
+	e.AggregateType = "account"
+	e.AggregateID = "A-1"
 	written := env.Write(e, e)
 	head, follower := written[0].Row.ID, written[1].Row.ID
 	meshtest.Await(t, "a held event", func() bool { row, _ := env.Row(follower); return row.HeldBy == head })

@@ -16,8 +16,10 @@ func TestScheduledEventsAreFoundAndChanged(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	first, second := receipt(1, 0), receipt(2, 0)
-	first.NotBefore, second.NotBefore = time.Now().Add(50*time.Hour), time.Now().Add(100*time.Hour)
-	first.IdempotencyKey, first.TraceID = "remind:1", "4bf92f3577b34da6a3ce929d0e0e4736"
+	first.NotBefore = time.Now().Add(50 * time.Hour)
+	second.NotBefore = time.Now().Add(100 * time.Hour)
+	first.IdempotencyKey = "remind:1"
+	first.TraceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 	written := env.Write(first, second)
 	id := written[0].Row.ID
 	b := newTab(t, serve(t, env).base, desk)
@@ -73,7 +75,8 @@ func TestSubscriptionDetailIsInSightAndComplete(t *testing.T) {
 	release := make(chan struct{})
 	defer close(release)
 	hangs := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-release; return nil })
-	hangs.Timeout, hangs.Backoff = 50*time.Millisecond, mesh.Backoff{Base: time.Hour, Cap: time.Hour}
+	hangs.Timeout = 50 * time.Millisecond
+	hangs.Backoff = mesh.Backoff{Base: time.Hour, Cap: time.Hour}
 	subs := []mesh.Subscription{hangs, mesh.Tap("zip", mesh.Handle(mesh.RawRoute("mail", "invoice.requested"), succeed))}
 	for i := range 24 {
 		subs = append(subs, mesh.Handle(mesh.RawRoute(fmt.Sprint("shop", i), mesh.AnyType), succeed))

@@ -95,7 +95,9 @@ func TestConsoleInAHostsServer(t *testing.T) {
 			id := env.Write(receipt(1, 0))[0].Row.ID
 			env.AwaitCount("failed", 1)
 			s := serve(t, env, func(c *admin.Config) {
-				c.Anonymous, c.LoginURL, c.LogoutURL = false, "/login?next={next}", "/logout"
+				c.Anonymous = false
+				c.LoginURL = "/login?next={next}"
+				c.LogoutURL = "/logout"
 				c.Login = func(r *http.Request) (*admin.User, error) {
 					if name := host.userOf(r); name != "" {
 						return &admin.User{Name: name, Permissions: []string{"outbox:event:view", "outbox:event:replay", "outbox:audit:view"}}, nil

@@ -35,14 +35,16 @@ func newCompany(t *testing.T, env *meshtest.Env) *company {
 	c := &company{t: t, env: env}
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { (*c.backend.Load()).ServeHTTP(w, r) }))
 	t.Cleanup(front.Close)
-	c.front, c.console = front.URL, front.URL+"/ops/mesh"
+	c.front = front.URL
+	c.console = front.URL + "/ops/mesh"
 	c.provider = startProvider(t, c.console)
 	return c
 }
 
 func (c *company) serve() *server {
 	return serve(c.t, c.env, func(cfg *admin.Config) {
-		cfg.Anonymous, cfg.ConsoleURL = false, c.console
+		cfg.Anonymous = false
+		cfg.ConsoleURL = c.console
 		cfg.Logger = c.env.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) { c.logged.Store(message, nil) }))
 		cfg.OIDC = admin.OIDC{Issuer: c.provider.issuer, ClientID: "jetmesh", ClientSecret: clientSecret, GroupsClaim: "company.teams"}
 		cfg.Groups = map[string][]string{"sre": {"operator"}, "dev": {"viewer"}}

@@ -123,7 +123,9 @@ func TestMarkupInPayloadsStaysText(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New(markup)) }))
 	e := receipt(1, 0)
-	e.AggregateID, e.Payload, e.Headers = markup, fmt.Appendf(nil, `{"note":%q}`, markup), map[string]string{"note": markup}
+	e.AggregateID = markup
+	e.Payload = fmt.Appendf(nil, `{"note":%q}`, markup)
+	e.Headers = map[string]string{"note": markup}
 	id := env.Write(e)[0].Row.ID
 	env.AwaitStatus(id, "failed")
 	b := newTab(t, serve(t, env).base, desk)

@@ -11,7 +11,9 @@ func TestOverviewNamesAnOverdueEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	due, other := receipt(1, 0), meshtest.Event("billing")
-	due.IdempotencyKey, due.NotBefore, other.IdempotencyKey = "k", time.Now().Add(-time.Hour), "k"
+	due.IdempotencyKey = "k"
+	due.NotBefore = time.Now().Add(-time.Hour)
+	other.IdempotencyKey = "k"
 	id := env.Write(due)[0].Row.ID
 	env.Write(other)
 	b := newTab(t, serve(t, env).base, desk)

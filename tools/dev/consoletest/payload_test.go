@@ -54,7 +54,8 @@ func rejecting(env *meshtest.Env) {
 
 func withPayload(contentType, payload string) mesh.Event {
 	e := receipt(1, 0)
-	e.ContentType, e.Payload = contentType, []byte(payload)
+	e.ContentType = contentType
+	e.Payload = []byte(payload)
 	return e
 }
 

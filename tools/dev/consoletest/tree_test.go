@@ -19,7 +19,9 @@ func TestTreeLeadsFromAnEventToItsEffects(t *testing.T) {
 	env := meshtest.New(t)
 	invoice := mesh.Event{Type: "invoice.issued", AggregateType: "invoice", AggregateID: "<b>I-1</b>", Payload: []byte("1")}
 	reminder := invoice
-	reminder.Consumer, reminder.Type, reminder.NotBefore = "mail", "reminder.due", time.Now().Add(time.Hour)
+	reminder.Consumer = "mail"
+	reminder.Type = "reminder.due"
+	reminder.NotBefore = time.Now().Add(time.Hour)
 	env.Handle(outbox.Handle(outbox.New(env.Pool), mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		_, err1 := outbox.New(nil).Publish(ctx, tx, invoice)
 		_, err2 := outbox.Write(ctx, tx, reminder)
@@ -56,7 +58,8 @@ func TestLinesOfADeepTreeStayInTheirColumn(t *testing.T) {
 	}))
 	env.Relay(outbox.RelayConfig{})
 	long, short := chain.New("C-1", 0), chain.New("C-2", 8) // the second event draws a line beside the whole chain
-	long.TraceID, short.TraceID = "request-1", "request-1"
+	long.TraceID = "request-1"
+	short.TraceID = "request-1"
 	env.Write(long, short)
 	env.AwaitCount(outbox.StatusDispatched, 10)
 	ann := newTab(t, serve(t, env).base, phone)

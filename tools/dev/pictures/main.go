@@ -144,7 +144,8 @@ func handledRequest(console string) (traceID string, err error) {
 			return "", err
 		}
 		if n := len(tree.Nodes); n > 0 && n < least && tree.Nodes[0].State == "handled" {
-			traceID, least = e.TraceID, n
+			traceID = e.TraceID
+			least = n
 		}
 	}
 	if traceID == "" {

@@ -47,7 +47,8 @@ func main() {
 func command(ctx context.Context, dir string, args ...string) (string, error) {
 	var errs strings.Builder
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Stderr = dir, &errs
+	cmd.Dir = dir
+	cmd.Stderr = &errs
 	out, err := cmd.Output()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, strings.TrimSpace(errs.String()))
@@ -60,7 +61,9 @@ func runAndShow(ctx context.Context, dir, line string, to io.Writer) error {
 	fmt.Fprintln(to, "+", line)
 	args := strings.Fields(line)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Stdout, cmd.Stderr = dir, to, to
+	cmd.Dir = dir
+	cmd.Stdout = to
+	cmd.Stderr = to
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w", line, err)
 	}

@@ -49,7 +49,8 @@ func openSource(ctx context.Context, dir string, uncommitted bool) (*source, err
 	if err != nil {
 		return nil, err
 	}
-	if s.module = modfile.ModulePath(text); s.module == "" {
+	s.module = modfile.ModulePath(text)
+	if s.module == "" {
 		return nil, errors.New("go.mod names no module")
 	}
 	for _, key := range []string{"user.name", "user.email"} {

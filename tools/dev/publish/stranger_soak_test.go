@@ -95,7 +95,8 @@ func TestSoakStrangerFollowsTheReadme(t *testing.T) {
 	if strings.Contains(string(here), "go get "+version.Module+"@") {
 		return // this checkout is a release itself
 	}
-	s.dir, s.env = root, append(s.env, "GOFLAGS="+s.flags)
+	s.dir = root
+	s.env = append(s.env, "GOFLAGS="+s.flags)
 	if got := s.sh(blockWith(t, string(here), "go run ./examples/hello")); !strings.HasSuffix(got, "hello, world\n") {
 		t.Errorf("in the checkout the first program prints %s", got)
 	}
@@ -106,7 +107,8 @@ func TestSoakStrangerFollowsTheReadme(t *testing.T) {
 	}
 	block := blockWith(t, string(page), "/path/to/jetmesh")
 	// As a dependency, the checkout is compiled again. That is faster without inlining and debug information.
-	s.dir, s.env = t.TempDir(), append(s.env, "GOFLAGS="+s.flags+" '-gcflags="+version.Module+"/...=-l -dwarf=false'")
+	s.dir = t.TempDir()
+	s.env = append(s.env, "GOFLAGS="+s.flags+" '-gcflags="+version.Module+"/...=-l -dwarf=false'")
 	write(t, s.dir, map[string]string{"main.go": string(local)})
 	if got := s.sh(strings.ReplaceAll(block, "/path/to/jetmesh", root)); !strings.HasSuffix(got, "hello, world\n") {
 		t.Errorf("with the checkout the first program prints %s", got)
@@ -234,7 +236,9 @@ func (s *stranger) dev(program string) {
 		s.t.Fatal(err)
 	}
 	cmd := exec.Command("sh", "-c", `exec jetmesh dev "$@"`, "sh", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", "none", "--listen", "127.0.0.1:0")
-	cmd.Dir, cmd.Env, cmd.Stderr = s.dir, s.env, logtest.Tail(s.t)
+	cmd.Dir = s.dir
+	cmd.Env = s.env
+	cmd.Stderr = logtest.Tail(s.t)
 	out, err := cmd.StdoutPipe()
 	if err != nil {
 		s.t.Fatal(err)

@@ -13,7 +13,8 @@ import (
 func newBenchCommits(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunCommits)
-	cmd.Use, cmd.Short = "commits", "Measure how much an event slows an application with slow commits"
+	cmd.Use = "commits"
+	cmd.Short = "Measure how much an event slows an application with slow commits"
 	cmd.Long = `Measure an application's commits with and without an event. commit_delay makes each commit take
 1, 5 and 20 ms longer, as a cloud disk or a synchronous standby does. It needs a superuser.
 
@@ -33,7 +34,8 @@ Choose with --phases:
 func newBenchSnapshot(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSnapshot)
-	cmd.Use, cmd.Short = "snapshot", "Measure writes and deliveries while a snapshot stays open"
+	cmd.Use = "snapshot"
+	cmd.Short = "Measure writes and deliveries while a snapshot stays open"
 	cmd.Long = `Measure writes and deliveries while a snapshot stays open, as during a long report or pg_dump.
 Postgres cannot remove old row versions then. Events are written and published at the same time.`
 	f.intFlag(cmd, &f.rate, "rate", 200, 1, 10_000, "written events per second, and as many published ones")

@@ -25,7 +25,8 @@ func Commands(s *settings.Settings) []*cobra.Command {
 func newBench(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.Run)
-	cmd.Use, cmd.Short = "bench", "Measure throughput, latency and memory on this machine"
+	cmd.Use = "bench"
+	cmd.Short = "Measure throughput, latency and memory on this machine"
 	cmd.Long = `Measure throughput, latency and memory on this machine.
 
 NATS and the relay run as separate processes, handlers in this one. Without a database URL a private Postgres
@@ -62,7 +63,8 @@ Choose with --phases. The figures of other phases are 0 or absent.
 func newBenchSteady(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSteady)
-	cmd.Use, cmd.Short = "steady", "Measure whether a mesh at half load stays as fast as it began"
+	cmd.Use = "steady"
+	cmd.Short = "Measure whether a mesh at half load stays as fast as it began"
 	cmd.Long = `Measure whether a mesh at half load stays as fast as it began: events settled per second, latency and backlog of
 each minute, and what they cost on Postgres's disk. The outbox keeps every row: ten minutes of 10,000 events per second
 take about 15 GB in the temporary folder, or on the given server.`
@@ -84,7 +86,8 @@ take about 15 GB in the temporary folder, or on the given server.`
 func newBenchAged(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAged)
-	cmd.Use, cmd.Short = "aged", "Measure whether many settled or waiting rows slow a backlog down"
+	cmd.Use = "aged"
+	cmd.Short = "Measure whether many settled or waiting rows slow a backlog down"
 	cmd.Long = `Measure backlogs end to end in an outbox with many settled or waiting rows, then in a new one. The old rows have empty
 payloads. Allow 1 GB for each million in the temporary folder, or on the given server.`
 	f.intFlag(cmd, &f.storedEvents, "settled", 1_000_000, 0, 100_000_000, "settled rows in the outbox")
@@ -98,7 +101,8 @@ payloads. Allow 1 GB for each million in the temporary folder, or on the given s
 func newBenchWriters(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunWriters)
-	cmd.Use, cmd.Short = "writers", "Measure how much waking the relay slows writers"
+	cmd.Use = "writers"
+	cmd.Short = "Measure how much waking the relay slows writers"
 	cmd.Long = `Measure what writers lose to waking the relay: connections commit one event after the other, in turn with writers that
 never notify, that notify while the relay sleeps, as the mesh's do, and that always notify.`
 	f.intFlag(cmd, &f.connections, "connections", 64, 1, 1000, "connections that commit at full speed")
@@ -110,7 +114,8 @@ never notify, that notify while the relay sleeps, as the mesh's do, and that alw
 func newBenchAlways(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAlways)
-	cmd.Use, cmd.Short = "always", "Measure the relay with a NATS server that flushes before it acks"
+	cmd.Use = "always"
+	cmd.Short = "Measure the relay with a NATS server that flushes before it acks"
 	cmd.Long = `Measure the relay with a NATS server that flushes to disk before it acks (sync_interval: always), next to what a
 plain NATS client reaches with atomic batches and with single messages, and to a bare loop from the table into atomic batches.`
 	f.intFlag(cmd, &f.events, "events", 100_000, 1000, 1_000_000, "backlog that the relay sends")
@@ -121,7 +126,8 @@ plain NATS client reaches with atomic batches and with single messages, and to a
 func newBenchMemory(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunMemory)
-	cmd.Use, cmd.Short = "memory", "Measure the relay's memory with a small and with a large backlog"
+	cmd.Use = "memory"
+	cmd.Short = "Measure the relay's memory with a small and with a large backlog"
 	cmd.Long = `Measure the relay's memory with a small and with a large backlog, of which the small one is a tenth. No handlers
 run. A million events take about 4 GB in the temporary folder.`
 	f.intFlag(cmd, &f.events, "events", 1_000_000, 1000, 1_000_000, "rows of the large backlog")
@@ -132,7 +138,8 @@ run. A million events take about 4 GB in the temporary folder.`
 func newBenchBare(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunBare)
-	cmd.Use, cmd.Short = "bare", "Measure the mesh next to bare loops without its guarantees"
+	cmd.Use = "bare"
+	cmd.Short = "Measure the mesh next to bare loops without its guarantees"
 	cmd.Long = `Measure the mesh next to bare loops that do its work without its guarantees, in the same processes: one reads rows, sends
 them and updates each once; one acks each message and sends the ids back by the hundreds. The gap between a plain
 NATS client and the loops is the cost of table, stream and handlers. The gap between the loops and the mesh is the cost of its guarantees.`
@@ -144,7 +151,8 @@ NATS client and the loops is the cost of table, stream and handlers. The gap bet
 func newBenchAdmin(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunAdmin)
-	cmd.Use, cmd.Short = "admin", "Measure the admin API over a large outbox, and what it costs"
+	cmd.Use = "admin"
+	cmd.Short = "Measure the admin API over a large outbox, and what it costs"
 	cmd.Long = `Measure the admin API, in a separate process, over a large outbox: how long it takes to start, to answer, and to replay what
 failed; then, in rounds, what it costs a busy mesh. A million events take about 3 GB in the temporary folder, or on the
 given server.`
@@ -172,7 +180,8 @@ given server.`
 func newBenchSaga(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSaga)
-	cmd.Use, cmd.Short = "saga", "Measure a saga's overhead beyond its required commits"
+	cmd.Use = "saga"
+	cmd.Short = "Measure a saga's overhead beyond its required commits"
 	cmd.Long = `Measure sagas of two actions that do nothing: with a log in Postgres next to a bare loop of the same commits, without one next to
 the business transaction alone.
 
@@ -188,7 +197,8 @@ written with the next commit.`
 func newBenchWebhook(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunWebhook)
-	cmd.Use, cmd.Short = "webhook", "Measure deliveries by HTTP, and what an endpoint that hangs costs the others"
+	cmd.Use = "webhook"
+	cmd.Short = "Measure deliveries by HTTP, and what an endpoint that hangs costs the others"
 	cmd.Long = `Measure deliveries by HTTP to a receiver in this process: from a backlog in the stream to one endpoint, next to a bare loop around Go's
 client that sends the same requests, signed alike, on as many connections; then to ten endpoints that answer, and to ten of which one
 never does.`
@@ -202,7 +212,8 @@ never does.`
 func newBenchSize(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunSize)
-	cmd.Use, cmd.Short = "size", "Measure what many subscriptions, processes and databases cost"
+	cmd.Use = "size"
+	cmd.Short = "Measure what many subscriptions, processes and databases cost"
 	cmd.Long = `Measure what many subscriptions, processes and databases cost while there is no event, and how long they take to start and to recover
 after a restart of NATS.
 

@@ -10,7 +10,8 @@ import (
 func newBenchFlows(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunFlows)
-	cmd.Use, cmd.Short = "flows", "Measure flows next to transactional handlers, and what waiting flows cost"
+	cmd.Use = "flows"
+	cmd.Short = "Measure flows next to transactional handlers, and what waiting flows cost"
 	cmd.Long = `Measure flows of three steps next to transactional handlers. Such a flow needs six handlers: three of
 participants, which do nothing here, and three of its own.
 

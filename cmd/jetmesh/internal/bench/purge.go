@@ -15,7 +15,8 @@ import (
 func newBenchPurge(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunPurge)
-	cmd.Use, cmd.Short = "purge", "Measure whether a rate holds while old data is purged"
+	cmd.Use = "purge"
+	cmd.Short = "Measure whether a rate holds while old data is purged"
 	cmd.Long = `Measure whether a rate holds while old data is purged. Events are written, handled and purged
 together, with a retention of one minute, until no table has grown by 5 % in a minute. The rate
 has held if less than 2 s of events are waiting then.
@@ -46,7 +47,10 @@ Each phase takes about four minutes, and 3 GB in the temporary folder at 5,000 e
 // one point: it purges the log without waiting an hour for subscribers to register in the new bucket.
 func newPurgingRelay(s *settings.Settings) *cobra.Command {
 	cmd := serve.Command(s)
-	cmd.Use, cmd.Short, cmd.Long, cmd.Hidden = "purging-relay", "Run the relay of bench purge", "", true
+	cmd.Use = "purging-relay"
+	cmd.Short = "Run the relay of bench purge"
+	cmd.Long = ""
+	cmd.Hidden = true
 	cmd.PreRun = func(*cobra.Command, []string) {
 		s.Tune = func(v *tuning.Values) { v.NewBucketGrace = 0 }
 	}

@@ -10,7 +10,8 @@ import (
 func newBenchTopics(s *settings.Settings) *cobra.Command {
 	f := &benchFlags{}
 	cmd := benchCommand(s, f, bench.RunTopics)
-	cmd.Use, cmd.Short = "topics", "Measure published events next to written ones"
+	cmd.Use = "topics"
+	cmd.Short = "Measure published events next to written ones"
 	cmd.Long = `Measure published events next to written ones. The run fails if a delivery is missing.
 
 Choose with --phases:

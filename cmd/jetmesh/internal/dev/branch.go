@@ -45,7 +45,8 @@ func (d *dev) checkDatabases() error {
 	}
 	for i, name := range d.databases {
 		name = strings.TrimSpace(name)
-		switch d.databases[i] = name; {
+		d.databases[i] = name
+		switch {
 		case !databaseName.MatchString(name):
 			return fmt.Errorf("%q must be up to 40 small letters, digits, _ and -, and begin with a letter", settings.Shorten(name))
 		case slices.Contains(d.databases[:i], name):
@@ -121,14 +122,19 @@ func (d *dev) createDatabase(ctx context.Context, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("create the database %s: %w", name, err)
 	}
-	u.Path, u.RawPath = "/"+name, ""
+	u.Path = "/" + name
+	u.RawPath = ""
 	return u.String(), nil
 }
 
 // addBranchAdmins gives each branch an admin server with the settings of dev's own.
 func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
 	for _, b := range d.branches {
-		cfg.OutboxName, cfg.DB, cfg.Schema, cfg.Gatherer, cfg.ConsoleURL = b.name, b.pool, b.schema, nil, ""
+		cfg.OutboxName = b.name
+		cfg.DB = b.pool
+		cfg.Schema = b.schema
+		cfg.Gatherer = nil
+		cfg.ConsoleURL = ""
 		if cfg.Mesh, err = mesh.New(d.adminConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 			return err
 		}

@@ -81,7 +81,8 @@ func (d *dev) runCommand(ctx context.Context, args ...string) (string, error) {
 	}
 	var out, failure bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, append(args, "--admin-url", "http://"+d.adminListener.Addr().String())...)
-	cmd.Stdout, cmd.Stderr = &out, &failure
+	cmd.Stdout = &out
+	cmd.Stderr = &failure
 	if err := cmd.Run(); err != nil {
 		return "", fmt.Errorf("jetmesh %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(failure.String()))
 	}

@@ -49,7 +49,8 @@ func (d *dev) startNATS(context.Context) error {
 		return err
 	}
 	d.onStop(server.Stop)
-	d.names, d.natsServer = names, server.URL()
+	d.names = names
+	d.natsServer = server.URL()
 	return nil
 }
 
@@ -92,7 +93,8 @@ func (d *dev) roleURL(role mesh.Role) string {
 // connectAs connects to NATS over TCP with the role's credentials, as an external program would.
 func (d *dev) connectAs(ctx context.Context, role mesh.Role) (*nats.Conn, error) {
 	s := d.Settings
-	s.NATSURL, s.NATS = d.roleURL(role), settings.NATSSettings{}
+	s.NATSURL = d.roleURL(role)
+	s.NATS = settings.NATSSettings{}
 	return s.ConnectNATS(ctx, d.log)
 }
 

@@ -58,7 +58,8 @@ func (s *screen) show(line string) {
 		s.line = line
 		fmt.Fprint(operate.Unescaped(s.out), clearLine, line)
 	case line != s.last && time.Since(s.lastAt) >= plainLineInterval:
-		s.last, s.lastAt = line, time.Now()
+		s.last = line
+		s.lastAt = time.Now()
 		fmt.Fprintln(s.out, line)
 	}
 }
@@ -99,7 +100,8 @@ func (s *screen) writeAbove(w io.Writer, p []byte) (int, error) {
 func (s *screen) logger(set *settings.Settings, stderr io.Writer) zerolog.Logger {
 	console := zerolog.ConsoleWriter{Out: stderr, TimeFormat: time.TimeOnly, NoColor: true}
 	if operate.IsTerminal(stderr) {
-		console.Out, console.NoColor = aboveLineWriter{s, operate.Unescaped(stderr)}, os.Getenv("NO_COLOR") != ""
+		console.Out = aboveLineWriter{s, operate.Unescaped(stderr)}
+		console.NoColor = os.Getenv("NO_COLOR") != ""
 	}
 	log := set.Logger(stderr).Output(console)
 	if set.Origins["log-level"] == "" {

@@ -117,7 +117,8 @@ func (d *dev) startPostgres(ctx context.Context) error {
 		return err
 	}
 	d.onStop(server.Stop)
-	d.postgres, d.DatabaseURL = server, server.URL("postgres")
+	d.postgres = server
+	d.DatabaseURL = server.URL("postgres")
 	if err := os.WriteFile(portFile, fmt.Appendln(nil, server.Port()), 0o600); err != nil {
 		return fmt.Errorf("save the Postgres port: %w", err)
 	}
@@ -215,8 +216,14 @@ func (d *dev) setUpAdminAndMetrics(context.Context) (err error) {
 		return err
 	}
 	cfg := d.AdminSettings.Config()
-	cfg.DB, cfg.Schema, cfg.Mesh, cfg.Anonymous = d.pool, outbox.Schema(d.Schema), d.adminMesh, true
-	cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = notifying, d.webhookSettings.ClientConfig(), d.monitor.Registry, d.log
+	cfg.DB = d.pool
+	cfg.Schema = outbox.Schema(d.Schema)
+	cfg.Mesh = d.adminMesh
+	cfg.Anonymous = true
+	cfg.Notify = notifying
+	cfg.Webhooks = d.webhookSettings.ClientConfig()
+	cfg.Gatherer = d.monitor.Registry
+	cfg.Logger = d.log
 	if d.demo || d.postgres != nil { // the private database is called postgres, which says nothing on the map
 		name := "shop"
 		if slices.Contains(d.databases, name) {

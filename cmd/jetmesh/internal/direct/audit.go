@@ -36,7 +36,8 @@ func withReason(cmd *cobra.Command) *cobra.Command {
 // audited runs a change between two entries of the audit log, and refuses it if the first cannot be stored. e.Action is
 // the id of the API's operation, or a name like one.
 func audited(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.AuditEntry, change func() error) error {
-	e.Actor, e.Reason = shellActor(), cmd.Flag(reasonFlag).Value.String()
+	e.Actor = shellActor()
+	e.Reason = cmd.Flag(reasonFlag).Value.String()
 	return auditing.Record(ctx, admin.NewAudit(m), e, func() (refused bool, err error) {
 		err = change()
 		return isRefusal(err), err

@@ -92,7 +92,8 @@ func (all *extraDatabases) open(ctx context.Context, s *settings.Settings, flag,
 	other := *s
 	other.DatabaseURL = value
 	if i := strings.LastIndex(value, "#"); i >= 0 && outbox.Schema(value[i+1:]).Check() == nil {
-		other.DatabaseURL, d.Schema = value[:i], outbox.Schema(value[i+1:])
+		other.DatabaseURL = value[:i]
+		d.Schema = outbox.Schema(value[i+1:])
 	}
 	if other.DatabaseURL == "" {
 		return d
@@ -102,7 +103,8 @@ func (all *extraDatabases) open(ctx context.Context, s *settings.Settings, flag,
 		all.err = errors.Join(all.err, fmt.Errorf("%s: %w", flag, err))
 		return d
 	}
-	d.DB, all.pools = pool, append(all.pools, pool)
+	d.DB = pool
+	all.pools = append(all.pools, pool)
 	return d
 }
 

@@ -50,7 +50,9 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				}
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				e.Mesh, e.Schema, e.By = m, outbox.Schema(s.Schema), shellActor()
+				e.Mesh = m
+				e.Schema = outbox.Schema(s.Schema)
+				e.By = shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
 				case errors.Is(err, admin.ErrUnfinished):
@@ -81,7 +83,8 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 func printErasure(w io.Writer, report admin.Erasure, dryRun bool) error {
 	count, unfinished := "ERASED", "Unfinished when the erasure began"
 	if dryRun {
-		count, unfinished = "FOUND", "Not handled yet"
+		count = "FOUND"
+		unfinished = "Not handled yet"
 	}
 	table := operate.NewTable(w, "PLACE", count)
 	for _, p := range report.Places {

@@ -43,7 +43,8 @@ func eraseInOutboxes(s *settings.Settings, cmd *cobra.Command, outbox string, ac
 		if err != nil {
 			return operate.WithAdvice("The erasures go on; jetmesh jobs ls shows them.", err)
 		}
-		if result.Items[i] = ended.Value; outbox == client.AllOutboxes {
+		result.Items[i] = ended.Value
+		if outbox == client.AllOutboxes {
 			result.Items[i].Outbox = job.Outbox
 		}
 	}
@@ -62,7 +63,8 @@ func eraseInOutboxes(s *settings.Settings, cmd *cobra.Command, outbox string, ac
 func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 	count, done := "ERASED", "done"
 	if dryRun {
-		count, done = "FOUND", "searched"
+		count = "FOUND"
+		done = "searched"
 	}
 	table := operate.NewTable(w, "OUTBOX", count, "UNFINISHED", "RESULT")
 	var reasons, notReached []string
@@ -77,7 +79,8 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		}
 		var entries any = n
 		if job.Result != client.JobResultComplete {
-			entries, state = "", string(job.Result)
+			entries = ""
+			state = string(job.Result)
 		}
 		table.Row(job.Outbox, entries, len(e.Unfinished), state)
 		for _, refusal := range job.Refused {

@@ -68,7 +68,9 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				}
 			}
 			if d := sub.Durable; d != nil {
-				lag, pending, floor = fmt.Sprint(d.Lag()), fmt.Sprint(d.AckPending), fmt.Sprint(d.AckFloor)
+				lag = fmt.Sprint(d.Lag())
+				pending = fmt.Sprint(d.AckPending)
+				floor = fmt.Sprint(d.AckFloor)
 			}
 			table.Row(operate.Subscription(sub.Name), sub.Kind, operate.Health(&sub.Health), lag, pending, remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure), gap, floor, strings.Join(sub.Consumers, ","))
 		}

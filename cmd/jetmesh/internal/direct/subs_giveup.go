@@ -31,7 +31,8 @@ Scheduled events are cancelled permanently.
 
 Without --before it also unsubscribes the consumer from published types, in the whole mesh.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			u.Consumer, u.Before = args[0], before.Time
+			u.Consumer = args[0]
+			u.Before = before.Time
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				types, err := op.WrittenTypes(ctx, u)
 				if err != nil {
@@ -52,7 +53,8 @@ Without --before it also unsubscribes the consumer from published types, in the 
 					table.Row(t.Type, fmt.Sprint(t.Events), fmt.Sprint(t.ToSkip), t.LastWritten)
 				}
 				question := fmt.Sprintf("Skip %d events of consumer %s?", waiting, u.Consumer)
-				if err = table.Flush(); len(subscribed) > 0 {
+				err = table.Flush()
+				if len(subscribed) > 0 {
 					question = fmt.Sprintf("Unsubscribe consumer %s in all outboxes, and skip %d events?", u.Consumer, waiting)
 					err = cmp.Or(err, printLines(cmd.OutOrStdout(), u.Consumer+" subscribes to "+strings.Join(subscribed, ", ")))
 				}

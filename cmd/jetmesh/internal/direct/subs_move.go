@@ -34,7 +34,8 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
   jetmesh subs move shop billing --consumers invoices    # split
   jetmesh subs move mail mailer --to-inbox-url "$MAILER_DATABASE_URL"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			mv.From, mv.To = args[0], args[1]
+			mv.From = args[0]
+			mv.To = args[1]
 			if opts.NoInbox && inbox+toInbox != "" {
 				return settings.NewUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
 			}
@@ -44,7 +45,8 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				var dbs extraDatabases
 				defer dbs.close()
-				opts.Inbox, opts.ToInbox = dbs.open(ctx, s, "--inbox-url", inbox), dbs.open(ctx, s, "--to-inbox-url", toInbox)
+				opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox)
+				opts.ToInbox = dbs.open(ctx, s, "--to-inbox-url", toInbox)
 				for _, url := range outboxes {
 					opts.Outboxes = append(opts.Outboxes, dbs.open(ctx, s, "--outbox-url", url))
 				}
@@ -96,10 +98,12 @@ event holds the later events of its aggregate until it is replayed with success 
 				now = append(now, "has an AckWait of "+to.AckWait.String())
 			}
 			if cmd.Flags().Changed("ordered") {
-				to.Ordered, now = &ordered, append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
+				to.Ordered = &ordered
+				now = append(now, map[bool]string{true: "is ordered", false: "is unordered"}[ordered])
 			}
 			if cmd.Flags().Changed("hold-on-failure") {
-				to.HoldOnFailure, now = &hold, append(now, map[bool]string{true: "holds aggregates on failure", false: "does not hold aggregates"}[hold])
+				to.HoldOnFailure = &hold
+				now = append(now, map[bool]string{true: "holds aggregates on failure", false: "does not hold aggregates"}[hold])
 			}
 			if len(now) == 0 {
 				return settings.NewUsageError(errors.New("which setting? Give --ack-wait, --ordered[=false] or --hold-on-failure[=false]"))

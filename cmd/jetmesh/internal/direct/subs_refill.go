@@ -75,7 +75,8 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				}
 				var dbs extraDatabases
 				defer dbs.close()
-				if opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox); dbs.err != nil {
+				opts.Inbox = dbs.open(ctx, s, "--inbox-url", inbox)
+				if dbs.err != nil {
 					return dbs.err
 				}
 				var done outbox.Refilled

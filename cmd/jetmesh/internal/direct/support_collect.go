@@ -95,7 +95,8 @@ func (c *supportCollector) collect(cmd *cobra.Command) {
 }
 
 func (c *supportCollector) addError(e lastError) {
-	if e.Error = c.secrets.maskWithPaths(e.Error); !c.fullErrors {
+	e.Error = c.secrets.maskWithPaths(e.Error)
+	if !c.fullErrors {
 		e.Error = errorgroup.Pattern(e.Error) // handlers' errors may contain customer data
 	}
 	c.file.LastErrors = append(c.file.LastErrors, e)
@@ -221,7 +222,8 @@ var (
 
 // logLine masks the secrets in a log line. Without --full-errors it also removes the values from a handler's error.
 func (c *supportCollector) logLine(line string) string {
-	if line = c.secrets.maskWithPaths(line); c.fullErrors || !handlerLine.MatchString(line) {
+	line = c.secrets.maskWithPaths(line)
+	if c.fullErrors || !handlerLine.MatchString(line) {
 		return line
 	}
 	return errorField.ReplaceAllStringFunc(line, func(field string) string {

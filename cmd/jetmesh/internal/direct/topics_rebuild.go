@@ -42,7 +42,8 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				first, flag := "Pause", ""
 				if opts.Reset {
-					first, flag = "Empty the read model of", " --reset"
+					first = "Empty the read model of"
+					flag = " --reset"
 				}
 				if err := c.confirmOnTerminal(cmd, fmt.Sprintf("%s %s, and deliver its published events again?", first, args[0])); err != nil {
 					return err

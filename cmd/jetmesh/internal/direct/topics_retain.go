@@ -106,7 +106,8 @@ func retainEverywhere(s *settings.Settings, cmd *cobra.Command, c topicChange, e
 	for _, o := range *cmp.Or(answer.Value.Asked, new([]client.OutboxAnswer)) {
 		text := fmt.Sprintf("the retention of %s in outbox %s is now %s", eventType, o.Name, retention)
 		if !o.Answered {
-			text, missing = fmt.Sprintf("outbox %s did not answer: %s", o.Name, o.Detail), append(missing, o.Name)
+			text = fmt.Sprintf("outbox %s did not answer: %s", o.Name, o.Detail)
+			missing = append(missing, o.Name)
 		}
 		lines = append(lines, operate.Printable(text))
 	}

@@ -123,7 +123,9 @@ func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology, ho
 	if field, wrong := errors.AsType[*mesh.FieldError](err); wrong {
 		return settings.NewUsageError(errors.New("--total-bytes " + field.Reason))
 	}
-	t.MaxBytes, t.MaxDeadBytes, t.MaxLedger = sizes.MaxBytes, sizes.MaxDeadBytes, sizes.MaxLedger
+	t.MaxBytes = sizes.MaxBytes
+	t.MaxDeadBytes = sizes.MaxDeadBytes
+	t.MaxLedger = sizes.MaxLedger
 	hooks.QueueBytes, hooks.FailureBytes = hookSizes.QueueBytes, hookSizes.FailureBytes
 	return err
 }

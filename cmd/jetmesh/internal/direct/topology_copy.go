@@ -38,7 +38,10 @@ During the copy, the admin user of both servers must also be allowed to publish 
 				return settings.NewUsageError(errors.New("where to? Give --to-nats-url, with the admin user of the new NATS"))
 			}
 			target := s.ForRole(mesh.RoleAdmin, url)
-			target.NATS.Keys, target.NATS.Creds, target.NATS.Ca, target.NATS.Domain = keys, creds, ca, domain
+			target.NATS.Keys = keys
+			target.NATS.Creds = creds
+			target.NATS.Ca = ca
+			target.NATS.Domain = domain
 			return withMeshAndExitCodes(s, cmd, func(_ context.Context, from *mesh.Mesh) error {
 				return withMesh(target, cmd, func(ctx context.Context, to *mesh.Mesh) error {
 					opts.Copied = func(info *jetstream.StreamInfo) {

@@ -132,7 +132,8 @@ against the admin server of each outbox. They also repeat what was delivered in 
 		if st.Disabled && st.ChangedAt.Before(since) {
 			since = st.ChangedAt
 		}
-		if since = since.Add(-webhookRetryPeriod); since.Before(e.CreatedAt) {
+		since = since.Add(-webhookRetryPeriod)
+		if since.Before(e.CreatedAt) {
 			since = e.CreatedAt
 		}
 		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))

@@ -21,7 +21,8 @@ type Answer[T any] struct {
 func Call[T any](ctx context.Context, call func(context.Context) (T, error)) (a Answer[T], err error) {
 	var r client.Response
 	a.Value, err = call(client.WithResponse(ctx, &r))
-	a.Body, a.ETag = r.Body, r.Header.Get("ETag")
+	a.Body = r.Body
+	a.ETag = r.Header.Get("ETag")
 	return a, fromClientError(err)
 }
 

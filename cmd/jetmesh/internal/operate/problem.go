@@ -148,7 +148,10 @@ func Interrupted(detail string) *Error {
 
 func newError(code, title, detail string, exit int) *Error {
 	e := &Error{Exit: exit}
-	e.Type, e.Title, e.Detail, e.Code = "about:blank", title, detail, code
+	e.Type = "about:blank"
+	e.Title = title
+	e.Detail = detail
+	e.Code = code
 	switch code {
 	case client.CodeUnavailable:
 		e.Status = http.StatusServiceUnavailable
@@ -180,9 +183,12 @@ func fromClientError(err error) error {
 	e := newError(refused.Code, refused.Title, refused.Detail, ExitUnreachable)
 	switch foreign := errors.Is(err, client.ErrForeign); {
 	case foreign && e.Code == "":
-		e.Code, e.Exit, e.Advice = codeFailed, ExitFailed, "Another program or a proxy answered: check --admin-url."
+		e.Code = codeFailed
+		e.Exit = ExitFailed
+		e.Advice = "Another program or a proxy answered: check --admin-url."
 	case foreign:
-		e.Status, e.Advice = refused.Status, "A proxy may be answering while the admin server is down."
+		e.Status = refused.Status
+		e.Advice = "A proxy may be answering while the admin server is down."
 	case e.Code == client.CodeInterrupted:
 		e.Exit = ExitInterrupted
 	case e.Code == client.CodeTimeout:

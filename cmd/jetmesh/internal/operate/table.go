@@ -175,7 +175,8 @@ func (t *Table) write(b *strings.Builder, row []string) {
 			continue
 		}
 		text := strings.ToLower(name) + " " + cell
-		if used += len(columnGap) + utf8.RuneCountInString(text); used > t.width {
+		used += len(columnGap) + utf8.RuneCountInString(text)
+		if used > t.width {
 			b.WriteString("\n" + columnGap)
 			used = len(columnGap) + len(columnGap) + utf8.RuneCountInString(text)
 		}
@@ -190,7 +191,8 @@ func (t *Table) columnsThatFit(columns int) int {
 	}
 	used := 0
 	for i := range columns {
-		if used += t.widths[i]; used > t.width && i > 0 {
+		used += t.widths[i]
+		if used > t.width && i > 0 {
 			return i
 		}
 		used += len(columnGap)

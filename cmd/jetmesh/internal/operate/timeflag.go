@@ -31,7 +31,8 @@ func (m *TimeFlag) Set(text string) error {
 		}
 		at = time.Now().Add(d)
 	}
-	m.Time, m.text = at.UTC(), text
+	m.Time = at.UTC()
+	m.text = text
 	return nil
 }
 

@@ -42,7 +42,8 @@ func PrintTree(w io.Writer, nodes []client.TraceNode, width int) error {
 		}
 		b.WriteString(Wrap(Printable(heading), 2, width) + "\n")
 		writeSteps(&b, treeRows(request, nodes[1:n]), width)
-		if nodes = nodes[n:]; len(nodes) > 0 {
+		nodes = nodes[n:]
+		if len(nodes) > 0 {
 			b.WriteString("\n")
 		}
 	}
@@ -62,7 +63,8 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 		n := &steps[i]
 		branch, line := "├ ", "│ "
 		if lastChild[n.Parent] == n.Id {
-			branch, line = "└ ", "  "
+			branch = "└ "
+			line = "  "
 		}
 		lines = lines[:min(max(n.Depth-1, 0), len(lines))]
 		indent := strings.Join(lines, "")
@@ -140,7 +142,8 @@ func writeSteps(b *strings.Builder, rows []treeRow, width int) {
 		room -= w
 	}
 	if width > 0 && labels+widths[ids] > room {
-		labels, widths[ids] = min(labels, max(room, 2*maxIndents+12)), 0
+		labels = min(labels, max(room, 2*maxIndents+12))
+		widths[ids] = 0
 	}
 	for _, row := range rows {
 		first, more, _ := strings.Cut(Wrap(row.label, 0, max(labels-size(row.branch), 1)), "\n")
@@ -152,7 +155,8 @@ func writeSteps(b *strings.Builder, rows []treeRow, width int) {
 		}
 		if size(row.branch+first) > labels { // one long word leaves no room for the columns
 			b.WriteString(row.branch + first + "\n")
-			row.branch, first = row.below, ""
+			row.branch = row.below
+			first = ""
 		}
 		b.WriteString(strings.TrimRight(fmt.Sprintf("%-*s%s", labels, row.branch+first, &cells), " ") + "\n")
 		if width > 0 {

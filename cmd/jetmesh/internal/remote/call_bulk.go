@@ -257,7 +257,8 @@ type bulkCommand struct {
 
 // newBulkReplay returns the replay command for a resource.
 func newBulkReplay(s *settings.Settings, k resource, m bulkCommand) *cobra.Command {
-	m.verb, m.maxDirectIDs = verbReplay, maxDirectReplays
+	m.verb = verbReplay
+	m.maxDirectIDs = maxDirectReplays
 	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
 	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
 Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. More ids, or a filter,
@@ -271,7 +272,8 @@ and is required without a terminal. Ctrl-C leaves the job running. --dry-run cha
 
 // newBulkMark returns a bulk command that skips, marks or discards records.
 func newBulkMark(s *settings.Settings, k resource, m bulkCommand) *cobra.Command {
-	m.maxDirectIDs, m.short = maxIDs, m.single.short
+	m.maxDirectIDs = maxIDs
+	m.short = m.single.short
 	m.long = `Ids are processed one by one; - reads them from stdin, one per line. A filter starts a job on the
 admin server. The command shows the count and asks first; --yes skips the question and is required
 without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`

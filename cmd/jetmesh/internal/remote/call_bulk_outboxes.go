@@ -41,7 +41,8 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 		base := withoutLink(c.ctx)
 		for i, o := range list.Value.Items {
 			if p := &parts[i]; p.err == nil {
-				p.Outbox, c.ctx = o.Name, client.WithOutbox(base, o.Name)
+				p.Outbox = o.Name
+				c.ctx = client.WithOutbox(base, o.Name)
 				p.err = do(c.ctx, p)
 			}
 		}
@@ -50,7 +51,9 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 	inEach(func(ctx context.Context, p *outboxPart) error {
 		preview, err := operate.Call(ctx, b.preview)
 		if err == nil {
-			p.Preview, sum.Count, sum.RefusedCount = &preview.Value, sum.Count+preview.Value.Count, sum.RefusedCount+refusedCount(preview.Value)
+			p.Preview = &preview.Value
+			sum.Count = sum.Count + preview.Value.Count
+			sum.RefusedCount = sum.RefusedCount + refusedCount(preview.Value)
 			p.Preview.OtherOutboxes = nil
 		}
 		return err
@@ -73,7 +76,8 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 		}
 		job, err := operate.Call(ctx, func(ctx context.Context) (client.Job, error) { return b.start(ctx, key+"/"+p.Outbox, previewID) })
 		if err == nil {
-			p.Job, job.Value.OtherOutboxes = &job.Value, nil
+			p.Job = &job.Value
+			job.Value.OtherOutboxes = nil
 		}
 		return err
 	})
@@ -105,7 +109,8 @@ func (c *adminCall) printParts(k resource, v verb, parts []outboxPart) error {
 			text = fmt.Sprintf("%s to %s, %s refused", operate.Count(p.Preview.Count, k.noun, k.noun+"s"), v.infinitive, operate.Number(refusedCount(*p.Preview)))
 		}
 		if p.err != nil {
-			parts[i].Error, failed = p.err.Error(), append(failed, p.Outbox)
+			parts[i].Error = p.err.Error()
+			failed = append(failed, p.Outbox)
 		}
 		if !c.json {
 			fmt.Fprintln(c.out, operate.Wrap(operate.Printable(p.Outbox+": "+text), 2, operate.Width(c.out)))

@@ -142,7 +142,8 @@ func printItems(w io.Writer, items []json.RawMessage, first bool) error {
 		}
 		comma := ","
 		if first {
-			comma, first = "", false
+			comma = ""
+			first = false
 		}
 		if _, err := io.WriteString(w, comma+"\n    "+text); err != nil {
 			return err

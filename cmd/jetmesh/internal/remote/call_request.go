@@ -57,7 +57,8 @@ func batchAction[Body any, Params jobParams](preview func(*client.Client, contex
 			func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
 			func(ctx context.Context, key, previewID string) (client.Job, error) {
 				if previewID != "" {
-					r.ids, r.preview = nil, previewID
+					r.ids = nil
+					r.preview = previewID
 				}
 				return start(c, ctx, body(&r), Params{IdempotencyKey: key})
 			},

@@ -36,7 +36,8 @@ The copy keeps the consumer, type, aggregate, headers and trace id. It follows a
 		case len(payload) == 0 || strings.TrimSpace(replace.flags.reason) == "":
 			return settings.NewUsageError(errors.New("give --reason, and the new payload with --payload or --payload-file"))
 		}
-		if err = c.runAction(eventResource, []string{input.ID(args[0])}, replace); replacement.Headers[mesh.PublishedIDHeader] != "" {
+		err = c.runAction(eventResource, []string{input.ID(args[0])}, replace)
+		if replacement.Headers[mesh.PublishedIDHeader] != "" {
 			c.printHint("The log keeps the first payload: other subscribers get that one, and so does a rebuild.")
 		}
 		return err

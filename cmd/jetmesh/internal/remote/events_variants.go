@@ -60,7 +60,9 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 		}
 		for _, v := range variantsOf(&g) {
 			row(v)
-			rest.Total, rest.Exhausted, rest.Retryable = rest.Total-v.Total, rest.Exhausted-v.Exhausted, rest.Retryable-v.Retryable
+			rest.Total = rest.Total - v.Total
+			rest.Exhausted = rest.Exhausted - v.Exhausted
+			rest.Retryable = rest.Retryable - v.Retryable
 		}
 		if n := g.VariantCount - len(variantsOf(&g)); n > 0 {
 			rest.Key = fmt.Sprintf("%d more", n)

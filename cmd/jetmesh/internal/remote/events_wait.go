@@ -73,7 +73,8 @@ func (c *adminCall) waitForEvent(id, subscriber string, until time.Time) (answer
 	err = ask()
 	if missing, ok := errors.AsType[*operate.Error](err); ok && missing.Exit == operate.ExitNotFound {
 		for _, other := range c.otherOutboxes() {
-			if c.ctx = client.WithOutbox(c.ctx, other.Name); other.Admin != "running" {
+			c.ctx = client.WithOutbox(c.ctx, other.Name)
+			if other.Admin != "running" {
 				continue
 			}
 			if failed, ok := errors.AsType[*operate.Error](ask()); !ok || failed.Exit != operate.ExitNotFound {
@@ -101,7 +102,8 @@ func (c *adminCall) printWaitResult(answer operate.Answer[client.WaitResult]) (e
 	}
 	ending, known := waitEndings[r.State]
 	if !known {
-		ending.exit, ending.text = operate.ExitFailed, "is "+r.State
+		ending.exit = operate.ExitFailed
+		ending.text = "is " + r.State
 	}
 	failure := operate.Failed(fmt.Sprintf("event %s %s", r.Id, ending.text), ending.exit)
 	failure.Code = r.State

@@ -106,7 +106,8 @@ func unhandledLoad(t *client.MapType, u client.MapUnhandled) (from []string, per
 	direct := slices.ContainsFunc(t.Writers, func(w client.MapWriter) bool { return w.Consumer == u.Consumer })
 	for _, w := range t.Writers {
 		if w.Consumer == u.Consumer || !direct && w.Consumer == "" {
-			from, perMinute = append(from, w.Service), perMinute+w.PerMinute
+			from = append(from, w.Service)
+			perMinute = perMinute + w.PerMinute
 		}
 	}
 	for i := range t.Handlers {

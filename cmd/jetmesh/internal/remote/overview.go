@@ -110,13 +110,15 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 	total, urgent := map[string]int{}, map[string]int{}
 	count := func(causes []client.Cause, n int) {
 		for _, c := range causes {
-			if total[string(c.Kind)] += n; c.NeedsPerson {
+			total[string(c.Kind)] += n
+			if c.NeedsPerson {
 				urgent[string(c.Kind)] += n
 			}
 		}
 	}
 	for _, t := range o.CauseTotals {
-		total[t.Kind], urgent[t.Kind] = t.NeedsPerson+t.Ongoing, t.NeedsPerson
+		total[t.Kind] = t.NeedsPerson + t.Ongoing
+		urgent[t.Kind] = t.NeedsPerson
 	}
 	if len(o.CauseTotals) == 0 { // servers before 0.3 send no totals
 		count(o.Causes, 1)

@@ -28,7 +28,10 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 		return listing[client.PublishedEvent]{
 			plural: "published events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				f.Limit, f.Cursor, f.From, f.To = p.limit, p.cursor, since.Time, until.Time
+				f.Limit = p.limit
+				f.Cursor = p.cursor
+				f.From = since.Time
+				f.To = until.Time
 				return c.ListPublishedEvents(ctx, f)
 			},
 			header: []string{"ID", "TYPE", "SUBSCRIBERS", "AGGREGATE", "CREATED"},

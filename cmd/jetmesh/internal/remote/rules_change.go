@@ -77,7 +77,8 @@ func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) e
 	}
 	var errs []error
 	if given("dedupe-window") {
-		if r.DedupeWindowSeconds = int(f.window / time.Second); r.DedupeWindowSeconds == 0 || f.window%time.Second != 0 {
+		r.DedupeWindowSeconds = int(f.window / time.Second)
+		if r.DedupeWindowSeconds == 0 || f.window%time.Second != 0 {
 			errs = append(errs, errors.New("--dedupe-window must be whole seconds, 1m to 168h"))
 		}
 	}
@@ -117,7 +118,8 @@ func setSecret(r *client.NotificationRuleInput, flag, file string, as input.Secr
 	err = fmt.Errorf("%s needs a receiver of the kind %s: add one with --to", flag, strings.Join(kinds, " or "))
 	for i, to := range r.Receivers {
 		if slices.Contains(kinds, receiverKind(to)) {
-			r.Receivers[i].Secret, err = secret, nil
+			r.Receivers[i].Secret = secret
+			err = nil
 		}
 	}
 	return err
@@ -130,11 +132,14 @@ func parseReceiver(text string) (r client.NotificationReceiver, err error) {
 	case "email", "webhook", "subject":
 		r.Kind = client.NotificationReceiverKind(kind)
 	case "chat":
-		r.Kind, r.Format = "webhook", "text"
+		r.Kind = "webhook"
+		r.Format = "text"
 	case "slack", "teams", "alert", "pagerduty":
-		r.Kind, r.Format = "webhook", client.NotificationReceiverFormat(kind)
+		r.Kind = "webhook"
+		r.Format = client.NotificationReceiverFormat(kind)
 		if kind == "pagerduty" && !strings.Contains(target, "://") {
-			r.Target, r.Secret = "", target
+			r.Target = ""
+			r.Secret = target
 		}
 	default: // do not quote the value: it may hold a secret
 		return r, errors.New("--to must be email:ADDRESS, slack:URL, teams:URL, chat:URL, pagerduty:KEY, alert:URL, webhook:URL or subject[:NAME]")

@@ -174,7 +174,8 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision)},
 		{name: "resolve", short: "Close a dead or flagged flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision)},
 	} {
-		a.flags, a.describe = actionFlags{hasIfMatch: true}, describe
+		a.flags = actionFlags{hasIfMatch: true}
+		a.describe = describe
 		cmd := newAction(s, flowResource, a)
 		if run := cmd.RunE; a.name != "retry" {
 			cmd.Long += " --reason is required."

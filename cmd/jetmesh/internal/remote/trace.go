@@ -107,7 +107,8 @@ func showTimeline(t *operate.Table, lines []traceLine, outboxes map[string]strin
 			when += "  …" + l.record[max(len(l.record)-6, 0):]
 		}
 		if !seen[l.record] {
-			seen[l.record], text = true, text+" ("+l.record+")"
+			seen[l.record] = true
+			text = text + " (" + l.record + ")"
 			if outbox := outboxes[l.record]; outbox != "" {
 				text = "[" + outbox + "] " + text
 			}

@@ -84,10 +84,12 @@ func mergeDeliveries(lines []traceLine) (merged []traceLine) {
 	done := make([]bool, len(lines))
 	for i, l := range lines {
 		if key := (attempt{l.record, l.subscription, l.first}); l.kind == "attempt" && len(deliveries[key]) > 0 {
-			i, deliveries[key] = deliveries[key][0], deliveries[key][1:]
+			i = deliveries[key][0]
+			deliveries[key] = deliveries[key][1:]
 		}
 		if !done[i] {
-			done[i], merged = true, append(merged, lines[i])
+			done[i] = true
+			merged = append(merged, lines[i])
 		}
 	}
 	return merged

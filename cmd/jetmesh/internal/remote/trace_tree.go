@@ -71,7 +71,8 @@ func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 		if n := &nodes[i]; n.Kind == client.TraceNodeHandler {
 			n.Name = strings.Replace(c.endpoints.Label(n.Name), endpointPrefix, "endpoint ", 1)
 			if n.Name == endpoints.TopicsConsumer && n.State == "taps only" {
-				n.Name, n.State = "for webhook endpoints", "passed on"
+				n.Name = "for webhook endpoints"
+				n.State = "passed on"
 			}
 		}
 	}

@@ -77,12 +77,14 @@ func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInpu
 		"concurrency":         func() { to.Concurrency = f.input.Concurrency }, "rate": func() { to.RatePerSecond = f.input.RatePerSecond },
 		"max-retries": func() { to.MaxRetries = f.input.MaxRetries },
 		"request-timeout": func() {
-			if to.RequestTimeoutSeconds = int(f.requestTimeout / time.Second); f.requestTimeout%time.Second != 0 {
+			to.RequestTimeoutSeconds = int(f.requestTimeout / time.Second)
+			if f.requestTimeout%time.Second != 0 {
 				errs = append(errs, errors.New("--request-timeout must be whole seconds"))
 			}
 		},
 		"disable-after": func() {
-			if to.DisableAfterSeconds = max(int(f.disableAfter/time.Second), -1); f.disableAfter%time.Second != 0 {
+			to.DisableAfterSeconds = max(int(f.disableAfter/time.Second), -1)
+			if f.disableAfter%time.Second != 0 {
 				errs = append(errs, errors.New("--disable-after must be whole seconds"))
 			}
 		},
@@ -97,7 +99,8 @@ func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInpu
 			for _, text := range f.headers {
 				name, value, err := cutHeader(text)
 				removeHeader(to.Headers, name)
-				to.Headers[name], errs = value, append(errs, err)
+				to.Headers[name] = value
+				errs = append(errs, err)
 			}
 		},
 	} {
@@ -202,7 +205,8 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 			if err != nil {
 				return err
 			}
-			if e.Secret = text; isNew {
+			e.Secret = text
+			if isNew {
 				generated = text
 			}
 		}

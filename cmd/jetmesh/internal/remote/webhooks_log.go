@@ -28,7 +28,8 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 --outcome failed searches the failure log, which reaches further back.
 -o json shows each request's headers too.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		q.From, q.To = since.Time, until.Time
+		q.From = since.Time
+		q.To = until.Time
 		filtered := q != client.SearchWebhookDeliveriesParams{}
 		header := []string{"AT", "EVENT", "TYPE", "ATTEMPT", "STATUS", "TOOK", "ANSWER"}
 		if len(args) == 0 {
@@ -41,7 +42,8 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 		return listing[client.WebhookAttempt]{
 			plural: "deliveries", header: header,
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				if q.Limit, q.Cursor = p.limit, p.cursor; filtered || q.EndpointId == "" {
+				q.Limit, q.Cursor = p.limit, p.cursor
+				if filtered || q.EndpointId == "" {
 					return c.SearchWebhookDeliveries(ctx, q)
 				}
 				// Without filters, use the operation that admin servers of release 0.1 have too.
@@ -50,7 +52,8 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 			row: func(a client.WebhookAttempt) []any {
 				status, text := fmt.Sprint(a.Status), a.Answer
 				if a.Status == 0 {
-					status, text = "-", a.Error
+					status = "-"
+					text = a.Error
 				}
 				if a.Location != "" {
 					text = "redirect to " + a.Location
@@ -88,7 +91,8 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 				t.Field("latency", fmt.Sprintf("median %s, p95 %s, p99 %s", formatMillis(st.P50Ms), formatMillis(st.P95Ms), formatMillis(st.P99Ms)))
 			}
 		})
-	cmd.Use, cmd.Aliases = "stats ID...", nil
+	cmd.Use = "stats ID..."
+	cmd.Aliases = nil
 	return cmd
 }
 
@@ -100,7 +104,9 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: settings.CheckArgs(cobra.ExactArgs(1))}
 	when := "written"
 	if failedOnly {
-		cmd.Use, cmd.Short, when = "retry ID --since TIME", "Resend an endpoint's exhausted events in a time range", "exhausted"
+		cmd.Use = "retry ID --since TIME"
+		cmd.Short = "Resend an endpoint's exhausted events in a time range"
+		when = "exhausted"
 	}
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		if since.Time.IsZero() {

@@ -56,7 +56,8 @@ func (o *endpointOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointIn
 		if !flags.Changed(name) {
 			continue
 		}
-		if *field = flags.Lookup(name).Value.String(); *field != "" && strings.HasSuffix(name, "-file") {
+		*field = flags.Lookup(name).Value.String()
+		if *field != "" && strings.HasSuffix(name, "-file") {
 			var err error
 			if *field, err = readCredential(name, *field); err != nil {
 				errs = append(errs, fmt.Errorf("--%s: %w", name, err))
@@ -72,7 +73,8 @@ func (o *endpointOptions) apply(cmd *cobra.Command, to *client.WebhookEndpointIn
 		}
 	}
 	if flags.Changed("oauth-scope") {
-		to.Oauth, oauth.Scopes = oauth, strings.Fields(strings.Join(o.scopes, " "))
+		to.Oauth = oauth
+		oauth.Scopes = strings.Fields(strings.Join(o.scopes, " "))
 	}
 	if flags.Changed("oauth-token-url") && oauth.TokenUrl == "" {
 		*oauth = client.WebhookOAuth{}
@@ -105,7 +107,8 @@ func readCredential(flag, path string) (string, error) {
 		return input.ReadSecret(path, input.Token)
 	}
 	text, err := input.ReadText(path)
-	if text = strings.TrimSpace(text); text == "" && err == nil {
+	text = strings.TrimSpace(text)
+	if text == "" && err == nil {
 		err = errors.New("the file is empty")
 	}
 	return text, err

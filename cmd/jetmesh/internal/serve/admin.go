@@ -95,7 +95,13 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 			return s.Explain(err)
 		}
 		cfg := base
-		cfg.DB, cfg.Schema, cfg.Mesh, cfg.Notify, cfg.Webhooks, cfg.Gatherer, cfg.Logger = pool, outbox.Schema(s.Schema), m, notifyConfig, r.webhook.ClientConfig(), monitor.Registry, log
+		cfg.DB = pool
+		cfg.Schema = outbox.Schema(s.Schema)
+		cfg.Mesh = m
+		cfg.Notify = notifyConfig
+		cfg.Webhooks = r.webhook.ClientConfig()
+		cfg.Gatherer = monitor.Registry
+		cfg.Logger = log
 		a, err := admin.New(cfg)
 		if err != nil {
 			return s.Explain(err)

@@ -36,7 +36,9 @@ func (l *loginSettings) register(flags *pflag.FlagSet) {
 
 // apply adds the login to a configuration, and reads the secret's file.
 func (l *loginSettings) apply(cfg *admin.Config) error {
-	cfg.OIDC, cfg.ProxyGroupsHeader, cfg.Groups = l.oidc, l.groupsHeader, map[string][]string{}
+	cfg.OIDC = l.oidc
+	cfg.ProxyGroupsHeader = l.groupsHeader
+	cfg.Groups = map[string][]string{}
 	cfg.ProxyGroupsSeparator = l.separator
 	for _, pair := range l.groups {
 		i := strings.LastIndex(pair, "=") // a directory's names contain =

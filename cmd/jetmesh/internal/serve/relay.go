@@ -46,7 +46,8 @@ func NewRelay(ctx context.Context, s *settings.Settings, pool *pgxpool.Pool, nc 
 	if err := upkeep.AwaitTopology(ctx, m, topology); err != nil {
 		return nil, nil, s.Explain(err)
 	}
-	cfg.Schema, cfg.Logger = outbox.Schema(s.Schema), log
+	cfg.Schema = outbox.Schema(s.Schema)
+	cfg.Logger = log
 	relay, err := outbox.NewRelay(pool, m, cfg)
 	return relay, m, s.Explain(err)
 }

@@ -50,7 +50,8 @@ func (r *roleSet) register(flags *pflag.FlagSet) {
 func (r *roleSet) complete(s *settings.Settings) error {
 	r.enabled = map[string]bool{}
 	for _, name := range r.names {
-		switch name = strings.TrimSpace(name); name {
+		name = strings.TrimSpace(name)
+		switch name {
 		case roleRelay, roleCommands, roleSaga, roleWebhook, roleAdmin:
 			r.enabled[name] = true
 		default:
@@ -105,13 +106,15 @@ func (r *roleSet) serve(ctx context.Context, ready func(), roles map[string]role
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				ready()
 			}
 		})
 		ctx, running := ctx, &others
 		if name == roleAdmin {
-			ctx, running = adminCtx, &administering
+			ctx = adminCtx
+			running = &administering
 		}
 		running.Go(func() {
 			before := relaying

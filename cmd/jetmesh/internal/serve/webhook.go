@@ -43,7 +43,8 @@ func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg me
 	if senders.configuredMesh, err = mesh.New(nc, cfg); err != nil {
 		return nil, s.Explain(err)
 	}
-	config.Mesh, config.Logger = senders.configuredMesh, cfg.Logger
+	config.Mesh = senders.configuredMesh
+	config.Logger = cfg.Logger
 	senders.configuredMesh.Handle(webhook.Subscription(config))
 	return senders, nil
 }

@@ -59,7 +59,8 @@ func (w *WebhookSettings) load(log zerolog.Logger) (webhook.Config, error) {
 	if !w.httpOnly {
 		return cfg, settings.NewUsageError(errors.New("--webhook-ssrf-restrict-to-http-schemes cannot be turned off: webhooks support only http and https"))
 	}
-	cfg.Endpoint.Signing, cfg.Endpoint.BlockPrivateNetworks = &w.signing, &w.blockPrivate
+	cfg.Endpoint.Signing = &w.signing
+	cfg.Endpoint.BlockPrivateNetworks = &w.blockPrivate
 	if w.secret != "" {
 		cfg.Endpoint.Secrets = []webhook.Secret{{Value: w.secret}}
 	}
@@ -80,7 +81,8 @@ func (w *WebhookSettings) load(log zerolog.Logger) (webhook.Config, error) {
 // endpoints may reach.
 func (w *WebhookSettings) ClientConfig() webhook.ClientConfig {
 	cfg := w.Config.Client
-	cfg.AllowPrivateNetworks, cfg.ConnectTimeout = !w.blockPrivate, w.Config.Endpoint.ConnectTimeout
+	cfg.AllowPrivateNetworks = !w.blockPrivate
+	cfg.ConnectTimeout = w.Config.Endpoint.ConnectTimeout
 	for _, text := range w.deniedNetworks {
 		network, _ := netip.ParsePrefix(strings.TrimSpace(text)) // validation reports an invalid prefix
 		cfg.DeniedNetworks = append(cfg.DeniedNetworks, network)

@@ -52,7 +52,8 @@ func (f yamlFile) add(key, value *yaml.Node) error {
 	case value.Kind == yaml.SequenceNode:
 		e.list = true
 		for _, item := range value.Content {
-			if item = input.Resolve(item); item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
+			item = input.Resolve(item)
+			if item.Kind != yaml.ScalarNode || item.Tag == "!!null" {
 				return entryError("must be a list of plain values")
 			}
 			e.values = append(e.values, item.Value)

@@ -70,7 +70,8 @@ func MaskURLs(list string) string {
 func maskURL(scheme, rest string) string {
 	authority, path := rest, ""
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 {
-		authority, path = rest[:i], rest[i:]
+		authority = rest[:i]
+		path = rest[i:]
 	}
 	if strings.Contains(path, "@") {
 		return scheme + Masked

@@ -52,7 +52,10 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	own := *s
 	n := &own.NATS
 	if url != "" {
-		own.NATSURL, n.nkey, n.Creds, n.inbox = url, "", "", ""
+		own.NATSURL = url
+		n.nkey = ""
+		n.Creds = ""
+		n.inbox = ""
 	}
 	names, err := mesh.NewNames(s.Prefix)
 	if err != nil {
@@ -61,7 +64,10 @@ func (s *Settings) ForRole(role mesh.Role, url string) *Settings {
 	n.user = names.User(role)
 	if k := n.roles[role]; k != nil {
 		if k.isSet() {
-			n.flagPrefix, n.nkey, n.Creds, n.inbox = k.flagPrefix, k.nkey, k.creds, names.InboxPrefix(role)
+			n.flagPrefix = k.flagPrefix
+			n.nkey = k.nkey
+			n.Creds = k.creds
+			n.inbox = names.InboxPrefix(role)
 		}
 		n.inbox = cmp.Or(k.inbox, n.inbox)
 	}

@@ -110,7 +110,8 @@ func (s *Settings) Explain(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var usage, other []error
 		for _, e := range joined.Unwrap() {
-			if e = s.Explain(e); IsUsageError(e) {
+			e = s.Explain(e)
+			if IsUsageError(e) {
 				usage = append(usage, e)
 			} else {
 				other = append(other, e)

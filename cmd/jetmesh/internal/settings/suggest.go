@@ -42,7 +42,8 @@ func closestName(name string, known map[string]bool) string {
 	for _, k := range slices.Sorted(maps.Keys(known)) {
 		// Allow only one edit for short names: two edits would match unrelated words.
 		if d := editDistance(normalizeName(name), normalizeName(k)); d < bestDistance && (d < 2 || len(k) > 5) {
-			best, bestDistance = k, d
+			best = k
+			bestDistance = d
 		}
 	}
 	return best

@@ -79,7 +79,8 @@ func spanExporter(ctx context.Context) (sdktrace.SpanExporter, error) {
 
 // otlpVariable reads OTEL_EXPORTER_OTLP_TRACES_<suffix>, and falls back to OTEL_EXPORTER_OTLP_<suffix>.
 func otlpVariable(suffix string) (name, value string) {
-	if name = "OTEL_EXPORTER_OTLP_TRACES_" + suffix; os.Getenv(name) == "" {
+	name = "OTEL_EXPORTER_OTLP_TRACES_" + suffix
+	if os.Getenv(name) == "" {
 		name = "OTEL_EXPORTER_OTLP_" + suffix
 	}
 	return name, strings.TrimSpace(os.Getenv(name))

@@ -31,7 +31,9 @@ func Of(pid int) (time.Duration, error) {
 		}
 		used := fields[11:13]
 		if own {
-			used, found = fields[11:15], true // include children that have exited
+			// Include children that have exited.
+			used = fields[11:15]
+			found = true
 		}
 		for _, field := range used {
 			n, _ := strconv.Atoi(field)

@@ -76,7 +76,8 @@ func (j *journal) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	case e.done:
 		e.repeated++
 	default:
-		e.started, e.running = time.Now(), true
+		e.started = time.Now()
+		e.running = true
 	}
 	j.mu.Unlock()
 	if i%1000 == 500 {
@@ -95,7 +96,8 @@ func (j *journal) awaitHandled(ctx context.Context, before time.Time) error {
 		j.mu.Lock()
 		defer j.mu.Unlock()
 		i := slices.IndexFunc(j.events, func(e entry) bool { return !e.done && e.committed.Before(before) })
-		if failed = j.err; i >= 0 && failed == nil {
+		failed = j.err
+		if i >= 0 && failed == nil {
 			return fmt.Errorf("event %d of consumer %s is not handled after %s", i, j.events[i].consumer, time.Since(j.events[i].committed).Round(time.Second))
 		}
 		return nil
@@ -106,7 +108,8 @@ func (j *journal) awaitHandled(ctx context.Context, before time.Time) error {
 func (s *system) subscriptions() (subs []mesh.Subscription) {
 	for _, consumer := range consumers {
 		sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), s.journal.handle)
-		sub.AckWait, sub.Ordered = s.ackWait, consumer == ordered
+		sub.AckWait = s.ackWait
+		sub.Ordered = consumer == ordered
 		subs = append(subs, sub)
 	}
 	return subs
@@ -192,7 +195,8 @@ func (j *journal) results(since time.Time, o outage) (list []result) {
 			if e.consumer != consumer || e.committed.Before(since) {
 				continue
 			}
-			r.repeated, r.overlaps = r.repeated+e.repeated, r.overlaps+e.overlaps
+			r.repeated = r.repeated + e.repeated
+			r.overlaps = r.overlaps + e.overlaps
 			if o.killed.IsZero() {
 				r.waits = append(r.waits, e.started.Sub(e.committed))
 			} else if e.started.After(o.killed) && e.committed.Before(elected) {

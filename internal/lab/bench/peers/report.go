@@ -33,7 +33,9 @@ func (r *result) finish() {
 	raw := r.RawPublish.PerSecond
 	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Listen} {
 		f.Ratio = round(f.PerSecond/raw, 3)
-		f.PerSecond, f.P50, f.P99 = round(f.PerSecond, 0), round(f.P50, 3), round(f.P99, 3)
+		f.PerSecond = round(f.PerSecond, 0)
+		f.P50 = round(f.P50, 3)
+		f.P99 = round(f.P99, 3)
 	}
 }
 

@@ -145,6 +145,7 @@ func takePart(ctx context.Context, tx anydriver.Conn, d mesh.Delivery[flowData],
 // secondPool opens the second database, through the same proxy.
 func (h *handler) secondPool(ctx context.Context) (*pgxpool.Pool, error) {
 	cfg := h.pool.Config()
-	cfg.ConnConfig.Database, cfg.MaxConns = workload.SecondDatabase, 4
+	cfg.ConnConfig.Database = workload.SecondDatabase
+	cfg.MaxConns = 4
 	return pgxpool.NewWithConfig(ctx, cfg)
 }

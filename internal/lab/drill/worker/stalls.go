@@ -18,7 +18,8 @@ func stalledSubscriptions() []mesh.Subscription {
 		return mesh.Permanent(errors.New("the drill is over"))
 	}
 	slot := mesh.Handle(mesh.RawRoute(workload.StallSlot, workload.EventType), hang)
-	slot.Limit, slot.Timeout = mesh.Limit{Concurrency: 1}, time.Second
+	slot.Limit = mesh.Limit{Concurrency: 1}
+	slot.Timeout = time.Second
 	return []mesh.Subscription{
 		slot,
 		mesh.Handle(mesh.RawRoute(workload.StallHung, workload.EventType), hang),

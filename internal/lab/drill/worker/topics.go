@@ -106,7 +106,8 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 			} else if h.takesBatches() {
 				sub = outbox.HandleBatch(outbox.New(h.pool), topic.Subscriber(string(s), from), h.postBatch)
 			}
-			sub.Ordered, sub.HoldOnFailure = true, s.Is(workload.Holding)
+			sub.Ordered = true
+			sub.HoldOnFailure = s.Is(workload.Holding)
 			m.Handle(withShortWaits(sub)...)
 		}
 	}

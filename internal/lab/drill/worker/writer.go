@@ -92,7 +92,9 @@ func (w *writer) lane(ctx context.Context, rate float64) {
 		case !w.transact(ctx, actions, 0, true):
 			// The outcome is unknown, and these actions may still commit after later actions. So the writer continues
 			// with new aggregates, and retries the same actions.
-			key, late, account = newAggregate(), newAggregateFor(workload.Late), newAggregateFor(workload.Accounts)
+			key = newAggregate()
+			late = newAggregateFor(workload.Late)
+			account = newAggregateFor(workload.Accounts)
 			for try := 0; try < 20 && ctx.Err() == nil && !w.transact(ctx, actions, 0, true); try++ {
 				retry.Sleep(ctx, 200*time.Millisecond)
 			}
@@ -188,7 +190,8 @@ func (w *writer) transact(ctx context.Context, actions []action, hold time.Durat
 			}
 			write, list := w.write, &ids
 			if a.consumer == workload.Accounts {
-				write, list = w.publish, &published
+				write = w.publish
+				list = &published
 			}
 			id, err := write(work, tx, a)
 			if err != nil {

@@ -75,7 +75,8 @@ func FateOf(consumer, eventID string) Fate {
 	case pick < 60:
 		f.Failures = 1 + more%3
 	case pick < 80:
-		f.Failures, f.Panics = 1+more%2, true
+		f.Failures = 1 + more%2
+		f.Panics = true
 	case pick < 95:
 		f.Permanent = true
 	case pick < 110:

@@ -19,7 +19,9 @@ func compareCost(ctx context.Context, s settings) ([]result, error) {
 			names = append(names, name)
 		}
 	}
-	s.trial, s.hold, s.attempts = 0, s.length, 1
+	s.trial = 0
+	s.hold = s.length
+	s.attempts = 1
 	runs := make([][]result, len(names))
 	for run := range s.runs {
 		for i, name := range names {

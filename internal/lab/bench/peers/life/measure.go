@@ -159,13 +159,17 @@ func (m *measurement) tryToHold(ctx context.Context, rate int, giveUp bool) (err
 		return err
 	}
 	r, events := &m.result, int64(o.events)
-	r.Rate, r.Held, r.P50, r.P99 = rate, o.held, measure.Milliseconds(o.p50), measure.Milliseconds(o.p99)
+	r.Rate = rate
+	r.Held = o.held
+	r.P50 = measure.Milliseconds(o.p50)
+	r.P99 = measure.Milliseconds(o.p99)
 	r.PostgresCPU = (after.postgres - before.postgres).Microseconds() / events
 	r.NATSCPU = (after.nats - before.nats).Microseconds() / events
 	r.ProgramCPU = (after.program - before.program).Microseconds() / events
 	r.WAL = (after.wal - before.wal) / events
 	r.CPU = r.PostgresCPU + r.NATSCPU + r.ProgramCPU
-	r.Commits, r.Messages = float64(after.commits-before.commits)/float64(events), float64(after.messages-before.messages)/float64(events)
+	r.Commits = float64(after.commits-before.commits) / float64(events)
+	r.Messages = float64(after.messages-before.messages) / float64(events)
 	return report(events)
 }
 
@@ -182,6 +186,7 @@ func (m *measurement) stage(ctx context.Context, step string, rate int, length t
 	}
 	tables, streams, err := m.on.stored(ctx)
 	events := int64(m.load.written)
-	m.result.Tables, m.result.Streams = (tables-m.emptyTables)/events, (streams-m.emptyStreams)/events
+	m.result.Tables = (tables - m.emptyTables) / events
+	m.result.Streams = (streams - m.emptyStreams) / events
 	return o, err
 }

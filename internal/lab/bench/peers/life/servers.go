@@ -45,7 +45,8 @@ func (on *servers) start(ctx context.Context, s settings, planCacheMode string, 
 		"plan_cache_mode": planCacheMode,
 	}
 	if s.statements {
-		server["shared_preload_libraries"], server["pg_stat_statements.track_planning"] = "pg_stat_statements", "on"
+		server["shared_preload_libraries"] = "pg_stat_statements"
+		server["pg_stat_statements.track_planning"] = "on"
 	}
 	on.postgres, err = postgres.Start(ctx, postgres.Config{Dir: filepath.Join(on.dir, "postgres"), Durable: true, Settings: server})
 	if err != nil {
@@ -70,7 +71,8 @@ func (on *servers) connect(ctx context.Context, size int, tracer pgx.QueryTracer
 	if err != nil {
 		return nil, err
 	}
-	cfg.MaxConns, cfg.ConnConfig.Tracer = int32(size), tracer
+	cfg.MaxConns = int32(size)
+	cfg.ConnConfig.Tracer = tracer
 	pool, err := pgxpool.NewWithConfig(ctx, cfg)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
