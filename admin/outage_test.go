@@ -49,7 +49,8 @@ func (s *server) restarted() *server {
 	}
 	stopRun := s.env.Run("admin", next.admin.Run)
 	stopServe := s.env.Run("admin's socket", func(ctx context.Context) error { return next.admin.Serve(ctx, l) })
-	next.base, next.stop = "http://"+l.Addr().String(), func() { stopServe(); stopRun() }
+	next.base = "http://" + l.Addr().String()
+	next.stop = func() { stopServe(); stopRun() }
 	return &next
 }
 

@@ -35,7 +35,8 @@ func (s Subscription) shapes() (readers []shape.Reader, writers []shape.Writer) 
 		readers, writers = s.addShapes(readers)
 	}
 	for i := range readers {
-		readers[i].Subscription, readers[i].Tap = s.Name, s.tap
+		readers[i].Subscription = s.Name
+		readers[i].Tap = s.tap
 	}
 	return readers, writers
 }

@@ -371,7 +371,8 @@ func (c *clusterChain) sameActionsAtOnce(t *testing.T, other *meshtest.Env, pref
 	}
 	var here, there map[string]row
 	meshtest.Await(t, "all to be dispatched or skipped", func() bool {
-		here, there = rows(c.Env), rows(other)
+		here = rows(c.Env)
+		there = rows(other)
 		for _, side := range []map[string]row{here, there} {
 			for _, r := range side {
 				if r.status != outbox.StatusDispatched && r.status != outbox.StatusSkipped {

@@ -46,7 +46,8 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(s)
 	list := events("orders", 6)
-	list[0].AggregateID, list[1].AggregateID = "fails", "dies"
+	list[0].AggregateID = "fails"
+	list[1].AggregateID = "dies"
 	list = append(list, events("nobody", 3)...)
 	env.Write(list...)
 	env.AwaitCount(outbox.StatusDispatched, 4)

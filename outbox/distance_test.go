@@ -144,7 +144,8 @@ func TestOrderedAggregateGoesInBatches(t *testing.T) {
 	const n = 50
 	all := events("orders", 2*n)
 	for i := range all {
-		all[i].AggregateID, all[i].Payload = "o-0", fmt.Append(nil, i)
+		all[i].AggregateID = "o-0"
+		all[i].Payload = fmt.Append(nil, i)
 	}
 	env.Write(all[:n]...)
 	relay, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})

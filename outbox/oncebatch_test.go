@@ -75,7 +75,8 @@ func TestBatchGetsOnlyEventsWithoutANote(t *testing.T) {
 		})))
 		env.Relay(outbox.RelayConfig{})
 		events := countedEvents(6)
-		events[0].AggregateID, events[0].IdempotencyKey = "O-999", "NULL"
+		events[0].AggregateID = "O-999"
+		events[0].IdempotencyKey = "NULL"
 		first := env.Write(events[:4]...)
 		env.AwaitCount(outbox.StatusDispatched, 4)
 		if n := scan[int](t, env, `select count(distinct (xmin::text, cmin::text)) from mesh.inbox`); n != 1 {

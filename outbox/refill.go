@@ -136,7 +136,10 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		seq = batch[len(batch)-1].Seq
 		rows := make([]*Row, len(batch))
 		for i := range batch {
-			rows[i], batch[i].Source, batch[i].Sequence, batch[i].Failures = &batch[i], state.Source, batch[i].Seq, 0
+			rows[i] = &batch[i]
+			batch[i].Source = state.Source
+			batch[i].Sequence = batch[i].Seq
+			batch[i].Failures = 0
 		}
 		superseded, err := o.schema().readCopies(ctx, o.db(), rows...)
 		if err != nil {

@@ -87,7 +87,8 @@ func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
 func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
 	t.Helper()
 	for i := range outcomes {
-		outcomes[i].StartedAt, outcomes[i].PublishedAt = time.Now(), cmp.Or(outcomes[i].PublishedAt, time.Now())
+		outcomes[i].StartedAt = time.Now()
+		outcomes[i].PublishedAt = cmp.Or(outcomes[i].PublishedAt, time.Now())
 	}
 	data, err := wire.OutcomeBatch{Instance: instance, Outcomes: outcomes}.Encode()
 	if err != nil {

@@ -107,7 +107,8 @@ func (s Schema) markHeld(ctx context.Context, db Querier, rows []Row) error {
 	}
 	heads, err := store.QueryAll(ctx, db, pgx.RowToStructByPos[head], s.SQL(hold.SelectHeads), seqs)
 	for _, h := range heads {
-		pending[h.Seq].Held, pending[h.Seq].HeldBy = true, h.ID
+		pending[h.Seq].Held = true
+		pending[h.Seq].HeldBy = h.ID
 	}
 	return err
 }

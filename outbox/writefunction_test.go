@@ -93,7 +93,11 @@ func TestWriteFunctionFollowsTheRulesOfWrite(t *testing.T) {
 		{written, func(*event) {}},
 		{written, everything},
 		{written, func(e *event) {
-			e.Consumer, e.Type, e.AggregateID, e.IdempotencyKey, e.TraceID = x(64), x(128), x(255), x(128), x(128)
+			e.Consumer = x(64)
+			e.Type = x(128)
+			e.AggregateID = x(255)
+			e.IdempotencyKey = x(128)
+			e.TraceID = x(128)
 		}},
 		{"aggregateId is empty", func(e *event) { *e = event{ID: e.ID} }},
 		{"consumer must", func(e *event) { e.Consumer = x(65) }},

@@ -78,7 +78,9 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 			sent.ContentType = mesh.DefaultContentType
 		}
 		if e.MaxAttempts != 0 {
-			e.MaxRetries, e.MaxAttempts, sent.MaxRetries = e.MaxAttempts, 0, e.MaxAttempts
+			sent.MaxRetries = e.MaxAttempts
+			e.MaxRetries = e.MaxAttempts
+			e.MaxAttempts = 0
 		}
 		if in.headers[i], err = store.HeadersColumn(e); err != nil {
 			return nil, err

@@ -132,7 +132,8 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 		if !overrules && st.Disabled == to.Disabled && st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) {
 			return false
 		}
-		*st, st.ChangedAt = to, s.m.Now().UTC()
+		*st = to
+		st.ChangedAt = s.m.Now().UTC()
 		return true
 	})
 }

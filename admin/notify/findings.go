@@ -139,7 +139,8 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		return err
 	}
 	if len(groups) > maxGroups {
-		groups, f.Partial = groups[:maxGroups], groups[maxGroups].Exhausted > 0
+		f.Partial = groups[maxGroups].Exhausted > 0
+		groups = groups[:maxGroups]
 	}
 	samples, err := s.samples(ctx, groups)
 	if err != nil {

@@ -117,7 +117,8 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 		events := make([]mesh.Event, 500)
 		for i := range events {
 			events[i] = meshtest.Event("mail")
-			events[i].Type, events[i].MaxRetries = []string{"receipt.requested", "password.reset"}[i%2], mesh.NoRetries
+			events[i].Type = []string{"receipt.requested", "password.reset"}[i%2]
+			events[i].MaxRetries = mesh.NoRetries
 		}
 		for _, w := range env.Write(events...) {
 			written = append(written, outbox.Target{ID: w.Row.ID})

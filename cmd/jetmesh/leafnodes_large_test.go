@@ -43,7 +43,8 @@ func startLinked(t *testing.T, hubLimit, leafLimit string) *linkedMesh {
 	t.Helper()
 	l := &linkedMesh{Env: meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate)), t: t, handled: map[string]int{}}
 	l.hub, l.leaf, l.leafServer = startLeafOf(t, "max_payload: "+hubLimit, hubDomain, "max_payload: "+leafLimit, "hub")
-	l.leaf.domain, l.link = "hub", l.linkID()
+	l.leaf.domain = "hub"
+	l.link = l.linkID()
 	return l
 }
 

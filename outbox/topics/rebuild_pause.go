@@ -72,7 +72,8 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, owner mesh.Du
 	drain := registry.Drain{Command: command, Subscription: owner.Subscription, Wait: opts.Wait, PausedUntil: note.PausedUntil}
 	err = reg.Drain(ctx, drain, func(ctx context.Context, pausedUntil time.Time) (err error) {
 		if note.From != wanted.From || !note.PausedUntil.Equal(pausedUntil) {
-			note, note.PausedUntil = wanted, pausedUntil
+			note = wanted
+			note.PausedUntil = pausedUntil
 			if note.Run, err = o.nextRun(ctx, consumer); err != nil {
 				return err
 			}

@@ -53,7 +53,8 @@ func (w trimmedFields) restore(c *Command) {
 	c.Digest = w[fieldDigest]
 	c.CreatedAt = time.Unix(0, number(fieldCreated)).UTC()
 	c.SettledAt = c.CreatedAt.Add(time.Duration(number(fieldSettled)) * time.Second)
-	c.UpdatedAt, c.ExpiresAt = c.SettledAt, c.SettledAt.Add(time.Duration(number(fieldExpires))*time.Second)
+	c.UpdatedAt = c.SettledAt
+	c.ExpiresAt = c.SettledAt.Add(time.Duration(number(fieldExpires)) * time.Second)
 }
 
 // digest returns a short hash of the content type and payload. It does not resist deliberate collisions.

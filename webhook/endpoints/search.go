@@ -120,6 +120,8 @@ func (l Attempts) Stats(ctx context.Context, endpoint string) (s Stats, err erro
 	}
 	slices.SortFunc(list, func(a, b Attempt) int { return cmp.Compare(a.Duration, b.Duration) })
 	percentile := func(p int) time.Duration { return list[(len(list)*p+99)/100-1].Duration }
-	s.P50, s.P95, s.P99 = percentile(50), percentile(95), percentile(99)
+	s.P50 = percentile(50)
+	s.P95 = percentile(95)
+	s.P99 = percentile(99)
 	return s, nil
 }

@@ -205,7 +205,8 @@ func (a *Log) Read(ctx context.Context, from, before uint64, fn func(client.Audi
 	err := entries.ReadLog(ctx, from, before, func(msg *streamread.Message) {
 		var e client.AuditEntry
 		if json.Unmarshal(msg.Data, &e) == nil {
-			e.Seq, e.DryRun = int64(msg.Seq), e.DryRun || wasPreview(&e)
+			e.Seq = int64(msg.Seq)
+			e.DryRun = e.DryRun || wasPreview(&e)
 			fn(e)
 		}
 	})

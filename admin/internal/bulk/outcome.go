@@ -57,7 +57,8 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 		if docs[i].Kind == string(client.ReplayCommands) {
 			list[i].FailedAgain = commandsFailing()[docs[i].ID]
 		}
-		list[i].FailedAgainTotal, list[i].Pending = len(failed), pending
+		list[i].FailedAgainTotal = len(failed)
+		list[i].Pending = pending
 		if !docs[i].Finished() { // a running job's stored progress lags behind the outcomes
 			list[i].Done = min(max(list[i].Done, len(failed)+pending+docs[i].Refused), docs[i].Total)
 		}

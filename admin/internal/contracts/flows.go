@@ -37,7 +37,8 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 			found = append(found, shape.Finding{Verdict: shape.Breaks, Reason: renamed})
 		}
 		for i := 0; converts && i < len(found); i++ {
-			found[i].Verdict, found[i].Reason = shape.CannotTell, found[i].Reason+", and leaves that to its Convert"
+			found[i].Verdict = shape.CannotTell
+			found[i].Reason = found[i].Reason + ", and leaves that to its Convert"
 		}
 		t.findings.add(t.reader, f.ID, found, false)
 	})

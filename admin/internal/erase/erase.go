@@ -113,7 +113,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	inLog, logSteps, others, steps := found[:len(sources)], allSteps[:len(sources)], found[len(sources):], allSteps[len(sources):]
 	report.Places = slices.Concat(others, inLog)
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
-	report.Unfinished, report.OtherOutboxes, report.NotReached = sorted(x.unfinished), sorted(x.otherOutboxes), append(sorted(x.recipients), unerasableData...)
+	report.Unfinished = sorted(x.unfinished)
+	report.OtherOutboxes = sorted(x.otherOutboxes)
+	report.NotReached = append(sorted(x.recipients), unerasableData...)
 	switch {
 	case e.DryRun:
 		return report, nil

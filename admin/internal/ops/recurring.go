@@ -27,7 +27,8 @@ func (s *Handlers) ListRecurringEvents(ctx context.Context, r handler.In[client.
 	list, err := s.schedules().List(ctx, r.Params.Cursor, limit+1)
 	page := client.RecurringEventPage{Items: []client.RecurringEvent{}}
 	if len(list) > limit {
-		list, page.NextCursor = list[:limit], list[limit].Name
+		page.NextCursor = list[limit].Name
+		list = list[:limit]
 	}
 	for _, one := range list {
 		page.Items = append(page.Items, recurringEventOf(one))

@@ -24,7 +24,8 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	o := client.Overview{AsOf: snap.At, Outboxes: slices.Clone(snap.Outboxes), Causes: []client.Cause{}}
 	names := s.OutboxNames()
 	for i, registered := range o.Outboxes {
-		o.Outboxes[i].Own, o.Outboxes[i].Name = registered.Source == snap.Relay.Source, cmp.Or(names[registered.Source], registered.Name)
+		o.Outboxes[i].Own = registered.Source == snap.Relay.Source
+		o.Outboxes[i].Name = cmp.Or(names[registered.Source], registered.Name)
 	}
 	for _, name := range []string{snapshot.PostgresServer, snapshot.NATSServer} {
 		since, away := snap.Unreachable[name]

@@ -74,7 +74,9 @@ func (f *forest) attach(n *client.TraceNode) {
 	parent := &client.TraceNode{Id: n.Parent, TraceId: n.TraceId, At: n.At}
 	f.byID[parent.Id] = parent
 	if parent.Id == requestNodeID(n.TraceId) {
-		parent.Kind, parent.Name, f.requests = client.TraceNodeRequest, n.TraceId, append(f.requests, parent)
+		parent.Kind = client.TraceNodeRequest
+		parent.Name = n.TraceId
+		f.requests = append(f.requests, parent)
 		return
 	}
 	id, tap, _ := strings.Cut(parent.Id, "/")

@@ -38,7 +38,9 @@ func (h *heartbeats) remove(d *delivery) bool {
 	last := h.active[n]
 	h.active[d.activeIndex-1] = last
 	last.activeIndex = d.activeIndex
-	h.active[n], h.active, d.activeIndex = nil, h.active[:n], 0
+	h.active[n] = nil
+	h.active = h.active[:n]
+	d.activeIndex = 0
 	return true
 }
 

@@ -21,7 +21,8 @@ const maxRecentSuccesses = 1 << 15
 
 func (s *recentSuccesses) add(id string) {
 	if s.recent == nil || len(s.recent) == maxRecentSuccesses {
-		s.recent, s.older = map[string]bool{}, s.recent
+		s.older = s.recent
+		s.recent = map[string]bool{}
 	}
 	s.recent[strings.Clone(id)] = true
 }

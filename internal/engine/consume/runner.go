@@ -83,7 +83,8 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.heartbeats.last = r.began
 	r.suspects.slots = &r.slots
 	r.budget.shared = sub.Budget
-	r.gate, r.recall = newPauseGate(r), r.newRecall()
+	r.recall = r.newRecall()
+	r.gate = newPauseGate(r)
 	r.warnOfSharedConnection()
 	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = newLimiter(r)

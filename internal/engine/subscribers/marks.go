@@ -48,7 +48,9 @@ func (m *Marks) Merge(other Marks) (changed bool) {
 		if ours := m.Keep[eventType]; theirs.At.After(ours.At) || theirs.At.Equal(ours.At) && theirs.For > ours.For {
 			keep := map[string]Keep{}
 			maps.Copy(keep, m.Keep)
-			keep[eventType], m.Keep, changed = theirs, keep, true
+			keep[eventType] = theirs
+			m.Keep = keep
+			changed = true
 		}
 	}
 	return changed

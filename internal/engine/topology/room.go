@@ -24,7 +24,8 @@ func Divide(total, maxStream int64) (t meshtype.Topology, hooks meshtype.Webhook
 		return t, hooks, check.Errorf("totalBytes", "must be at least %d, not %d", minTotalBytes, total)
 	}
 	capped := func(size int64) int64 { return min(size, cmp.Or(maxStream, size)) }
-	t.MaxLedger, t.MaxDeadBytes = capped(total/24), capped(total/12)
+	t.MaxLedger = capped(total / 24)
+	t.MaxDeadBytes = capped(total / 12)
 	hooks.QueueBytes = t.MaxLedger
 	hooks.FailureBytes = min(t.MaxLedger, 128<<20)
 	rest := total - hooks.QueueBytes - hooks.FailureBytes

@@ -96,7 +96,8 @@ func (t *transition) passOver(i int) {
 	s := &t.Steps[i]
 	for j := i + 1; j < len(t.Steps) && s.Answer != nil; j++ {
 		if next := &t.Steps[j]; slices.Contains(next.Events(), s.answerType()) {
-			next.Answer, next.Had, s.Answer = s.Answer, []string{s.answerType()}, next.Answer
+			next.Had = []string{s.answerType()}
+			next.Answer, s.Answer = s.Answer, next.Answer
 		}
 	}
 	s.Status = StepDone

@@ -25,7 +25,8 @@ func (s Store) Deaths(ctx context.Context, from time.Time, do func(*flowstate.Fl
 		page, err := query(ctx, s, func(row pgx.CollectableRow) (flowstate.Flow, error) { return scanFlow(row, &since) },
 			selectDeaths, since, id, deathsPerPage)
 		for i := 0; err == nil && i < len(page); i++ {
-			id, err = page[i].ID, do(&page[i])
+			id = page[i].ID
+			err = do(&page[i])
 		}
 		if err != nil || len(page) < deathsPerPage {
 			return err

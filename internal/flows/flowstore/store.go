@@ -131,7 +131,8 @@ func (s Store) List(ctx context.Context, f Filter, limit int, cursor string) (pa
 		return nil, "", Explain("list flows", err)
 	}
 	if len(page) > limit {
-		page, next = page[:limit], page[limit-1].ID
+		next = page[limit-1].ID
+		page = page[:limit]
 	}
 	return page, next, nil
 }

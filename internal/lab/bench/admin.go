@@ -105,7 +105,8 @@ func (r *Admin) summarize() {
 		without = append(without, one.Without)
 		with = append(with, one.With)
 		cost = append(cost, 100*(1-one.With/one.Without))
-		r.Round[i].Without, r.Round[i].With = round(one.Without, 0), round(one.With, 0)
+		r.Round[i].Without = round(one.Without, 0)
+		r.Round[i].With = round(one.With, 0)
 	}
 	r.EndToEnd = round(median(without), 0)
 	r.EndToEndAdmin = round(median(with), 0)

@@ -172,8 +172,10 @@ func (r *Size) summarize(from, to sizeSample) {
 	percent := func(busy time.Duration, of int) float64 {
 		return round(100*busy.Seconds()/took.Seconds()/float64(of), 3)
 	}
-	r.NATSCPU, r.PostgresCPU = percent(to.nats-from.nats, 1), percent(to.postgres-from.postgres, 1)
-	r.RelayCPU, r.ProcessCPU = percent(to.relays-from.relays, r.Databases), percent(to.processes-from.processes, r.Processes)
+	r.NATSCPU = percent(to.nats-from.nats, 1)
+	r.PostgresCPU = percent(to.postgres-from.postgres, 1)
+	r.RelayCPU = percent(to.relays-from.relays, r.Databases)
+	r.ProcessCPU = percent(to.processes-from.processes, r.Processes)
 	r.NATSSent = round(float64(to.traffic.Sent-from.traffic.Sent)/1000/took.Seconds(), 1)
 	r.NATSReceived = round(float64(to.traffic.Received-from.traffic.Received)/took.Seconds(), 1)
 }

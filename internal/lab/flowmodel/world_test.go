@@ -136,7 +136,8 @@ func (w *world) run() {
 	for range w.IntN(80) {
 		w.move()
 	}
-	w.calm, w.failing = true, []float64{0, 0, 1}[w.IntN(3)]
+	w.calm = true
+	w.failing = []float64{0, 0, 1}[w.IntN(3)]
 	for _, s := range w.steps {
 		w.publish(s)
 	}

@@ -135,7 +135,8 @@ func restorePayments(w *world, l line) bool {
 func (w *world) rebuildFlows() bool {
 	answer, err := w.admin(w.databases[0]).RebuildSubscriber(call(), "flow-ship", client.TopicRebuildAction{From: "oldest", Force: true})
 	if r := w.readerOrStandIn("flow-ship"); !refused(err) {
-		r.stopped, stateOf[flowState](w).rebuilding = "paused", !answer.Done
+		r.stopped = "paused"
+		stateOf[flowState](w).rebuilding = !answer.Done
 		w.disturb(anyMark)
 		w.resume(r)
 	}

@@ -185,7 +185,9 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 		subs[0] = shipping[renamed](i.pools[w.databases[0]], i.settings).Subscription()
 	}
 	for n := range subs[1:] {
-		subs[n+1].MaxAttempts, subs[n+1].Backoff, subs[n+1].Concurrency = maxAttempts, mesh.Backoff{Cap: 4 * time.Second}, 2
+		subs[n+1].MaxAttempts = maxAttempts
+		subs[n+1].Backoff = mesh.Backoff{Cap: 4 * time.Second}
+		subs[n+1].Concurrency = 2
 	}
 	return subs
 }

@@ -115,7 +115,8 @@ func (e *env) write(aggregate string, count int) (ids []string) {
 	for i := range events {
 		e.written[aggregate]++
 		events[i] = meshtest.Event("ledger")
-		events[i].AggregateID, events[i].Payload = aggregate, fmt.Append(nil, e.written[aggregate])
+		events[i].AggregateID = aggregate
+		events[i].Payload = fmt.Append(nil, e.written[aggregate])
 	}
 	for _, w := range e.Write(events...) {
 		ids = append(ids, w.Row.ID)

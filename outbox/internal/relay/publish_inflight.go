@@ -105,7 +105,8 @@ func (p *publisher) settledRows(rows *settleColumns) {
 		p.settledEvent(id, rows.generations[i], rows.attempts[i], uint64(rows.streamSeqs[i]), rows.succeeded(i))
 	}
 	for len(p.inFlightRows) > 0 && p.inFlightRows[0].settled {
-		p.inFlightRows[0], p.inFlightRows = nil, p.inFlightRows[1:]
+		p.inFlightRows[0] = nil
+		p.inFlightRows = p.inFlightRows[1:]
 	}
 	p.signalRoom()
 }

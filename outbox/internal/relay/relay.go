@@ -87,7 +87,10 @@ func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg C
 	return r
 }
 
-func (r *Relay) usePool(db *pgxpool.Pool) { r.db, r.host = readcommitted.DB{Pool: db}, r.newHost(db) }
+func (r *Relay) usePool(db *pgxpool.Pool) {
+	r.host = r.newHost(db)
+	r.db = readcommitted.DB{Pool: db}
+}
 
 // Stats converts to outbox.RelayStats, which documents the fields.
 type Stats struct {

@@ -132,7 +132,8 @@ func setSucceeded(rows []suspectRow, ids []string, generations []int) {
 		latest[id] = max(latest[id], generations[i])
 	}
 	for i := range rows {
-		rows[i].succeeded, rows[i].succeededIn = true, latest[rows[i].id]
+		rows[i].succeeded = true
+		rows[i].succeededIn = latest[rows[i].id]
 	}
 }
 

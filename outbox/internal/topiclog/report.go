@@ -130,7 +130,10 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		if seconds >= mesh.Forever.Seconds()-1 {
 			seconds = 0
 		}
-		t.Oldest, t.Newest, t.PurgedUntil, t.Retention = orZero(oldest).UTC(), orZero(newest).UTC(), orZero(purgedUntil).UTC(), duration()
+		t.Oldest = orZero(oldest).UTC()
+		t.Newest = orZero(newest).UTC()
+		t.PurgedUntil = orZero(purgedUntil).UTC()
+		t.Retention = duration()
 		types[eventType] = t
 		if expired {
 			s.expired = append(s.expired, eventType)
@@ -141,7 +144,8 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		if p.Lag == nil {
 			p.Lag = map[string]int64{}
 		}
-		p.Lag[eventType], s.waits[consumer] = lag, max(s.waits[consumer], duration())
+		p.Lag[eventType] = lag
+		s.waits[consumer] = max(s.waits[consumer], duration())
 		progress[consumer] = p
 	})
 	if err := l.send(ctx, batch); err != nil {

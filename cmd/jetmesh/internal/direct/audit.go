@@ -49,7 +49,8 @@ func audited(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.Aud
 func auditedIfPossible(ctx context.Context, cmd *cobra.Command, m *mesh.Mesh, e client.AuditEntry, change func() error) (err error) {
 	ran := false
 	logErr := audited(ctx, cmd, m, e, func() error {
-		ran, err = true, change()
+		ran = true
+		err = change()
 		return err
 	})
 	if logErr != nil && err == nil {

@@ -53,7 +53,8 @@ func foldAttempts(lines []traceLine) (folded []traceLine) {
 			clear(runs)
 		case l.first == 0:
 		case open && folded[at].continuedBy(&l):
-			folded[at].last, folded[at].lastAt = l.last, l.at
+			folded[at].last = l.last
+			folded[at].lastAt = l.at
 			continue
 		default:
 			runs[key] = len(folded)

@@ -85,7 +85,8 @@ func (j *journal) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.events[i].running, j.events[i].done = false, true
+	j.events[i].running = false
+	j.events[i].done = true
 	return nil
 }
 

@@ -102,7 +102,8 @@ func (s *system) startClients() error {
 				s.journal.fail(fmt.Errorf("%s has ended: %w", name, err))
 			}
 		})
-		s.clients, s.closers = append(s.clients, m.Conn()), append(s.closers, func() { stop(); running.Wait() })
+		s.clients = append(s.clients, m.Conn())
+		s.closers = append(s.closers, func() { stop(); running.Wait() })
 	}
 	return nil
 }
