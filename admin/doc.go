@@ -10,7 +10,7 @@
 //
 // # Layout
 //
-// The code is in the packages under internal, each of which docs/developers/architecture.md describes.
+// The code is in the packages under internal. Package server there has the routes.
 //
 // To add an operation, describe it in openapi.yaml, run `go generate ./admin/client`, write its handler, and add the
 // handler to the table in internal/server/operations.go.

@@ -67,7 +67,20 @@ const DefaultContentType = event.DefaultContentType
 // ErasedContentType marks an event or a command whose payload and headers were erased. See [event.ErasedContentType].
 const ErasedContentType = event.ErasedContentType
 
-// An Event is a fact that one service tells others. See [event.Event].
+// An Event is a fact that one service tells others. [Topic.New] makes one, and sets these fields:
+//
+//   - Type names what happened, such as "order.placed".
+//   - AggregateType and AggregateID identify the entity that the event is about.
+//   - Payload is the encoded data.
+//
+// A writer may set these:
+//
+//   - IdempotencyKey names the business action, so that repeating the action makes no second event.
+//   - Headers are sent with the message.
+//   - NotBefore schedules the event for later.
+//   - Consumer names the one recipient of an event that is written rather than published.
+//
+// The outbox fills in ID, Time and TraceID if they are empty. See [event.Event] for all fields and their limits.
 type Event = event.Event
 
 // AnyType, as the type of a [Route], matches each of the consumer's event types that has no handler of its
