@@ -1,5 +1,5 @@
-// Package topics lets operators see and change who subscribes to published events. It is what `jetmesh topics` and the
-// admin API call. Services publish and subscribe with package outbox.
+// Package topics lets operators see and change which consumers subscribe to published events. `jetmesh topics` and the
+// admin API are built on it. Services publish and subscribe with package outbox.
 //
 // Subscribers belong to the whole mesh and are stored in NATS. Each relay applies a change within a second, and stores a
 // report about its log. So [Operator.List], [Operator.Subscribe], [Operator.Unsubscribe] and [Operator.Rebuild] need no
@@ -7,11 +7,14 @@
 //
 // # Rebuilding
 //
-// With a reset, the operator has the relays count what would be lost, and stores a request. The subscriber's database
-// decides the rest; see package readmodel. Without a reset, the steps are these:
+// A rebuild delivers a subscriber's events again, in a new numbered run. With [RebuildOptions].Reset,
+// [Operator.Rebuild] asks the relays to count the events that would be lost, and stores a reset request in NATS. One of
+// the subscriber's processes then empties the read model and begins the run in one transaction; see package readmodel.
+// Without Reset, the steps are:
 //
 //	pause ─▶ wait for the handlers ─▶ note the run ─▶ raise the run ─▶ wait until each outbox reports the run
 //
-// The note holds the run, the start and the end of the pause. While that pause lasts, no event of the run was handled,
-// so a repeated call with the same start continues the rebuild instead of beginning another.
+// The note is a record in NATS of the run's number, its start, and the time at which the pause ends. While that pause
+// lasts, no event of the run has been handled. A repeated call with the same start therefore continues the rebuild
+// instead of beginning another.
 package topics

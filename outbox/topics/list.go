@@ -35,7 +35,7 @@ type Topic struct {
 	Unsubscribed []string `json:"unsubscribed"`
 }
 
-// A Log is one outbox's share of a [Topic].
+// A Log describes the events of a [Topic] that one outbox holds.
 type Log struct {
 	Source      string    `json:"source"` // the outbox's id
 	Outbox      string    `json:"outbox"` // the outbox's name
@@ -56,8 +56,8 @@ type Subscriber struct {
 	// Stopped says why an outbox copies nothing for the consumer at present: one of the Stopped constants, or "".
 	Stopped   string   `json:"stopped,omitempty"`
 	StoppedIn []string `json:"stoppedIn,omitempty"` // names of the outboxes that have stopped copying
-	// Subscription owns the consumer; it is empty if none does. Waiting counts its pending and unacked messages, of
-	// all types and consumers.
+	// Subscription is the name of the subscription that owns the consumer, or "" if there is none. Waiting counts that
+	// subscription's pending and unacked messages, across all its event types and consumers.
 	Subscription string `json:"subscription,omitempty"`
 	Waiting      int64  `json:"waiting"`
 	Paused       bool   `json:"paused"`
@@ -76,12 +76,13 @@ const (
 // An Outbox is an outbox whose relay has reported on topics.
 type Outbox struct {
 	Source     string    `json:"source"`
-	Name       string    `json:"name"`       // as in the console; by default the database's
+	Name       string    `json:"name"`       // the name shown in the console; by default the database's name
 	ReportedAt time.Time `json:"reportedAt"` // a relay reports only changes, so an old report can be current
-	// Stale means that the numbers may be out of date: the outbox has no active relay, or its relay does not apply
-	// changes of subscribers, like one before 0.3.
+	// Stale means that the numbers may be out of date. Either the outbox has no active relay, or its relay does not
+	// apply changes to subscribers, as is the case with a relay before 0.3.
 	Stale bool `json:"stale"`
-	// OmittedTypes counts the types that the listing lacks, because a report holds only about 5,000.
+	// OmittedTypes counts the outbox's event types that are missing from the listing, because a report has room for
+	// only about 5,000 types.
 	OmittedTypes int `json:"omittedTypes,omitempty"`
 }
 

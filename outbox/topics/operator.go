@@ -16,8 +16,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// An Operator lists and changes topics. Its NATS user is admin. Its methods are safe for concurrent use, and may be
-// repeated after an error.
+// An Operator lists and changes topics. Its Mesh must connect as a NATS user with the admin role. Its methods are safe
+// for concurrent use, and may be called again after an error.
 type Operator struct {
 	Mesh   *mesh.Mesh    // needed by all methods except SetRetention
 	DB     *pgxpool.Pool // needed only by SetRetention
@@ -28,7 +28,7 @@ func (o Operator) store() subscribers.Store {
 	return subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names)
 }
 
-// ErrNotSubscribed is returned for a consumer that does not subscribe to the given type, or to any.
+// ErrNotSubscribed is returned if a consumer does not subscribe to the given event type or, for a rebuild, to any type.
 var ErrNotSubscribed = errors.New("topics: no such subscriber")
 
 // ParseFrom reads a start: "oldest", "now", an RFC 3339 time, a date, or a duration before now such as "7d".
@@ -76,7 +76,7 @@ type Purge struct {
 	Outbox string    `json:"outbox"`           // the outbox's name
 	Until  time.Time `json:"until"`            // events up to this time were purged
 	Oldest time.Time `json:"oldest,omitzero"`  // time of the oldest remaining event; zero if there is none
-	Events int64     `json:"events,omitempty"` // all that the outbox has purged of the type
+	Events int64     `json:"events,omitempty"` // total number of events of this type that the outbox has purged
 }
 
 func (p Purge) String() string {

@@ -15,9 +15,11 @@ import (
 
 // RebuildOptions configures [Operator.Rebuild].
 type RebuildOptions struct {
-	// Reset has the subscriber's own code empty its read model, see [jetmesh/outbox.OnReset]. Nothing is paused then.
+	// Reset makes the subscriber's own code empty its read model; see [jetmesh/outbox.OnReset]. The subscription is
+	// then not paused.
 	Reset bool
-	Force bool          // rebuild even if events after the start were purged; with Reset, in spite of all Warnings
+	// Force rebuilds even if events after the start were purged. With Reset, it also overrides all warnings.
+	Force bool
 	Wait  time.Duration // total time to wait for handlers and outboxes; default 2m
 }
 
@@ -28,18 +30,21 @@ type Rebuilt struct {
 	Types        []string  `json:"eventTypes"`
 	Start        time.Time `json:"start,omitzero"` // time from which events are delivered again; zero means the oldest
 	Run          int       `json:"run"`            // number of this rebuild's run; 0 while handlers are still running
-	// Done means that no event is delivered twice from now on. With Reset the read model is empty, and fills again.
-	// Otherwise empty it, and resume the subscription.
+	// Done means that the new run has begun, and no event is delivered twice from now on. With Reset, the read model
+	// has been emptied and is filling again. Without Reset, the operator must now empty the read model and resume the
+	// subscription.
 	Done    bool     `json:"done"`
 	Waiting []Outbox `json:"waitingFor"` // outboxes that have not applied the rebuild yet
 	Purged  []Purge  `json:"purged"`     // purged events after the start, which cannot be delivered again
 	Reset   bool     `json:"reset,omitempty"`
-	// With Reset, Written and Earlier count the events whose effects the emptying destroys: those that were written for
-	// the consumer and still have a row, and those from before the start. Unasked lists the outboxes that did not count.
+	// The next three fields are set only with Reset. Written and Earlier count events whose effects are lost, because
+	// the read model is emptied and the events are not delivered again. Written counts the events that were written
+	// directly to the consumer and still have an outbox row. Earlier counts the published events from before the start,
+	// or of unsubscribed types. Unasked lists the outboxes that reported no counts.
 	Written int64    `json:"written,omitempty"`
 	Earlier int64    `json:"earlier,omitempty"`
 	Unasked []Outbox `json:"unasked,omitempty"`
-	// Warnings say, a sentence each, what the rebuild loses or repeats.
+	// Warnings describes what the rebuild loses or repeats. Each entry is one sentence.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -60,50 +65,52 @@ const (
 	reportPollInterval = 200 * time.Millisecond
 )
 
-// Rebuild delivers all types that a consumer subscribes to again from a start, each outbox in its order. The copies have
-// new ids and keys, so that handlers with an inbox run too.
+// Rebuild delivers the events of all types that a consumer subscribes to again, beginning at from. Each outbox delivers
+// its events in their original order. The copies have new ids and idempotency keys, so handlers that use an inbox run
+// again too.
 //
-// With Reset, it returns once the subscriber's code has emptied the read model, and nothing is left to do.
+// With Reset, Rebuild returns once the subscriber's code has emptied the read model. The caller has nothing more to do.
 //
-// Otherwise it pauses the consumer's subscription, waits for its handlers, and waits until every outbox has skipped the
-// unsettled copies of the events that it delivers again. It leaves the subscription paused: empty the read model, then
-// call [mesh.Mesh.ResumeSubscription]. No outbox copies for the consumer until then.
+// Without Reset, Rebuild pauses the consumer's subscription and waits for its running handlers. It then waits until
+// every outbox has skipped the old, unsettled copies of the events that will be delivered again. The subscription stays
+// paused: empty the read model, then call [mesh.Mesh.ResumeSubscription]. Until then, no outbox copies events for the
+// consumer.
 //
 // A call with the same start continues an unfinished rebuild. So call Rebuild again after [ErrUnfinished] or any other
 // error.
 func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, opts RebuildOptions) (Rebuilt, error) {
-	done := Rebuilt{Consumer: consumer, Reset: opts.Reset, Waiting: []Outbox{}, Purged: []Purge{}}
+	result := Rebuilt{Consumer: consumer, Reset: opts.Reset, Waiting: []Outbox{}, Purged: []Purge{}}
 	if opts.Wait < 0 {
-		return done, check.Errorf("wait", "must be positive, not %s", opts.Wait)
+		return result, check.Errorf("wait", "must be positive, not %s", opts.Wait)
 	}
 	opts.Wait = cmp.Or(opts.Wait, defaultRebuildWait)
 	deadline := time.Now().Add(opts.Wait)
-	owner, err := o.prepare(ctx, &done, from)
+	owner, err := o.prepare(ctx, &result, from)
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	if opts.Reset {
-		err = o.reset(ctx, &done, owner, formatFromFlag(from, done.Start), opts.Force, deadline)
+		err = o.reset(ctx, &result, owner, formatFromFlag(from, result.Start), opts.Force, deadline)
 	} else {
-		err = o.pauseAndRebuild(ctx, &done, owner, from, opts, deadline)
+		err = o.pauseAndRebuild(ctx, &result, owner, from, opts, deadline)
 	}
-	done.Done = err == nil
-	return done, err
+	result.Done = err == nil
+	return result, err
 }
 
-// prepare finds a rebuild's types and start, and the consumer's owner.
-func (o Operator) prepare(ctx context.Context, done *Rebuilt, from mesh.From) (owner mesh.Durable, err error) {
-	if done.Types, err = o.TypesOf(ctx, done.Consumer); err != nil {
+// prepare fills in the result's Types, Start and Subscription, and returns the durable of the consumer's owner.
+func (o Operator) prepare(ctx context.Context, result *Rebuilt, from mesh.From) (owner mesh.Durable, err error) {
+	if result.Types, err = o.TypesOf(ctx, result.Consumer); err != nil {
 		return owner, err
 	}
-	if len(done.Types) == 0 {
-		return owner, fmt.Errorf("%w: %s subscribes to no type; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, done.Consumer)
+	if len(result.Types) == 0 {
+		return owner, fmt.Errorf("%w: %s subscribes to no type; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, result.Consumer)
 	}
-	if done.Start, err = o.start(ctx, done.Consumer, done.Types[0], from); err != nil {
+	if result.Start, err = o.start(ctx, result.Consumer, result.Types[0], from); err != nil {
 		return owner, err
 	}
-	owner, err = o.owner(ctx, done.Consumer)
-	done.Subscription = owner.Subscription
+	owner, err = o.owner(ctx, result.Consumer)
+	result.Subscription = owner.Subscription
 	return owner, err
 }
 

@@ -14,7 +14,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A rebuildRecord identifies a consumer's latest rebuild; see the package's comment. It is stored; keep its JSON.
+// A rebuildRecord identifies a consumer's latest rebuild. The package comment calls it the note. It is stored in NATS,
+// so its JSON must stay compatible.
 type rebuildRecord struct {
 	From        string    `json:"from"`
 	Start       time.Time `json:"start,omitzero"`
@@ -22,27 +23,27 @@ type rebuildRecord struct {
 	PausedUntil time.Time `json:"pausedUntil"`
 }
 
-func (o Operator) pauseAndRebuild(ctx context.Context, done *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions, deadline time.Time) error {
-	uncopied, err := o.uncopiedWarning(ctx, done)
+func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions, deadline time.Time) error {
+	uncopied, err := o.uncopiedWarning(ctx, result)
 	if err != nil {
 		return err
 	}
-	note, err := o.beginRebuild(ctx, done, owner, from, opts)
+	note, err := o.beginRebuild(ctx, result, owner, from, opts)
 	if busy := (*registry.BusyError)(nil); errors.As(err, &busy) {
 		return fmt.Errorf("%w: %s", ErrUnfinished, busy.Reason)
 	}
 	if err != nil {
 		return err
 	}
-	done.Run, done.Start = note.Run, note.Start
-	if done.Warnings, err = o.repeatWarnings(ctx, done, owner); err != nil {
+	result.Run, result.Start = note.Run, note.Start
+	if result.Warnings, err = o.repeatWarnings(ctx, result, owner); err != nil {
 		return err
 	}
-	done.Warnings = append(uncopied, done.Warnings...)
-	if err := o.awaitOutboxes(ctx, done, deadline); err != nil {
+	result.Warnings = append(uncopied, result.Warnings...)
+	if err := o.awaitOutboxes(ctx, result, deadline); err != nil {
 		return err
 	}
-	owner, err = o.owner(ctx, done.Consumer)
+	owner, err = o.owner(ctx, result.Consumer)
 	if err == nil && !owner.Paused {
 		err = &mesh.ChangeError{Reason: "subscription " + owner.Subscription + " was resumed during the rebuild: run it again"}
 	}
@@ -50,9 +51,10 @@ func (o Operator) pauseAndRebuild(ctx context.Context, done *Rebuilt, owner mesh
 }
 
 // beginRebuild stops the handlers and increments the subscriber's run number, unless an earlier call has done that.
-func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
-	consumer, reg := done.Consumer, meshaccess.Engine(o.Mesh).Registry
-	wanted := rebuildRecord{From: formatFromFlag(from, done.Start), Start: done.Start}
+func (o Operator) beginRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, from mesh.From, opts RebuildOptions) (note rebuildRecord, err error) {
+	consumer := result.Consumer
+	reg := meshaccess.Engine(o.Mesh).Registry
+	wanted := rebuildRecord{From: formatFromFlag(from, result.Start), Start: result.Start}
 	command := "jetmesh topics rebuild " + consumer + " --from " + wanted.From
 	if _, _, err := reg.Checkpoints.Load(ctx, floors.Rebuild.Key(consumer), &note); err != nil {
 		return note, err
@@ -65,7 +67,7 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, owner mesh.Du
 		if note.From == wanted.From && owner.Paused && owner.PausedUntil.Equal(note.PausedUntil) {
 			return note, o.raiseRun(ctx, consumer, note)
 		}
-		if err := o.checkHistory(ctx, done, opts.Force); err != nil {
+		if err := o.assessPurges(ctx, result, opts.Force); err != nil {
 			return note, err
 		}
 	}
@@ -86,7 +88,9 @@ func (o Operator) beginRebuild(ctx context.Context, done *Rebuilt, owner mesh.Du
 	return note, err
 }
 
-func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) error {
+// assessPurges fills in the result's Purged. It returns [ErrPurged] if events after the start were purged and force is
+// false.
+func (o Operator) assessPurges(ctx context.Context, result *Rebuilt, force bool) error {
 	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return err
@@ -94,12 +98,12 @@ func (o Operator) checkHistory(ctx context.Context, done *Rebuilt, force bool) e
 	if len(reports) == 0 {
 		return errNoReports
 	}
-	done.Purged = purgesSince(done.Start, reports, done.Types...)
-	if len(done.Purged) == 0 || force {
+	result.Purged = purgesSince(result.Start, reports, result.Types...)
+	if len(result.Purged) == 0 || force {
 		return nil
 	}
 	var texts []string
-	for _, p := range done.Purged {
+	for _, p := range result.Purged {
 		texts = append(texts, p.String())
 	}
 	return fmt.Errorf("%w: %s. Nothing was changed: choose a later start, or force the rebuild", ErrPurged, joinFirstFew(texts, "; "))
@@ -119,7 +123,7 @@ func (o Operator) raiseRun(ctx context.Context, consumer string, note rebuildRec
 }
 
 // awaitOutboxes waits until every outbox reports that it has applied the rebuild.
-func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline time.Time) error {
+func (o Operator) awaitOutboxes(ctx context.Context, result *Rebuilt, deadline time.Time) error {
 	for {
 		reports, err := o.store().NamedReports(ctx)
 		if err != nil {
@@ -128,17 +132,17 @@ func (o Operator) awaitOutboxes(ctx context.Context, done *Rebuilt, deadline tim
 		var behind []subscribers.Report
 		var names []string
 		for _, r := range reports {
-			if r.Consumers[done.Consumer].Run < done.Run {
+			if r.Consumers[result.Consumer].Run < result.Run {
 				behind = append(behind, r)
 				names = append(names, r.Name+" ("+r.Source+")")
 			}
 		}
-		done.Purged = purgesSince(done.Start, reports, done.Types...)
+		result.Purged = purgesSince(result.Start, reports, result.Types...)
 		if len(behind) == 0 {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			if done.Waiting, err = o.outboxes(ctx, behind); err != nil {
+			if result.Waiting, err = o.outboxes(ctx, behind); err != nil {
 				return err
 			}
 			return fmt.Errorf("%w: no answer from outbox %s. Each needs an active relay of 0.4 or newer; "+

@@ -20,26 +20,27 @@ import (
 	"jetmesh/mesh"
 )
 
-// repeatWarnings says what either form of a rebuild repeats outside the read model, or gets wrong in it.
-func (o Operator) repeatWarnings(ctx context.Context, done *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
-	listeners, err := o.listeners(ctx, done.Consumer)
+// repeatWarnings returns the warnings that apply with or without Reset: taps and webhook endpoints get the events
+// again, operators' edits are lost, and events from several outboxes may arrive in another order.
+func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
+	listeners, err := o.listeners(ctx, result.Consumer)
 	if err != nil {
 		return nil, err
 	}
 	if len(listeners) > 0 {
-		warnings = append(warnings, fmt.Sprintf("These taps and webhook endpoints of %s get its events again too: %s.", done.Consumer, joinFirstFew(listeners, ", ")))
+		warnings = append(warnings, fmt.Sprintf("These taps and webhook endpoints of %s get its events again too: %s.", result.Consumer, joinFirstFew(listeners, ", ")))
 	}
-	stored, err := o.store().Get(ctx, done.Consumer)
+	stored, err := o.store().Get(ctx, result.Consumer)
 	if err != nil {
 		return nil, err
 	}
-	if at := stored[0].Marks.EditedAt; at.After(done.Start) {
+	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))
 	}
 	reports, err := o.store().NamedReports(ctx)
 	sources := map[string][]string{} // by aggregate type
 	for _, r := range reports {
-		for _, eventType := range done.Types {
+		for _, eventType := range result.Types {
 			if kind := r.Types[eventType].AggregateType; kind != "" && !slices.Contains(sources[kind], r.Name) {
 				sources[kind] = append(sources[kind], r.Name)
 			}
@@ -53,16 +54,17 @@ func (o Operator) repeatWarnings(ctx context.Context, done *Rebuilt, owner mesh.
 	return warnings, err
 }
 
-// uncopiedWarning tells of the events that wait in the logs, if a start may pass over them.
-func (o Operator) uncopiedWarning(ctx context.Context, done *Rebuilt) ([]string, error) {
+// uncopiedWarning returns a warning if the logs hold events that were not copied for the consumer yet. A rebuild that
+// does not start at the oldest event may skip some of them.
+func (o Operator) uncopiedWarning(ctx context.Context, result *Rebuilt) ([]string, error) {
 	reports, err := o.store().Reports(ctx)
 	var lag int64
 	for _, r := range reports {
-		for _, n := range r.Consumers[done.Consumer].Lag {
+		for _, n := range r.Consumers[result.Consumer].Lag {
 			lag += n
 		}
 	}
-	if lag == 0 || done.Start.IsZero() {
+	if lag == 0 || result.Start.IsZero() {
 		return nil, err
 	}
 	return []string{fmt.Sprintf("Of the %d events that had no copy yet, those from before the start are not delivered.", lag)}, err
@@ -89,34 +91,36 @@ func (o Operator) listeners(ctx context.Context, consumer string) (names []strin
 	return slices.Compact(names), err
 }
 
-// lossWarnings says which effects a reset destroys for good. handled lists the types of the consumer's handlers.
-func (o Operator) lossWarnings(ctx context.Context, done *Rebuilt, s subscribers.Subscriber, handled []string, deadline time.Time) (warnings []string, err error) {
-	reports, err := o.survey(ctx, done, deadline)
+// lossWarnings returns warnings about the events whose effects a reset removes for good, because they are not delivered
+// again. handled lists the event types that the consumer has handlers for.
+func (o Operator) lossWarnings(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, handled []string, deadline time.Time) (warnings []string, err error) {
+	reports, err := o.survey(ctx, result, deadline)
 	if err != nil {
 		return nil, err
 	}
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
-	if done.Written > 0 {
-		warn("Events that were written for %s are not sent again: at least %d.", done.Consumer, done.Written)
+	if result.Written > 0 {
+		warn("Events that were written for %s are not sent again: at least %d.", result.Consumer, result.Written)
 	}
-	if unsent := slices.DeleteFunc(handled, func(t string) bool { return slices.Contains(done.Types, t) }); len(unsent) > 0 {
+	if unsent := slices.DeleteFunc(handled, func(t string) bool { return slices.Contains(result.Types, t) }); len(unsent) > 0 {
 		warn("It handles %s without subscribing, so those events are not sent again.", joinFirstFew(unsent, ", "))
 	}
-	if done.Earlier > 0 {
-		warn("Events from before the start, or of types that it has left, are not sent again: %d.", done.Earlier)
+	if result.Earlier > 0 {
+		warn("Events from before the start, or of types that it has left, are not sent again: %d.", result.Earlier)
 	}
 	for _, eventType := range slices.Sorted(maps.Keys(s.Topics)) {
-		since := s.Topics[eventType].Start // the read model may have events from either start
-		if done.Start.Before(since) && !s.Topics[eventType].Removed {
-			since = done.Start
+		// The read model may hold events from the old start or need them from the new one, so use the earlier.
+		since := s.Topics[eventType].Start
+		if result.Start.Before(since) && !s.Topics[eventType].Removed {
+			since = result.Start
 		}
-		done.Purged = append(done.Purged, purgesSince(since, reports, eventType)...)
+		result.Purged = append(result.Purged, purgesSince(since, reports, eventType)...)
 	}
-	for _, p := range done.Purged[:min(len(done.Purged), 10)] {
+	for _, p := range result.Purged[:min(len(result.Purged), 10)] {
 		warn("Outbox %s has purged events of type %s, up to %s: %d.", p.Outbox, p.Type, p.Until.UTC().Format(time.RFC3339), p.Events)
 	}
 	var names []string
-	for _, unasked := range done.Unasked {
+	for _, unasked := range result.Unasked {
 		names = append(names, unasked.Name)
 	}
 	if len(names) > 0 {
@@ -128,14 +132,15 @@ func (o Operator) lossWarnings(ctx context.Context, done *Rebuilt, s subscribers
 // surveyWait is the longest wait for an outbox's count.
 const surveyWait = 20 * time.Second
 
-// survey has each relay count what the rebuild does not deliver again, and returns their reports.
-func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time) (reports []subscribers.Report, err error) {
+// survey asks each relay to count the events that the rebuild would not deliver again. It fills in the result's
+// Written, Earlier and Unasked, and returns the relays' reports.
+func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Time) (reports []subscribers.Report, err error) {
 	wait := min(time.Until(deadline)/2, surveyWait)
-	question := subscribers.Survey{ID: uuid.NewString(), Start: done.Start, Until: o.Mesh.Now().Add(wait + subscribers.ClockSlack).UTC()}
-	if _, err := o.store().Update(ctx, []string{done.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
+	question := subscribers.Survey{ID: uuid.NewString(), Start: result.Start, Until: o.Mesh.Now().Add(wait + subscribers.ClockSlack).UTC()}
+	if _, err := o.store().Update(ctx, []string{result.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
 		return nil, err
 	}
-	// An outbox whose relay is from before 0.3 has no report.
+	// The reports alone do not list every outbox, because a relay before 0.3 writes none.
 	relays, err := meshaccess.Engine(o.Mesh).Registry.OutcomeReaders(ctx)
 	if err != nil {
 		return nil, err
@@ -148,13 +153,13 @@ func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time)
 		for _, r := range relays {
 			silent[r.Source] = ""
 		}
-		done.Written, done.Earlier = 0, 0
+		result.Written, result.Earlier = 0, 0
 		for _, r := range reports {
 			silent[r.Source] = r.Name
-			if r.Consumers[done.Consumer].Loss.Survey == question.ID {
-				loss := r.Consumers[done.Consumer].Loss
-				done.Written = done.Written + loss.Written
-				done.Earlier = done.Earlier + loss.Earlier
+			if r.Consumers[result.Consumer].Loss.Survey == question.ID {
+				loss := r.Consumers[result.Consumer].Loss
+				result.Written = result.Written + loss.Written
+				result.Earlier = result.Earlier + loss.Earlier
 				delete(silent, r.Source)
 			}
 		}
@@ -170,7 +175,7 @@ func (o Operator) survey(ctx context.Context, done *Rebuilt, deadline time.Time)
 	}
 	names := outboxname.Lookup(ctx, o.Mesh.JetStream(), o.Mesh.Names, silent)
 	for _, source := range slices.Sorted(maps.Keys(silent)) {
-		done.Unasked = append(done.Unasked, Outbox{Source: source, Name: cmp.Or(silent[source], names[source]), Stale: true})
+		result.Unasked = append(result.Unasked, Outbox{Source: source, Name: cmp.Or(silent[source], names[source]), Stale: true})
 	}
 	return reports, nil
 }

@@ -20,58 +20,59 @@ type Subscribed struct {
 	Type     string    `json:"eventType"`
 	Changed  bool      `json:"changed"`        // false if the consumer already subscribed; its start and progress stay
 	Start    time.Time `json:"start,omitzero"` // the start in force; zero means the oldest event
-	// Subscription owns the consumer. If it is empty, the events wait until an owner exists.
+	// Subscription is the name of the subscription that owns the consumer. If it is empty, the events wait until the
+	// consumer has an owner.
 	Subscription string  `json:"subscription,omitempty"`
 	Known        bool    `json:"known"`  // an outbox has published this type, so the name is not a typo
 	Purged       []Purge `json:"purged"` // purged events after the start, which the subscriber misses
 }
 
-// Subscribe makes every outbox copy the events of a type to a consumer, from a start on. It also subscribes a consumer
-// that was unsubscribed, which a handler cannot do. If the consumer already subscribes, nothing changes: use
-// [Operator.Rebuild] to deliver events again. A tap cannot subscribe.
+// Subscribe makes every outbox copy the events of a type to a consumer, beginning at from. It also resubscribes a
+// consumer that an operator has unsubscribed, which a handler cannot do. If the consumer already subscribes, nothing
+// changes: use [Operator.Rebuild] to deliver events again. A tap cannot subscribe.
 func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, from mesh.From) (Subscribed, error) {
-	done := Subscribed{Consumer: consumer, Type: eventType, Purged: []Purge{}}
+	result := Subscribed{Consumer: consumer, Type: eventType, Purged: []Purge{}}
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
-		return done, err
+		return result, err
 	}
 	if consumer == store.CommandsConsumer {
-		return done, check.Errorf("consumer", "%s is reserved for compensation commands", consumer)
+		return result, check.Errorf("consumer", "%s is reserved for compensation commands", consumer)
 	}
 	start, err := o.start(ctx, consumer, eventType, from)
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	if done.Subscription, err = o.ownerUnlessTap(ctx, consumer); err != nil {
-		return done, err
+	if result.Subscription, err = o.ownerUnlessTap(ctx, consumer); err != nil {
+		return result, err
 	}
 	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		entry, known := s.Topics[eventType]
-		done.Changed = !known || entry.Removed
+		result.Changed = !known || entry.Removed
 		switch {
 		case !known && len(reports) == 0:
 			// NATS may have lost a subscriber that no relay has written back yet. Do not record this as an operator's
 			// change, which would reset the subscriber's position in the log.
 			s.Set(eventType, subscribers.Topic{Start: start})
-		case done.Changed:
+		case result.Changed:
 			s.Change(eventType, subscribers.Topic{Start: start}, o.Mesh.Now())
 		}
-		return done.Changed
+		return result.Changed
 	})
 	if err != nil {
-		return done, err
+		return result, err
 	}
-	done.Start = stored[0].Topics[eventType].Start
-	done.Known = slices.ContainsFunc(reports, func(r subscribers.Report) bool {
+	result.Start = stored[0].Topics[eventType].Start
+	result.Known = slices.ContainsFunc(reports, func(r subscribers.Report) bool {
 		return r.Types[eventType].Published > 0 || r.OmittedTypes > 0
 	})
-	if done.Changed {
-		done.Purged = purgesSince(start, reports, eventType)
+	if result.Changed {
+		result.Purged = purgesSince(start, reports, eventType)
 	}
-	return done, nil
+	return result, nil
 }
 
 // ownerUnlessTap returns the subscription that owns a consumer, or "". It refuses the name of a tap. A consumer that
@@ -111,23 +112,23 @@ type Unsubscribed struct {
 // Copies that exist are still delivered. A handler that still declares the subscription does not renew it. If the
 // consumer has never subscribed to the type, the error is [ErrNotSubscribed].
 func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (Unsubscribed, error) {
-	done := Unsubscribed{Consumer: consumer, Type: eventType}
+	result := Unsubscribed{Consumer: consumer, Type: eventType}
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
-		return done, err
+		return result, err
 	}
 	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
-		return done, err
+		return result, err
 	}
 	stored, err := o.store().Get(ctx, consumer)
 	if err != nil {
-		return done, err
+		return result, err
 	}
 	if _, known := stored[0].Topics[eventType]; !known {
-		return done, fmt.Errorf("%w: %s does not subscribe to %s; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, consumer, eventType)
+		return result, fmt.Errorf("%w: %s does not subscribe to %s; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, consumer, eventType)
 	}
 	removed, err := o.store().Remove(ctx, consumer, []string{eventType}, o.Mesh.Now())
-	done.Changed = len(removed) > 0
-	return done, err
+	result.Changed = len(removed) > 0
+	return result, err
 }
 
 // TypesOf returns the sorted event types that a consumer subscribes to.

@@ -32,7 +32,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 // due reports whether the event's next attempt is due. It reads the failure record if an earlier attempt or an operator
 // may have written one.
 func (d *delivery) due(ctx context.Context) bool {
-	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHold(d.event.ID, d.interruptions) {
+	if d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
 		return true
 	}
 	if !d.loadRecord(ctx) {
@@ -42,8 +42,9 @@ func (d *delivery) due(ctx context.Context) bool {
 	return !d.applyRecord(ctx)
 }
 
-// replayInPlace lets an ordered message that blocks its aggregate stand for the event's replay, whose own message queues
-// behind the later events. That one then finds the result in the record. With HoldOnFailure the outbox keeps the order.
+// replayInPlace runs an operator's replay on the buffered message that blocks an ordered aggregate. The replay's own
+// message cannot run first, because it is queued behind the aggregate's later events. When its turn comes, it finds the
+// result in the failure record. With HoldOnFailure this is not needed, because the outbox keeps the order.
 func (d *delivery) replayInPlace() {
 	h, rec := d.ordered, d.record
 	if h == nil || rec == nil || d.r.sub.HoldOnFailure || rec.Generation <= d.event.Generation {

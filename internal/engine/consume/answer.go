@@ -48,7 +48,7 @@ func nakAfter(delay time.Duration) func(message) error {
 	return func(msg message) error { return msg.NakWithDelay(delay) }
 }
 
-// handBack naks a message whose handler has not started.
+// handBack naks a message whose handler has not started, so that the server can deliver it to another process.
 func (d *delivery) handBack() {
 	if err := d.msg.Nak(); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")

@@ -16,7 +16,7 @@ import (
 func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	took := time.Since(d.startedAt)
 	uninterrupted := d.interruptions == d.r.interruptions()
-	d.checkNotCalled(d.failure)
+	d.failIfBlockedByHungHandler(d.failure)
 	switch {
 	case f == nil && d.record == nil && uninterrupted:
 		o := d.outcome()
@@ -68,15 +68,15 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if result == storeDone {
 			break
 		}
-		// Another delivery of the event changed the record first. If it recorded this attempt too, count the attempt
-		// once.
+		// Another delivery of the event changed the record first. Read the record again, so that an attempt that is
+		// already recorded is not counted twice.
 		mine := d.attempt
 		if !d.loadRecord(handlers) {
 			return
 		}
 		if f != nil && ledger.Superseded(d.record, mine, d.r.bus.Instance) {
-			// The write succeeded, but its reply came after a later attempt had ended. The delivery log needs this
-			// attempt too.
+			// This process's write did succeed, but the reply arrived after a later attempt had ended. Store the
+			// outcome anyway, or the delivery log would lack this attempt.
 			d.r.pool.queueOutcome(handlers, settlement{source: d.source(), outcome: d.outcomeOf(tried)})
 		}
 		if f == nil && d.record != nil && d.record.Generation == d.event.Generation && d.record.Status == meshtype.RecordFailed {
@@ -132,7 +132,8 @@ func (d *delivery) currentRecord() *meshtype.Record {
 		rec.MaxRetries = d.r.sub.retries(&d.event) // a failure record written by an operator may lack MaxRetries
 		rec.Attempts = append([]meshtype.Attempt(nil), d.record.Attempts...)
 		if rec.Generation == d.event.Generation {
-			rec.RetryCount = max(rec.RetryCount, d.event.Failures) // a record that was lost and recreated counts too few
+			// A record that was lost and recreated lacks the earlier failures.
+			rec.RetryCount = max(rec.RetryCount, d.event.Failures)
 		}
 		if rec.Generation < d.event.Generation && rec.Closed() {
 			rec.Status = meshtype.RecordStarted // a result from before the latest replay must not apply to this run
@@ -165,7 +166,7 @@ func (d *delivery) outcome() wire.Outcome {
 	}
 }
 
-// outcomeOf is the outcome of the record's last attempt.
+// outcomeOf returns the outcome of the record's last attempt.
 func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	o := d.outcome()
 	o.RetryCount = rec.RetryCount

@@ -21,7 +21,7 @@ type Batches struct {
 	Routes map[Route]bool // the handlers that take a batch
 	Size   int
 	Wait   time.Duration
-	Calls  int // handlers that run at once, with a batch or a single event
+	Calls  int // how many handler calls may run at once; a call takes a batch or a single event
 }
 
 const splitWarnInterval = time.Minute
@@ -34,9 +34,11 @@ func (s *Subscription) calls() int {
 	return s.Concurrency
 }
 
-// joinBatch takes a seat for the event. Handlers of single events take one too, since they share the Calls.
+// joinBatch adds the event to a batch, and returns its seat in that batch. An event whose handler takes single events
+// gets a batch of its own, so that its call counts against [Batches].Calls too.
 func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
-	sub, route := d.r.sub, d.r.sub.route(&d.event)
+	sub := d.r.sub
+	route := d.r.sub.route(&d.event)
 	r := gather.Request{
 		Key: route, Size: sub.Batches.Size, Wait: sub.Batches.Wait,
 		Database: sub.Databases[route], Position: d.meta.Sequence.Stream, Owner: d,
@@ -62,8 +64,8 @@ func (d *delivery) runsAlone() bool {
 	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
 }
 
-// hurryIfFollowed cuts short the wait for a full batch if a later event of an ordered aggregate waits for this one.
-// That event cannot join the batch, so waiting would only slow down the aggregate.
+// hurryIfFollowed stops the wait for a full batch if a later event of the same ordered aggregate is queued behind this
+// delivery. The later event cannot join the batch, so waiting would only slow down the aggregate.
 func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
 	if d.ordered == nil {
 		return
@@ -76,9 +78,10 @@ func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
 	}
 }
 
-// leaveSplitBatch reports whether the event must run again in a half of its batch. It then undoes the admission, so
-// that the next run respects limits and pauses, and has a Timeout of its own. A cancelled event is handed back
-// instead, like that of any cancelled handler.
+// leaveSplitBatch reports whether the event's batch was split, so that the event must run again in one of the halves.
+// If so, it releases the connection, the permit and the recorded start. The next run is then admitted anew: it respects
+// limits and pauses, and has its own Timeout. If the handlers were cancelled, leaveSplitBatch returns false, and the
+// message is nak'd as after any cancelled handler.
 func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 	if d.seat == nil || d.seat.Half() == nil || handlers.Err() != nil {
 		return false
@@ -104,7 +107,8 @@ func (d *delivery) leaveSplitBatch(handlers context.Context) bool {
 
 // newGatherer returns the gatherer of a subscription with [Batches]. It measures and traces each call of a handler.
 func (r *runner) newGatherer() *gather.Gatherer {
-	sizes, splits := r.pool.meters.batchSize.WithLabelValues(r.sub.Name), r.pool.meters.batchSplits.WithLabelValues(r.sub.Name)
+	sizes := r.pool.meters.batchSize.WithLabelValues(r.sub.Name)
+	splits := r.pool.meters.batchSplits.WithLabelValues(r.sub.Name)
 	var warnAgain atomic.Int64 // in nanoseconds since the runner began
 	return gather.New(r.sub.Batches.Calls, func(ctx context.Context, seats []*gather.Seat) (context.Context, func(gather.Result)) {
 		sizes.Observe(float64(len(seats)))
@@ -114,7 +118,8 @@ func (r *runner) newGatherer() *gather.Gatherer {
 			if split {
 				splits.Inc()
 			}
-			now, next := int64(time.Since(r.began)), warnAgain.Load()
+			now := int64(time.Since(r.began))
+			next := warnAgain.Load()
 			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && !errors.As(result.Err, new(*event.PostponedError))
 			if failed && split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
 				r.log.Warn().Int("events", len(seats)).Str("error", bounds.Clip(result.Err.Error(), bounds.MaxErrorText)).

@@ -109,7 +109,7 @@ func (r *runner) claimAndPlace(ctx context.Context, stream jetstream.Stream) (je
 func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstream.ConsumerConfig, checkpoint *meshtype.Checkpoint) (jetstream.Consumer, error) {
 	c, err := stream.Consumer(ctx, want.Durable)
 	if err == nil {
-		if err := r.compare(want, c.CachedInfo().Config); err != nil {
+		if err := r.verifyDurable(want, c.CachedInfo().Config); err != nil {
 			return nil, err
 		}
 	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) {
@@ -147,7 +147,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 	if err != nil {
 		return nil, fmt.Errorf("mesh: create durable %s: %w", want.Durable, err)
 	}
-	if err := r.compare(want, c.CachedInfo().Config); err != nil {
+	if err := r.verifyDurable(want, c.CachedInfo().Config); err != nil {
 		return nil, err
 	}
 	d, _ := registry.DurableOf(c.CachedInfo())
@@ -164,9 +164,9 @@ func (r *runner) durable() jetstream.ConsumerConfig {
 	return cfg
 }
 
-// compare refuses a durable that does not fit the subscription. If the durable's settings have changed, it replaces the
-// runner.
-func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
+// verifyDurable returns an error if the durable does not fit the subscription. If the durable's AckWait, Ordered or
+// HoldOnFailure has changed, it also marks the runner as outdated, so that a new runner takes over with those settings.
+func (r *runner) verifyDurable(want, got jetstream.ConsumerConfig) error {
 	if !r.matchesDurable(got) {
 		return r.outdate()
 	}
@@ -180,22 +180,22 @@ func (r *runner) compare(want, got jetstream.ConsumerConfig) error {
 	return registry.CompareDurable(want, got)
 }
 
-// Place claims the names and consumers of subscriptions and makes their durables, without running a handler.
-// mesh.Mesh.Place has the full contract.
+// Place claims the subscriptions' names and consumers and creates their durables. It runs no handler. See
+// mesh.Mesh.Place for the full contract.
 func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 	stream, err := pool.bus.Events(ctx)
 	if err != nil {
 		return err
 	}
 	for _, s := range subs {
-		if _, err := pool.runnerOf(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errRunnerOutdated) {
+		if _, err := pool.newBindOnlyRunner(s, pool.bus.Log).claimAndPlace(ctx, stream); err != nil && !errors.Is(err, errRunnerOutdated) {
 			return err
 		}
 	}
 	return nil
 }
 
-// storeRetryLimit stores the subscription's retry limit if it has changed.
+// storeRetryLimit stores the subscription's retry limit in NATS if it has changed, so that operators can see it.
 func (r *runner) storeRetryLimit(ctx context.Context) {
 	want := r.sub.retries(new(event.Event))
 	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, floors.Retries.Key(r.sub.Name), func(n *int, found bool) bool {

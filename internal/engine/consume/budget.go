@@ -15,7 +15,8 @@ type budgetShare struct {
 	charged int // bytes of the runner's active deliveries
 }
 
-// join adds the runner to the budget. leave releases all its bytes, including those of unacked messages.
+// join adds the runner to the budget. The returned function removes the runner and releases all its bytes, including
+// those of unacked messages.
 func (b *budgetShare) join() (leave func()) {
 	if b.shared == nil {
 		return func() {}
@@ -33,7 +34,8 @@ func (b *budgetShare) join() (leave func()) {
 	}
 }
 
-// charge adds a delivery's message to the budget, or subtracts it if sign is -1. It reports whether it did.
+// charge adds the size of a delivery's message to the budget, or subtracts it if sign is -1. It returns false, and
+// changes nothing, if the runner has no budget or is not joined to it.
 func (b *budgetShare) charge(d *delivery, sign int) bool {
 	if b.shared == nil {
 		return false
@@ -63,7 +65,7 @@ func (b *budgetShare) held() int {
 // allows reports whether the runner may hold more bytes.
 func (b *budgetShare) allows() bool { return b.shared == nil || b.shared.Allows(b.held()) }
 
-// overBudgetLocked reports whether more bytes of waiting messages would exceed the budget.
+// overBudgetLocked reports whether the waiting messages would exceed the budget if they grew by more bytes.
 func (o *order) overBudgetLocked(more int) bool {
 	return o.r.sub.Budget != nil && o.lanes.loaded+more-o.r.budget.held() > o.r.sub.Budget.RequestLimit()
 }

@@ -18,7 +18,7 @@ import (
 const (
 	sampleInterval = 5 * time.Second
 	sampleTimeout  = 2 * time.Second
-	// Dead letters are counted less often: they seldom change, and the server counts them subject by subject.
+	// Dead letters are counted less often: they seldom change, and the server has to count them subject by subject.
 	deadSampleInterval = 30 * time.Second
 	deadSampleTimeout  = time.Second
 	// A handler's NATS user may be allowed to count dead letters but not to read them. Such a read just times out.

@@ -52,7 +52,8 @@ func (c *collector) sampleDeadLetters(ctx context.Context, pool *Pool, runners [
 	if len(depths) == 0 || now.Before(c.dead.deniedUntil) {
 		return nil
 	}
-	// The handler user may count dead letters but not read them. Trying would put an error in the logs of client and server.
+	// A handler's NATS user may be allowed to count dead letters but not to read them. Check the permission first,
+	// because a denied read logs an error in both the client and the server.
 	if !pool.bus.JS.Rights(ctx, pool.bus.Log).AllowsAll("$JS.API.STREAM.MSG.GET." + pool.bus.Names.DeadStream()) {
 		c.dead.deniedUntil = now.Add(deniedRetryInterval)
 		return nil

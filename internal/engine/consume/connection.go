@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	connectionCheckInterval = 100 * time.Millisecond // how often a wait for a connection is reconsidered
-	minConnectionWait       = 30 * time.Second       // least wait before an event is handed back, even with a shorter AckWait
+	connectionCheckInterval = 100 * time.Millisecond // how often a delivery checks whether to keep waiting
+	minConnectionWait       = 30 * time.Second       // shortest wait before a nak, even if AckWait is shorter
 )
 
 func (r *runner) warnOfSharedConnection() {
@@ -23,8 +23,8 @@ func (r *runner) warnOfSharedConnection() {
 	}
 }
 
-// A connection is the database connection that a transactional handler's delivery holds, or its seat in a batch. The zero value
-// holds neither.
+// A connection holds what a delivery needs before its handler can run: the database connection of a transactional
+// handler, or a seat in a batch. The zero value holds neither.
 type connection struct {
 	conn   sibling.Connection
 	cancel context.CancelFunc
@@ -45,8 +45,9 @@ func (c *connection) release() {
 	}
 }
 
-// connect waits for the batch and the connection that the handler needs, if any. The attempt and its Timeout begin
-// afterwards; heartbeats keep the message alive meanwhile. It reports false if the event is to be put back.
+// connect waits until the event's batch is ready and the handler has its database connection, if the handler needs
+// either. Heartbeats keep the message alive during the wait, and the attempt and its Timeout begin afterwards. connect
+// returns false if the wait was cancelled. The caller must then put the message back.
 func (d *delivery) connect(handlers context.Context) bool {
 	db := d.r.sub.database(&d.event)
 	if db == nil && d.r.gatherer == nil {
@@ -77,7 +78,7 @@ type connectionWait struct {
 	d       *delivery
 	seat    *gather.Seat // nil unless the event waits in a batch
 	began   time.Time
-	decided bool // an operator had decided about the event before the wait began
+	decided bool // an operator had already replayed or skipped the event when the wait began
 	cancel  context.CancelFunc
 
 	mu    sync.Mutex
@@ -120,7 +121,9 @@ func (w *connectionWait) check() {
 	if state == gather.Connecting {
 		w.d.r.noteStarvation(connecting)
 	} else if w.d.half != nil {
-		w.began = time.Now() // handed back, the half would rejoin a full batch, and the bad event would never be alone
+		// Never time out here. After a nak the events of a split batch would join a full batch again, and the failing
+		// event would never be isolated.
+		w.began = time.Now()
 	}
 	if w.shouldGiveUp() {
 		w.cancel()
@@ -140,11 +143,13 @@ func (w *connectionWait) shouldGiveUp() bool {
 	if !w.decided && r.pool.decided.Has(r.sub.Name, d.event.ID) {
 		return true
 	}
-	// Another process may have a free connection, or the one that this wait has picked may never answer.
+	// Give up after a long wait: another process may have a free connection, or the connection chosen for this delivery
+	// may never respond.
 	return time.Since(w.began) >= max(r.sub.AckWait, minConnectionWait)
 }
 
-// onceInboxName names the Once inbox in which the relay can verify the delivery's success, or returns "".
+// onceInboxName returns the name of the inbox in which the relay can verify the delivery's success, or "" if there is
+// none.
 func (d *delivery) onceInboxName() string {
 	if db := d.r.sub.database(&d.event); db != nil {
 		return db.Inbox()
@@ -152,7 +157,7 @@ func (d *delivery) onceInboxName() string {
 	if inbox := d.inbox.Load(); inbox != nil {
 		return *inbox
 	}
-	if d.record != nil { // the record may report a success again, without a run of the handler
+	if d.record != nil { // a redelivery may report the recorded success without running the handler
 		return d.record.Inbox
 	}
 	return ""

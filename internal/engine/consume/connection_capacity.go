@@ -2,14 +2,15 @@ package consume
 
 import "slices"
 
-// A sizedDatabase is a [sibling.Database] that knows its pool.
+// A sizedDatabase is a [sibling.Database] that can report the size of its connection pool.
 type sizedDatabase interface {
-	// Capacity returns a comparable identity of the pool, and its limit of connections. The limit is 0 if it is unknown.
+	// Capacity returns a comparable value that identifies the pool, and the pool's maximum number of connections. The
+	// maximum is 0 if it is unknown.
 	Capacity() (pool any, connections int)
 }
 
-// warnOfSmallPools warns of each pool whose connections the handlers can all hold at once. The application's requests
-// on that pool then wait for as long as the handlers run.
+// warnOfSmallPools logs a warning for each database pool that the handlers can exhaust. While the handlers hold all of
+// a pool's connections, the application's other queries on that pool have to wait.
 func (pool *Pool) warnOfSmallPools(subs []*Subscription) {
 	type demand struct {
 		connections, handlers int

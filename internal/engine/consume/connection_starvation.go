@@ -20,12 +20,13 @@ type starvation struct {
 	mu                  sync.Mutex
 	since, seen, warned time.Time
 
-	warnOfOutageAt atomic.Int64 // in nanoseconds since the runner began
+	warnOfOutageAt atomic.Int64 // earliest time of the next outage warning, in nanoseconds since the runner began
 }
 
 // noteStarvation records that a delivery has been waiting for a connection since began.
 func (r *runner) noteStarvation(began time.Time) {
-	s, now := &r.starvation, time.Now()
+	s := &r.starvation
+	now := time.Now()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.Sub(s.seen) > starvationEndsAfter {
@@ -43,13 +44,15 @@ func (r *runner) noteStarvation(began time.Time) {
 
 // warnOfOutage logs an outage at most once in starvedWarnInterval.
 func (r *runner) warnOfOutage(text string) {
-	now, next := int64(time.Since(r.began)), r.starvation.warnOfOutageAt.Load()
+	now := int64(time.Since(r.began))
+	next := r.starvation.warnOfOutageAt.Load()
 	if now >= next && r.starvation.warnOfOutageAt.CompareAndSwap(next, now+int64(starvedWarnInterval)) {
 		r.log.Warn().Str("error", text).Msg("transactional handlers cannot reach Postgres; their events wait")
 	}
 }
 
-// outage returns why a database of the subscription is out of reach, or "". Of several it always picks the same.
+// outage returns the reason why one of the subscription's databases is unreachable, or "". If there are several
+// reasons, it always picks the same one.
 func (r *runner) outage() (text string) {
 	for _, db := range r.sub.Databases {
 		text = max(text, db.Outage())

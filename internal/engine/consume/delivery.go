@@ -31,7 +31,7 @@ type delivery struct {
 	startedAt     time.Time
 	interruptions uint64          // the runner's count of disconnects and stalls when the message arrived
 	streamCreated time.Time       // creation time of the stream that delivered the message
-	incarnation   uint64          // the incarnation of the durable that delivered the message
+	incarnation   uint64          // changes when the durable is recreated; see [recall.Member.Incarnation]
 	deadline      atomic.Int64    // when to abandon the handler, in nanoseconds since the runner began; 0 if none runs
 	failure       *invoke.Failure // the handler's result; nil for success
 	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only
@@ -41,62 +41,64 @@ type delivery struct {
 	span          trace.Span      // the handler's span; nil without tracing
 
 	connection connection             // set while a transactional handler holds a database connection
-	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic because an abandoned handler runs on
+	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
 	half       *gather.Half           // set once the event's batch was split
 	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
 
 	mu              sync.Mutex
-	seat            *gather.Seat // nil unless the subscription has a handler for batches; the delivery's goroutine writes it
+	seat            *gather.Seat // nil without batch handlers; written only by the delivery's goroutine
 	settling        bool         // settling has begun, after the handler returned or was abandoned
 	slotState       slotState
-	reportedWorking bool // the row already names this process as working on the event
+	reportedWorking bool // the outbox was told that this process is working on the event
 }
 
-// run handles the message, settles it, and returns the worker's next task. The context handlers ends when the runner
-// cancels its handlers.
+// run handles the message, settles it, and returns the worker's next task. handlers is the context that the runner
+// cancels to stop its handlers.
 func (d *delivery) run(handlers context.Context, w worker) (next task) {
 	called := d.prepare(handlers)
-	var left worker
-	defer func() { next = d.end(handlers, called, left) }() // deferred, because a handler may call runtime.Goexit
+	var freeWorker worker
+	defer func() { next = d.end(handlers, called, freeWorker) }() // deferred, because a handler may call runtime.Goexit
 	for called {
-		if d.call(handlers); !d.leaveSplitBatch(handlers) {
+		d.call(handlers)
+		if !d.leaveSplitBatch(handlers) {
 			break
 		}
 		called = false // a panic in admit must not settle the event as a success
 		called = d.admit(handlers)
 	}
-	left = w
+	freeWorker = w
 	return next
 }
 
-// end settles the handler's result, unless the delivery is already settled, and frees its slot.
-func (d *delivery) end(handlers context.Context, called bool, left worker) task {
+// end settles the handler's result and frees the delivery's slot. If the handler was abandoned, the delivery is already
+// settled. end returns the next task for freeWorker, which is nil if the handler called runtime.Goexit.
+func (d *delivery) end(handlers context.Context, called bool, freeWorker worker) task {
 	d.connection.release()
 	d.releasePermit()
 	d.mu.Lock()
-	late, standing := d.settling, d.slotState
+	abandoned, state := d.settling, d.slotState
 	d.settling = true
 	d.mu.Unlock()
 	switch {
-	case late:
+	case abandoned:
 		d.r.hung.remove(d)
 		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		reachFaultPoint("handled")
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
-			standing = d.r.slots.leaveSlot(handlers)
+			state = d.r.slots.leaveSlot(handlers)
 		}
 		d.settle(handlers, d.failure)
 	}
-	next := d.r.slots.release(task{d, handlers}, standing, called && !late && d.failure == nil || d.passedOver, left)
-	if !late {
+	next := d.r.slots.release(task{d, handlers}, state, called && !abandoned && d.failure == nil || d.passedOver, freeWorker)
+	if !abandoned {
 		d.r.running.Done()
 	}
 	return next
 }
 
-// abandon settles a delivery whose handler does not return. A goroutine cannot be stopped, so up to Concurrency
-// abandoned handlers keep running without a slot. Further ones keep their slot.
+// abandon settles a delivery as timed out when its handler does not return. A goroutine cannot be stopped, so the
+// handler keeps running. Up to Concurrency abandoned handlers give up their slots; any further ones keep theirs.
 func (d *delivery) abandon(handlers context.Context) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -136,7 +138,7 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.reject(ctx, err)
 		return false
 	}
-	if d.skips() || d.queued() {
+	if d.shouldSkip() || d.deliveredByQueue() {
 		d.finish(ctx, settlement{answer: message.Ack})
 		return false
 	}
@@ -154,7 +156,8 @@ func (d *delivery) call(handlers context.Context) {
 	h, ok := d.r.sub.Handler(&d.event)
 	if !ok {
 		d.failure = d.r.pool.unhandled(handlers, d.r.sub, &d.event)
-		// Offer the lease only on a retry, or two processes would pass it back and forth.
+		// Offer the lease to a process that has the handler, but only on a retry. Otherwise two processes would pass
+		// the lease back and forth.
 		if d.ordered != nil && d.ordered.tries > 0 {
 			d.r.order.lease.handover.offer(&d.event)
 		}
@@ -184,7 +187,8 @@ func (d *delivery) call(handlers context.Context) {
 	})
 }
 
-// tooLarge returns the failure of a stand-in, or nil for any other event.
+// tooLarge returns a permanent failure if e is a stand-in for an event whose payload was too large to cross a leaf
+// node's link. It returns nil for any other event.
 func (pool *Pool) tooLarge(e *event.Event) *invoke.Failure {
 	if e.ContentType != cloudevent.WithheldContentType {
 		return nil

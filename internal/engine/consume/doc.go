@@ -1,5 +1,6 @@
-// Package consume runs subscriptions. A [Pool] has one runner for each. The runner binds the subscription's durable,
-// pulls messages, calls the handler, and answers each message once its outcome is stored.
+// Package consume runs subscriptions. A [Pool] has one runner for each subscription. The runner binds the
+// subscription's durable, pulls messages and calls the handler. Once a message's outcome is stored, the runner answers
+// the message: it sends an ack, a nak or a termination.
 //
 // # The life of a delivery
 //
@@ -21,17 +22,17 @@
 //
 // # Redeliveries
 //
-// A redelivery reads the event's failure record before it runs the handler. From the second delivery on, a start is
-// recorded first: five starts without an outcome mean that the handler kills its process, and the event is
-// dead-lettered as crash_loop. Of events with two such starts a process runs one at a time, so that none is blamed for
-// another.
+// A redelivery reads the event's failure record before it runs the handler. From the second delivery on, each start of
+// the handler is first counted in that record. Five starts without an outcome mean that the handler kills its process,
+// and the event is dead-lettered as crash_loop. An event with two such starts is a crash suspect. A runner runs one
+// suspect at a time, so that one event is not blamed for a crash that another caused.
 //
 // # Order
 //
-// One process of an ordered subscription holds its lease and takes messages. It keeps the unacked messages of each
-// aggregate in a queue, and starts only the first of each. A successor has the server redeliver the unacked
-// messages at once, and starts handlers when it holds them all. The comment of type order says why that keeps the
-// order.
+// In an ordered subscription, only the process that holds the lease pulls messages. It keeps the unacked messages of
+// each aggregate in a queue, and runs only the first message of each queue. The next lease holder asks the server to
+// redeliver the unacked messages at once, and starts no handler until all of them have arrived. The comment on type
+// order explains why this preserves the order.
 //
 // # Files
 //

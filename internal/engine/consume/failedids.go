@@ -16,16 +16,16 @@ type failedIDs struct {
 	ids           map[string]bool
 }
 
-// loadedAt reports whether the list was loaded when the runner had counted that many disconnects and stalls.
+// loadedAt reports whether the list is current: whether it was loaded at the given count of disconnects and stalls.
 func (f *failedIDs) loadedAt(interruptions uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.interruptions == interruptions
 }
 
-// mayHold reports whether an event may already have a failure record. interruptions is the runner's count of
-// disconnects and stalls when the event arrived.
-func (f *failedIDs) mayHold(eventID string, interruptions uint64) bool {
+// mayHaveRecord reports whether an event may already have a failure record. interruptions is the runner's count of
+// disconnects and stalls when the event arrived. If the list was loaded at another count, any event may have a record.
+func (f *failedIDs) mayHaveRecord(eventID string, interruptions uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.interruptions != interruptions || f.ids[eventID]

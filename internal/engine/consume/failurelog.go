@@ -30,7 +30,8 @@ func (d *delivery) logDeadLetter(ctx context.Context, rec *meshtype.Record) {
 	}
 }
 
-// withFailure adds the failure's fields and the handler's trace context, from which a slog handler may take more.
+// withFailure adds the failure's fields to a log entry. It also attaches the handler's trace context, so that a slog
+// handler can read further fields from it.
 func (d *delivery) withFailure(ctx context.Context, entry *zerolog.Event, rec *meshtype.Record) *zerolog.Event {
 	if !entry.Enabled() {
 		return entry

@@ -10,7 +10,8 @@ import (
 	"jetmesh/internal/engine/wire"
 )
 
-// heartbeats lists the deliveries whose messages a runner keeps alive, and counts the times that it failed to.
+// heartbeats lists the deliveries whose messages a runner keeps alive. It also counts the lapses: the times that the
+// runner sent no heartbeat for longer than AckWait.
 type heartbeats struct {
 	ackWait time.Duration
 
@@ -27,7 +28,7 @@ func (h *heartbeats) add(d *delivery) {
 	d.activeIndex = len(h.active)
 }
 
-// remove reports whether d was listed.
+// remove takes d off the list, and reports whether it was listed.
 func (h *heartbeats) remove(d *delivery) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -108,11 +109,11 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 	}
 }
 
-// reportWorkingAfter is how long a handler runs before the event's row names its process. Faster handlers cost no extra
-// message.
+// reportWorkingAfter is how long a handler must run before its process is recorded in the event's outbox row. The delay
+// saves faster handlers the extra message.
 const reportWorkingAfter = 10 * time.Second
 
-// reportWorking reports to the event's row which process is working on it, once the handler has run for
+// reportWorking tells the outbox which process is working on the event, once the handler has run for
 // reportWorkingAfter.
 func (d *delivery) reportWorking(now time.Time) {
 	limit := d.deadline.Load()
@@ -121,7 +122,8 @@ func (d *delivery) reportWorking(now time.Time) {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.settling || d.source() == "" || d.deadline.Load() != limit { // after a split, the next run writes d's fields
+	// A changed deadline means that the batch was split. The event's next run may be writing d's fields.
+	if d.settling || d.source() == "" || d.deadline.Load() != limit {
 		return
 	}
 	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}

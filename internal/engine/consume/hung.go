@@ -44,9 +44,11 @@ func (h *hungHandlers) has(eventID string) bool {
 	return false
 }
 
-// checkNotCalled judges a run that has waited for another run's inbox note. If that is a hung handler of this process,
-// the event is at fault, and must end as a dead letter.
-func (d *delivery) checkNotCalled(f *invoke.Failure) {
+// failIfBlockedByHungHandler handles a run that timed out before its handler was called, while it waited for another
+// run of the same event to release the inbox note. Such a run is normally postponed without counting an attempt. If the
+// other run is a hung handler in this process, the event itself is at fault. f is then changed to an ordinary failure,
+// so that the event uses up its retries and ends as a dead letter.
+func (d *delivery) failIfBlockedByHungHandler(f *invoke.Failure) {
 	switch {
 	case f == nil || !f.NotCalled:
 	case d.r.hung.has(d.event.ID):
@@ -57,7 +59,7 @@ func (d *delivery) checkNotCalled(f *invoke.Failure) {
 	}
 }
 
-// describe counts the handlers and names the oldest. found is false if there are none.
+// describe returns the number of hung handlers and the event of the oldest one. found is false if no handler is hung.
 func (h *hungHandlers) describe(s *Subscription) (_ roster.Hung, found bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -35,15 +35,15 @@ const (
 	limitRenewInterval = time.Second            // longest time between writes while events run or wait
 	limitRecoveryTime  = 5 * time.Second        // time for other processes to renew their slots after an outage
 
-	// A process keeps its concurrency slots for this many round trips to NATS before it offers them to other processes,
-	// so that passing slots costs little.
+	// A process keeps its concurrency slots for this many round trips to NATS before it offers them to other processes.
+	// This keeps the time spent on passing slots small compared with the time spent using them.
 	slotHoldRoundTrips = 10
 	minSlotHoldTime    = 100 * time.Millisecond
 	maxSlotHoldTime    = 5 * time.Second
 )
 
-// limitState is the document through which a subscription's processes share its Limit, by compare-and-set. Its times
-// are by the server's clock.
+// limitState is the document in NATS through which a subscription's processes share its Limit. They update it by
+// compare-and-set. All its times use the server's clock.
 type limitState struct {
 	Queue     []limitParticipant `json:"queue"` // processes in line for slots; a served process goes to the end
 	LastStart time.Time          `json:"lastStart,omitzero"`
@@ -81,11 +81,13 @@ func (s *limitState) uncontested(l meshtype.Limit, me limitParticipant) bool {
 	return running <= l.Concurrency
 }
 
-// reserve records a process's demand and grants it n starts, beginning at first. changed reports whether the state must
-// be stored.
+// reserve records a process's demand and grants it n handler starts, the earliest at time first. It reports in changed
+// whether the state must be stored.
 func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.Duration) (n int, first time.Time, changed bool) {
-	now, interval := me.Seen, startInterval(l)
-	before, place := limitParticipant{Seen: now}, slices.IndexFunc(s.Queue, func(u limitParticipant) bool { return u.ID == me.ID })
+	now := me.Seen
+	interval := startInterval(l)
+	before := limitParticipant{Seen: now}
+	place := slices.IndexFunc(s.Queue, func(u limitParticipant) bool { return u.ID == me.ID })
 	if place >= 0 {
 		before = s.Queue[place]
 		s.Queue = slices.Delete(s.Queue, place, place+1)
@@ -127,15 +129,16 @@ func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.D
 	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewInterval, lease/4)
 }
 
-// A limiter reserves slots and starts in the shared state, for the deliveries of a runner whose subscription has a [meshtype.Limit].
+// A limiter enforces a subscription's [meshtype.Limit] in one runner. It reserves concurrency slots and handler start
+// times in the [limitState] that all processes share.
 type limiter struct {
 	r  *runner
 	id string
 	permits
 
-	failed     bool      // the latest request to NATS failed
-	reconnects uint64    // the connection's reconnect count at the latest response
-	returned   time.Time // when NATS first responded after an outage
+	failed      bool      // the latest request to NATS failed
+	reconnects  uint64    // the connection's reconnect count at the latest response
+	recoveredAt time.Time // when NATS first responded after an outage
 }
 
 // A reservation is the result of one exchange with the shared state.
@@ -196,12 +199,14 @@ func (l *limiter) run(ctx context.Context) {
 	}
 }
 
-// reserve stores this process's demand and returns its grant. It writes totals, so it is safe to repeat after a write
-// of unknown outcome.
+// reserve stores this process's demand in NATS and returns the starts that it was granted. It writes totals rather than
+// increments, so it is safe to repeat after a write whose outcome is unknown.
 func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.Time) (reservation, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
-	got, limit, lease := reservation{asked: time.Now()}, l.r.sub.Limit, l.r.sub.AckWait
+	got := reservation{asked: time.Now()}
+	limit := l.r.sub.Limit
+	lease := l.r.sub.AckWait
 	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
 		me.Seen = l.r.bus.Now()
 		if !l.justRecovered() {
@@ -221,16 +226,17 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 func (l *limiter) justRecovered() bool {
 	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
 		l.reconnects = reconnects
-		l.returned = time.Now()
+		l.recoveredAt = time.Now()
 	}
-	return time.Since(l.returned) < limitRecoveryTime
+	return time.Since(l.recoveredAt) < limitRecoveryTime
 }
 
-// start lets handlers begin at their reserved times, and begins or extends the period in which this process may reuse
-// its slots. It drops a reservation that may be about to expire. Under a rate no slot is reused, since every start
-// needs a reservation.
+// start grants the reserved permits, each at its reserved time. It grants none once the reservation may be about to
+// expire. It also begins or extends this process's turn, during which slots are reused without a request to NATS. A
+// Limit with a rate has no turns, because every start needs its own reservation.
 func (l *limiter) start(got reservation) {
-	interval, expires := startInterval(l.r.sub.Limit), got.asked.Add(l.r.sub.AckWait/2)
+	interval := startInterval(l.r.sub.Limit)
+	expires := got.asked.Add(l.r.sub.AckWait / 2)
 	if interval == 0 && (got.n > 0 || got.uncontested) {
 		turn := min(max(slotHoldRoundTrips*time.Since(got.asked), minSlotHoldTime), maxSlotHoldTime)
 		l.mu.Lock()

@@ -17,11 +17,11 @@ type permit struct {
 	granted chan struct{}
 	start   time.Time // the reserved start time of the handler, by the server's clock
 	used    bool      // the permit's handler has started
-	late    bool      // the permit has suspended the rate; see [limiter.suspendRate]
+	late    bool      // the handler missed its start time; see [limiter.suspendRate]
 }
 
-// permits hands the concurrency slots and start times that a [limiter] has reserved to the deliveries of its runner.
-// For a short period, the process's turn, a slot passes from one handler to the next without a request to NATS.
+// permits hands out the concurrency slots and start times that a [limiter] has reserved to the runner's deliveries. For
+// a short period, called the process's turn, a slot passes from one handler to the next without a request to NATS.
 type permits struct {
 	wake   chan struct{} // tells the limiter that the demand has changed
 	linger *time.Timer   // signals wake after idleSlotKeepTime
@@ -46,7 +46,8 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 		place--
 	}
 	l.waiting = slices.Insert(l.waiting, place, p)
-	if l.reuseLocked(); len(l.waiting) == 1 { // Only the first waiter wakes the limiter, which then keeps polling.
+	l.reuseLocked()
+	if len(l.waiting) == 1 { // Only the first waiter wakes the limiter, which then keeps polling.
 		trySend(l.wake, struct{}{})
 	}
 	l.mu.Unlock()
@@ -86,7 +87,7 @@ func (l *limiter) await(ctx context.Context, p *permit) bool {
 	return false
 }
 
-// release frees a permit's slot, and its start if no handler used it.
+// release frees a permit's slot. If the handler never started, it also marks the reserved start time for a refund.
 func (l *limiter) release(p *permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +100,8 @@ func (l *limiter) release(p *permit) {
 		l.late--
 		trySend(l.wake, struct{}{})
 	}
-	switch l.reuseLocked(); {
+	l.reuseLocked()
+	switch {
 	case !l.inTurnLocked():
 		trySend(l.wake, struct{}{})
 	case l.running < l.slots:
@@ -147,7 +149,8 @@ func (l *limiter) use(p *permit) {
 	})
 }
 
-// demand gives up spare slots. It returns this process's entry for the shared state, and the unused start to refund.
+// demand returns this process's entry for the shared state, and the unused start time to refund. It first gives up the
+// spare slots if the process's turn is over or they have been idle for idleSlotKeepTime.
 func (l *limiter) demand() (me limitParticipant, unused time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A message is the part of [jetstream.Msg] that a delivery uses: a [pulledMsg] or, in an ordered subscription, a
-// [orderedMsg].
+// A message is the subset of [jetstream.Msg] that a delivery uses. It is a [pulledMsg] or, in an ordered subscription,
+// an [orderedMsg].
 type message interface {
 	Metadata() (metadata, error)
 	Subject() string
@@ -33,7 +33,7 @@ type pulledMsg struct {
 	acked    bool // the answer was an ack or a termination
 }
 
-// messageOverhead is about the memory that a message's parsed headers and its delivery take.
+// messageOverhead estimates the bytes that a message's parsed headers and its delivery occupy.
 const messageOverhead = 1500
 
 // messageMemory estimates the bytes that a message occupies until it is acked.
@@ -75,8 +75,8 @@ func (p *pulledMsg) NakWithDelay(delay time.Duration) error {
 
 func (p *pulledMsg) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }
 
-// send publishes an ack, nak or heartbeat. It sends nothing after a final one, because a heartbeat after a nak would
-// replace the nak's delay with AckWait.
+// send publishes an ack, nak, termination or heartbeat. All but the heartbeat are final. After a final answer it sends
+// nothing more, because a heartbeat after a nak would replace the nak's delay with AckWait.
 func (p *pulledMsg) send(body []byte, final bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -13,7 +13,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// Values of the label outcome. Dashboards and alerts depend on their names.
+// Values of the metric label "outcome". Dashboards and alerts depend on their names.
 const (
 	attemptSucceeded = iota // the handler returned nil
 	attemptFailed           // another attempt follows
@@ -23,10 +23,11 @@ const (
 
 var attemptOutcomes = [...]string{"succeeded", "failed", "dead", "uncounted"}
 
-// noHandlerLabel labels attempts at events for whose type no handler is registered. No event type has parentheses.
+// noHandlerLabel is the event_type label of events that have no registered handler. It cannot clash with a real event
+// type, because types contain no parentheses.
 const noHandlerLabel = "(none)"
 
-// allTypesLabel labels the event types of a subscription that has too many for a series each.
+// allTypesLabel is the event_type label of a subscription that has too many event types to give each its own series.
 const allTypesLabel = "(all)"
 
 // meters holds a mesh's metrics. Counters are looked up when a subscription starts, not for each event. Labels come
@@ -72,9 +73,10 @@ func (m *meters) all() []prometheus.Collector {
 	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed, m.batchSize, m.batchSplits}
 }
 
-// limit merges the event types of the largest subscriptions into one label, until at most maxTypes types have their
-// own. The choice depends only on the code, so all processes of a service export the same series.
-func (m *meters) limit(subs []*Subscription, maxTypes int) {
+// foldEventTypes bounds the number of series. Starting with the subscription that has the most event types, it merges
+// each subscription's types into one label, until at most maxTypes types have a label of their own. The choice depends
+// only on the registered handlers, so all processes of a service export the same series.
+func (m *meters) foldEventTypes(subs []*Subscription, maxTypes int) {
 	types, total := map[string]int{}, 0
 	for _, sub := range subs {
 		distinct := map[string]bool{}
@@ -114,7 +116,7 @@ func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 		other:      m.route(sub.Name, noHandlerLabel),
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
 	}
-	if sub.passer != nil {
+	if sub.typeFilter != nil {
 		s.passed = m.passed.WithLabelValues(sub.Name)
 	}
 	for r := range sub.Routes {
@@ -145,7 +147,7 @@ func (s *subscriptionMeters) delivery(n uint64) {
 	}
 }
 
-// route finds an event's meters as [Subscription.Handler] finds its handler.
+// route returns the meters for an event. It matches routes in the same way as [Subscription.Handler].
 func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
 	if rm, ok := s.routes[Route{e.Consumer, e.Type}]; ok {
 		return rm

@@ -21,8 +21,9 @@ import (
 // # Why the order holds
 //
 // Only the holder of the subscription's lease pulls messages. It checks its lease before it starts each handler, so a
-// process that was frozen and resumes starts nothing. It keeps every message until the ack and naks none: a failed head
-// waits here for its next attempt, with its followers behind it. So JetStream delivers in stream order.
+// process that was frozen and resumes starts nothing. It keeps every message until the ack and naks none. A failed
+// event waits in memory for its next attempt, and its aggregate's later events wait behind it. Since nothing is
+// redelivered, JetStream delivers in stream order.
 //
 // The exception is messages that an earlier process or a broken connection left unacked. The server redelivers them in
 // any order, when the holder recalls them or AckWait has passed. Until all have arrived the process is in a takeover,
@@ -36,22 +37,24 @@ import (
 //     a new holder would.
 type order struct {
 	r       *runner
-	lease   lease // used only by the goroutine that runs keep
+	lease   lease // used only by runUnderLease and its goroutines
 	tenures chan context.Context
 
 	stream         jetstream.Stream
 	durableCreated time.Time       // creation time of the durable
-	tenure         context.Context // a context that ends with this process's lease; nil without the lease
+	tenure         context.Context // ends when this process loses the lease; nil while it has none
 	endTenure      context.CancelFunc
 	leaseDeadline  expiry.Deadline
 	lanes          aggregateQueues
 	takeover       *takeover
 	lastDelivery   uint64    // delivery number of the latest message
 	lastRedelivery time.Time // when the latest redelivery arrived
-	slowLane       time.Time // when a long queue of one aggregate was last found to drain slowly
+	slowQueueAt    time.Time // when a long queue of one aggregate was last found to drain slowly
 	wake           chan struct{}
-	running        map[aggregateKey]int // handlers by aggregate, including abandoned ones and those of earlier leases
-	sources        map[string]string    // by aggregate type: the outbox of its first published event, or "" after a warning
+	running        map[aggregateKey]int // running handlers by aggregate, even if abandoned or from an earlier lease
+	// sources holds, by aggregate type, the outbox that the first published event came from. The entry becomes "" once
+	// the warning about several outboxes was logged.
+	sources map[string]string
 
 	successes recentSuccesses // recently handled event ids; used only with HoldOnFailure
 }
@@ -92,9 +95,9 @@ func (o *order) await(ctx context.Context) context.Context {
 	}
 }
 
-// keep acquires the lease and serves under it, again and again, until ctx ends. ctx ends after the last handler has
-// returned.
-func (o *order) keep(ctx, handlers context.Context) {
+// runUnderLease acquires the lease and runs the subscription until the lease is lost. It repeats this until ctx ends.
+// The caller must end ctx only after the last handler has returned.
+func (o *order) runUnderLease(ctx, handlers context.Context) {
 	for ctx.Err() == nil {
 		ends, orderly, ok := o.lease.acquire(ctx, func(err error) {
 			bus.LogFault(o.r.log, err).Msg("cannot acquire the lease of an ordered subscription, retrying")
@@ -109,7 +112,8 @@ func (o *order) keep(ctx, handlers context.Context) {
 
 // serve runs the subscription for as long as this process holds the lease.
 func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, orderly bool) {
-	tenure, cutOff := context.WithCancel(handlers) // the handlers' context; a shutdown may cancel it before the lease is released
+	// tenure is the handlers' context. A shutdown may cancel it before the lease is released.
+	tenure, cutOff := context.WithCancel(handlers)
 	working, stop := context.WithCancel(ctx)
 	end := func() { cutOff(); stop() }
 	defer end()
@@ -119,11 +123,11 @@ func (o *order) serve(ctx, handlers context.Context, ends expiry.Deadline, order
 	var wg sync.WaitGroup
 	wg.Go(func() { defer end(); o.renew(working) })
 	wg.Go(func() {
-		if !o.begin(working, tenure, end, orderly) {
+		if !o.beginTakeover(working, tenure, end, orderly) {
 			return
 		}
 		wg.Go(func() { o.startDueRetries(working) })
-		wg.Go(func() { o.resolve(working) })
+		wg.Go(func() { o.completeTakeovers(working) })
 		for working.Err() == nil {
 			select {
 			case o.tenures <- tenure:
@@ -146,7 +150,8 @@ func (o *order) renew(ctx context.Context) {
 	pause := leaseRenewInterval
 	for retry.Sleep(ctx, pause) == nil {
 		o.r.slots.mu.Lock()
-		ends, waiting := o.leaseDeadline, o.followersLocked()
+		ends := o.leaseDeadline
+		waiting := o.followersLocked()
 		o.r.slots.mu.Unlock()
 		if ends.Passed() {
 			return
@@ -175,9 +180,9 @@ func (o *order) restart(why error) {
 	}
 }
 
-// boundTo records the durable that messages come from. It reports whether the durable was recreated, which invalidates
-// the buffered messages.
-func (o *order) boundTo(created time.Time) bool {
+// restartIfRecreated records the creation time of the durable that was just bound. If the durable was recreated since
+// the previous bind, the buffered messages are invalid. It then restarts the subscription and returns true.
+func (o *order) restartIfRecreated(created time.Time) bool {
 	o.r.slots.mu.Lock()
 	before := o.durableCreated
 	o.durableCreated = created

@@ -11,8 +11,9 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// liveLocked reports whether this process still holds the lease. If the lease has expired, it cancels the handlers.
-func (o *order) liveLocked() bool {
+// holdsLeaseLocked reports whether this process still holds the lease. If the lease has expired, it also cancels the
+// handlers.
+func (o *order) holdsLeaseLocked() bool {
 	if o.tenure == nil || o.tenure.Err() != nil {
 		return false
 	}
@@ -82,7 +83,8 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	o.r.slots.startLocked(handlers)
 }
 
-// promoteLocked lines up an aggregate's first message for a handler slot, or schedules it if its retry is not due yet.
+// promoteLocked queues an aggregate for a handler slot. If the aggregate's first message waits for a retry that is not
+// due yet, it schedules that retry instead. It does nothing during a takeover or while the aggregate is being handled.
 func (o *order) promoteLocked(ln *aggregateQueue) {
 	if ln == nil || o.tenure == nil || o.takeover != nil || ln.ready || ln.current != nil || o.running[ln.key] > 0 {
 		return
@@ -100,9 +102,9 @@ func (o *order) promoteLocked(ln *aggregateQueue) {
 	o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
 }
 
-// readyLocked assigns the aggregate's first message to a delivery that has got a handler slot, and returns the
+// assignNextLocked assigns the aggregate's first message to a delivery that has got a handler slot, and returns the
 // handler's context. It returns nil if the aggregate has nothing to start.
-func (o *order) readyLocked(d *delivery) context.Context {
+func (o *order) assignNextLocked(d *delivery) context.Context {
 	h := o.lanes.next(d.lane, time.Now())
 	if h == nil {
 		o.promoteLocked(d.lane)
@@ -115,7 +117,7 @@ func (o *order) readyLocked(d *delivery) context.Context {
 	d.streamCreated = h.streamCreated
 	d.incarnation = h.incarnation
 	h.delivery = d
-	o.r.slots.watchLocked(d)
+	o.r.slots.keepAliveLocked(d)
 	o.running[h.key]++
 	return o.tenure
 }
@@ -124,12 +126,12 @@ func (o *order) readyLocked(d *delivery) context.Context {
 func (o *order) mayCall(d *delivery) bool {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
-	return d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered && o.liveLocked()
+	return d.ordered.delivery == d && o.lanes.bySeq[d.ordered.seq] == d.ordered && o.holdsLeaseLocked()
 }
 
-// endedLocked records that a handler's goroutine has ended. If the handler succeeded, the aggregate's next event may
-// start.
-func (o *order) endedLocked(d *delivery, passed bool) {
+// handlerEndedLocked records that a handler's goroutine has ended. passed means that the handler succeeded or that the
+// event was passed over. The aggregate's next event may then start without waiting for the ack.
+func (o *order) handlerEndedLocked(d *delivery, passed bool) {
 	o.running[d.ordered.key]--
 	if o.running[d.ordered.key] <= 0 {
 		delete(o.running, d.ordered.key)
@@ -207,8 +209,8 @@ func (o *order) startDueRetries(ctx context.Context) {
 	}
 }
 
-// wakeDecided wakes the events awaiting a retry that an operator has replayed or skipped, so that they read their
-// failure record now.
+// wakeDecided ends the retry delay of each event that an operator has replayed or skipped, so that the event reads its
+// failure record at once.
 func (o *order) wakeDecided() {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
@@ -230,7 +232,7 @@ func (o *order) wakeDecided() {
 func (o *order) beat() {
 	o.r.slots.mu.Lock()
 	var list []*orderedMsg
-	if o.liveLocked() {
+	if o.holdsLeaseLocked() {
 		list = o.lanes.inOrder()
 	}
 	o.r.slots.mu.Unlock()

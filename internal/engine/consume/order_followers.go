@@ -8,9 +8,9 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// An ordered subscription must pull past the waiting events of a slow or blocked aggregate to reach other aggregates.
-// It keeps at most prefetchBytes of their content. It unloads the rest, and reads it from the stream again in batches
-// when needed.
+// To reach the events of other aggregates, an ordered subscription must keep pulling while the events of a slow or
+// blocked aggregate pile up. It keeps at most prefetchBytes of the waiting messages' content in memory. It drops the
+// content of the others, and reads it from the stream again in batches when needed.
 const (
 	maxReadAhead   = 256     // concurrent reloads of messages in one process
 	readAheadBytes = 2 << 20 // bytes reloaded in one batch
@@ -26,7 +26,8 @@ const (
 // admitLocked adds a message to its aggregate's queue, and keeps its content in memory if there is room.
 func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 	ln := o.lanes.byKey[h.key]
-	// Any other message waits only for a handler slot, so the prefetch limit bounds its memory.
+	// Only a message that waits behind its aggregate or for a takeover may have to be unloaded here. Other messages
+	// wait only for a handler slot, so the prefetch limit already bounds their memory.
 	if ln != nil || o.takeover != nil {
 		o.r.slots.prefetch.handled++ // a message queued behind its aggregate frees prefetch room, like a handled one
 		ahead, blocked := 0, false
@@ -34,7 +35,8 @@ func (o *order) admitLocked(h *orderedMsg) *aggregateQueue {
 			ahead = len(ln.queue)
 			blocked = ln.queue[0].heapIndex > 0
 		}
-		// The aggregate's own messages count twice, so that half of the memory is left to other aggregates.
+		// The aggregate's messages are counted twice, in ahead and in lanes.loaded. This leaves half of the memory to
+		// other aggregates.
 		if blocked || ahead >= (prefetchBytes-o.lanes.loaded)/h.size {
 			h.unload()
 		}
@@ -56,19 +58,20 @@ func (o *order) awaitFastLane(ctx context.Context) {
 	defer o.r.slots.mu.Unlock()
 	ln := o.lanes.longest
 	o.lanes.longest = nil
-	for ln != nil && ln.current != nil && len(ln.queue) > longQueueBytes/ln.current.size && time.Since(o.slowLane) > slowQueueRecheck {
+	for ln != nil && ln.current != nil && len(ln.queue) > longQueueBytes/ln.current.size && time.Since(o.slowQueueAt) > slowQueueRecheck {
 		before := len(ln.queue)
 		o.r.slots.mu.Unlock()
 		err := retry.Sleep(ctx, queueSampleTime)
 		o.r.slots.mu.Lock()
 		if err != nil || before-len(ln.queue) < fastQueueMessages {
-			o.slowLane = time.Now()
+			o.slowQueueAt = time.Now()
 		}
 	}
 }
 
-// readAhead reloads the messages queued behind head from the stream, in the same round trip as head. It ignores errors:
-// a message that is still unloaded is read when its turn comes.
+// readAhead starts to reload the messages queued behind head from the stream, so that these reads overlap with the read
+// of head. The returned function waits for them. Errors are ignored: a message that is still unloaded is read when its
+// turn comes.
 func (o *order) readAhead(ctx context.Context, head *orderedMsg) (wait func()) {
 	var reading sync.WaitGroup
 	o.r.slots.mu.Lock()

@@ -17,7 +17,8 @@ type leaseHandover struct {
 	needs *ledger.RequiredHandler
 }
 
-// offer ends the runner if another process has announced a handler for the event.
+// offer hands the lease over if another process has announced a handler for the event. It marks the runner as outdated,
+// which makes the runner stop and release the lease.
 func (s *leaseHandover) offer(e *event.Event) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,7 +38,8 @@ func (s *leaseHandover) offered() *ledger.RequiredHandler {
 	return s.needs
 }
 
-// mayTake reports whether this process may take a released lease at once. Otherwise it waits until the lease has run out.
+// mayTake reports whether this process may take a released lease at once. If the previous holder asked for a handler n
+// that this process lacks, the process must wait until the lease has expired.
 func (s *leaseHandover) mayTake(n *ledger.RequiredHandler) bool {
 	if n == nil {
 		return true
@@ -46,9 +48,10 @@ func (s *leaseHandover) mayTake(n *ledger.RequiredHandler) bool {
 	return handles
 }
 
-// taking is called before this process takes the lease. If the lease was offered for an event type and no process with
-// a handler took it, taking records the time.
-func (s *leaseHandover) taking(before *ledger.LeaseDocument) {
+// noteUnclaimedOffer must be called before this process takes the lease. If the lease was offered for a handler that
+// this process lacks, no process with that handler has claimed it. The time is then recorded, so that offer ignores
+// older announcements of the handler.
+func (s *leaseHandover) noteUnclaimedOffer(before *ledger.LeaseDocument) {
 	if before != nil && !s.mayTake(before.Needs) {
 		h := &s.r.pool.handlers
 		h.mu.Lock()

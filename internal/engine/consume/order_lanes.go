@@ -21,8 +21,8 @@ type aggregateQueue struct {
 }
 
 // aggregateQueues holds all messages that the lease holder of an ordered subscription has buffered, in one queue per
-// aggregate. Many may wait behind a failed event, so their content is bounded; see [order.admitLocked]. The slots'
-// mutex guards it.
+// aggregate. Many messages may wait behind a failed event, so only a bounded amount of their content stays in memory;
+// see [order.admitLocked]. The slots' mutex guards all fields.
 type aggregateQueues struct {
 	byKey   map[aggregateKey]*aggregateQueue
 	bySeq   map[uint64]*orderedMsg // all unacked messages, by stream sequence

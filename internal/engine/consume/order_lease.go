@@ -17,9 +17,9 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A lease makes one process the active one of an ordered subscription. It is the key <subscription>.order.lease in the
-// bucket of failure records. The holder renews it by compare-and-set every leaseRenewInterval, and retries a failed
-// renewal after leaseRetryDelay.
+// A lease selects the one active process of an ordered subscription. It is stored under the key
+// <subscription>.order.lease in the bucket of failure records. The holder renews it by compare-and-set every
+// leaseRenewInterval, and retries a failed renewal after leaseRetryDelay.
 //
 // Each process uses its own clock. The holder's lease lasts for leaseTTL from the start of its last successful write.
 // The others take over when the document has not changed for leaseTTL plus leaseMargin. leaseTTL is longer than a pull
@@ -32,7 +32,8 @@ const (
 	leasePollInterval  = time.Second
 )
 
-// maxBlockedAggregates bounds the failed events for which a lease document counts the events waiting behind them.
+// The lease document lists failed events, each with the number of events that wait behind it. maxBlockedAggregates
+// limits the length of that list.
 const maxBlockedAggregates = 1000
 
 type lease struct {
@@ -47,7 +48,8 @@ func newLease(r *runner) lease {
 	return lease{ledger: r.ledger, subscription: r.sub.Name, doc: ledger.LeaseDocument{Holder: uuid.NewString(), Instance: r.bus.Instance}, handover: &leaseHandover{r: r}}
 }
 
-// errStaleLeaseWrite means that the stored document is from an earlier write of this process. The caller should retry.
+// errStaleLeaseWrite means that a write conflicted with an earlier write of this same process, whose reply was lost.
+// The process still holds the lease, and the caller should retry.
 var errStaleLeaseWrite = errors.New("mesh: an earlier renewal of the lease had been stored")
 
 // store writes this process's lease document over the given revision. It returns [meshtype.ErrConflict] if another
@@ -90,7 +92,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 		}
 		// If the lease still names this process, no other process has taken it, so there is no need to wait.
 		if err == nil && (doc == nil || doc.Released && l.handover.mayTake(doc.Needs) || doc.Holder == l.doc.Holder || time.Since(seenAt) > leaseTTL+leaseMargin) {
-			l.handover.taking(doc) // call before the write, because the write's reply may be lost
+			l.handover.noteUnclaimedOffer(doc) // call before the write, because the write's reply may be lost
 			began := time.Now()
 			l.doc.Epoch = 1
 			l.doc.Since = time.Now()

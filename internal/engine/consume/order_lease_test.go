@@ -13,11 +13,11 @@ import (
 func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
 	o := &order{leaseDeadline: expiry.After(time.Now(), time.Hour)}
 	o.tenure, o.endTenure = context.WithCancel(t.Context())
-	if !o.liveLocked() {
+	if !o.holdsLeaseLocked() {
 		t.Fatal("a fresh lease is over")
 	}
 	o.leaseDeadline.Wall = o.leaseDeadline.Wall.Add(-2 * time.Hour) // only the wall clock went on
-	if o.liveLocked() || o.tenure.Err() == nil {
+	if o.holdsLeaseLocked() || o.tenure.Err() == nil {
 		t.Error("the term goes on")
 	}
 }
@@ -25,7 +25,7 @@ func TestNoHandlerStartsAfterTheMachineWasSuspended(t *testing.T) {
 func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t)
-	l := newLease(pool.runnerOf(&Subscription{Name: "orders"}, zerolog.Nop()))
+	l := newLease(pool.newBindOnlyRunner(&Subscription{Name: "orders"}, zerolog.Nop()))
 	for epoch := range uint64(2) {
 		ctx, cancel := context.WithTimeout(t.Context(), leaseTTL+leaseMargin)
 		_, orderly, ok := l.acquire(ctx, func(err error) { t.Error(err) })
@@ -39,7 +39,7 @@ func TestFormerHolderDoesNotWaitForItsOwnLease(t *testing.T) {
 func TestLeaseIsReleasedAfterARenewalWhoseReplyWasLost(t *testing.T) {
 	t.Parallel()
 	pool := newPool(t)
-	l := newLease(pool.runnerOf(&Subscription{Name: "orders"}, zerolog.Nop()))
+	l := newLease(pool.newBindOnlyRunner(&Subscription{Name: "orders"}, zerolog.Nop()))
 	ends, _, _ := l.acquire(t.Context(), func(err error) { t.Error(err) })
 	unanswered := l
 	if _, err := unanswered.renew(t.Context(), ends, nil); err != nil {

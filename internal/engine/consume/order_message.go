@@ -17,14 +17,15 @@ import (
 )
 
 // An orderedMsg is a [message] that the active process of an ordered subscription buffers until it is acked. Heartbeats
-// keep it alive meanwhile. Its content can be unloaded and read again. It waits for retries in this process, and its
-// ack goes to its latest delivery.
+// keep it alive meanwhile. Its content can be dropped from memory and read from the stream again. After a failure it is
+// not nak'd, but waits for the retry in this process. If the server redelivers it, the ack goes to the reply subject of
+// the latest delivery.
 type orderedMsg struct {
 	o             *order
 	key           aggregateKey
 	seq           uint64    // stream sequence
 	streamCreated time.Time // creation time of the stream
-	incarnation   uint64    // the incarnation of the durable
+	incarnation   uint64    // changes when the durable is recreated; see [recall.Member.Incarnation]
 	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
 	size          int       // bytes of memory, with its content
@@ -32,14 +33,15 @@ type orderedMsg struct {
 	arrival atomic.Pointer[latestDelivery]
 	acked   atomic.Bool // the message was acked or terminated
 
-	// The slots' mutex guards these fields while the message waits. While its handler runs, that goroutine owns them.
+	// The slots' mutex guards the following fields while the message waits. While the message is being handled, the
+	// handler's goroutine owns them.
 	subject       string
 	header        nats.Header
 	data          []byte
 	loaded        bool
 	interruptions uint64    // the runner's count of disconnects and stalls at arrival or at the last attempt's end
 	tries         int       // earlier attempts in this process
-	replay        int       // the generation of the replay that it stands for, if any
+	replay        int       // generation of the replay that runs on this message, or 0; see [delivery.replayInPlace]
 	due           time.Time // earliest time of the next attempt
 	heapIndex     int       // 1 + the index in lanes.waiting; 0 if it is not there
 	delivery      *delivery // the delivery that is handling the message, if any

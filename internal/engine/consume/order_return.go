@@ -13,8 +13,8 @@ import (
 // With HoldOnFailure, each message names the event that must have succeeded before it. The process returns a message to
 // its outbox unless it has seen that success. Package outbox/internal/hold describes the protocol.
 
-// recentSuccesses are the ids of the latest events that succeeded in this process. Forgetting an id only sends the
-// aggregate's next event back to the outbox once. The slots' mutex guards them.
+// recentSuccesses holds the ids of the latest events that succeeded in this process. Forgetting an id is safe: the
+// aggregate's next event is merely returned to the outbox once. The slots' mutex guards both maps.
 type recentSuccesses struct{ recent, older map[string]bool }
 
 const maxRecentSuccesses = 1 << 15
@@ -34,12 +34,14 @@ func (s *recentSuccesses) forget(id string) {
 	delete(s.older, id)
 }
 
-// returnedEventDelay is the retry delay that a relay before 0.3 stores for an event that a handler sent back to the outbox.
+// returnedEventDelay is the retry delay in the outcome of an event that is returned to its outbox. Only a relay before
+// 0.3 applies it.
 const returnedEventDelay = 30 * time.Second
 
-// returnIfHeld returns the message to its outbox unless the event may run now. It reports whether it did.
+// returnIfHeld returns the event to its outbox if HoldOnFailure does not allow it to run yet. It reports whether it
+// returned the event.
 func (d *delivery) returnIfHeld(ctx context.Context) bool {
-	if !d.r.sub.HoldOnFailure || d.source() == "" || d.followsInOrder() {
+	if !d.r.sub.HoldOnFailure || d.source() == "" || d.admitInOrder() {
 		return false
 	}
 	o := d.outcome()
@@ -53,8 +55,9 @@ func (d *delivery) returnIfHeld(ctx context.Context) bool {
 	return true
 }
 
-// followsInOrder reports whether the event's predecessor is known to have succeeded.
-func (d *delivery) followsInOrder() bool {
+// admitInOrder reports whether the event may run because its predecessor is known to have succeeded. It also forgets
+// any earlier success of the event itself.
+func (d *delivery) admitInOrder() bool {
 	d.r.slots.mu.Lock()
 	defer d.r.slots.mu.Unlock()
 	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
@@ -65,7 +68,9 @@ func (d *delivery) followsInOrder() bool {
 	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
 	case status == meshtype.RecordFailed && !d.record.Marked: // the event was allowed to run for an earlier attempt
 		return true
-	case after == "": // only a refill needs no predecessor: its row is settled, and cannot take the event back
+	case after == "":
+		// The message names no predecessor. Only a refill may run without one, because its outbox row is already
+		// settled and cannot take the event back.
 		return d.publishedAt().IsZero() && !d.event.Republished && status != meshtype.RecordReplaying
 	default:
 		return after == sibling.AfterNothing || d.r.order.successes.has(after)

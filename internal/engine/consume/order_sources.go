@@ -5,7 +5,7 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// maxWatchedTypes bounds the memory if a writer puts ids into its aggregate types.
+// maxWatchedTypes limits the size of order.sources, in case an application puts ids into its aggregate types.
 const maxWatchedTypes = 1000
 
 // watchSourcesLocked warns once about each aggregate type whose published events come from several outboxes.

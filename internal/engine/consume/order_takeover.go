@@ -18,7 +18,9 @@ type takeover struct {
 	pending int    // unacked messages when the takeover began
 	upTo    uint64 // last delivered stream sequence when the takeover began
 	from    uint64 // last delivery number when the takeover began
-	asked   *jetstream.ConsumerInfo
+
+	// asked is the state of the durable that resolvedLocked compares with, kept until its deliveries have all arrived.
+	asked *jetstream.ConsumerInfo
 
 	grace    time.Duration // time to wait before first requesting redelivery
 	recalls  int
@@ -38,8 +40,9 @@ const handOverGrace = 5 * time.Second
 // doubles with each repetition.
 const repeatNaksAfter = time.Second
 
-// begin starts a takeover of the messages that earlier lease holders left unacked.
-func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, orderly bool) bool {
+// beginTakeover starts a takeover of the messages that earlier lease holders left unacked. orderly means that the
+// previous holder released the lease. It returns false if ctx ends or the connection is closed first.
+func (o *order) beginTakeover(ctx, tenure context.Context, end context.CancelFunc, orderly bool) bool {
 	var info *jetstream.ConsumerInfo
 	if !o.r.pool.retryUntilDone(ctx, "look up the durable of an ordered subscription", func() (err error) {
 		info, err = o.info(ctx)
@@ -64,7 +67,8 @@ func (o *order) begin(ctx, tenure context.Context, end context.CancelFunc, order
 	return true
 }
 
-// info asks for the durable's state; a missing durable has delivered nothing.
+// info returns the durable's state. If the durable is missing, it returns an empty state, in which nothing was
+// delivered.
 func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
@@ -75,8 +79,9 @@ func (o *order) info(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 	return info, err
 }
 
-// resolve polls the durable during a takeover, and ends the takeover when all unacked messages have arrived.
-func (o *order) resolve(ctx context.Context) {
+// completeTakeovers runs until ctx ends. During a takeover it polls the durable, and ends the takeover when all unacked
+// messages have arrived. Between takeovers it looks for lost deliveries after each reconnect or leader change.
+func (o *order) completeTakeovers(ctx context.Context) {
 	breaks := o.r.breaks()
 	for retry.Sleep(ctx, takeoverPollInterval) == nil {
 		o.r.slots.mu.Lock()
@@ -114,8 +119,8 @@ func (o *order) resolve(ctx context.Context) {
 	}
 }
 
-// takeOverLostDeliveries begins a takeover if the last deliveries were lost with a connection or a leader. No later
-// delivery may come to show the gap.
+// takeOverLostDeliveries begins a takeover if the latest deliveries were lost in a disconnect or a leader change.
+// Normally the next delivery reveals such a gap, but there may be no next delivery.
 func (o *order) takeOverLostDeliveries(info *jetstream.ConsumerInfo) {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()

@@ -17,9 +17,10 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// Outcomes are stored in batches, limited by maxOutcomeBatch and max_payload. A batch waits outcomeWait for more
-// outcomes. As long as at least minOutcomesToKeepWaiting arrive in each such wait, it waits again, up to maxOutcomeWait
-// in all. Under steady load, a batch of plain successes waits that long unless it is full.
+// Outcomes are stored in batches, whose size is limited by maxOutcomeBatch and the server's max_payload. A batch waits
+// outcomeWait for more outcomes. If at least minOutcomesToKeepWaiting arrive in that time it waits again, up to
+// maxOutcomeWait in total. Under steady load, a batch in which every settlement has mayWait set waits the whole
+// maxOutcomeWait, unless it fills up first.
 const (
 	maxOutcomeBatch          = 500
 	outcomeWait              = 5 * time.Millisecond
@@ -30,7 +31,8 @@ const (
 	// The load is steady if steadyOutcomes have arrived in about steadyTime.
 	steadyOutcomes = 20
 	steadyTime     = 250 * time.Millisecond
-	// A larger payload may keep its subscription from pulling, since its memory counts until the ack.
+	// The ack of a payload above maxWaitingPayload is not held back for a fuller batch. The payload's memory counts
+	// until the ack, so a delay could keep the subscription from pulling.
 	maxWaitingPayload = 16 << 10
 )
 
@@ -41,13 +43,13 @@ type settlement struct {
 	outcome  wire.Outcome
 	delivery *delivery           // nil if there is no message to ack
 	answer   func(message) error // acks, naks or terminates the message
-	mayWait  bool                // no other event waits for the outcome or the answer
+	mayWait  bool                // the batch may wait longer, since no other event depends on this settlement
 }
 
 // A batchKey is the outbox and inbox that all outcomes of a batch share.
 type batchKey struct{ source, inbox string }
 
-// A batch is the outcomes gathered for one key.
+// A batch holds the outcomes that were gathered for one batchKey, and the answers to send once they are stored.
 type batch struct {
 	outcomes []wire.Outcome
 	answers  []pendingAnswer
@@ -82,7 +84,8 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 		}
 	}()
 	for {
-		// The relay may sit behind a leaf node with the default limit.
+		// Stay within the default max_payload too, because the relay may be connected through a leaf node with that
+		// limit.
 		gathered, open := pool.collect(min(pool.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
@@ -116,14 +119,16 @@ func (pool *Pool) queueOutcome(ctx context.Context, s settlement) bool {
 	}
 }
 
-// collect waits for outcomes and groups them into batches by key. It stops at about room bytes in all.
+// collect waits for outcomes and groups them into batches by key. It stops when their total size reaches about room
+// bytes. open is false once the channel of outcomes is closed.
 func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	first, open := <-pool.outcomes
 	if !open {
 		return nil, false
 	}
 	gathered = map[batchKey]*batch{}
-	size, n, before, began := 0, 0, 0, time.Now()
+	size, n, before := 0, 0, 0
+	began := time.Now()
 	pool.recentOutcomes *= math.Exp(-float64(began.Sub(pool.lastBatch)) / float64(steadyTime))
 	defer func() {
 		pool.recentOutcomes = pool.recentOutcomes + float64(n)

@@ -14,7 +14,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// A tapTypeFilter decides which events a tap skips: those of types that none of its processes has ever handled.
+// A tapTypeFilter decides which events a tap passes over. A tap passes over an event if none of its processes has ever
+// handled the event's type.
 type tapTypeFilter struct {
 	mu     slowlock.Mutex
 	types  taptypes.Types
@@ -23,7 +24,7 @@ type tapTypeFilter struct {
 }
 
 // PassOver makes a tap skip the event types that it has never handled.
-func (s *Subscription) PassOver() { s.passer = new(tapTypeFilter) }
+func (s *Subscription) PassOver() { s.typeFilter = new(tapTypeFilter) }
 
 // tapTypesRefreshInterval is how often a tap with a backlog checks whether another process has added handlers.
 const tapTypesRefreshInterval = time.Second
@@ -31,7 +32,7 @@ const tapTypesRefreshInterval = time.Second
 // passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
 // It leaves alone events that have failed at this tap or that an operator has replayed.
 func (d *delivery) passOver(ctx context.Context) bool {
-	p := d.r.sub.passer
+	p := d.r.sub.typeFilter
 	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
 		return false
 	}
@@ -42,7 +43,7 @@ func (d *delivery) passOver(ctx context.Context) bool {
 		d.putBack(ctx)
 		return true
 	}
-	switch pass, err := p.record(ctx, d); {
+	switch pass, err := p.recordPassOver(ctx, d); {
 	case err != nil:
 		d.finish(ctx, settlement{answer: nakAfter(otherProcessDelay)})
 	case pass:
@@ -55,10 +56,12 @@ func (d *delivery) passOver(ctx context.Context) bool {
 	return true
 }
 
-// record reports whether the tap may skip an event. Before it returns true, it stores a time range that covers the
-// event, so that the event can be refilled.
-func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err error) {
-	r, e, stored := d.r, &d.event, d.meta.Timestamp
+// recordPassOver reports whether the tap may pass over an event. Before it returns true, it stores a time range in NATS
+// that covers the event, so that a refill can deliver the event later.
+func (p *tapTypeFilter) recordPassOver(ctx context.Context, d *delivery) (pass bool, err error) {
+	r := d.r
+	e := &d.event
+	stored := d.meta.Timestamp
 	span := taptypes.Span{Consumer: e.Consumer, Type: e.Type, Source: e.Source, Since: stored, Until: stored}
 	if d.publishedAt().IsZero() { // a refilled event has no publish time
 		span.Since = taptypes.UnknownSince
@@ -69,10 +72,11 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 	if p.types.Handles(e.Consumer, e.Type) {
 		return false, nil
 	}
-	if p.types.Covers(span) && (p.readAt.After(asked) || r.pool.readSince(p.readAt, stored)) {
+	if p.types.Covers(span) && (p.readAt.After(asked) || r.pool.isFreshRead(p.readAt, stored)) {
 		return true, nil
 	}
-	began, first := time.Now(), false
+	began := time.Now()
+	first := false
 	reading, cancel := context.WithTimeout(ctx, 2*bus.DocumentTimeout)
 	defer cancel()
 	types, err := kv.Change(reading, r.registry.Checkpoints.Bucket, floors.Types.Key(r.sub.Name), func(t *taptypes.Types, _ bool) bool {
@@ -80,7 +84,8 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 		if t.Handles(e.Consumer, e.Type) || t.Covers(span) {
 			return false
 		}
-		if t.LearnFrom(r.pool.otherProcesses(reading, stored), r.sub.Name); !t.Handles(e.Consumer, e.Type) {
+		t.LearnFrom(r.pool.otherProcesses(reading, stored), r.sub.Name)
+		if !t.Handles(e.Consumer, e.Type) {
 			first = t.Pass(span, r.bus.Now())
 		}
 		return true
@@ -100,8 +105,9 @@ func (p *tapTypeFilter) record(ctx context.Context, d *delivery) (pass bool, err
 	return !types.Handles(e.Consumer, e.Type), nil
 }
 
-// readSince reports whether the list of handlers was read recently, and after the stream stored an event.
-func (pool *Pool) readSince(read, stored time.Time) bool {
+// isFreshRead reports whether a list of handlers that was read at time read can be used for an event that the stream
+// stored at time stored. The read must be recent, and later than the event.
+func (pool *Pool) isFreshRead(read, stored time.Time) bool {
 	age := time.Since(read)
 	return age < tapTypesRefreshInterval && pool.bus.Now().Add(-age).After(stored)
 }
@@ -112,7 +118,7 @@ func (pool *Pool) otherProcesses(ctx context.Context, since time.Time) []roster.
 	h := &pool.handlers
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !pool.readSince(h.at, since) {
+	if !pool.isFreshRead(h.at, since) {
 		if err := h.read(ctx, pool); err != nil && ctx.Err() == nil {
 			bus.LogTransient(pool.bus.Log, err).Msg("cannot read the event types that other processes handle")
 		}

@@ -43,8 +43,9 @@ func newPauseGate(r *runner) *pauseGate {
 	return &pauseGate{r: r, ask: make(chan struct{}, 1), answered: make(chan struct{})}
 }
 
-// delivered takes a message as evidence. Its arrival proves nothing, since it may have waited in a stalled connection
-// or a frozen process. But the server sent it after it was requested, and after it was stored.
+// delivered records a message as evidence that the durable was not paused. The arrival time proves nothing, because the
+// message may have waited in a stalled connection or a frozen process. The evidence is dated by the pull request or by
+// the time the stream stored the message, since the server sent the message after both.
 func (g *pauseGate) delivered(msg *nats.Msg, requested time.Duration) {
 	g.notPausedAt(requested)
 	if g.timeLeft() < 2*pauseRecheckMargin {
@@ -54,7 +55,7 @@ func (g *pauseGate) delivered(msg *nats.Msg, requested time.Duration) {
 	}
 }
 
-// notPausedAt records that the durable was not paused at a time after the runner began, or later.
+// notPausedAt records that the durable was seen unpaused at time at or later. at is measured from the runner's start.
 func (g *pauseGate) notPausedAt(at time.Duration) {
 	if until := int64(at + pauseCheckValidity); until > g.openUntil.Load() {
 		g.openUntil.Store(until)
@@ -77,7 +78,8 @@ func (g *pauseGate) open() bool {
 	return left > 0
 }
 
-// closed is the opposite of open, except that it waits for a new check if the evidence is merely stale.
+// closed reports whether handlers must not start. Unlike open, it waits for a new check of the durable if the evidence
+// is only too old and no pause is known.
 func (g *pauseGate) closed(ctx context.Context) bool {
 	if g.open() {
 		return false
@@ -112,7 +114,8 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 		var err error
 		if g.timeLeft() < pauseRecheckMargin {
 			var until time.Time
-			switch until, err = g.check(ctx); {
+			until, err = g.check(ctx)
+			switch {
 			case err != nil:
 				g.paused.Store(false) // the state is unknown: the next waiting delivery checks again
 			case until.IsZero():
@@ -121,7 +124,9 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 				if !g.paused.Swap(true) {
 					since = time.Now()
 				}
-				g.openUntil.Store(0) // set last: a gate that is both open and paused would skip its next check and never make another
+				// Set paused before this. Otherwise the gate could end up both open and paused. It would then skip its
+				// next check and never schedule another.
+				g.openUntil.Store(0)
 				again = time.After(max(min(time.Since(since)/16, maxPausedPoll, until.Sub(g.r.bus.Now())), minPausedPoll))
 				g.r.slots.signalFreed()
 			}
@@ -154,8 +159,9 @@ func (g *pauseGate) stopIfIdle() bool {
 	return idle
 }
 
-// check asks again if the answer was slow, since it may be outdated. The second answer counts however late it is, so
-// that a slow server does not stop the handlers.
+// check returns the end of the durable's pause, or zero if it is not paused. A slow "not paused" may be out of date, so
+// check then asks a second time. It accepts the second response however late it is, so that a slow server does not stop
+// the handlers.
 func (g *pauseGate) check(ctx context.Context) (until time.Time, err error) {
 	asked := time.Now()
 	if until, err = g.pausedUntil(ctx); err == nil && until.IsZero() && time.Since(asked) > pauseRecheckMargin {
@@ -169,7 +175,8 @@ func (g *pauseGate) check(ctx context.Context) (until time.Time, err error) {
 func (g *pauseGate) pausedUntil(ctx context.Context) (until time.Time, err error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
-	r, durable := g.r, g.r.durableName()
+	r := g.r
+	durable := g.r.durableName()
 	info, err := r.registry.DurableInfo(ctx, durable)
 	switch {
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):

@@ -33,7 +33,8 @@ type Pool struct {
 	flood    logging.FailureLimiter
 	decided  *ledger.DecisionWatcher
 	outcomes chan settlement
-	// Only the outcome writer uses these two: a decaying count of outcomes, and the time at which it holds.
+	// recentOutcomes is an exponentially decaying count of outcomes, as of the time lastBatch. Only the outcome writer
+	// uses these two fields.
 	recentOutcomes float64
 	lastBatch      time.Time
 	binding        *semaphore.Weighted // bounds concurrent binds to maxBinds
@@ -42,7 +43,7 @@ type Pool struct {
 	registrar      *subscriberRegistrar
 	meters         meters
 	handlers       handlerCache
-	notices        map[string]chan struct{} // by subscription: signalled when an operator may have changed it
+	notices        map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -71,12 +72,12 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	return pool
 }
 
-// Run runs the subscriptions until ctx ends, see mesh.Mesh.Run. It calls started when all have started. It may be
-// called once.
+// Run runs the subscriptions until ctx ends; see mesh.Mesh.Run. It calls started once all subscriptions have started.
+// Run must be called only once.
 func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func()) error {
 	defer pool.bus.LogDenials()()
 	defer pool.flood.Flush()
-	pool.meters.limit(subs, pool.cfg.MetricEventTypes)
+	pool.meters.foldEventTypes(subs, pool.cfg.MetricEventTypes)
 	pool.warnOfSmallPools(subs)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
@@ -123,7 +124,8 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 		})
 	}
 	running.Go(func() { pool.bus.KeepClock(taking) })
-	// The process stays listed until its last ack. Otherwise another one could recall the events that it has handled.
+	// The process stays in the list of processes until it has sent its last ack. Otherwise another process could ask
+	// the server to redeliver events that this process has already handled.
 	listed, unlist := pool.bus.UntilClosed(context.WithoutCancel(ctx))
 	announcing.Go(func() { pool.announce(listed, subs, taking.Done()) })
 	running.Wait()

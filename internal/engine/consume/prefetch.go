@@ -7,10 +7,10 @@ import (
 	"time"
 )
 
-// prefetch decides how many messages a runner pulls beyond those that it is handling. With slow handlers it pulls
-// Concurrency more, so that it withholds little from other processes. With fast handlers it pulls as many as they
-// handled in the last prefetchTime, or in prefetchRoundTrips round trips if that is longer. The slots' mutex guards
-// it.
+// prefetch decides how many messages a runner pulls beyond those that it is handling. With slow handlers the runner
+// pulls only Concurrency more, which leaves most messages to other processes. With fast handlers it pulls as many as
+// they handled in the last prefetchTime, or in prefetchRoundTrips round trips if that is longer. The slots' mutex
+// guards all fields.
 type prefetch struct {
 	asked           time.Time // time of the latest pull request
 	received, bytes int       // messages and bytes received since the latest pull request
@@ -27,8 +27,8 @@ const (
 	prefetchRoundTrips = 4
 	maxRoundTrip       = 250 * time.Millisecond // a longer wait means an empty stream, not a slow network
 
-	// The extra messages are at most nearPrefetchFactor times Concurrency. For a distant server they may reach one
-	// message per prefetchStep of round trip, within prefetchBytes of memory.
+	// With a nearby server, prefetch.extra is at most nearPrefetchFactor times Concurrency. With a distant server it
+	// may grow to one message for each prefetchStep of the round trip, within prefetchBytes of memory.
 	nearPrefetchFactor = 7
 	prefetchStep       = time.Microsecond
 	prefetchBytes      = 16 << 20
@@ -65,7 +65,8 @@ func (p *prefetch) resize(sub *Subscription, now time.Time) {
 	faded := -math.Expm1(-age)
 	p.recent = p.recent*(1-faded) + float64(p.handled)*faded/age
 
-	limit, memory := nearPrefetchFactor*sub.Concurrency, prefetchBytes
+	limit := nearPrefetchFactor * sub.Concurrency
+	memory := prefetchBytes
 	if sub.Ordered {
 		memory = longQueueBytes
 	}
@@ -117,7 +118,8 @@ func (s *slots) roomLocked() int {
 }
 
 func (s *slots) hasRoomLocked() bool {
-	// An ordered subscription must keep pulling to reach other aggregates, so it keeps its budget by unloading content.
+	// The budget does not stop an ordered subscription, which must keep pulling to reach other aggregates. It stays
+	// within the budget by unloading the content of waiting messages.
 	return 4*s.roomLocked() >= s.windowLocked() && (s.r.order != nil || s.r.gate.paused.Load() || s.r.budget.allows())
 }
 
@@ -125,7 +127,7 @@ func (s *slots) signalFreed() {
 	trySend(s.freed, struct{}{})
 }
 
-// hasRoom reports whether a message that the server delivers would be taken.
+// hasRoom reports whether the runner has room for more messages and has not stopped.
 func (s *slots) hasRoom() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -5,7 +5,8 @@ import "jetmesh/internal/engine/bounds"
 // A Probe lets the end-to-end tests of package mesh wait for states of a pool that NATS does not show.
 type Probe struct{ Pool *Pool }
 
-// SetFaultPoint is for processes that a test kills in the middle of a delivery.
+// SetFaultPoint sets a function that is called between the steps of each delivery. Crash tests use it to kill the
+// process at a chosen step.
 func SetFaultPoint(fn func(name string)) { faultPoint = fn }
 
 // Unanswered counts the deliveries that are not yet acked, nak'd or terminated.
@@ -18,7 +19,7 @@ func (p Probe) Unanswered() (n int) {
 	return n
 }
 
-// readFirstRunner returns what fn reads of the first runner, or zero before Run.
+// readFirstRunner calls fn with the first runner and returns the result. Before Run it returns the zero value.
 func readFirstRunner[T any](p Probe, fn func(*runner) T) (value T) {
 	p.Pool.mu.Lock()
 	defer p.Pool.mu.Unlock()
@@ -38,7 +39,7 @@ func (p Probe) SawPause() bool {
 	return readFirstRunner(p, func(r *runner) bool { return r.gate.paused.Load() })
 }
 
-// AssumeNoPause lets the first subscription start handlers without news from NATS.
+// AssumeNoPause lets the first subscription start handlers without asking NATS whether it is paused.
 func (p Probe) AssumeNoPause() {
 	readFirstRunner(p, func(r *runner) int64 { return r.gate.openUntil.Swap(int64(bounds.MaxWait)) })
 }

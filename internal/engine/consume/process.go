@@ -22,12 +22,12 @@ func hasHandlerFor(s *roster.SubscriptionInfo, e *event.Event) bool {
 	return slices.Contains(types, e.Type) || slices.Contains(types, event.AnyType)
 }
 
-// errNoRoomForProcess protects the bucket from process records. Killed processes leave theirs, and only an admin server
-// removes them.
+// errNoRoomForProcess means that the process was not registered, so that process records do not fill the bucket. A
+// killed process leaves its record behind, and only an admin server removes such records.
 var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full and takes no more process records")
 
-// announce keeps this process in the list of processes until ctx ends. ctx ends after the last handler, because
-// commands that change a subscription wait for the listed processes.
+// announce keeps this process in the list of processes until ctx ends. The caller must end ctx only after the last
+// handler has returned, because commands that change a subscription wait only for listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
 	for _, s := range subs {
@@ -49,8 +49,10 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written time.Time
-	for shown := false; ; {
-		hung, starved, every := pool.hungHandlers(), pool.starved(), roster.HeartbeatInterval
+	for mayRegister := false; ; {
+		hung := pool.hungHandlers()
+		starved := pool.starved()
+		every := roster.HeartbeatInterval
 		if len(hung)+len(starved) > 0 {
 			every = roster.HungReportInterval
 		}
@@ -66,8 +68,8 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 				p.LeafMaxPayload = int(pool.bus.Conn.MaxPayload())
 			}
 			err := errNoRoomForProcess
-			shown = shown || !pool.registry.Checkpoints.HalfFull(ctx)
-			if shown {
+			mayRegister = mayRegister || !pool.registry.Checkpoints.HalfFull(ctx)
+			if mayRegister {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
 			if bus.Unreachable(err) {
@@ -87,7 +89,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			pool.warnOfClashes(ctx, p)
 			deployed.Reset(24 * time.Hour)
 		case <-ctx.Done():
-			if shown && pool.bus.Conn.IsConnected() {
+			if mayRegister && pool.bus.Conn.IsConnected() {
 				ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), checkpointTimeout)
 				_ = pool.registry.Checkpoints.Delete(ending, key) // if this fails, an admin server removes the record later
 				cancel()
@@ -107,7 +109,8 @@ func (s *Subscription) types() []string {
 	return slices.Compact(types)
 }
 
-// warnOfClashes logs when other processes run one of these subscriptions with another program or MaxRetries.
+// warnOfClashes logs a warning if another process runs one of this process's subscriptions with a different program or
+// a different MaxRetries.
 func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 	processes, err := pool.registry.Processes(ctx)
 	if err != nil {

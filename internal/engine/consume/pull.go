@@ -31,8 +31,9 @@ const (
 // A puller requests as many messages as its runner has room for, one request at a time. All requests share one inbox, so a
 // message that arrives late is still taken.
 //
-// The client's Consume and Fetch do not fit. With a limit, they close their inbox and drop late messages, which then wait for
-// AckWait. Without a limit, Consume buffers messages that nobody keeps alive.
+// The NATS client's Consume and Fetch are not suitable. With a message limit, they close their inbox and drop late
+// messages, which the server redelivers only after AckWait. Without a limit, Consume buffers messages for which no
+// heartbeats are sent.
 type puller struct {
 	r                 *runner
 	subject, inbox    string
@@ -42,10 +43,10 @@ type puller struct {
 	oversized         bool // the next message is larger than the last request allowed
 	unanswered        bool // a request was presumed lost, but its messages may wait in a stalled route
 	link              natsconn.Link
-	readable          int           // a larger payload may close a leaf node's link if it is read again
-	blocked           int           // requests in a row that a message above the link's limit has ended
-	lastTooLarge      uint64        // sequence of the latest such message
-	silence           time.Duration // the request counts as lost after this silence: two heartbeats
+	readable          int           // largest payload that can be read again without closing a leaf node's link
+	blocked           int           // consecutive requests that ended at a message too large for the link
+	lastTooLarge      uint64        // stream sequence of the latest message that was too large for the link
+	silence           time.Duration // two heartbeat intervals; a request that is silent this long counts as lost
 
 	sub       *nats.Subscription
 	closed    chan struct{}    // closed when receive is no longer called
@@ -54,7 +55,9 @@ type puller struct {
 	filled    chan struct{}    // signalled when the current request has brought all its messages
 	due       atomic.Int64     // messages that the current request may still bring
 	heard     atomic.Int64     // when the last message or heartbeat arrived, in nanoseconds after the runner began
-	requested atomic.Int64     // when the oldest request that may still bring messages was sent, likewise
+	// requested is when the oldest request that may still bring messages was sent, in nanoseconds after the runner
+	// began.
+	requested atomic.Int64
 }
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
@@ -81,9 +84,9 @@ func (r *runner) pull(ctx, handlers, tenure context.Context) error {
 	if ctx.Err() != nil {
 		r.slots.stop() // stopping also naks the messages that are still in transit
 	}
-	termOver := tenure != nil && tenure.Err() != nil
-	p.close(!termOver)
-	if termOver || ctx.Err() != nil {
+	leaseEnded := tenure != nil && tenure.Err() != nil
+	p.close(!leaseEnded)
+	if leaseEnded || ctx.Err() != nil {
 		return nil
 	}
 	return err
@@ -154,7 +157,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 
 func (p *puller) markHeard() { p.heard.Store(int64(time.Since(p.r.began))) }
 
-// untilSilent is the time left until two heartbeats are missing.
+// untilSilent returns the time left until the request has missed two heartbeats and counts as lost.
 func (p *puller) untilSilent() time.Duration {
 	return time.Duration(p.heard.Load()) + p.silence - time.Since(p.r.began)
 }
@@ -185,8 +188,9 @@ func (p *puller) run(ctx, handlers context.Context) error {
 	}
 }
 
-// unblock fails the next message if it is too large for the link. It first gives the subscription's
-// processes on other servers the time to take it.
+// unblock deals with a next message that is too large for the leaf node's link, and would block the durable. It first
+// waits, so that a process of the subscription on another server can take the message. If the message is still there,
+// unblock pulls a stand-in without the payload, which then fails permanently.
 func (p *puller) unblock(ctx, handlers context.Context) (err error) {
 	if !p.oversized || !p.link.Across || p.maxBytes < p.link.Leaf {
 		p.blocked = 0
@@ -260,7 +264,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		case msg := <-p.statuses:
 			// After a server shutdown, wait: the reconnect or the missing heartbeats trigger the next request.
 			if why := msg.Header.Get("Description"); msg.Subject == reply && !strings.EqualFold(why, "server shutdown") {
-				return p.ended(ctx, msg.Header.Get("Status"), why)
+				return p.handleStatus(ctx, msg.Header.Get("Status"), why)
 			}
 		case <-silence.C:
 			// If the connection is only stalled, the request is still open, and another would bring too many messages.
@@ -274,12 +278,13 @@ func (p *puller) await(ctx context.Context, reply string) error {
 	}
 }
 
-// ended interprets the status with which the server ended a request.
-func (p *puller) ended(ctx context.Context, status, why string) error {
+// handleStatus acts on the status with which the server ended a pull request. It returns an error if the durable must
+// be bound again.
+func (p *puller) handleStatus(ctx context.Context, status, why string) error {
 	name := p.r.durableName()
 	switch {
 	case status == "408":
-		p.unanswered = false // earlier messages have arrived before this answer
+		p.unanswered = false // the request expired; any messages of earlier requests arrived before this status
 		return nil
 	case strings.EqualFold(why, "leadership change"):
 		p.r.recall.Interrupt()
@@ -297,7 +302,8 @@ func (p *puller) ended(ctx context.Context, status, why string) error {
 	if err := p.checkDurableExists(ctx); err != nil {
 		return err
 	}
-	if !p.clustered() { // without a cluster no election explains the 503; the durable may have been recreated
+	// Without a cluster, a 503 cannot be due to a leader election. The durable may have been recreated.
+	if !p.clustered() {
 		return fmt.Errorf("mesh: durable %s was unavailable: %w", name, nats.ErrNoResponders)
 	}
 	retry.Sleep(ctx, pullRetryDelay)

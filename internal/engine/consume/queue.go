@@ -30,8 +30,9 @@ const (
 	bucketFullRetryDelay = time.Minute      // retry delay for an event whose failure record did not fit into the bucket
 )
 
-// HandleQueued makes the next attempt at an event, if one is due. The failure record decides, as at any subscription.
-// After an error the event stays in its queue, and the result's Failed and Delay still apply.
+// HandleQueued makes the next attempt at an event from a webhook queue. As in any subscription, the failure record
+// decides whether an attempt is due. If HandleQueued returns an error, the event stays in its queue, and the result's
+// Failed and Delay are still valid.
 func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.Event, handle Handler, backoff event.Backoff) (sibling.QueueResult, error) {
 	d := queuedEvent{q, &e, handle, backoff}
 	if d.Malformed != nil {
@@ -80,7 +81,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 	return outcome, err
 }
 
-// callQueued runs the handler, under a span if the mesh makes any.
+// callQueued runs the handler, inside a span if tracing is enabled.
 func (pool *Pool) callQueued(ctx context.Context, d queuedEvent, a *meshtype.Attempt) (f *invoke.Failure) {
 	ctx = d.event.TraceContext(ctx)
 	if tracer := pool.bus.Tracer(); tracer != nil {
@@ -116,7 +117,8 @@ func (pool *Pool) recordQueued(ctx context.Context, d queuedEvent, rec *meshtype
 	changed := false
 	stored := !room || d.Persist(ctx, func() error {
 		_, err := pool.ledger.Store(ctx, rec, revision)
-		if natsconn.IsStreamFull(err) && len(rec.Attempts) > 1 { // a full bucket takes a record that is no larger than the one it replaces
+		if natsconn.IsStreamFull(err) && len(rec.Attempts) > 1 {
+			// Shorten the record and retry: a full bucket still accepts a record that is no larger than the old one.
 			rec.Attempts = rec.Attempts[len(rec.Attempts)-1:]
 			return err
 		}

@@ -13,17 +13,19 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// A ReadModel is a subscriber's data that its own code can empty for a rebuild.
+// A ReadModel is the data that a subscriber builds from its events. The subscriber's own code can empty it for a
+// rebuild. Each rebuild begins a new run, and runs are numbered.
 type ReadModel interface {
-	// Guard makes the handler that uses db keep to the read model's run.
+	// Guard makes the handler that uses db check the read model's current run, so that events of earlier runs have no
+	// effect.
 	Guard(db sibling.Database)
-	// Sync makes the read model's database and the subscriber in NATS agree.
+	// Sync reconciles the read model's state in its database with the subscriber's document in NATS.
 	Sync(ctx context.Context, mesh ReadModelMesh) error
-	// Reset acts on the request that Sync has found, if any.
+	// Reset empties the read model if Sync has found an operator's request to do so.
 	Reset(ctx context.Context, mesh ReadModelMesh) error
 }
 
-// ReadModelMesh is what a [ReadModel] needs of the mesh.
+// ReadModelMesh gives a [ReadModel] access to the parts of the mesh that it needs.
 type ReadModelMesh struct {
 	Store subscribers.Store
 	Now   func() time.Time
@@ -36,7 +38,8 @@ const (
 	firstSyncTimeout  = 5 * time.Second
 )
 
-// syncReadModels syncs the read models of the consumers that the subscription has now.
+// syncReadModels syncs the read models of the subscription's current consumers. If reset is true, it also carries out
+// pending reset requests.
 func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 	for consumer, model := range r.sub.ReadModels {
 		if !slices.Contains(r.sub.Consumers(), consumer) {
@@ -56,7 +59,7 @@ func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 	}
 }
 
-// keepReadModels waits for rebuilds until ctx ends.
+// keepReadModels syncs the read models and carries out reset requests every readModelInterval, until ctx ends.
 func (r *runner) keepReadModels(ctx context.Context) {
 	for range retry.NowAndEvery(ctx, readModelInterval) {
 		r.syncReadModels(ctx, true)

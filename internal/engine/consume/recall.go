@@ -9,14 +9,17 @@ import (
 	"jetmesh/internal/engine/recall"
 )
 
-// newRecall returns the runner's part in recalling lost messages.
+// newRecall returns the runner's member of the recall protocol, which has the server redeliver lost messages before
+// AckWait has passed.
 func (r *runner) newRecall() *recall.Member {
 	return r.pool.recalls.Member(recall.Config{Subscription: r.sub.Name, Durable: r.durableName(), AckWait: r.sub.AckWait, Ordered: r.sub.Ordered, Held: r.held})
 }
 
 // held lists the stream sequences of an unordered subscription's messages that are not acked or nak'd yet.
 func (r *runner) held() (sequences []uint64) {
-	r.slots.mu.Lock() // so that no message is between recall's Withholds and the list
+	// slots.take holds this lock from its call of Withholds until the message is listed, so no accepted message is
+	// missed.
+	r.slots.mu.Lock()
 	defer r.slots.mu.Unlock()
 	for _, d := range r.heartbeats.list() {
 		sequences = append(sequences, d.pulled.sequence())
@@ -30,14 +33,15 @@ func (p *pulledMsg) sequence() uint64 {
 	return meta.Sequence.Stream
 }
 
-// withhold returns a message that another process may be about to recall.
+// withhold naks a newly arrived message with a delay, because another process may be about to recall it.
 func (d *delivery) withhold() {
 	if err := d.msg.NakWithDelay(recall.Delay); err != nil {
 		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
 	}
 }
 
-// noteAck remembers that a delivery's message was acked or terminated, in case the server has missed that.
+// noteAck remembers that a delivery's message was acked or terminated, so that the ack can be repeated if the server
+// did not receive it.
 func (d *delivery) noteAck() {
 	if d.pulled.acked || d.ordered != nil && d.ordered.acked.Load() {
 		d.r.recall.Acked(d.incarnation, d.meta.Sequence.Stream)
@@ -47,8 +51,9 @@ func (d *delivery) noteAck() {
 // breaks counts the reconnects and leader changes in which deliveries may have been lost.
 func (r *runner) breaks() uint64 { return r.bus.Conn.Stats().Reconnects + r.recall.Interruptions() }
 
-// recall has the server redeliver the durable's unacked messages now instead of after AckWait: all of them, or only
-// those that this process does not hold. Only the lease holder may do that. If it fails, AckWait still applies.
+// recall asks the server to redeliver the durable's unacked messages now instead of after AckWait. Unless all is true,
+// it asks only for the messages that this process does not hold. Only the lease holder may call it. If the request
+// fails, the server still redelivers the messages after AckWait.
 func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bool) {
 	if info.NumAckPending == 0 {
 		return
@@ -65,11 +70,11 @@ func (o *order) recall(ctx context.Context, info *jetstream.ConsumerInfo, all bo
 	}
 }
 
-// missing returns the sequences from first to last that recall naks.
+// missing returns the stream sequences between first and last that [order.recall] must nak.
 func (o *order) missing(first, last uint64, all bool) (sequences []uint64, err error) {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
-	if !o.liveLocked() {
+	if !o.holdsLeaseLocked() {
 		return nil, errors.New("the lease has ended")
 	}
 	// Skip handled messages, also those of an earlier lease: their acks are coming, and a nak would run them twice.

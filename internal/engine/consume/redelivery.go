@@ -12,8 +12,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// loadRecord reads the record. If the record was lost with the server's store, the copy that was read last still applies.
-// If ctx ends first, it forgets the delivery and reports false.
+// loadRecord reads the event's failure record into d.record. If NATS has lost the record, d keeps the copy that it read
+// before. If ctx ends first, loadRecord forgets the delivery and returns false.
 func (d *delivery) loadRecord(ctx context.Context) bool {
 	ok := d.r.pool.retryUntilDone(ctx, "read failure record", func() error {
 		record, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
@@ -32,8 +32,8 @@ func (d *delivery) loadRecord(ctx context.Context) bool {
 	return ok
 }
 
-// applyRecord acts on a result that the failure record already holds, and returns true. It returns false if the next
-// attempt is due.
+// applyRecord answers the message without running the handler if the failure record already decides the result, and
+// then returns true. It returns false if the next attempt is due.
 func (d *delivery) applyRecord(ctx context.Context) bool {
 	rec := d.record
 	switch {
@@ -43,7 +43,8 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
 		d.finish(ctx, settlement{answer: message.Ack})
 	case rec.Generation < d.event.Generation:
-		// If a handover overtook the last outcome, that failure still counts. After a replay, the attempts begin at 1.
+		// The record is from an earlier generation. If the relay handed the event over to a new owner before it had
+		// applied the last outcome, that failure still counts. After a replay, the attempts begin at 1.
 		if rec.Status == meshtype.RecordFailed && !rec.Exhausted && rec.RetryCount > d.event.Failures {
 			d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
 		}
@@ -79,8 +80,9 @@ func (d *delivery) resendOutcome(ctx context.Context) {
 	d.r.pool.queueOutcome(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 
-// After crashLoopStarts starts without an outcome, a handler is assumed to kill its process. After crashSuspectStarts
-// starts an event is a suspect: it may only have run beside the culprit. A process runs one suspect at a time.
+// After crashLoopStarts starts without an outcome, an event's handler is assumed to kill its process. After
+// crashSuspectStarts such starts the event is only a suspect, because it may just have run at the same time as the
+// event that caused the crashes. A runner runs one suspect at a time.
 const (
 	crashSuspectStarts = 2
 	crashLoopStarts    = 5
@@ -112,8 +114,8 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 		case storeDone:
 			return true
 		case storeFull:
-			// The bucket is full. An event that never failed may run anyway, since its starts cannot exceed its
-			// deliveries.
+			// The bucket is full, so the start cannot be recorded. An event without a failure record may run anyway:
+			// its delivery count is an upper bound on its starts.
 			if d.record == nil && d.meta.NumDelivered <= crashLoopStarts {
 				return true
 			}
@@ -128,7 +130,7 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 	}
 }
 
-// Results of [delivery.put].
+// A storeResult is the result of [delivery.storeRecord].
 type storeResult int
 
 const (

@@ -13,7 +13,7 @@ func TestDeliveryIsForgottenWhenItsRecordCannotBeRead(t *testing.T) {
 	pool := newPool(t)
 	r := newRunner(pool, &Subscription{Name: "orders"})
 	d := &delivery{r: r, event: event.Event{ID: "e1"}}
-	r.slots.watchLocked(d)
+	r.slots.keepAliveLocked(d)
 	ended, end := context.WithCancel(t.Context())
 	end()
 	if ok := d.loadRecord(ended); ok || len(r.heartbeats.active) > 0 {

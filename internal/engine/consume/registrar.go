@@ -12,13 +12,13 @@ import (
 	"jetmesh/internal/engine/subscribers"
 )
 
-// From is a valid mesh.From. The zero value means the oldest event.
+// From is the validated form of mesh.From: where a subscriber starts in a topic. The zero value means the oldest event.
 type From struct {
 	Now  bool
 	Time time.Time
 	// Find, if set, supplies Time when the subscription binds. It is a pointer so that From stays comparable.
 	Find *func(context.Context) time.Time
-	// Retention is what the topic declares, or 0.
+	// Retention is the retention that the subscriber's code declares for the topic, or 0 if it declares none.
 	Retention time.Duration
 }
 
@@ -123,7 +123,7 @@ func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string)
 // update stores the event types that each consumer newly subscribes to. It changes no stored start, and restores no
 // type that an operator has removed.
 func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[string]From) (*subscribers.UnreadableError, error) {
-	var added sync.Map // []string by consumer: the types that the last try added
+	var added sync.Map // consumer → []string: the event types added by the latest call of the callback
 	list, err := g.store.Update(ctx, slices.Sorted(maps.Keys(batch)), func(sub *subscribers.Subscriber) (changed bool) {
 		if known, ok := g.stored[sub.Consumer]; ok {
 			changed = sub.Merge(known)
@@ -175,8 +175,9 @@ func (g *subscriberRegistrar) logTombstones(sub subscribers.Subscriber, wanted m
 	}
 }
 
-// logSubscribed logs a new subscriber, and warns about each outbox that has purged events after its start. A
-// handler's NATS user may not read the names of outboxes, so the warning has the directory's other two columns.
+// logSubscribed logs a new subscriber, and warns about each outbox that has purged events after the subscriber's start.
+// The warning identifies the outbox by its source and database, because a handler's NATS user may not read the names of
+// outboxes.
 func (g *subscriberRegistrar) logSubscribed(consumer, eventType string, start time.Time, reports []subscribers.Report) {
 	log := g.bus.Log.With().Str("consumer", consumer).Str("type", eventType).Stringer("from", From{Time: start}).Logger()
 	log.Info().Msg("subscribed")

@@ -66,13 +66,14 @@ type runner struct {
 	starvation starvation
 }
 
-// runnerOf returns a runner that can bind the subscription's durable. Use newRunner for one that takes messages.
-func (pool *Pool) runnerOf(sub *Subscription, log zerolog.Logger) *runner {
+// newBindOnlyRunner returns a runner that can only bind the subscription's durable. Use newRunner for a runner that
+// also takes messages.
+func (pool *Pool) newBindOnlyRunner(sub *Subscription, log zerolog.Logger) *runner {
 	return &runner{pool: pool, bus: pool.bus, ledger: pool.ledger, registry: pool.registry, dead: pool.dead, sub: sub, log: log}
 }
 
 func newRunner(pool *Pool, sub *Subscription) *runner {
-	r := pool.runnerOf(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
+	r := pool.newBindOnlyRunner(sub, pool.bus.Log.With().Str("subscription", sub.Name).Logger())
 	r.rebind = make(chan error, 1)
 	r.outdated = make(chan struct{}, 1)
 	r.began = time.Now()
@@ -115,7 +116,7 @@ func (r *runner) run(ctx context.Context) {
 		watch.Go(func() { r.keepReadModels(ctx) })
 	}
 	if r.order != nil {
-		watch.Go(func() { r.order.keep(watching, handlers) })
+		watch.Go(func() { r.order.runUnderLease(watching, handlers) })
 	}
 	if r.limiter != nil {
 		watch.Go(func() { r.limiter.run(watching) })
@@ -167,7 +168,7 @@ func (r *runner) consume(ctx, handlers, tenure context.Context) error {
 		if err := r.bind(ctx); err != nil {
 			return err
 		}
-		if r.order != nil && r.order.boundTo(r.consumer.CachedInfo().Created) {
+		if r.order != nil && r.order.restartIfRecreated(r.consumer.CachedInfo().Created) {
 			return nil
 		}
 	}

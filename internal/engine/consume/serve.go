@@ -18,27 +18,28 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// errRunnerOutdated ends a runner whose settings are no longer those of the server. A new runner takes its place.
+// errRunnerOutdated stops a runner whose settings no longer match those on the server. A new runner takes its place.
 var errRunnerOutdated = errors.New("mesh: the subscription was changed")
 
 // stoppedPollInterval is how often a stopped subscription checks whether it can run again, in case it missed the
 // notice.
 const stoppedPollInterval = time.Minute
 
-// serve runs a subscription until ctx ends, with a new runner after each change. It returns an error only if the start is refused.
-// It calls ready whenever the subscription runs, or has nothing to run.
+// serve runs a subscription until ctx ends, and replaces the runner whenever an operator changes the subscription. It
+// returns an error only if the subscription cannot start in the first place. It calls ready each time the subscription
+// starts, or turns out to have no consumers left.
 func (pool *Pool) serve(ctx context.Context, slot int, r *runner, ready func()) error {
-	code := r.sub
+	declared := r.sub
 	var storing sync.WaitGroup
 	defer storing.Wait() // after a successful start, serve returns only when ctx has ended
 	for started := false; ; {
-		err := pool.retryUnreachable(ctx, "start subscription "+code.Name, func() error { return r.bind(ctx) })
+		err := pool.retryUnreachable(ctx, "start subscription "+declared.Name, func() error { return r.bind(ctx) })
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-			if !started { // a process that is refused must not replace the stored shapes
-				storing.Go(func() { pool.storeShapes(ctx, code) })
+			if !started { // store shapes only after a successful bind: a refused process must not replace them
+				storing.Go(func() { pool.storeShapes(ctx, declared) })
 			}
 			started = true
 			ready()
@@ -48,9 +49,9 @@ func (pool *Pool) serve(ctx context.Context, slot int, r *runner, ready func()) 
 			return err
 		default:
 			bus.LogFault(r.log, err).Msg("the subscription cannot start again after a change, retrying")
-			pool.awaitNotice(ctx, code.Name, 5*time.Second)
+			pool.awaitNotice(ctx, declared.Name, 5*time.Second)
 		}
-		sub := pool.awaitTurn(ctx, code, ready)
+		sub := pool.awaitRunnable(ctx, declared, ready)
 		if sub == nil {
 			return nil
 		}
@@ -73,8 +74,8 @@ func (r *runner) matchesDurable(cfg jetstream.ConsumerConfig) bool {
 		(r.sub.HoldOnFailure || !registry.Holds(cfg))
 }
 
-// ackWaitOf returns the durable's AckWait. If that is out of range it returns the subscription's, and the durable is
-// then refused.
+// ackWaitOf returns the durable's AckWait. If that value is out of range, it returns the subscription's AckWait
+// instead. The mismatch then makes bind refuse the durable.
 func ackWaitOf(cfg jetstream.ConsumerConfig, s *Subscription) time.Duration {
 	if cfg.AckWait < time.Second || cfg.AckWait > bounds.MaxWait {
 		return s.AckWait
@@ -111,18 +112,19 @@ func (r *runner) awaitOutdated(ctx context.Context) {
 			err = r.registry.Report(ctx, r.sub.Name, registry.StopReport{Assignment: a.ID})
 		}
 		if err != nil || a.ID != r.sub.assigned.ID {
-			return // after an error, awaitTurn reads the server's state again
+			return // after an error, awaitRunnable reads the server's state again
 		}
 	}
 }
 
-// awaitTurn waits until the subscription can run, and returns it with the server's settings; nil if ctx ended.
-// It calls moved if the subscription has lost all its consumers.
-func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription, moved func()) *Subscription {
-	log := pool.bus.Log.With().Str("subscription", code.Name).Logger()
-	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, code.Name, stoppedPollInterval) {
+// awaitRunnable waits until the subscription can run: no operator's command is in progress, and it has a consumer. It
+// returns a copy of declared with the settings from the server, or nil if ctx ends. It calls moved if all the
+// subscription's consumers were moved to another subscription.
+func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, moved func()) *Subscription {
+	log := pool.bus.Log.With().Str("subscription", declared.Name).Logger()
+	for seen := ""; ctx.Err() == nil; pool.awaitNotice(ctx, declared.Name, stoppedPollInterval) {
 		var sub *Subscription
-		if !pool.retryUntilDone(ctx, "look up subscription "+code.Name, func() (err error) { sub, err = pool.serverSettings(ctx, code); return err }) {
+		if !pool.retryUntilDone(ctx, "look up subscription "+declared.Name, func() (err error) { sub, err = pool.serverSettings(ctx, declared); return err }) {
 			return nil
 		}
 		again := seen == sub.assigned.ID
@@ -134,16 +136,16 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription, moved func(
 			log.Info().Str("command", command).Msg("the subscription has stopped for an operator's command")
 		case len(sub.Consumers()) > 0:
 			kept := sub.Consumers()
-			if lost := slices.DeleteFunc(code.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
+			if lost := slices.DeleteFunc(declared.Consumers(), func(c string) bool { return slices.Contains(kept, c) }); len(lost) > 0 {
 				log.Warn().Strs("consumers", lost).Msg("these consumers were moved to another subscription, so their handlers here get no events")
 			}
-			if sub.AckWait != code.AckWait || sub.Ordered != code.Ordered || sub.HoldOnFailure != code.HoldOnFailure {
-				coded := meshtype.Settings{AckWait: code.AckWait, Ordered: &code.Ordered}
-				if sub.HoldOnFailure != code.HoldOnFailure {
-					coded.HoldOnFailure = &code.HoldOnFailure
+			if sub.AckWait != declared.AckWait || sub.Ordered != declared.Ordered || sub.HoldOnFailure != declared.HoldOnFailure {
+				coded := meshtype.Settings{AckWait: declared.AckWait, Ordered: &declared.Ordered}
+				if sub.HoldOnFailure != declared.HoldOnFailure {
+					coded.HoldOnFailure = &declared.HoldOnFailure
 				}
 				log.Warn().Stringer("ack_wait", sub.AckWait).Bool("ordered", sub.Ordered).
-					Str("command", registry.SetCommand(coded, code.Name)).
+					Str("command", registry.SetCommand(coded, declared.Name)).
 					Msg("the durable's settings differ from the code, and the process follows the durable: change the code, or run the command")
 			}
 			return sub
@@ -155,10 +157,11 @@ func (pool *Pool) awaitTurn(ctx context.Context, code *Subscription, moved func(
 	return nil
 }
 
-// serverSettings returns a stopped subscription with the assignment and settings that the server has for it. If an
-// operator's command is waiting, it reports that the subscription has stopped.
-func (pool *Pool) serverSettings(ctx context.Context, code *Subscription) (_ *Subscription, err error) {
-	sub := *code
+// serverSettings returns a copy of declared with the assignment and settings that the server has for it. The
+// subscription must be stopped. If an operator's command is waiting for that stop, serverSettings reports it to the
+// command.
+func (pool *Pool) serverSettings(ctx context.Context, declared *Subscription) (_ *Subscription, err error) {
+	sub := *declared
 	if sub.assigned, err = pool.registry.Assignment(ctx, sub.Name); err != nil {
 		return nil, err
 	}
@@ -168,9 +171,9 @@ func (pool *Pool) serverSettings(ctx context.Context, code *Subscription) (_ *Su
 	switch info, err := pool.registry.DurableInfo(ctx, wire.DurableName(pool.bus.Names, sub.kind(), sub.Name)); {
 	case err == nil:
 		cfg := info.Config
-		sub.AckWait = ackWaitOf(cfg, code)
-		sub.Ordered = code.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
-		sub.HoldOnFailure = code.HoldOnFailure || registry.Holds(cfg)
+		sub.AckWait = ackWaitOf(cfg, declared)
+		sub.Ordered = declared.Ordered || cfg.Metadata[registry.MetaOrdered] == "true"
+		sub.HoldOnFailure = declared.HoldOnFailure || registry.Holds(cfg)
 	case !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound):
 		return nil, err
 	}
@@ -185,7 +188,7 @@ func (pool *Pool) awaitNotice(ctx context.Context, subscription string, limit ti
 	}
 }
 
-// notice wakes the subscription, if any, whose changes are announced on subject.
+// notice wakes a subscription if subject announces that an operator has changed it. It ignores other subjects.
 func (pool *Pool) notice(subject string) {
 	name, _, _ := strings.Cut(pool.ledger.Key(subject), ".")
 	if subject == pool.ledger.DecisionSubject(name, registry.NoticeID) {

@@ -16,13 +16,15 @@ func (s *Subscription) readersHash() string {
 	return s.Build.Hash
 }
 
-// storeShapesInterval is how soon a process restores shapes that NATS has lost. While they are there, it only reads.
+// storeShapesInterval is how often a process checks that NATS still has its payload shapes. The check writes only if
+// they were lost.
 const storeShapesInterval = 10 * time.Minute
 
-// endTimeout is how long a process that stops tries to note that.
-const endTimeout = 500 * time.Millisecond
+// recordStopTimeout is how long a stopping process tries to record that its version of the shapes has stopped.
+const recordStopTimeout = 500 * time.Millisecond
 
-// storeShapes keeps a subscription's shapes in NATS until ctx ends. Handlers never wait for it.
+// storeShapes records in NATS which payload shapes a subscription's handlers read. Until ctx ends, it restores the
+// record if NATS loses it. Handlers never wait for it.
 func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
 	for starting, pause := true, time.Second; s.Build != nil; pause = min(2*pause, storeShapesInterval) {
 		storing, cancel := context.WithTimeout(ctx, checkpointTimeout)
@@ -36,10 +38,11 @@ func (pool *Pool) storeShapes(ctx context.Context, s *Subscription) {
 			pool.bus.Log.Debug().Err(err).Str("subscription", s.Name).Msg("cannot store the handlers' shapes; checks cannot tell what they read")
 		}
 		if retry.Sleep(ctx, pause) != nil {
-			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), endTimeout)
+			ending, cancel := context.WithTimeout(context.WithoutCancel(ctx), recordStopTimeout)
 			defer cancel()
 			if pool.bus.Conn.IsConnected() {
-				_ = s.Build.End(ending, pool.registry.Checkpoints.Bucket, s.Name, pool.bus.Now()) // else the version counts for longer
+				// If this fails, contract checks merely keep considering this version for longer.
+				_ = s.Build.End(ending, pool.registry.Checkpoints.Bucket, s.Name, pool.bus.Now())
 			}
 			return
 		}

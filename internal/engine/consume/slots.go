@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// maxConcurrentRecordWrites bounds the deliveries that store their failure record without a slot. Further deliveries
-// keep their slot.
+// maxConcurrentRecordWrites limits how many deliveries may give up their slot while they store a failure record. Any
+// further deliveries keep their slot during the write.
 const maxConcurrentRecordWrites = 512
 
 // slots takes a runner's messages, and starts a handler for each while fewer than Concurrency run. Its mutex also guards
@@ -29,7 +29,7 @@ type slots struct {
 	prefetch  prefetch
 }
 
-// A slotState says which of the counters of [slots] includes a started delivery.
+// A slotState says which counter of [slots] includes a started delivery: busy, storing or abandoned.
 type slotState uint8
 
 const (
@@ -54,7 +54,7 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 	refused := s.stopped || len(s.waiting) >= s.r.sub.nearWindow()+s.prefetch.extra
 	withheld := s.r.recall.Withholds(d.pulled.sequence)
 	if !refused && !withheld {
-		s.watchLocked(d)
+		s.keepAliveLocked(d)
 		s.waiting = append(s.waiting, d)
 		s.startLocked(handlers)
 	}
@@ -66,8 +66,8 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 	}
 }
 
-// watchLocked keeps a delivery's message alive until [slots.forget].
-func (s *slots) watchLocked(d *delivery) {
+// keepAliveLocked sends heartbeats for a delivery's message and charges it to the memory budget, until [slots.forget].
+func (s *slots) keepAliveLocked(d *delivery) {
 	s.r.heartbeats.add(d)
 	s.r.budget.charge(d, 1)
 }
@@ -82,12 +82,12 @@ func (s *slots) startLocked(handlers context.Context) {
 func (s *slots) fillSlotsLocked(handlers context.Context) {
 	s.r.suspects.nextLocked()
 	for len(s.waiting) > 0 && s.hasSlotLocked() {
-		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.liveLocked()) {
+		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.holdsLeaseLocked()) {
 			return
 		}
 		t := task{popFront(&s.waiting), handlers}
 		if s.r.order != nil {
-			t.handlers = s.r.order.readyLocked(t.d)
+			t.handlers = s.r.order.assignNextLocked(t.d)
 			if t.handlers == nil {
 				continue
 			}
@@ -104,8 +104,9 @@ func (s *slots) hasSlotLocked() bool {
 	return s.busy < s.r.sub.Concurrency && !s.stopped && s.r.gate.open() && (s.r.order == nil || s.busy == 0 || s.r.budget.allows())
 }
 
-// leaveSlot frees the slot of a delivery whose handler has returned, while its record is stored. The message still counts as taken,
-// so a process that cannot store records stops fetching. An ordered subscription's aggregate waits for the record.
+// leaveSlot frees the slot of a delivery whose handler has returned, so that another handler can run while the failure
+// record is stored. The message still counts against the prefetch window, so a process that cannot store records stops
+// pulling. In an ordered subscription, the aggregate's next event still waits until the record is stored.
 func (s *slots) leaveSlot(handlers context.Context) slotState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,13 +119,13 @@ func (s *slots) leaveSlot(handlers context.Context) slotState {
 	return storingRecord
 }
 
-// release frees the slot of a finished delivery, and returns the worker's next task. passed says that the handler
-// succeeded. w is nil if the handler called runtime.Goexit.
+// release frees the slot of a finished delivery, and returns the worker's next task. passed means that the handler
+// succeeded or that the event was passed over. w is nil if the handler called runtime.Goexit.
 func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if t.d.ordered != nil {
-		s.r.order.endedLocked(t.d, passed)
+		s.r.order.handlerEndedLocked(t.d, passed)
 	}
 	switch state {
 	case inSlot:
@@ -146,7 +147,8 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 	return s.nextTaskLocked(w)
 }
 
-// handBack naks waiting messages that arrived at least waited ago, except for the first keep messages.
+// handBack naks the messages that have been waiting for a slot for at least the duration waited. The first keep
+// messages in the queue are exempt.
 func (s *slots) handBack(keep int, waited time.Duration) {
 	if s.r.order != nil {
 		return // an ordered subscription naks its messages in handOver, after the last handler

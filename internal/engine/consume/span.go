@@ -12,9 +12,9 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// startSpan begins the span of a handler's run, "process <consumer>": a child of the span that wrote the event,
-// and linked to it, however often the event is delivered. Attributes are those of OpenTelemetry's conventions for
-// messaging, and never the event's content.
+// startSpan begins the span "process <consumer>" for a handler's run. On every delivery of the event, the span is a
+// child of the span that wrote the event, and also links to it. Its attributes follow OpenTelemetry's messaging
+// conventions, and never include the event's content.
 func (d *delivery) startSpan(ctx context.Context) context.Context {
 	tracer := d.r.bus.Tracer()
 	if tracer == nil {

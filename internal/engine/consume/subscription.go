@@ -30,7 +30,7 @@ type Subscription struct {
 	Batches       *Batches // nil unless a handler takes batches
 
 	Tap        bool
-	passer     *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
+	typeFilter *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
 	Until      time.Time       // the endpoint's queue delivers events published from this time on; zero if never
 	Budget     *sibling.Budget // shared memory limit; nil if only message counts bound the runner
 	Routes     map[Route]Handler
@@ -48,7 +48,7 @@ type Route struct{ Consumer, EventType string }
 // A Handler is a mesh.Handler as the engine calls it.
 type Handler func(context.Context, Call) error
 
-// A Call is one attempt at an event. Package mesh makes the handler's Delivery from it.
+// A Call describes one attempt to handle an event. Package mesh builds the handler's Delivery from it.
 type Call struct {
 	Event        *event.Event
 	Subscription string
@@ -61,7 +61,8 @@ type Call struct {
 	Clock        interface{ Now() time.Time }
 }
 
-// Handler finds the handler of an event, the type's own before the consumer's AnyType.
+// Handler returns the handler for an event. A handler for the exact type takes precedence over the consumer's handler
+// for AnyType.
 func (s *Subscription) Handler(e *event.Event) (Handler, bool) {
 	if h, ok := s.Routes[Route{e.Consumer, e.Type}]; ok {
 		return h, true

@@ -137,8 +137,8 @@ type stallDetector struct {
 	since     time.Time // when the durable last made progress; zero if it had nothing to deliver
 }
 
-// stallAfter is the time without a delivery after which the runner pulls again: three times the life
-// of a short pull.
+// stallAfter is how long a durable with pending messages may deliver nothing before the runner binds it again. It is
+// three times the expiry of a short pull request.
 const stallAfter = 3 * pullExpiry
 
 func (i *stallDetector) stalled(info *jetstream.ConsumerInfo, round uint64, room bool, now time.Time) bool {
@@ -152,7 +152,7 @@ func (i *stallDetector) stalled(info *jetstream.ConsumerInfo, round uint64, room
 	return now.Sub(i.since) > stallAfter
 }
 
-// checkpointTimeout bounds the last checkpoint of a process that ends.
+// checkpointTimeout limits the time that a stopping process spends on its final checkpoint.
 const checkpointTimeout = 2 * time.Second
 
 // checkpoint stores the durables' positions at the end of Run.

@@ -5,23 +5,23 @@ import (
 	"slices"
 )
 
-// maxCrashSuspects bounds the events suspected of crashing their process that wait in one runner. Further ones are
-// redelivered after AckWait.
+// maxCrashSuspects limits how many crash suspects may wait in one runner. Further suspects are nak'd with a delay of
+// AckWait.
 const maxCrashSuspects = 1024
 
-// A waitingCrashSuspect is an event that may kill its process, see [crashSuspectStarts], and waits until no other
-// suspect runs.
+// A waitingCrashSuspect is an event that is suspected of crashing its process and waits until no other suspect runs;
+// see [crashSuspectStarts].
 type waitingCrashSuspect struct {
 	d    *delivery
 	turn chan struct{} // closed when the suspect may run and has a slot again
 }
 
-// crashSuspects lets a runner's suspects run one at a time. A suspect's turn and its slot change together, so the mutex
-// of the slots guards it.
+// crashSuspects lets a runner's crash suspects run one at a time. A suspect gets its turn and its slot in one step, so
+// the slots' mutex guards these fields.
 type crashSuspects struct {
 	slots   *slots
 	running *delivery
-	waiting []waitingCrashSuspect // they hold no slot
+	waiting []waitingCrashSuspect // waiting suspects hold no slot
 }
 
 // awaitTurn waits until d is the only running event that is suspected of crashing its process. Meanwhile its message is
@@ -75,7 +75,7 @@ func (c *crashSuspects) nextLocked() {
 	close(w.turn)
 }
 
-// forgetLocked ends d's turn, if it has it.
+// forgetLocked lets the next suspect run if d is the running suspect.
 func (c *crashSuspects) forgetLocked(d *delivery) {
 	if c.running == d {
 		c.running = nil

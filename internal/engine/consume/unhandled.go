@@ -16,11 +16,12 @@ const (
 	// handlerCacheRefreshInterval is how often a process that meets an unhandled event type reads which types the other
 	// processes handle.
 	handlerCacheRefreshInterval = 5 * time.Second
-	// otherProcessDelay is the redelivery delay for an event that another process handles. This process may receive it
-	// again.
+	// otherProcessDelay is the redelivery delay for an event whose handler is in another process. The server may
+	// deliver the event to this process again.
 	otherProcessDelay = time.Second
-	// unhandledTypeTTL is the least time that a process remembers a type without a handler. A waiting event may take
-	// much longer than a short AwaitHandler to return to this process, and would then begin its wait anew.
+	// unhandledTypeTTL is the minimum time for which a process remembers an event type that has no handler. A postponed
+	// event may take much longer than a short AwaitHandler to come back to this process. If the type were forgotten by
+	// then, the wait for a handler would start over.
 	unhandledTypeTTL = 10 * time.Minute
 )
 
@@ -32,8 +33,8 @@ type handlerCache struct {
 	others    []roster.Process
 	unhandled map[string]unhandledType // types that no process handles, by subscription and type
 
-	// unclaimed holds, by subscription, when an offered lease was taken by no process with the handler. Announcements
-	// before that time come from killed processes.
+	// unclaimed holds, by subscription, the last time that an offered lease was not taken by any process with the
+	// required handler. Announcements older than that are assumed to come from killed processes.
 	unclaimed map[string]time.Time
 }
 
@@ -43,8 +44,9 @@ type unhandledType struct{ first, last time.Time }
 // maxUnhandledTypes bounds the unhandled types that a process remembers. Beyond it the process forgets them all.
 const maxUnhandledTypes = 10_000
 
-// unhandled postpones an event whose type this process does not handle, without counting an attempt. The event fails if
-// no process has had a handler for the subscription's AwaitHandler.
+// unhandled returns the failure for an event whose type this process does not handle. The failure postpones the event
+// without counting an attempt. Once no process has had a handler for as long as the subscription's AwaitHandler, the
+// failure counts as an attempt.
 func (pool *Pool) unhandled(ctx context.Context, s *Subscription, e *event.Event) *invoke.Failure {
 	h := &pool.handlers
 	h.mu.Lock()
@@ -94,7 +96,8 @@ func (h *handlerCache) read(ctx context.Context, pool *Pool) error {
 	return nil
 }
 
-// announced reports whether another process has said, after the given time, that it handles an event.
+// announced reports whether another process has announced a handler for the event, in a process record written after
+// the given time.
 func (h *handlerCache) announced(subscription string, e *event.Event, after time.Time) bool {
 	return slices.ContainsFunc(h.others, func(p roster.Process) bool {
 		s := p.Subscription(subscription)

@@ -5,15 +5,17 @@ import (
 )
 
 // workers holds the goroutines that run a runner's handlers. They are reused, because a new goroutine must grow its
-// stack. Each worker wakes the next before it starts a handler. So slow handlers all run at once, while a few workers
-// get through a backlog of fast ones without a goroutine switch for each. The slots' mutex guards it.
+// stack. Each worker wakes the next one before it starts a handler. Slow handlers therefore all run at once, while a
+// few workers get through a backlog of fast handlers without a goroutine switch per event. The slots' mutex guards all
+// fields.
 type workers struct {
 	tasks  []task   // deliveries that have a slot but no worker yet
 	idle   []worker // a stack: the most recently busy worker is on top
 	waking bool     // a worker was woken and has not taken a task yet
 }
 
-// A worker sleeps on its channel, and ends when that is closed.
+// A worker is the channel on which an idle worker goroutine waits. A send wakes the goroutine, and closing the channel
+// ends it.
 type worker chan struct{}
 
 type task struct {

@@ -16,20 +16,24 @@ import (
 	"jetmesh/mesh/event"
 )
 
-// IDHeader is mesh.PublishedIDHeader.
+// IDHeader is the header in which a subscriber's copy of an event carries the id of the published event. Package mesh
+// exports it as PublishedIDHeader.
 const IDHeader = "jetmesh-event-id"
 
-// These headers of an edited event name the event that it replaces, and the copy at the start of a chain of edits.
+// An event that an operator has edited carries these headers. ReplacesHeader holds the id of the event that it
+// replaces. OriginalHeader holds the id of the copy with which a chain of edits began.
 const (
 	ReplacesHeader = "jetmesh-replaces"
 	OriginalHeader = "jetmesh-original"
 )
 
-// MaxRun bounds a subscriber's rebuilds, because [RunOf] tries each number.
+// MaxRun limits how often a subscriber can be rebuilt, because [RunOf] finds a run by trying every number.
 const MaxRun = 10_000
 
-// RunOf returns the run of a copy, or of the copy that an edited event stands for. The id tells it, whichever release
-// has made the copy: this is the SQL function topic_copy_id. A written event is no copy, even if it has a copy's headers.
+// RunOf returns the run to which a subscriber's copy belongs. For an edited event it returns the run of the original
+// copy. It finds the run by recomputing the copy's id as the SQL function topic_copy_id does, which works for the
+// copies of every release. isCopy is false for an event that was written directly to a consumer, even if the event has
+// a copy's headers.
 func RunOf(e *event.Event) (run int, isCopy bool) {
 	published, err := uuid.Parse(e.Headers[IDHeader])
 	if err != nil {
@@ -54,8 +58,8 @@ const maxHeaders = 63
 
 var longestConsumer, longestKey = strings.Repeat("c", bounds.MaxConsumer), strings.Repeat("k", 128)
 
-// LargestCopy returns the largest copy that a subscriber can get of e. If that fits, so does every real copy.
-// It returns an error if e breaks a rule that applies only to published events.
+// LargestCopy returns the largest copy of e that any subscriber could get. If this copy is within the size limits, so
+// is every real copy. LargestCopy returns an error if e breaks a rule that applies only to published events.
 func LargestCopy(e *event.Event) (*event.Event, error) {
 	if e.Consumer != "" {
 		return nil, &event.FieldError{Field: "consumer", Reason: fmt.Sprintf("must be empty in a published event, not %.80q: use Write for one consumer", e.Consumer)}

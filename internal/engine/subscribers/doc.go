@@ -4,8 +4,9 @@
 // Handlers and operators write a [Subscriber]. Every relay copies it to its own database, and writes it back if NATS
 // has lost it. [Subscriber.Merge] gives the same result in any order, so these writers need no coordination.
 //
-// All documents are in the bucket mesh-floors. A relay can neither list nor watch that bucket, and may write only keys
-// of one token. So the keys use "=", which no subscription's name contains, and an [Index] lists the subscribers:
+// All documents are in the bucket mesh-floors. A relay can neither list nor watch that bucket, so an [Index] lists the
+// subscribers. A relay may write only keys of one token, so the keys use "=" as their separator. No subscription's name
+// contains that character.
 //
 //	topics=index              Index
 //	topics=consumer=<name>    Subscriber

@@ -9,10 +9,12 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// WebhookConsumer subscribes to the published types that webhook endpoints take. It has taps and no owner.
+// WebhookConsumer is the consumer that subscribes to published event types on behalf of webhook endpoints. It has taps
+// but no owner.
 const WebhookConsumer = "webhook-topics"
 
-// Idle says since when no process has run a subscriber. It is stored; keep its JSON.
+// Idle records since when a subscriber has had no running process. It is stored in NATS, so its JSON must stay
+// compatible.
 type Idle struct {
 	Since      time.Time `json:"since"`
 	Deliveries uint64    `json:"deliveries,omitempty"` // the owner's delivery count; a change shows that a process ran
@@ -24,8 +26,8 @@ func (s Store) Idle(ctx context.Context) (idle map[string]Idle, err error) {
 	return idle, err
 }
 
-// SampleIdle updates the idle subscribers from a listing of all durables. Durables show the processes of every release
-// and webhook owners alike. It writes only if something has changed.
+// SampleIdle updates the list of idle subscribers from a listing of all durables. It relies on durables because they
+// show the activity of processes of every release, and of webhook owners too. It writes only if the list has changed.
 func (s Store) SampleIdle(ctx context.Context, durables []meshtype.Durable, now time.Time) error {
 	index, _, err := s.Index(ctx)
 	if err != nil || len(index.Consumers) == 0 {

@@ -7,26 +7,29 @@ import (
 	"time"
 )
 
-// Marks are what a subscriber remembers beside its types. Each only rises, so they merge in any order. Release 0.3
-// drops them when it changes the subscriber, and the relays write them back. They are stored; keep their JSON.
+// Marks holds a subscriber's state other than its topics. Each value only ever increases, so Marks can be merged in any
+// order. Release 0.3 drops the marks when it changes a subscriber, and the relays then write them back. Marks are
+// stored in NATS, so their JSON must stay compatible.
 type Marks struct {
-	// Paused is the latest run that began with a pause, at PausedAt. Resumed is the latest one that an operator has let go.
+	// Paused is the latest run that began by pausing the subscription, and PausedAt is the time of that pause. Resumed
+	// is the latest run for which an operator has resumed the subscription.
 	Paused   int       `json:"paused,omitempty"`
 	PausedAt time.Time `json:"pausedAt,omitzero"`
 	Resumed  int       `json:"resumed,omitempty"`
-	// Emptied is the latest run for which the subscriber's own code has emptied its read model. Lost is the latest one
-	// whose emptying its database has lost, as in a failover.
+	// Emptied is the latest run for which the subscriber's own code has emptied its read model. Lost is the latest run
+	// for which the subscriber's database has lost that transaction, for example in a failover.
 	Emptied int `json:"emptied,omitempty"`
 	Lost    int `json:"lost,omitempty"`
 	// EditedAt is when an operator last edited one of the subscriber's copies.
 	EditedAt time.Time `json:"editedAt,omitzero"`
-	// Keep has the retentions that the subscriber's code declares, by type. Replace the map to change it.
+	// Keep holds the retentions that the subscriber's code declares, by event type. Do not modify the map: replace it
+	// with a changed copy.
 	Keep map[string]Keep `json:"keep,omitempty"`
 }
 
-// A Keep is a declared retention. The one that was declared last wins.
+// A Keep is a retention that a subscriber's code declares for one event type. In a merge, the later declaration wins.
 type Keep struct {
-	For time.Duration `json:"for"` // 0 once the code declares none
+	For time.Duration `json:"for"` // 0 if the code no longer declares a retention
 	At  time.Time     `json:"at"`
 }
 
@@ -65,13 +68,14 @@ func (m *Marks) Declare(eventType string, retention time.Duration, now time.Time
 	return before.For != retention && m.Merge(Marks{Keep: map[string]Keep{eventType: {retention, now.UTC()}}})
 }
 
-// AwaitsEmptying reports whether a rebuild waits for an operator to empty the read model and to resume the subscription.
-// No outbox copies for the subscriber meanwhile.
+// AwaitsEmptying reports whether a rebuild is waiting for an operator to empty the read model and resume the
+// subscription. Until then, no outbox copies events for the subscriber.
 func (s Subscriber) AwaitsEmptying() bool {
 	return s.Run > 0 && s.Marks.Paused == s.Run && s.Marks.Resumed < s.Run
 }
 
-// AwaitingEmptying returns those of the consumers for which [Subscriber.AwaitsEmptying] holds.
+// AwaitingEmptying returns the subscribers among the given consumers for which [Subscriber.AwaitsEmptying] is true. It
+// ignores corrupt registrations.
 func (s Store) AwaitingEmptying(ctx context.Context, consumers ...string) (waiting []Subscriber, err error) {
 	list, err := s.Get(ctx, consumers...)
 	_, err = SplitUnreadable(err)

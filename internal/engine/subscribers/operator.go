@@ -10,8 +10,8 @@ import (
 	"jetmesh/internal/natsx/floors"
 )
 
-// Remove unsubscribes a consumer from the given types, or from all types if none is given, and marks them so that no
-// handler subscribes again. It returns the types that were active.
+// Remove unsubscribes a consumer from the given types, or from all types if none is given. It marks the types as
+// removed, so that a starting handler does not subscribe to them again. It returns the types that were active.
 func (s Store) Remove(ctx context.Context, consumer string, types []string, now time.Time) (removed []string, err error) {
 	_, err = s.Update(ctx, []string{consumer}, func(sub *Subscriber) bool {
 		removed = slices.DeleteFunc(sub.Active(), func(t string) bool { return len(types) > 0 && !slices.Contains(types, t) })
@@ -45,7 +45,8 @@ func (s Store) IndexChange(ctx context.Context) (revision uint64, at time.Time, 
 	return revision, at, nil
 }
 
-// OtherPublishers returns the names of the outboxes that have published a type, or may have, except those that isOwn accepts.
+// OtherPublishers returns the names of the outboxes that have published an event type, except those for which isOwn
+// returns true. It includes an outbox whose report may have omitted the type.
 func (s Store) OtherPublishers(ctx context.Context, eventType string, isOwn func(source string) bool) (names []string, err error) {
 	reports, err := s.NamedReports(ctx)
 	for _, r := range reports {

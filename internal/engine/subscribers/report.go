@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// A Report is one outbox's account of its topics. Its relay stores it after a change, so that operators see the whole
-// mesh without access to every database. It is stored; keep its JSON.
+// A Report describes the topics of one outbox. The outbox's relay stores it after each change, so that operators can
+// see the whole mesh without access to every database. It is stored in NATS, so its JSON must stay compatible.
 type Report struct {
 	Source string    `json:"source"` // the outbox's id
 	Name   string    `json:"name"`   // "database/schema", for people
 	At     time.Time `json:"at"`
-	// Epoch is the lease epoch of the relay that wrote the report. If the outbox has a later epoch, its active relay
-	// writes no reports.
+	// Epoch is the lease epoch of the relay that wrote the report. If the outbox has a later epoch, another relay is
+	// active now and has written no report.
 	Epoch int64 `json:"epoch,omitempty"`
 	// Index is the revision of the [Index] up to which the relay has applied all subscribers.
 	Index uint64                `json:"index"`
@@ -28,7 +28,8 @@ type Report struct {
 	OmittedPurgedUntil time.Time `json:"omittedPurgedUntil,omitzero"`
 }
 
-// PurgedUntil is [TypeReport.PurgedUntil]. For a type that may have been omitted, it returns an upper bound.
+// PurgedUntil returns the [TypeReport.PurgedUntil] of an event type. If the report may have omitted the type, it
+// returns an upper bound.
 func (r Report) PurgedUntil(eventType string) time.Time {
 	if t, listed := r.Types[eventType]; listed {
 		return t.PurgedUntil
@@ -36,18 +37,19 @@ func (r Report) PurgedUntil(eventType string) time.Time {
 	return r.OmittedPurgedUntil
 }
 
-// Fit returns the report without as many types, and their lags, as exceed a size in bytes. Types that have no
-// subscriber go first. Runs and stops are always kept.
+// Fit returns a copy of the report that is shortened to at most maxBytes of JSON. It omits event types, together with
+// their lags, starting with the types that have no subscriber. Each consumer's Run and Stopped are always kept, even if
+// the report then remains too large.
 func (r Report) Fit(maxBytes int, subscribed func(eventType string) bool) Report {
-	var types, unheard []string
+	var types, withoutSubscriber []string
 	for _, eventType := range slices.Sorted(maps.Keys(r.Types)) {
 		if subscribed(eventType) {
 			types = append(types, eventType)
 		} else {
-			unheard = append(unheard, eventType)
+			withoutSubscriber = append(withoutSubscriber, eventType)
 		}
 	}
-	types = append(types, unheard...)
+	types = append(types, withoutSubscriber...)
 	for kept := len(types); kept > 0; {
 		data, _ := json.Marshal(r) // storing the report fails on the same error
 		if len(data) <= maxBytes {
@@ -60,7 +62,7 @@ func (r Report) Fit(maxBytes int, subscribed func(eventType string) bool) Report
 	return r
 }
 
-// without omits types. It does not change the maps of r.
+// without returns a copy of the report without the given event types. It does not change the maps of r.
 func (r Report) without(types []string) Report {
 	r.Types = maps.Clone(r.Types)
 	r.Consumers = maps.Clone(r.Consumers)
@@ -88,14 +90,14 @@ type TypeReport struct {
 	// PurgedUntil is when the newest purged event entered the log. A subscriber that starts earlier misses events.
 	PurgedUntil time.Time     `json:"purgedUntil,omitzero"`
 	Retention   time.Duration `json:"retention,omitempty"` // the retention in force; 0 means for ever
-	// AggregateType is that of the oldest kept event.
+	// AggregateType is the aggregate type of the oldest event in the log.
 	AggregateType string `json:"aggregateType,omitempty"`
 }
 
-// Progress is how far an outbox has served one subscriber.
+// Progress describes how far an outbox has got in copying events for one subscriber.
 type Progress struct {
-	// Run is the number of the subscriber's rebuilds that this outbox has applied. The relay reports a number once no
-	// copy from before that rebuild can be published any more.
+	// Run is the number of the subscriber's rebuilds that this outbox has applied. The relay reports a rebuild only
+	// when no copy from before that rebuild can be published any more.
 	Run int              `json:"run,omitempty"`
 	Lag map[string]int64 `json:"lag,omitempty"` // by event type: events that are not copied yet
 	// Stopped says why copying has stopped for longer than a moment: one of the constants below.
@@ -106,6 +108,6 @@ type Progress struct {
 // Values of Progress.Stopped.
 const (
 	StoppedUnsettled = "unsettled" // the subscriber's earlier copies are not handled yet
-	StoppedExhausted = "exhausted" // too many of its copies have failed, are postponed, or wait behind such a copy
-	StoppedFailing   = "failing"   // its copies cannot be counted or inserted, as while a transaction holds a key
+	StoppedExhausted = "exhausted" // too many copies have failed, are postponed, or wait behind such a copy
+	StoppedFailing   = "failing"   // copies cannot be counted or inserted, e.g. while a transaction holds a key
 )

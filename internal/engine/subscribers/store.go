@@ -18,10 +18,11 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-const maxRequests = 32 // concurrent reads of one call
+const maxRequests = 32 // limit on the concurrent NATS requests of one Store call
 
-// An envelope wraps each stored document. Programs before 0.3 decode every key of one token as a checkpoint, and cannot
-// list or pause subscriptions if that fails. They take an envelope for a renamed subscription, and so ignore it.
+// An envelope wraps each stored document so that programs before 0.3 ignore it. Those programs decode every key of one
+// token as a checkpoint, and cannot list or pause subscriptions if decoding fails. An envelope decodes as the
+// checkpoint of a renamed subscription, which they skip.
 type envelope[T any] struct {
 	Subscription string `json:"subscription"`
 	RenamedTo    string `json:"renamedTo"`
@@ -48,14 +49,15 @@ func changeDocument[T any](ctx context.Context, s Store, key string, edit func(*
 }
 
 // An Index lists the documents of this package. A writer stores its document first and the index second, so a reader
-// that finds an entry unchanged has missed no completed write. It is stored; keep its JSON.
+// that finds an entry unchanged has missed no completed write. The index is stored in NATS, so its JSON must stay
+// compatible.
 type Index struct {
 	Consumers map[string]uint64 `json:"consumers,omitempty"` // the revision of each Subscriber
 	Outboxes  []string          `json:"outboxes,omitempty"`  // ids of the outboxes that have stored a Report
 }
 
-// A Store reads and writes the documents. Every role but the receiver may use all of its methods. It is safe for
-// concurrent use.
+// A Store reads and writes the documents of this package. The NATS user of every role except the receiver may call all
+// its methods. A Store is safe for concurrent use.
 type Store struct {
 	bucket     *kv.Bucket
 	bucketName string
@@ -68,7 +70,7 @@ func Open(js jetstream.JetStream, names meshtype.Names) Store {
 	return In(kv.Open(js, names.FloorsBucket()), js, names)
 }
 
-// In is [Open] for a caller that has the bucket mesh-floors open.
+// In is like [Open], for a caller that has already opened the bucket mesh-floors.
 func In(bucket *kv.Bucket, js jetstream.JetStream, names meshtype.Names) Store {
 	return Store{bucket, names.FloorsBucket(), js, names}
 }
@@ -79,8 +81,8 @@ func (s Store) Index(ctx context.Context) (index Index, revision uint64, err err
 	return index, revision, err
 }
 
-// Get returns the subscribers in the given order. An unknown consumer has no topics. After an [UnreadableError] the
-// list is valid, and the consumers that the error names have no topics.
+// Get returns the subscribers in the given order. An unknown consumer has no topics. If the error is an
+// [UnreadableError], the list is still valid, and the corrupt subscribers in it have no topics.
 func (s Store) Get(ctx context.Context, consumers ...string) ([]Subscriber, error) {
 	list, corrupt := make([]Subscriber, len(consumers)), make([]error, len(consumers))
 	err := runConcurrently(len(list), func(i int) (err error) {
@@ -186,7 +188,8 @@ func (s Store) NamedReports(ctx context.Context) ([]Report, error) {
 	return list, nil
 }
 
-// Database returns a stored report's "database.schema".
+// Database returns the outbox's database and schema as "database.schema". It needs the Name that the relay stored,
+// which [Store.NamedReports] replaces.
 func (r Report) Database() string {
 	if database, schema, ok := strings.Cut(r.Name, "/"); ok {
 		return database + "." + schema

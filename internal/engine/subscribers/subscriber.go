@@ -10,7 +10,8 @@ import (
 // ClockSlack is subtracted from a start of "now", because the clocks of NATS and the databases may differ.
 const ClockSlack = 5 * time.Second
 
-// A Subscriber is a consumer with the published event types that it takes. It is stored; keep its JSON.
+// A Subscriber is a consumer and the published event types that it subscribes to. It is stored in NATS, so its JSON
+// must stay compatible.
 type Subscriber struct {
 	Consumer string `json:"consumer"`
 	// Run counts the rebuilds. It is part of the ids and keys of the consumer's copies.
@@ -18,7 +19,8 @@ type Subscriber struct {
 	Topics map[string]Topic `json:"topics"` // the subscribed topics, by event type
 	Marks  Marks            `json:"marks,omitzero"`
 
-	// An operator's questions, which Merge leaves alone.
+	// Survey and Reset are an operator's requests to the relays and the subscriber's processes. Merge does not change
+	// them.
 	Survey Survey `json:"survey,omitzero"`
 	Reset  Reset  `json:"reset,omitzero"`
 }
@@ -69,7 +71,8 @@ func (s *Subscriber) Set(eventType string, t Topic) {
 	s.Topics[eventType] = t
 }
 
-// Change is Set for an operator. The new entry overrides the present one even if now is behind its time.
+// Change is like Set, but records an operator's change, which wins over the current entry in a merge. To ensure that,
+// it advances ChangedAt even if now is earlier than the current entry's ChangedAt.
 func (s *Subscriber) Change(eventType string, t Topic, now time.Time) {
 	t.ChangedAt = now
 	if next := s.Topics[eventType].ChangedAt.Add(time.Microsecond); now.Before(next) {

@@ -14,13 +14,14 @@ import (
 	"jetmesh/internal/natsx/floors"
 )
 
-// An UnreadableError names the registrations that are corrupt. The call has done its work for all other consumers.
+// An UnreadableError lists the consumers whose registrations are corrupt. A call that returns it has succeeded for all
+// other consumers.
 type UnreadableError struct {
 	Causes map[string]error // by consumer
 	bucket string
 }
 
-// Consumers returns the sorted names. e may be nil.
+// Consumers returns the sorted names of the consumers whose registrations are corrupt. e may be nil.
 func (e *UnreadableError) Consumers() []string {
 	if e == nil {
 		return nil
@@ -37,7 +38,8 @@ func (e *UnreadableError) Remedy(consumer string) string {
 }
 
 func (e *UnreadableError) Error() string {
-	first, more := e.Consumers()[0], ""
+	first := e.Consumers()[0]
+	more := ""
 	if len(e.Causes) > 1 {
 		more = fmt.Sprintf(". `jetmesh doctor` names %d more", len(e.Causes)-1)
 	}
@@ -84,7 +86,8 @@ func (s Store) loadSubscriber(ctx context.Context, consumer string) (sub Subscri
 	return stored.Value, revision, nil, nil
 }
 
-// validate rejects values that Postgres would. A relay stores all changed registrations in one statement.
+// validate rejects values that Postgres would reject. A relay stores all changed registrations in one statement, so one
+// bad value would make all of them fail.
 func (s Subscriber) validate(consumer string) error {
 	if s.Consumer != consumer {
 		return fmt.Errorf("it names consumer %.80q", s.Consumer)
