@@ -46,11 +46,12 @@
 //
 // # Lost messages
 //
-// The row guarantees delivery. If the events stream was recreated, lost its latest messages, or no longer holds a
-// message, the relay republishes the unsettled rows. It checks once a minute and at the start of each session. A lost
-// connection ends the session, unless package failover finds that the relay has only moved within a cluster. If a
-// message was acked a claim timeout ago and no outcome arrived, the relay sends it to its owner again. A republished
-// message is flagged and carries the event's attempt and failure counts, so the counts continue.
+// Delivery is guaranteed by the outbox row, not by the stream. If the events stream was recreated, lost its latest
+// messages, or no longer holds a message, the relay republishes the unsettled rows. It checks once a minute and at the
+// start of each session. A lost connection ends the session, unless package failover finds that the relay has only
+// moved within a cluster. If a message was acked a claim timeout ago and no outcome arrived, the relay sends it to its
+// owner again. A republished message is flagged and carries the event's attempt and failure counts, so the counts
+// continue.
 //
 // A compensation command is stored in a JetStream bucket, which can be lost after the command's row was dispatched. So
 // the row records whether the command has ended. If the bucket is lost first, the relay republishes the row's event.

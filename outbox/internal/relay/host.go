@@ -8,8 +8,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// A Host does the work that the relay shares with migrations, reads and operators. Package outbox implements it.
-// Errors that need an operator come wrapped by [Fatal].
+// A Host provides the operations that the relay shares with the migration, query and operator code of package outbox,
+// which implements it. Errors that need an operator come wrapped by [Fatal].
 type Host interface {
 	// ValidateSchema returns a fatal error if this program cannot use the schema's version.
 	ValidateSchema(ctx context.Context, conn *pgx.Conn) error

@@ -26,7 +26,7 @@ func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 }
 
 // decisionRetention is how long a decision stays open. It is far longer than a message of an older generation can be in
-// flight. After that, only the failure record guards against such a redelivery.
+// flight. Once the decision is closed, only the failure record keeps such a message from running the handler.
 const decisionRetention = 24 * time.Hour
 
 const (
@@ -108,7 +108,8 @@ func (s *decisionSweeper) apply(ctx context.Context, decisions []ledger.Decision
 		return err
 	}
 	for i, d := range behind {
-		rec, owner := records[i].Record, s.routes.subscription(rows[d.EventID].Consumer)
+		rec := records[i].Record
+		owner := s.routes.subscription(rows[d.EventID].Consumer)
 		switch {
 		case records[i].Err != nil:
 			continue // an unreadable record needs manual repair; see mesh.ErrUnreadable

@@ -16,8 +16,9 @@ func aboveHighWater(info *jetstream.StreamInfo) bool {
 	return limit > 0 && info.State.Bytes > uint64(limit)/5*4
 }
 
-// trimTarget returns the sequence below which to trim, to bring a stream above its high-water mark down to 60%. stay is
-// the number of older messages that will remain. It returns 0 for a stream below the mark.
+// trimTarget returns the sequence below which to trim, so that a stream above its high-water mark shrinks to 60% of
+// MaxBytes. stay is the number of messages below that sequence that the trim will not remove. trimTarget returns 0 if
+// the stream is not above the mark.
 func trimTarget(info *jetstream.StreamInfo, stay uint64) uint64 {
 	if !aboveHighWater(info) {
 		return 0
@@ -49,7 +50,8 @@ func (t *trimmer) countUnacked(info *jetstream.StreamInfo) (owners, replays uint
 // forceTrim removes all messages below a sequence and has the unacked ones republished. It returns the first remaining
 // sequence. If the stream is too full to move a tap's replay to its end, forceTrim stops at that message.
 func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint64, err error) {
-	replays, until := map[string]uint64{}, below
+	replays := map[string]uint64{}
+	until := below
 	for _, tap := range t.routes.taps() { // a replay to a tap has no outbox row to be republished from
 		replay, err := t.nextSeq(ctx, t.s.m.Names.ReplayFilter(tap.Subscription), max(tap.AckFloor+1, first))
 		if err != nil {
@@ -74,8 +76,9 @@ func (t *trimmer) forceTrim(ctx context.Context, first, below uint64) (left uint
 	return below, t.trimAndRepublish(ctx, until, below)
 }
 
-// trimAndRepublish removes messages and has this outbox's unacked events among them republished at once. Other outboxes
-// notice the loss later, and so does this one after an error; see outcomeWatermark.
+// trimAndRepublish removes the messages from first up to, but not including, below. If some of them were unacked events
+// of this outbox, it passes their rows to settleLoop, to be republished at once. Other outboxes notice their lost
+// messages in a later periodic check, as this outbox does if the call fails; see outcomeWatermark.
 func (t *trimmer) trimAndRepublish(ctx context.Context, first, below uint64) error {
 	lost, err := t.reclaimer.queryUnsettled(ctx, `where stream_seq >= $2 and stream_seq < $3`, int64(first), int64(below))
 	if err != nil {

@@ -20,8 +20,9 @@ const (
 	// due yet when a pass went by, because they were settled late. Other passes resume where the last one ended.
 	fullScanInterval = 24 * time.Hour
 
-	// With a short retention, full scans and passes over the records come sooner, but no sooner than this for each row
-	// or record that they read in vain. Reading one takes about a hundredth of it.
+	// pausePerKept limits the cost of rereading data that cannot be deleted yet. A short retention makes full scans and
+	// passes over the records more frequent, but the time between two of them is at least pausePerKept for each row or
+	// record that they must read again. Reading one takes about a hundredth of that time.
 	pausePerKept = time.Millisecond
 )
 
@@ -36,14 +37,14 @@ const nearlyFullInterval = 10 * time.Minute
 // bucket is nearly full, records of settled events are deleted early to make room for new failures.
 type purger struct {
 	*session
-	handingOver func() []string // lists the consumers whose rows a new owner still has to get
+	handingOver func() []string // lists the consumers whose handover to a new owner is unfinished
 
 	cursor     int64     // the seq after which the next pass resumes
 	fullScanAt time.Time // when cursor was last reset to 0
-	keptRows   int       // the old rows that passes have left since then
+	keptRows   int       // rows that were scanned but not deleted since fullScanAt
 
 	recordsPurgedAt time.Time // when the last pass over records ended
-	keptRecords     int       // the records, dead letters and kept inbox notes that it read
+	keptRecords     int       // records, dead letters and kept inbox notes read by that pass
 }
 
 // purgeLoop purges until ctx ends. Its statements are small and skip locked rows, and it pauses after each for as long
@@ -61,7 +62,8 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 	return nil
 }
 
-// rereadInterval returns the time between passes that must read again what earlier passes have kept.
+// rereadInterval returns the time between passes that reread the data that earlier passes did not delete. kept is the
+// number of such rows or records.
 func rereadInterval(retention time.Duration, kept int, longest time.Duration) time.Duration {
 	return min(max(store.PurgeInterval(retention, longest), time.Duration(kept)*pausePerKept), longest)
 }
@@ -73,8 +75,8 @@ func (p *purger) recordInterval() time.Duration {
 // purgeRows scans in seq order, because no index covers settled_at. It stops before the first row created within the
 // retention. Later rows are younger still, unless their transaction ran for that long; a full scan finds those.
 //
-// It locks and deletes by ctid, which saves two searches of the index for each row. A row that is updated meanwhile has
-// another ctid, and stays.
+// The statement locks and deletes rows by ctid, which saves two index searches per row. A row that is updated meanwhile
+// gets a new ctid, and so is not deleted.
 const purgeRows = `
 with looked as materialized (
 	select ctid, seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
@@ -176,9 +178,9 @@ func (p *purger) oldNotes(ctx context.Context, from time.Time) (list []oldNote, 
 	return list, err
 }
 
-// deleteOldInboxRows finds notes by ctid, because the primary key would cost a random page of a large index for each.
-// Another note may have taken a ctid meanwhile, so it compares all that the decision rests on. The case expression
-// leaves the planner no other way to join.
+// deleteOldInboxRows finds notes by ctid, because a primary key lookup would read a random page of a large index for
+// each note. Another note may have reused a ctid meanwhile, so the statement also checks the event id, subscription and
+// age. The case expression hides these conditions from the planner, which can then only join by ctid.
 const deleteOldInboxRows = `
 with gone as (
 	delete from {{schema}}.inbox i

@@ -22,7 +22,7 @@ select name, cron, zone, (extract(epoch from every) * 1000)::bigint, missed, sin
 	coalesce(last_event_id::text, '')
 from {{schema}}.recurring where check_at <= now() order by check_at limit 200 for update skip locked`
 
-// advanceSchedules moves on the schedules in $1, and makes the events in $2.
+// advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2.
 const advanceSchedules = `
 with occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint)),
 changed as (
@@ -34,7 +34,7 @@ changed as (
 ), ` + recurring.InsertEvents + `
 select`
 
-// A dueSchedule is a row of selectDueSchedules. Its exported fields are its entry for advanceSchedules.
+// A dueSchedule is a row of selectDueSchedules. Its exported fields are encoded as JSON for $1 of advanceSchedules.
 type dueSchedule struct {
 	timing        recurring.Timing
 	missed        string
@@ -59,7 +59,8 @@ type occurrence struct {
 	Missed int       `json:"missed"`
 }
 
-// plan returns the events that the schedule makes now, and how many of its times were missed.
+// plan returns the occurrences for which the schedule creates events now, and the number of missed occurrences. It also
+// sets the exported fields of d, which advanceSchedules stores.
 func (d *dueSchedule) plan(source string, previous progress.Event) (events []occurrence, missed int) {
 	times, err := d.timing.Parse()
 	if err != nil {
@@ -69,7 +70,7 @@ func (d *dueSchedule) plan(source string, previous progress.Event) (events []occ
 	if d.first == nil {
 		d.first = new(times.Next(d.since))
 	}
-	if d.inTest { // its clock jumps, which is no outage
+	if d.inTest { // a test has advanced the schedule's clock; do not treat the jump as an outage
 		d.missed = recurring.MissedAll
 	}
 	var due []recurring.Occurrence
@@ -93,21 +94,23 @@ func (d *dueSchedule) plan(source string, previous progress.Event) (events []occ
 	return events, missed
 }
 
-// recur makes the events of the schedules that are due, and returns the number of those schedules. Their rows are locked
-// meanwhile, so it need not check the lease.
-func (s *session) recur(ctx context.Context) (int, error) {
+// makeRecurringEvents creates the events of the schedules that are due, and returns the number of schedules that it
+// processed. It locks the schedules' rows until it commits, so it need not check the lease.
+func (s *session) makeRecurringEvents(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout)
 	defer cancel()
 	var schedules []*dueSchedule
 	events, missed := []occurrence{}, 0
 	err := pgx.BeginTxFunc(ctx, s.db.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
-		// A frozen relay must not keep the rows from the next one.
+		// The idle timeout releases the row locks if this relay freezes, so that the next relay can process the
+		// schedules.
 		if _, err := tx.Exec(ctx, progress.UseIndexes+`, set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`); err != nil {
 			return err
 		}
 		var previousIDs []string
 		schedules, err = store.QueryAll(ctx, tx, func(row pgx.CollectableRow) (*dueSchedule, error) {
-			d, every := new(dueSchedule), int64(0)
+			d := new(dueSchedule)
+			every := int64(0)
 			err := row.Scan(&d.Name, &d.timing.Cron, &d.timing.Zone, &every, &d.missed, &d.since, &d.first, &d.now, &d.inTest, &d.skipUnsettled, &d.previousID)
 			d.timing.Every = time.Duration(every) * time.Millisecond
 			if d.skipUnsettled && d.previousID != "" {
@@ -124,7 +127,9 @@ func (s *session) recur(ctx context.Context) (int, error) {
 		}
 		began := time.Now()
 		for i, d := range schedules {
-			if i > 0 && time.Since(began) > time.Second { // counting the times of a long outage is slow
+			if i > 0 && time.Since(began) > time.Second {
+				// After a long outage, counting the missed occurrences is slow. Leave the remaining schedules to the
+				// next call.
 				schedules = schedules[:i]
 				break
 			}

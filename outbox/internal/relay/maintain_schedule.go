@@ -15,11 +15,12 @@ import (
 // scheduleInterval is the pause between polls for due events. A poll reads the first entries of three indexes.
 const scheduleInterval = 500 * time.Millisecond
 
-// scheduleLoop moves due events into the outbox, and makes recurring ones. It writes like any service, so it need not check the lease.
+// scheduleLoop moves due scheduled events into the outbox, and creates the events of recurring schedules. It inserts
+// rows like any other writer, so it need not check the lease.
 //
-// The queue is the scheduled events without a retry_at. An event whose idempotency key is in use is blocked: it leaves
-// the queue, so it keeps its time and delays no other event. Blocked events return in small batches: one batch per
-// scheduleInterval, or more while they succeed.
+// The scheduled events without a retry_at form the queue. An event whose idempotency key is in use is blocked: it gets
+// a retry_at and so leaves the queue. That way it keeps its not_before time and delays no other event. Blocked events
+// return to the queue in small batches: one batch per scheduleInterval, or more often while none is blocked again.
 func (s *session) scheduleLoop(ctx context.Context) error {
 	var nextRequeue, nextRecur time.Time
 	for {
@@ -27,7 +28,7 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 		requeue := time.Now().After(nextRequeue)
 		m, err := s.moveDue(ctx, requeue)
 		if m.recurring && time.Now().After(nextRecur) {
-			if n, err := s.recur(ctx); err != nil && ctx.Err() == nil {
+			if n, err := s.makeRecurringEvents(ctx); err != nil && ctx.Err() == nil {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
 				nextRecur = time.Now().Add(2 * time.Second)
 			} else if n > 0 {
@@ -77,9 +78,9 @@ const selectKeyConflicts = `select from (
 // copyDueEvents copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
 // jetmesh.copied. It stores the ids whose keys an open transaction has written in jetmesh.held.
 //
-// An uncommitted key shows only when an insert waits for it. So after a lock timeout the block continues with one
-// event, and doubles the number after each success. A held key costs about 1 ms. The number of tries stays below the 64
-// subtransactions that Postgres tracks cheaply.
+// The only way to detect an uncommitted key is that an insert waits for it. So after a lock timeout the DO block
+// retries with a single event, and doubles the batch after each success. Each uncommitted key costs about 1 ms. The
+// number of tries stays below the 64 subtransactions that Postgres tracks cheaply.
 //
 // Locking the rows assigns the transaction id before a row takes its seq, which seqGaps relies on.
 const copyDueEvents = `

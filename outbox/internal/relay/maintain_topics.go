@@ -48,12 +48,14 @@ func (t *topics) topicsLoop(ctx context.Context) (err error) {
 	return err
 }
 
-// sampleIdle records for doctor which subscribers no process runs, once a minute at the default poll interval.
+// sampleIdle records which subscribers have no running process, so that `jetmesh doctor` can report them. At the
+// default poll interval it runs once a minute.
 func (t *topics) sampleIdle(ctx context.Context) {
 	store := subscribers.Open(t.s.m.JetStream(), t.s.m.Names)
 	for retry.Sleep(ctx, min(60*t.s.cfg.PollInterval, time.Minute)) == nil {
 		t.routes.mu.Lock()
-		durables, listed := slices.Clone(t.routes.all), t.routes.owners != nil
+		durables := slices.Clone(t.routes.all)
+		listed := t.routes.owners != nil
 		t.routes.mu.Unlock()
 		if !listed {
 			continue

@@ -57,17 +57,19 @@ type subjectProgress struct {
 func (t *trimmer) trimLoop(ctx context.Context) error {
 	tick := time.NewTicker(t.s.tuning.TrimInterval)
 	defer tick.Stop()
-	var last, lost time.Time // lost is when a round may have closed a leaf node's link, as the next would too
+	// linkLostAt is when a round last read a message that may have been too large for a leaf node's link, which closes
+	// the link. The next round would close it again, so trimming pauses.
+	var last, linkLostAt time.Time
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
-			if time.Since(lost) < time.Hour { // the relay that published the large message trims meanwhile
+			if time.Since(linkLostAt) < time.Hour { // the relay that published the large message trims meanwhile
 				continue
 			}
 		case <-t.full: // every rejected publish signals here, so limit the rate
-			if time.Since(last) < time.Second || time.Since(lost) < time.Minute {
+			if time.Since(last) < time.Second || time.Since(linkLostAt) < time.Minute {
 				continue
 			}
 		}
@@ -77,7 +79,7 @@ func (t *trimmer) trimLoop(ctx context.Context) error {
 			t.s.logFault(zerolog.WarnLevel, err).Msg("the events stream cannot be trimmed")
 		}
 		if errors.Is(err, natsconn.ErrLostOnLink) && !natsconn.Of(t.s.m.JetStream()).MayScan(ctx, t.s.m.Names.EventsStream()) {
-			lost = time.Now()
+			linkLostAt = time.Now()
 		}
 	}
 }
@@ -143,10 +145,11 @@ func (t *trimmer) round(ctx context.Context) (err error) {
 	return nil
 }
 
-// firstNeeded finds the first unacked message below a sequence (needed), the first one of an ordered owner (held), and
-// the durables that have any (by).
+// firstNeeded searches the messages below a sequence for unacked ones. needed is the first unacked message, and held is
+// the first one that an ordered owner has not acked; each equals below if there is no such message. by lists the
+// durables that have unacked messages in the range. shares is the result of progressBySubject.
 func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []subjectProgress, needed, held uint64, by []string, err error) {
-	shares = t.routeSpans(info, below)
+	shares = t.progressBySubject(info, below)
 	needed, held = below, below
 	for _, s := range shares {
 		from := max(s.ackedBelow, info.State.FirstSeq)
@@ -168,9 +171,10 @@ func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, b
 	return shares, needed, held, by, nil
 }
 
-// routeSpans lists how far each route has acked, and the subjects without a route. All messages of a consumer that has
-// only taps count as acked.
-func (t *trimmer) routeSpans(info *jetstream.StreamInfo, below uint64) (all []subjectProgress) {
+// progressBySubject lists, for each subject filter of a durable, how far the durable has acked. It also lists the
+// subjects that no durable reads, whose messages count as unacked. All messages of a consumer that has only taps count
+// as acked.
+func (t *trimmer) progressBySubject(info *jetstream.StreamInfo, below uint64) (all []subjectProgress) {
 	names := t.s.m.Names
 	owners, tapped := t.routes.list()
 	for _, o := range owners {

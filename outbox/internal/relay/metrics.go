@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 )
 
-// meters are the counters that only Prometheus sees; [Stats] has the others.
+// meters are the counters that are exported only to Prometheus. The other counters are also available through [Stats].
 type meters struct {
 	publishErrors, epoch, handedOver, held                                         atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64

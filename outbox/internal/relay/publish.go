@@ -121,7 +121,9 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 		it.msgID += fmt.Sprintf("~%d", it.streamSeq)
 	}
 	if it.after != "" && it.tracked == store.TrackRedeliver {
-		it.msgID += "r" // after the stream was recreated, the message that came back as held may have had the same id
+		// The stream may have been recreated, so that sequences repeat. The id could then equal that of the message
+		// that the handler's process returned as held.
+		it.msgID += "r"
 	}
 	return p.send(ctx, it)
 }
@@ -199,7 +201,7 @@ func (p *publisher) message(it *item) *nats.Msg {
 	return &nats.Msg{Subject: p.subject(it), Data: it.event.Payload}
 }
 
-func (p *publisher) window() int { return p.s.pace.window(p.s.cfg.MaxInFlight, p.s.toNATS.roundTrip()) }
+func (p *publisher) window() int { return p.s.mode.window(p.s.cfg.MaxInFlight, p.s.toNATS.roundTrip()) }
 
 func (p *publisher) awaitsMarks() bool { return len(p.inFlightRows)+p.marking >= maxUnmarked }
 
@@ -210,7 +212,7 @@ func (p *publisher) full(it *item) bool {
 		return true
 	}
 	n, limit := p.inFlightMessages(), p.window()
-	if p.s.pace.batches && len(p.unsent) == 0 && limit >= minBatch {
+	if p.s.mode.batches && len(p.unsent) == 0 && limit >= minBatch {
 		limit -= min(maxBatch, limit) - 1
 	}
 	return n > 0 && (n >= limit || it.size == 0 && p.bytes+len(it.event.Payload) > maxBytesInFlight)
@@ -250,7 +252,7 @@ func (p *publisher) take(msg *nats.Msg) (*item, bool) {
 	return it, ok
 }
 
-// release frees the item's share of the memory budget.
+// release frees the item's share of the memory budget, and lets the next event of its aggregate through the order gate.
 func (p *publisher) release(it *item) {
 	p.advanceGate(it)
 	p.bytes -= it.size
@@ -278,7 +280,7 @@ func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoin
 	if !ok {
 		return nil // a late ack: the publish timed out and was repeated
 	}
-	p.updatePace(func(now time.Time) { p.s.pace.acked(false, 1, now) })
+	p.updateMode(func(now time.Time) { p.s.mode.acked(false, 1, now) })
 	it.streamSeq = ack.Sequence
 	if ack.Duplicate {
 		p.s.stats.duplicates.Add(1)

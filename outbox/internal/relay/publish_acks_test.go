@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 )
 
-// answer is what became of a message.
+// An answer is the result of one publish: an ack or an error.
 type answer struct {
 	msg *nats.Msg
 	ack *jetstream.PubAck

@@ -56,7 +56,7 @@ func (p *publisher) flush() error {
 		p.mu.Unlock()
 		return err
 	}
-	atomic := len(open) >= minBatch && p.s.pace.batches
+	atomic := len(open) >= minBatch && p.s.mode.batches
 	p.registerSent(open, atomic)
 	p.mu.Unlock()
 	defer clear(open) // lets the garbage collector free the payloads
@@ -142,7 +142,7 @@ func (p *publisher) storedBatch(batch []outgoingMsg, lastSeq uint64) {
 	}
 	p.s.stats.published.Add(int64(len(batch)))
 	if !batch[0].it.leadsBatch {
-		p.updatePace(func(now time.Time) { p.s.pace.acked(true, len(batch), now) })
+		p.updateMode(func(now time.Time) { p.s.mode.acked(true, len(batch), now) })
 	}
 }
 
@@ -156,7 +156,7 @@ func (p *publisher) failedBatch(batch []outgoingMsg, err error) {
 		p.requeue(batch, err)
 		return
 	}
-	p.updatePace(func(now time.Time) { p.s.pace.refused(err, now) })
+	p.updateMode(func(now time.Time) { p.s.mode.refused(err, now) })
 	for _, o := range batch {
 		o.it.tries++
 		p.scheduleRepeat(o.it, 0)

@@ -8,21 +8,22 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// paceRun has a pace count what is acked, as it is published, on a clock of its own.
-type paceRun struct {
+// A modeRun feeds a modeChooser with the acks of a simulated server, on a simulated clock.
+type modeRun struct {
 	modeChooser
 	now           time.Time
 	single, batch float64 // messages per second that the server takes
-	singly        int     // messages that went so
-	flips         int     // from batches to single messages
+	singly        int     // messages that were published singly
+	flips         int     // switches from batches to single messages
 }
 
-func newPaceRun(single, batch float64) *paceRun {
-	return &paceRun{now: time.Unix(1_000_000, 0), single: single, batch: batch}
+func newModeRun(single, batch float64) *modeRun {
+	return &modeRun{now: time.Unix(1_000_000, 0), single: single, batch: batch}
 }
 
-// publish lets n messages be acked, and with each change to batches those that are still in flight.
-func (r *paceRun) publish(n int) {
+// publish simulates the acks of n messages. At each switch to batches it also counts the single messages that are still
+// in flight.
+func (r *modeRun) publish(n int) {
 	for n > 0 {
 		size, rate, batches, window := 1, r.single, r.batches, r.window(4096, 0)
 		if batches {
@@ -47,19 +48,19 @@ func (r *paceRun) publish(n int) {
 func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 	for name, c := range map[string]struct {
 		single, batch float64
-		want, changed bool // batches; and after both rates have changed places
+		want, changed bool // whether batches are chosen, before and after the two rates are swapped
 	}{
 		"the server syncs always":         {4000, 29_000, true, false},
 		"batches are not worth the work":  {8000, 10_000, false, false},
 		"single messages are fast enough": {30_000, 60_000, false, false},
 		"the server synced always":        {29_000, 4000, false, true},
 	} {
-		r := newPaceRun(c.single, c.batch)
+		r := newModeRun(c.single, c.batch)
 		r.publish(20_000)
 		if tried := r.modes[1].rate > 0; r.batches != c.want || tried != (c.single < fastSingleRate) {
 			t.Errorf("%s: %+v; want the faster mode, and a trial of batches only below fastSingleRate", name, r.modeChooser)
 		}
-		r.idle() // in the next backlog the other way is tried again
+		r.idle() // the next backlog tries the other mode again
 		r.now = r.now.Add(2 * trialInterval)
 		r.single = c.batch
 		r.batch = c.single
@@ -70,9 +71,10 @@ func TestTheFasterWayOfABacklogIsTaken(t *testing.T) {
 	}
 }
 
-// Each message that a server takes singly costs it a flush: a trial takes few of them, and so many are in flight as it ends.
+// The server flushes once for each single message, so a trial of that mode must be short. The count includes the
+// messages that are still in flight when the trial ends.
 func TestTrialOfSingleMessagesIsShort(t *testing.T) {
-	r := newPaceRun(3000, 30_000)
+	r := newModeRun(3000, 30_000)
 	r.publish(100_000)
 	if !r.batches || r.flips > 0 || r.singly > 2*minTrialMessages+1 {
 		t.Errorf("%d went singly, %d flips, %+v; want batches, no flip, and only one short trial of single messages", r.singly, r.flips, r.modeChooser)
@@ -84,7 +86,7 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 	if !r.batches || r.flips != 1 || r.singly == 0 || r.singly > 4*minTrialMessages+1 {
 		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.modeChooser)
 	}
-	fast := newPaceRun(60_000, 1)
+	fast := newModeRun(60_000, 1)
 	if fast.publish(1500); fast.modes[0].rate > 0 {
 		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.modeChooser)
 	}
@@ -94,7 +96,7 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 }
 
 func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
-	r := newPaceRun(9000, 20_000)
+	r := newModeRun(9000, 20_000)
 	if r.publish(1500); !r.batches {
 		t.Fatalf("batches are not tried: %+v", r.modeChooser)
 	}
@@ -103,15 +105,15 @@ func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
 		t.Errorf("still batches: %+v; want single messages", r.modeChooser)
 	}
 
-	r = newPaceRun(6000, 13_000) // their lead is real
+	r = newModeRun(6000, 13_000) // batches really are faster
 	if r.publish(13_000 * 120); !r.batches || r.flips > 6 {
 		t.Errorf("%d flips in two minutes, %+v", r.flips, r.modeChooser)
 	}
 }
 
-// Acks that were held up come together.
+// Delayed acks arrive all at once, which must not count as a high rate.
 func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
-	r := newPaceRun(3000, 30_000)
+	r := newModeRun(3000, 30_000)
 	r.publish(600)
 	for range 3 {
 		r.acked(true, maxBatch, r.now)
@@ -121,19 +123,19 @@ func TestAcksAtOnceAreNoMeasurement(t *testing.T) {
 	}
 }
 
-// A disk that stalls once is no reason to change, neither in the first batches nor later; one that has become slow is.
+// One disk stall must not switch the mode, during the first batches or later. A disk that stays slow must.
 func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 	for _, before := range []int{0, 20_000} {
-		r := newPaceRun(3000, 12_000)
+		r := newModeRun(3000, 12_000)
 		r.publish(600)
 		if !r.batches {
 			t.Fatalf("batches are not tried: %+v", r.modeChooser)
 		}
-		r.acked(true, maxBatch, r.now) // the first begins the measurement
+		r.acked(true, maxBatch, r.now) // the first ack starts the measurement
 		r.publish(before)
 		r.now = r.now.Add(5 * time.Second)
 		r.publish(20_000)
-		if !r.batches || r.flips > r.rechecks || r.modes[1].rate < 10_000 { // a return only measures
+		if !r.batches || r.flips > r.rechecks || r.modes[1].rate < 10_000 { // only a recheck may switch to single messages
 			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.modeChooser)
 		}
 		r.batch = 1000
@@ -143,9 +145,9 @@ func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 	}
 }
 
-// A duplicate within a batch is enough for it to be refused: the next trial comes soon, further ones less and less so.
+// One duplicate makes the server refuse a whole batch. So the first new trial comes soon, and later ones back off.
 func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
-	r := newPaceRun(4000, 29_000)
+	r := newModeRun(4000, 29_000)
 	last := time.Duration(0)
 	for i := range 8 {
 		from := r.now
@@ -159,7 +161,7 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 			t.Errorf("trial %d after %s, the last one after %s", i, took, last)
 		}
 		last = took
-		for range 4 { // as many as were on the way
+		for range 4 { // all batches in flight are refused
 			r.refused(errors.New("duplicate"), r.now)
 		}
 		if r.batches || r.window(4096, 0) != maxSingleInFlight {

@@ -38,7 +38,8 @@ func (s *session) openHolds(ctx context.Context, routes *routes) (*aggregateHold
 	return h, h.loadConsumers(ctx)
 }
 
-// loadConsumers replaces holds.consumers by the table's, unless rows were held meanwhile.
+// loadConsumers reloads h.consumers from the table. It keeps the old set if more rows became held meanwhile, because
+// the query may have missed them.
 func (h *aggregateHolder) loadConsumers(ctx context.Context) error {
 	found := map[string]bool{}
 	batch := readcommitted.NewBatch()
@@ -64,8 +65,8 @@ func (h *aggregateHolder) add(consumers map[string]bool) {
 	h.added = true
 }
 
-// applies reports whether a consumer's rows must go through holds.publish: its owner has HoldOnFailure, or the consumer
-// still has held rows.
+// applies reports whether a consumer's rows must go through [aggregateHolder.publish]. They must if the consumer's
+// owner has HoldOnFailure, or if the consumer still has held rows.
 func (h *aggregateHolder) applies(consumer string) bool {
 	h.mu.Lock()
 	has := h.consumers[consumer]
@@ -115,7 +116,8 @@ func (h *aggregateHolder) publish(ctx context.Context, items []*item) error {
 		if held[it.seq] {
 			continue
 		}
-		// A locked row could not be held. It is published, and the handler's process returns it.
+		// This includes a row that could not be held because it was locked. The handler's process returns such a
+		// message unhandled; see holdReturned.
 		if err := h.publisher.publish(ctx, it); err != nil {
 			return err
 		}
@@ -142,8 +144,9 @@ func (h *aggregateHolder) hold(ctx context.Context, rows []hold.Row) (held map[i
 	return held, nil
 }
 
-// takeBack makes rows held whose messages a handler's process has returned unhandled. condition is "" or skipLocked.
-func (h *aggregateHolder) takeBack(ctx context.Context, returned []*wire.Outcome, condition string) error {
+// holdReturned marks rows as held after a handler's process has returned their messages unhandled. condition is "" or
+// skipLocked.
+func (h *aggregateHolder) holdReturned(ctx context.Context, returned []*wire.Outcome, condition string) error {
 	if len(returned) == 0 {
 		return nil
 	}
@@ -164,8 +167,8 @@ func (h *aggregateHolder) takeBack(ctx context.Context, returned []*wire.Outcome
 	return nil
 }
 
-// step releases the free rows in the next page of held rows. Without held rows it runs no statement, and while it
-// releases none it takes at most a tenth of the time.
+// step reads the next page of held rows, and releases the rows that need not wait any longer. It runs no statement if
+// no row is held. While the scan finds nothing to release, it pauses so that it runs at most a tenth of the time.
 func (h *aggregateHolder) step(ctx context.Context) error {
 	began := time.Now()
 	h.mu.Lock()
@@ -184,8 +187,8 @@ func (h *aggregateHolder) step(ctx context.Context) error {
 	}
 	var free []int64
 	for i, seq := range page.Seqs {
-		// Keep a row held while its publish is in flight: the reader would skip it, and marking it as dispatching would
-		// hide it.
+		// Keep a row held while its publish is in flight. If it were released now, the reader would skip it as in
+		// flight. It would then be marked as dispatching, and the reader would not find it again.
 		if !h.publisher.inFlight(page.IDs[i]) {
 			free = append(free, seq)
 		}
@@ -226,8 +229,9 @@ func (h *aggregateHolder) release(ctx context.Context, seqs []int64, unordered [
 	return nil
 }
 
-// withHolding adds to durables the owners with HoldOnFailure that were fetched more than maxDurableAge ago. Such an owner
-// may be idle when the option is switched off, and its held rows must then go on.
+// withHolding appends to durables the owners with HoldOnFailure whose state was fetched more than maxDurableAge ago. An
+// idle owner is otherwise refreshed only by a full listing. The relay must notice when the option is switched off, so
+// that it can release the owner's held rows.
 func (t *routes) withHolding(durables []string) []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -15,7 +15,7 @@ type inFlightRow struct {
 	streamSeq               uint64    // stream sequence from the publish ack
 	publishedAt             time.Time // time of the publish ack; zero until it arrives
 	settled                 bool      // an outcome settled the row, so it need not become dispatching
-	unowned                 string    // the event's consumer if only taps get the message, since they send no outcome
+	unowned                 string    // the event's consumer if the message goes only to taps, which send no outcome; else ""
 }
 
 // track registers an item before its publish, because its outcome may arrive before the ack.
@@ -40,9 +40,10 @@ const (
 	maxMarkDelay = 5 * time.Second // also capped at a quarter of the dedupe window: a new relay republishes unmarked rows
 )
 
-// Marked events no longer feed the settle time, so the relay detects a backlog by outcomes per second. From backlogRate
-// up, marks wait for maxMarkDelay. From throttleRate up, they wait even if that blocks the publisher at maxUnmarked:
-// the handlers have enough work, and publishing further ahead would cost every row a second update.
+// Once a row is marked, its outcome no longer counts towards the settle time estimate. So the relay detects a backlog
+// by the number of outcomes per second instead. At backlogRate or above, it delays marks by maxMarkDelay. At
+// throttleRate or above, it does so even if that blocks the publisher at maxUnmarked: the handlers have enough work,
+// and publishing further ahead would cost every row a second update.
 const (
 	backlogRate  = 1000
 	throttleRate = 10_000
@@ -159,7 +160,8 @@ func (p *publisher) takeOverflow() []*inFlightRow {
 		p.inFlightRows = slices.DeleteFunc(p.inFlightRows, func(row *inFlightRow) bool { return row.settled })
 		p.signalRoom()
 	}
-	n, paced := len(p.inFlightRows), p.outcomes.PerSecond(time.Now()) >= throttleRate
+	n := len(p.inFlightRows)
+	paced := p.outcomes.PerSecond(time.Now()) >= throttleRate
 	p.mu.Unlock()
 	if n < markThreshold {
 		return nil

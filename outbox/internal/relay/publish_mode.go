@@ -26,9 +26,9 @@ type modeRate struct {
 	at   time.Time
 }
 
-// window returns how many messages may be in flight. It is small during a trial of single messages, because all of them
-// are still in flight when the trial ends. It adds the messages in transit on the network: enough for 100,000 per
-// second, or a third of that during a trial.
+// window returns how many messages may be in flight. The window is small during a trial of single messages, because a
+// full window of them must still be acked at the slow rate when the trial ends. The window grows with the round trip,
+// to cover the messages in transit on the network: enough for 100,000 per second, or a third of that during a trial.
 func (p *modeChooser) window(limit int, roundTrip time.Duration) int {
 	if p.batches {
 		return limit
@@ -44,9 +44,9 @@ func (p *modeChooser) window(limit int, roundTrip time.Duration) int {
 // batchesWin reports whether batches are so much faster that they justify twice the work for the server.
 func (p *modeChooser) batchesWin() bool { return p.modes[1].rate > 1.5*p.modes[0].rate }
 
-// staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make them
-// look slow, and batches then cost a third of the throughput. So a small lead of batches is checked soon, and less
-// often with each confirmation.
+// staleAfter is the age at which the rate of single messages is measured again. A cold or busy machine can make single
+// messages look slow, and choosing batches by mistake costs a third of the throughput. So if batches are only a little
+// faster, the measurement is repeated soon, and less often each time it confirms the choice.
 func (p *modeChooser) staleAfter() time.Duration {
 	lead := p.modes[1].rate / p.modes[0].rate
 	return time.Duration(min(float64(minTrialTime)*lead*lead*math.Pow(4, float64(p.rechecks)), float64(trialInterval)))
@@ -140,13 +140,14 @@ func (p *modeChooser) refused(err error, now time.Time) {
 	p.modes[1] = modeRate{0, now}
 }
 
-// updatePace updates the pace, and logs a switch between batches and single messages.
-func (p *publisher) updatePace(count func(now time.Time)) {
-	pace := &p.s.pace
-	before := pace.batches
+// updateMode calls count, which updates the modeChooser, and logs any resulting switch between batches and single
+// messages.
+func (p *publisher) updateMode(count func(now time.Time)) {
+	mode := &p.s.mode
+	before := mode.batches
 	count(time.Now())
-	if pace.batches != before {
-		p.s.log.Debug().Bool("batches", pace.batches).Float64("single_per_s", pace.modes[0].rate).Float64("batch_per_s", pace.modes[1].rate).Dur("pause", pace.pause).
+	if mode.batches != before {
+		p.s.log.Debug().Bool("batches", mode.batches).Float64("single_per_s", mode.modes[0].rate).Float64("batch_per_s", mode.modes[1].rate).Dur("pause", mode.pause).
 			Msg("switching between batches and single messages for the backlog")
 	}
 }
@@ -155,5 +156,5 @@ func (p *publisher) updatePace(count func(now time.Time)) {
 func (p *publisher) idle() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.updatePace(func(time.Time) { p.s.pace.idle() })
+	p.updateMode(func(time.Time) { p.s.mode.idle() })
 }

@@ -18,8 +18,8 @@ import (
 // Second, the reader checks the gaps before it publishes newly read rows, because a row with a lower seq may have
 // committed since the last check.
 //
-// Third, while rows wait that were written before the consumer had an owner, later rows wait behind them. The reader
-// checks the gaps before it reads waiting rows, too.
+// Third, if a consumer has waiting rows from before it had an owner, its later rows wait behind them. The reader also
+// checks the gaps before it reads waiting rows.
 //
 // Replays and events that an operator marks as failed are published outside this order.
 

@@ -17,11 +17,12 @@ const (
 // takeFollowers removes the queued events that will share an atomic batch with first. It takes none if single publishes
 // are faster: single publishes of different aggregates overlap, but the server processes batches serially.
 func (p *publisher) takeFollowers(first *item) []*item {
-	g, key := &p.gate, first.aggregate()
+	g := &p.gate
+	key := first.aggregate()
 	queue := g.queues[key]
 	n := min(len(queue), maxBatch-1, p.s.cfg.MaxInFlight-p.inFlightMessages()-1)
 	saved := time.Duration(n) * (p.s.toNATS.roundTrip() + publishCost)
-	if saved < time.Duration(len(g.current))*batchCost || p.s.pace.unsupported || time.Since(g.refusedAt) < batchRetryBase {
+	if saved < time.Duration(len(g.current))*batchCost || p.s.mode.unsupported || time.Since(g.refusedAt) < batchRetryBase {
 		return nil
 	}
 	// The server never replies to a batch that contains a message too large for the stream.
@@ -52,7 +53,8 @@ func (p *publisher) takeFollowers(first *item) []*item {
 // requeue handles an aggregate's failed batch: it repeats the first event alone and queues the others behind it. If the
 // batch still arrives afterwards, the server rejects it because it contains a duplicate.
 func (p *publisher) requeue(batch []outgoingMsg, err error) {
-	g, first := &p.gate, batch[0].it
+	g := &p.gate
+	first := batch[0].it
 	key := first.aggregate()
 	var queue []*item
 	for _, o := range batch[1:] {
@@ -63,7 +65,7 @@ func (p *publisher) requeue(batch []outgoingMsg, err error) {
 	g.queues[key] = append(queue, g.queues[key]...)
 	g.refusedAt = time.Now()
 	if atomicDisabled(err) {
-		p.s.pace.refused(err, g.refusedAt)
+		p.s.mode.refused(err, g.refusedAt)
 	}
 	first.leadsBatch = false
 	first.tries++

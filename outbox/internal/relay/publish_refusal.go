@@ -28,15 +28,16 @@ func isMessageError(err error) bool {
 	return errors.As(err, &api) && (api.ErrorCode == 10054 || api.ErrorCode == 10097) // message or header too large
 }
 
-// messageLimit returns the limit on this relay's messages. Behind a leaf node they must fit the hub, and the relay must be
-// able to read them back.
+// messageLimit returns the size of the largest message that this relay may publish. Behind a leaf node, a message must
+// also fit the hub's limit, and the relay must be able to read it back.
 func (r *Relay) messageLimit(ctx context.Context) int {
 	js := natsconn.Of(r.m.JetStream())
 	return min(js.MaxPayload(ctx), r.maxReadable(ctx))
 }
 
-// maxReadable returns the size of the largest message of the events stream that the relay can safely read. It is
-// unlimited unless the relay's user cannot look at sizes first.
+// maxReadable returns the size of the largest message of the events stream that the relay can safely read. Reading a
+// message that is too large for a leaf node's link closes the link. The limit applies only behind such a link, and only
+// if the relay's NATS user lacks the permission to check a message's size before reading it.
 func (r *Relay) maxReadable(ctx context.Context) int {
 	js := natsconn.Of(r.m.JetStream())
 	if l := js.Link(ctx); l.Narrow() && !js.MayScan(ctx, r.m.Names.EventsStream()) {
@@ -53,7 +54,7 @@ func (r *Relay) unpublishable(ctx context.Context, it *item, maxPayload int) (wh
 		}
 		return why, nil
 	}
-	if len(it.event.Payload) < 32<<10 { // spares small events the sum of their headers
+	if len(it.event.Payload) < 32<<10 { // skip the cost of adding up header sizes for a small event
 		return nil, nil
 	}
 	err = natsconn.Of(r.m.JetStream()).CheckSend(ctx, min(it.event.NeededMaxPayload(), maxPayload))

@@ -67,8 +67,9 @@ func (p *publisher) nextRepeat() (at time.Time, waiting bool) {
 	return p.repeats[0].notBefore, true
 }
 
-// mayPublish returns an error once the lease may have expired. After a reconnect it waits until the stream is known to
-// be whole, and fails if NATS may have lost messages: a new session checks for that first.
+// mayPublish returns an error once the lease may have expired. After a reconnect to NATS, it waits until the failover
+// watch has checked the stream. It returns an error if NATS may have lost messages, because a new session must look for
+// them before it publishes.
 func (s *session) mayPublish() error {
 	if !s.lease.valid() {
 		return errLeaseLost

@@ -11,7 +11,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// What was read and will not be published any more keeps a relay that ends from nothing: it waits for answers alone.
+// A stopping relay waits only for the acks of messages that it has sent, not for events that it has read but will no
+// longer publish.
 func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 	for name, unpublished := range map[string]func(*publisher, []*item){
 		"collected": func(p *publisher, items []*item) {
@@ -47,7 +48,7 @@ func TestUnpublishedEventsDoNotHoldUpTheEnd(t *testing.T) {
 	}
 }
 
-// Marks of a fast backlog wait for its outcomes: what is settled takes no room among what is not marked.
+// Settled rows do not count towards markThreshold, so a backlog that settles quickly causes no early marks.
 func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
 	p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, gate: newOrderGate()}
 	p.room = sync.NewCond(&p.mu)
@@ -65,7 +66,7 @@ func TestOnlyUnsettledEventsBecomeOverdue(t *testing.T) {
 	}
 }
 
-// What a batch costs the server is a flush, so none is cut short for want of room.
+// Each batch costs the server one flush, so a batch begins only when the window has room for a whole one.
 func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 	for _, c := range []struct {
 		most, batched, open int
@@ -80,22 +81,22 @@ func TestBatchIsBegunWithRoomForAllOfIt(t *testing.T) {
 		{64, 0, 63, false},
 		{64, 0, 64, true},
 		{64, 64, 0, true},
-		{32, 16, 0, false}, // no batch is as small
+		{32, 16, 0, false}, // a window below minBatch uses no batches
 	} {
 		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: c.most}}}, batched: c.batched, unsent: make([]outgoingMsg, c.open), gate: newOrderGate()}
-		p.s.pace = modeChooser{fixed: true, batches: true}
+		p.s.mode = modeChooser{fixed: true, batches: true}
 		if full := p.full(&item{}); full != c.full {
 			t.Errorf("%+v: full is %v; want the opposite", c, full)
 		}
 	}
 }
 
-// A relay publishes faster than it marks: what nobody settles must not gather in its memory.
+// A relay publishes faster than it marks rows. Publishing must wait, or unsettled rows would pile up in memory.
 func TestPublishingWaitsForMarks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &session{Relay: &Relay{m: &mesh.Mesh{}, cfg: Config{MaxInFlight: 64}}}
 		p := &publisher{s: s, byID: map[string]*inFlightRow{}, gate: newOrderGate()}
-		s.pace.fixed = true
+		s.mode.fixed = true
 		p.room = sync.NewCond(&p.mu)
 		for range maxUnmarked {
 			p.inFlightRows = append(p.inFlightRows, &inFlightRow{publishedAt: time.Now()})
@@ -103,7 +104,7 @@ func TestPublishingWaitsForMarks(t *testing.T) {
 		sent := make(chan error)
 		go func() {
 			p.mu.Lock()
-			s.lease = &lease{relay: s.Relay} // over at once: what is sent is refused
+			s.lease = &lease{relay: s.Relay} // an expired lease, so send fails as soon as it stops waiting
 			p.mu.Unlock()
 			sent <- p.send(t.Context(), &item{})
 		}()

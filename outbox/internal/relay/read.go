@@ -40,7 +40,7 @@ type reader struct {
 	skipScanned   int64 // last seq that method skip scanned when it stopped early
 	prefetch      *prefetch
 
-	waiting    map[string]int64 // by consumer: how far its waiting rows were read; see read_waiting.go
+	waiting    map[string]int64 // by consumer: the last seq read among its waiting rows; see read_waiting.go
 	passed     map[string]int64 // by consumer: seq of the first row that was left unpublished
 	ahead      map[string]int64 // by consumer: how far readAhead has read beyond the cursor
 	served     map[string]bool  // consumers that had rows in the latest batch
@@ -150,7 +150,7 @@ func (r *reader) readGaps(ctx context.Context) (found int, more bool, err error)
 }
 
 // queryGaps reads the rows that committed after the cursor had passed their seqs, and removes those seqs from seqGaps.
-// It locks out the sweep, which could otherwise move past a row in between.
+// It blocks the sweep meanwhile, which could otherwise move the watermark past such a row between these two steps.
 func (r *reader) queryGaps(ctx context.Context) (items []*item, more bool, err error) {
 	r.sweeping.Lock()
 	defer r.sweeping.Unlock()

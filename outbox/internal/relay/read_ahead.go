@@ -19,6 +19,9 @@ const readAheadRows = `(
 	) r
 ) r`
 
+// readAhead publishes rows beyond the cursor for each consumer that had no row in the latest batch. The relay reads in
+// seq order, so a flood for one consumer would otherwise delay all others. Reading ahead costs one index lookup per
+// consumer, and runs only during a backlog.
 func (r *reader) readAhead(ctx context.Context) error {
 	if !r.aheadPacer.due() {
 		return nil
@@ -31,7 +34,8 @@ func (r *reader) readAhead(ctx context.Context) error {
 		if _, behind := r.waiting[consumer]; behind || r.served[consumer] {
 			continue
 		}
-		cursor, inOrder := r.cursor, r.routes.inOrder(consumer)
+		cursor := r.cursor
+		inOrder := r.routes.inOrder(consumer)
 		if !inOrder { // ordered consumers restart at the cursor: an earlier row may have committed since
 			cursor = max(cursor, r.ahead[consumer])
 		}
@@ -40,7 +44,7 @@ func (r *reader) readAhead(ctx context.Context) error {
 		ordered = append(ordered, inOrder)
 	}
 	limit := r.readLimit()
-	n := min(len(consumers), limit) // the other consumers get a later turn, since their order is random
+	n := min(len(consumers), limit) // the list is in random order, so the other consumers get a turn later
 	if n == 0 {
 		return nil
 	}

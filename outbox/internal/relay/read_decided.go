@@ -27,7 +27,9 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 		for _, it := range items {
 			again := r.republishesInOrder(it)
 			if _, reading := r.waiting[it.event.Consumer]; again && !reading && it.tracked == store.TrackRedeliver && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
-				r.routes.rereadWaiting([]string{it.event.Consumer}) // it may have been postponed before its owner became ordered
+				// Only readWaiting republishes an ordered consumer's rows. It may not know of this row, if the event
+				// was postponed before its owner became ordered.
+				r.routes.rereadWaiting([]string{it.event.Consumer})
 			}
 			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
 				due = append(due, it)
@@ -41,7 +43,8 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 	return found, nil
 }
 
-// Replays are looked for at every wake-up, but not more often than this. A relay that polls wakes all the time.
+// The reader scans for replays and retries at every wake-up, but at most once per replayScanPause. A relay that polls
+// wakes constantly, so it pauses longer, up to busyScanPause.
 const (
 	replayScanPause = 50 * time.Millisecond
 	busyScanPause   = 200 * time.Millisecond
@@ -70,7 +73,7 @@ with looked as materialized (
 )
 select coalesce(max(seq), 0), count(*) = $3, coalesce(array_agg(seq) filter (where due), '{}') from looked`
 
-// A scanStep is one step of a scan.
+// A scanStep reads one page of a statusScan, and holds the result of findDueRows for that page.
 type scanStep struct {
 	*statusScan
 	state string
@@ -83,7 +86,8 @@ type scanStep struct {
 
 // stepScans takes a step in each scan whose pause is over, in one round trip.
 func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
-	began, pause := time.Now(), replayScanPause
+	began := time.Now()
+	pause := replayScanPause
 	if r.wake.polls() {
 		pause = min(busyScanPause, max(r.cfg.PollInterval, pause))
 	}

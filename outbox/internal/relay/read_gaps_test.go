@@ -18,7 +18,7 @@ type seqGapsModel struct {
 	nextSeq int64
 	open    map[uint64][]int64 // numbers drawn by open transactions
 	visible []int64            // committed numbers, in order
-	found   map[int64]int      // how often the reader came by a row
+	found   map[int64]int      // how often the reader found each row
 }
 
 func (m *seqGapsModel) snapshot() (oldest, next uint64) {
@@ -106,7 +106,7 @@ func TestHolesLoseNoLateRowAndForgetEveryDeadNumber(t *testing.T) {
 			"look": func(*rapid.T) { m.look() },
 			"wake": func(*rapid.T) { m.read(3); m.look(); m.look() },
 			"": func(t *rapid.T) {
-				// What may still come is never below what a new relay would start from.
+				// No open transaction holds a seq below the one at which a new relay would start.
 				lowest, any := m.h.lowest()
 				for _, seqs := range m.open {
 					for _, seq := range seqs {

@@ -30,7 +30,8 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 	clear(r.served)
 	work, written := false, 0
 	for _, it := range got.items {
-		if it.event.Headers[mesh.PublishedIDHeader] == "" { // a subscriber's copy has sent no notification
+		// Do not count copies of published events: topiclog inserts them, and sends no NOTIFY.
+		if it.event.Headers[mesh.PublishedIDHeader] == "" {
 			written++
 		}
 		r.served[it.event.Consumer] = true
@@ -95,7 +96,8 @@ func (r *reader) startPrefetch(ctx context.Context) {
 	if !r.mayPrefetch() {
 		return
 	}
-	p, q := &prefetch{began: time.Now(), done: make(chan struct{})}, r.nextQuery(r.blockedConsumers())
+	p := &prefetch{began: time.Now(), done: make(chan struct{})}
+	q := r.nextQuery(r.blockedConsumers())
 	r.prefetch = p
 	go func() {
 		defer close(p.done)
@@ -133,8 +135,9 @@ select previous, seq, publish from (
 const batchesPerSkip = 20
 
 // skip moves the cursor past rows that need no publish, without transferring them. Examples are rows that a killed
-// relay had settled, or a flood for an absent consumer. A skip scans up to batchesPerSkip batches and may stop at the
-// first row. So it runs only after a whole batch without work, and never twice over the same rows.
+// relay had settled, or a flood for an absent consumer. One call scans up to batchesPerSkip batches, and that work is
+// wasted if the first row needs a publish. So skip runs only after a whole batch without such a row, and never twice
+// over the same rows.
 func (r *reader) skip(ctx context.Context) error {
 	if r.cursor < r.skipScanned {
 		return nil
@@ -163,7 +166,3 @@ func (r *reader) skip(ctx context.Context) error {
 	}
 	return nil
 }
-
-// The relay reads in seq order, so a flood for one consumer would delay all others. During a backlog the relay
-// therefore also reads ahead: for each consumer that had no row in the latest batch, it publishes the next rows beyond
-// the cursor. This costs one index lookup per consumer.

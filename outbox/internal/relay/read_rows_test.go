@@ -8,7 +8,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A read is bounded by bytes also where the sizes are not added up beforehand, and loses no row and no payload to that.
+// A read is bounded by bytes even when its query does not sum the payload sizes, and the bound loses no row or payload.
 func TestReadsAreBoundedByBytes(t *testing.T) {
 	t.Parallel()
 	pool := pgtest.Pool(t, MigratedTemplate)
@@ -54,7 +54,7 @@ func TestReadsAreBoundedByBytes(t *testing.T) {
 	if last != rows || reads != 4 || ways == 0 {
 		t.Errorf("read %d rows of %d, %d times, %d changes of the way", last, rows, reads, ways)
 	}
-	relay.cfg.BatchSize = 50 // what follows is small, up to 8 MiB / 50
+	relay.cfg.BatchSize = 50 // a payload of up to 8 MiB / 50 now counts as small
 	if items, more, err := s.query(t.Context(), `{{schema}}.outbox r where r.seq > $2`, 0); err != nil || len(items) != 50 || !more || s.largePayloads {
 		t.Errorf("%d small rows, more %v, large %v: %v", len(items), more, s.largePayloads, err)
 	}

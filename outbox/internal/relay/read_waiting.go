@@ -12,8 +12,9 @@ import (
 
 // The reader passes over a row if its consumer has no durable or its owner lags. The row stays unchanged, and the
 // reader remembers the first such seq for each consumer. Later the reader finds the row again, either between
-// frontier.low and the cursor, or by its tracked_status if the sweep has reached it; see settle_sweep.go. So a consumer
-// that is slow for a few seconds costs no row updates, and a flood for an absent consumer delays no other consumer.
+// readProgress.low and the cursor, or by its tracked_status if the sweep has reached it; see settle_sweep.go. So a
+// consumer that is slow for a few seconds costs no row updates, and a flood for an absent consumer delays no other
+// consumer.
 
 // maxPassedSeqs bounds the unpublished rows that get a tracked_status before the sweep reaches them. A few such rows
 // show operators at once which consumers have waiting events.
@@ -52,7 +53,7 @@ func (r *reader) blockedConsumers() []string {
 // readAllWaiting publishes the next waiting rows of each consumer that accepts events again.
 func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	r.rewind()
-	for _, consumer := range r.routes.takeAppeared() {
+	for _, consumer := range r.routes.takeConsumersToRead() {
 		r.stopReadingWaiting(consumer)
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
@@ -173,7 +174,7 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 				more = true
 			}
 		}
-		if err := r.send(ctx, slices.DeleteFunc(due, r.redeliveredAlone)); err != nil {
+		if err := r.send(ctx, slices.DeleteFunc(due, r.isUnorderedRedelivery)); err != nil {
 			return nil, false, err
 		}
 	}
@@ -185,7 +186,9 @@ func (r *reader) readWaiting(ctx context.Context, from string, consumers []strin
 // the row after moving past it.
 func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 	for i, it := range rows {
-		if r.redeliveredAlone(it) { // or postponed events would take the room of the later ones, again and again
+		if r.isUnorderedRedelivery(it) {
+			// readDecided publishes this row, so it must not use the owner's credit here. Postponed events would
+			// otherwise use up the credit on every read, and starve the later events.
 			r.waiting[it.event.Consumer] = it.seq
 			continue
 		}
@@ -208,14 +211,16 @@ func (r *reader) lacksOwner(it *item) bool {
 // wait, because the messages behind it were lost too.
 func (r *reader) waitsForRetry(it *item) bool { return !it.due && !r.republishesInOrder(it) }
 
-// republishesInOrder reports whether only readWaiting may publish a row again.
+// republishesInOrder reports whether a row is to be republished for an ordered consumer. Only readWaiting may publish
+// such a row, because it keeps the seq order.
 func (r *reader) republishesInOrder(it *item) bool {
-	return !r.redeliveredAlone(it) && it.event.Republished && r.routes.inOrder(it.event.Consumer)
+	return !r.isUnorderedRedelivery(it) && it.event.Republished && r.routes.inOrder(it.event.Consumer)
 }
 
-// redeliveredAlone reports whether readDecided publishes a row when it is due, although a tap is ordered. A redelivery goes
-// only to the owner.
-func (r *reader) redeliveredAlone(it *item) bool {
+// isUnorderedRedelivery reports whether a row is a redelivery to an owner that is not ordered. A redelivery goes only
+// to the owner, so order does not matter even if the consumer has an ordered tap. readDecided publishes such a row when
+// it is due.
+func (r *reader) isUnorderedRedelivery(it *item) bool {
 	return it.tracked == store.TrackRedeliver && r.routes.hasUnorderedOwner(it.event.Consumer)
 }
 

@@ -48,7 +48,7 @@ type Config struct {
 
 // A Relay runs sessions one after another, and holds the state that outlives them.
 type Relay struct {
-	appPool *pgxpool.Pool // the application's pool, whose connections its handlers may all hold
+	appPool *pgxpool.Pool // the application's pool; its handlers may be using all of its connections
 	newHost func(*pgxpool.Pool) Host
 
 	db     readcommitted.DB // the relay's own pool while Run runs, otherwise appPool
@@ -61,10 +61,10 @@ type Relay struct {
 
 	activeLoops    atomic.Pointer[loops]            // nil unless a session is running
 	denial         atomic.Pointer[permissionDenial] // the permission error, if any, that ended the latest session
-	streamsExisted bool                             // the topology was valid once, so a missing stream is waited for and is not fatal
+	streamsExisted bool                             // the topology was valid once, so a missing stream is no longer fatal
 	durables       map[string]*owner                // owners from the last session, kept for their ack floor history
 	subscriptions  subscriptions                    // the latest listing of the mesh's durables, for metrics
-	pace           modeChooser                      // the publish mode and its measurements, kept across sessions
+	mode           modeChooser                      // the publish mode and its measurements, kept across sessions
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
@@ -109,7 +109,7 @@ func (r *Relay) Stats() Stats {
 	}
 }
 
-// Position reports how far the reader is: rows below low are settled or have a tracked_status, and rows from unread on
+// Position reports the reader's progress. Rows below low are settled or have a tracked_status. Rows at or above unread
 // have not been read. active is false unless this relay has a running session.
 func (r *Relay) Position() (low, unread int64, active bool) {
 	s := r.activeLoops.Load()

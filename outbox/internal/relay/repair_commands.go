@@ -30,8 +30,9 @@ update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended
 from unnest($1::uuid[], $2::bool[]) as u (id, ended)
 where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
 
-// replayUnreported has the bridge store again the commands among the events $1 whose success has come without a report.
-// NATS has then lost the report, and probably the command.
+// replayUnreported replays those of the events $1 that are compensation commands and have succeeded, but whose command
+// state was never reported. NATS has then lost the report, and probably the command too. The replay makes the bridge,
+// the handler that stores commands in the bucket, store the command again.
 const replayUnreported = `
 update {{schema}}.outbox o set ` + setReplayed + `
 where o.id = any($1) and (o.consumer = '` + store.CommandsConsumer + `' and o.status = 'dispatched' and o.command_ended is null) is true`
@@ -90,22 +91,23 @@ type commandRestorer struct {
 // commandsLoop checks the commands bucket for data loss until ctx ends.
 func (k *commandRestorer) commandsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, commandsInterval) {
-		if err := k.check(ctx); err != nil && ctx.Err() == nil {
+		if err := k.restoreIfLost(ctx); err != nil && ctx.Err() == nil {
 			k.logFault(zerolog.WarnLevel, err).Msg("cannot check the command bucket for lost commands, retrying")
 		}
 	}
 	return nil
 }
 
-// continuedBy reports whether a stream is the recorded bucket, or a copy of it, for the same outbox.
+// continuedBy reports whether stream is the bucket that b describes, or a copy of it, and the outbox still has the
+// source id that b recorded.
 func (b commandsBucket) continuedBy(stream *jetstream.StreamInfo, sourceID string) bool {
 	text, source, _ := strings.Cut(b.name, " ")
 	created, err := time.Parse(time.RFC3339Nano, text)
 	return err == nil && source == sourceID && natsconn.SameOrCopyOf(stream, created)
 }
 
-// check compares the bucket with its recorded state, and restores commands if the bucket has lost any.
-func (k *commandRestorer) check(ctx context.Context) error {
+// restoreIfLost compares the bucket with its recorded state, and restores commands if the bucket has lost any.
+func (k *commandRestorer) restoreIfLost(ctx context.Context) error {
 	if k.known == nil {
 		var b commandsBucket
 		if err := k.db.QueryRow(ctx, k.cfg.Schema.SQL(`select coalesce(commands_bucket, ''), coalesce(commands_last, 0) from {{schema}}.meta`)).Scan(&b.name, &b.last); err != nil {
@@ -153,10 +155,11 @@ func (k *commandRestorer) check(ctx context.Context) error {
 	return nil
 }
 
-// distrustCommands schedules a restore that the bucket's recorded state may not call for. A database that has lost
-// transactions may lack reports that commands have ended, and NATS may lose its store before any relay has recorded the
-// bucket. The bucket is recorded as being ahead of its real position, so that the restore survives a crash.
-func (s *session) distrustCommands(ctx context.Context) error {
+// scheduleCommandRestore forces a restore of the commands, for losses that the bucket's recorded state cannot reveal. A
+// database that has lost transactions may lack reports that commands have ended. NATS may also lose its store before
+// any relay has recorded the bucket's state. The method records a last sequence that is higher than any real one, so
+// the bucket appears to have lost writes. The request is thus stored in table meta, and survives a crash.
+func (s *session) scheduleCommandRestore(ctx context.Context) error {
 	batch := s.lease.fenced(3 * time.Second)
 	batch.Queue(s.cfg.Schema.SQL(`update {{schema}}.meta set commands_last = $1`), int64(math.MaxInt64))
 	if err := s.lease.commit(ctx, batch); err != nil {

@@ -12,14 +12,16 @@ import (
 	"jetmesh/mesh"
 )
 
-// reportFailover writes an event for each consumer of $1 whose flows this database runs or answers.
+// reportFailover writes a failover event for each flow consumer in $1 that this database has used: the consumer has a
+// scheduled timer, or an outbox row of one of the types $3.
 const reportFailover = `
 select {{schema}}.write(c, '` + flowstate.TypeFailover + `', 'flow', c, $2::text::jsonb) from unnest($1::text[]) c
 where c in (select consumer from {{schema}}.scheduled where event_type = '` + flowstate.TypeTimer + `')
 	or exists (select from {{schema}}.outbox where consumer = c and event_type = any($3))`
 
-// tellFlows lets the flows that were open while the database lost commits check their steps with their participants.
-func (r *recovery) tellFlows(ctx context.Context, owners []mesh.Durable, earlier dbCheckpoint) error {
+// notifyFlowsOfFailover writes failover events after the database has lost commits. Each event names the period in
+// which commits may be lost. Flows that were open in that period then check their steps with their participants.
+func (r *recovery) notifyFlowsOfFailover(ctx context.Context, owners []mesh.Durable, earlier dbCheckpoint) error {
 	var consumers []string
 	for _, d := range owners {
 		consumers = append(consumers, d.Consumers...)
@@ -33,13 +35,15 @@ func (r *recovery) tellFlows(ctx context.Context, owners []mesh.Durable, earlier
 	if err != nil {
 		return fmt.Errorf("read the time of the last event: %w", err)
 	}
-	// The last renewal of the lease that has survived is the last commit that is known to have.
-	from, l := lastWrite, r.lease
+	// The period starts at the last commit that is known to have survived. That is the last lease renewal in the
+	// database or, if the lease was released, the last written event.
+	from := lastWrite
+	l := r.lease
 	if l.previousEnd != nil {
 		from = l.previousEnd.Add(-r.tuning.Lease)
 	}
 	if checked := earlier.Database.Lease.Add(-r.tuning.Lease); (l.previousEnd == nil || l.epoch > earlier.Epoch+1) && checked.Before(from) {
-		from = checked // that write or renewal may be from after the failover
+		from = checked // that event or renewal may postdate the failover, so start at the checkpoint
 	}
 	to := r.m.Now()
 	payload, err := json.Marshal(flowstate.Failover{From: to.Add(from.Sub(now)), To: to})

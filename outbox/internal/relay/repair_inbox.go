@@ -24,7 +24,7 @@ type inboxCheck struct {
 	streamLast    uint64 // last sequence of the events stream when the session began
 }
 
-func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
+func (r *recovery) initInboxCheck(ctx context.Context, streamLast uint64) error {
 	r.notes = inboxCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
 	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.postgresStart); err != nil {
 		return fmt.Errorf("ask when Postgres started: %w", err)
@@ -32,9 +32,10 @@ func (r *recovery) openNoteCheck(ctx context.Context, streamLast uint64) error {
 	return nil
 }
 
-// suspects reports whether a success may have committed before Postgres started. It tests the start time and the stream
-// sequence. The sequence test needs no clock, but also matches after a mere restart of the relay, so it applies only to
-// this outbox's own inbox. The time test covers a success that a failure record reports again for a newer message.
+// suspects reports whether a success may have committed before Postgres started. There are two tests. One compares the
+// handler's start time with that of Postgres; it also catches an old success that a failure record reports again for a
+// newer message. The other checks whether the message predates this session. It needs no clock, but also matches after
+// a mere restart of the relay, so it applies only to this outbox's own inbox.
 func (c *inboxCheck) suspects(o *wire.Outcome, inbox string) bool {
 	return o.Succeeded() && (o.StartedAt.Before(c.postgresStart) || inbox == c.inbox && o.StreamSeq <= c.streamLast)
 }
@@ -53,9 +54,9 @@ const (
 	inboxRowExists = `(select true from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type, i.key) =
 		($4::jsonb ->> o.consumer, o.consumer, o.event_type, coalesce(o.idempotency_key, '#' || o.id)))`
 	missingRows = ` ` + suspectColumns + `o.outcome_seq from missing o `
-	// Handlers before 0.3 do not name their inbox. Such a handler is assumed to use this inbox if it has notes
-	// here and its latest handled event has one too. Old notes alone prove nothing, because the handler may have moved
-	// to another database or to mesh.On.
+	// Handlers before 0.3 do not name their inbox. Such a handler is assumed to use this outbox's inbox if the inbox
+	// has notes of the handler, including one for its latest dispatched event. Old notes alone prove nothing, because
+	// the handler may have moved to another database or to mesh.On.
 	missingRowsOfOlderHandlers = `, once as materialized (
 	select k.consumer, k.event_type from (select distinct subscription, consumer, event_type from missing) k
 	where case when exists (select from {{schema}}.inbox i where (i.subscription, i.consumer, i.event_type) = (k.subscription, k.consumer, k.event_type))
@@ -64,8 +65,8 @@ const (
 )` + missingRows + `join once using (consumer, event_type)`
 )
 
-// verifyNotes redelivers the events whose success the inbox does not record. It runs before the outcomes are applied,
-// which then belong to an older generation and change nothing.
+// verifyNotes redelivers the events whose success the inbox does not record. It runs before the outcomes are applied. A
+// redelivery raises the row's generation, so the unconfirmed success then changes nothing.
 func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	byInbox := map[string][]*wire.Outcome{}
 	for _, a := range got {
@@ -95,7 +96,7 @@ func (r *recovery) verifyNotes(ctx context.Context, got []outcomeMsg) error {
 	return nil
 }
 
-// mayBeHere reports whether an inbox may be in this database. An unnamed inbox may be.
+// mayBeHere reports whether an inbox may be in this database. It reports true if the handler did not name its inbox.
 func (c *inboxCheck) mayBeHere(inbox string) bool {
 	schema, home, named := strings.Cut(inbox, "@")
 	return inbox == "" || named && (home == c.home || home == "") && store.Schema(schema).Check() == nil

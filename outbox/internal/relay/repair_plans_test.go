@@ -53,7 +53,7 @@ func countRows(t *testing.T, pool *pgxpool.Pool) (*pgxpool.Pool, *atomic.Int64) 
 	}), &rows
 }
 
-// A repair follows an outage, so the table's statistics usually know no unsettled row.
+// A repair follows an outage, so the table's statistics usually date from a time without unsettled rows.
 func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 	t.Parallel()
 	const lost = 2000

@@ -20,7 +20,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The row guarantees delivery, not the stream. A published, unsettled row is published again in these cases.
+// Delivery is guaranteed by the outbox row, not by the stream. A row that was published but is still unsettled is
+// published again in two cases.
 //
 // If its message is gone, the event goes to all subscriptions again. A message is gone if the stream was recreated, if
 // its sequence is outside the stream's range, or if another event has that sequence because the stream lost its tail in
@@ -120,7 +121,7 @@ func (r *reclaimer) reclaimAtStart(ctx context.Context, info *jetstream.StreamIn
 	gone = append(gone, trimmed...)
 	if renewed {
 		r.log.Warn().Time("created", info.Created).Msg("the events stream was recreated: sending unsettled events again")
-		if err := r.distrustCommands(ctx); err != nil {
+		if err := r.scheduleCommandRestore(ctx); err != nil {
 			return err
 		}
 		rest, err := r.queryUnsettled(ctx, `where stream_seq between $2 and $3`, int64(info.State.FirstSeq), int64(info.State.LastSeq))
@@ -260,8 +261,8 @@ func (r *reclaimer) statusIfGone(u *unsettledRow, there messagePresence) string 
 	}
 }
 
-// verify asks the stream for the rows' messages and returns the rows that are to be published again. It overwrites
-// list.
+// verify looks up each row's message in the stream, and returns the rows that must be published again. judge returns
+// the tracked_status to set for a row, or "" if the row needs no republish. verify overwrites list.
 func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(*unsettledRow, messagePresence) string) ([]unsettledRow, error) {
 	stream, err := r.m.JetStream().Stream(ctx, r.m.Names.EventsStream())
 	if err != nil {
@@ -273,7 +274,9 @@ func (r *reclaimer) verify(ctx context.Context, list []unsettledRow, judge func(
 	for i := range list {
 		asking.Go(func() error {
 			u := &list[i]
-			if u.payload > readable-bounds.WireReserve { // reading it would close a leaf node's link, and the reader will park it
+			if u.payload > readable-bounds.WireReserve {
+				// Reading this message would close a leaf node's link, so treat it as missing. The reader parks the
+				// event instead of republishing it.
 				u.tracked = judge(u, messageMissing)
 				return nil
 			}
@@ -317,8 +320,8 @@ func checkPresence(ctx context.Context, stream jetstream.Stream, u *unsettledRow
 	return messagePresent, nil
 }
 
-// flagLostRows looks each row up in a lateral subquery. In a join, a planner that expects no unsettled row would compare
-// each one with the whole list.
+// flagLostRows looks each row up in a lateral subquery. With a plain join, a planner that expects no unsettled row
+// would compare every unsettled row with the whole list.
 const flagLostRows = `
 update {{schema}}.outbox o set tracked_status = u.tracked, updated_at = now()
 from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, tracked), lateral (
@@ -328,7 +331,8 @@ from unnest($1::bigint[], $2::bigint[], $3::text[]) as u (seq, stream_seq, track
 	for update skip locked) lost
 where o.seq = lost.seq`
 
-// flagLost sets the tracked_status that has rows published again. It skips rows that have changed or are locked.
+// flagLost sets the rows' tracked_status to republish or redeliver, so that the reader publishes them again. It skips
+// rows that have changed or are locked.
 func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 	for chunk := range slices.Chunk(list, 1000) {
 		seqs, streamSeqs, tracked := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]string, len(chunk))

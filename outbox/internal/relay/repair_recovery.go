@@ -88,14 +88,14 @@ type recovery struct {
 	*readProgress
 	routes     *routes
 	topics     *topics
-	checkpoint dbCheckpoint // does not change once checkForDataLoss has run
+	checkpoint dbCheckpoint // does not change once repairDataLoss has run
 	notes      inboxCheck
 }
 
-// checkForDataLoss compares the database with the checkpoint in NATS, and redelivers events if transactions were lost.
-// It must run before any outcome is applied.
-func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) error {
-	if err := r.openNoteCheck(ctx, watcher.streamLast); err != nil {
+// repairDataLoss compares the database with the checkpoint in NATS, and sets r.checkpoint. If the database has lost
+// transactions, it redelivers the affected events. It must run before any outcome is applied.
+func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) error {
+	if err := r.initInboxCheck(ctx, watcher.streamLast); err != nil {
 		return err
 	}
 	here := *r.lease.position.Load()
@@ -119,7 +119,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 		}
 	}()
 	if !known || r.hasAllWrites(earlier) {
-		r.lease.complete.Store(true)
+		r.lease.noDataLoss.Store(true)
 		return nil
 	}
 	if watcher.incomplete {
@@ -138,22 +138,24 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 			return fmt.Errorf("release debounced events: %w", err)
 		}
 	}
-	// The outcome of an occurrence that was lost must find its row.
+	// Recreate the lost events of recurring schedules first, so that their outcomes find a row.
 	for due := 1; due > 0; {
-		if due, err = r.recur(ctx); err != nil && anydriver.SQLState(err) != "42501" { // without the grant it has never made one
+		// 42501 is insufficient_privilege. A relay without the grant has never created such an event, so none was lost.
+		if due, err = r.makeRecurringEvents(ctx); err != nil && anydriver.SQLState(err) != "42501" {
 			return err
 		}
 	}
 	r.topics.log.Recover(ctx)
-	// An event that is scheduled again may have been handled. Only its row gets its record checked.
+	// The data loss may have put an event that was already handled back into table scheduled. Move it to the outbox
+	// now, because the checks below compare a failure record only with an outbox row.
 	for moved := 1; moved > 0; {
 		due, err := r.moveDue(ctx, true)
-		if err != nil && anydriver.SQLState(err) != "42501" { // without the grant it has never moved one
+		if err != nil && anydriver.SQLState(err) != "42501" { // likewise, a relay without the grant has never moved an event
 			return fmt.Errorf("move the scheduled events that are due: %w", err)
 		}
 		moved = due.moved
 	}
-	if err := r.distrustCommands(ctx); err != nil {
+	if err := r.scheduleCommandRestore(ctx); err != nil {
 		return err
 	}
 	again, err := r.recheckRows(ctx)
@@ -165,7 +167,7 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 	if err != nil {
 		return err
 	}
-	if err := r.tellFlows(ctx, owners, earlier); err != nil {
+	if err := r.notifyFlowsOfFailover(ctx, owners, earlier); err != nil {
 		return err
 	}
 	r.log.Warn().Str("timeline", here.Timeline).Str("wal", here.WAL).Str("timeline_before", earlier.Database.Timeline).Str("wal_before", earlier.Database.WAL).
@@ -173,8 +175,9 @@ func (r *recovery) checkForDataLoss(ctx context.Context, watcher *routeWatcher) 
 	return nil
 }
 
-// releaseDebounced makes all debounced events due. One may have been handled before the loss, and replaced since. Its
-// record would then answer for the new payload, unless the recovery finds its row.
+// releaseDebounced makes all debounced events due at once. A debounced event may have been handled before the data
+// loss, and its payload replaced since. Its failure record would then report the old success for the new payload. The
+// recovery prevents that only for events that have an outbox row.
 const releaseDebounced = `
 update {{schema}}.{{table}} set not_before = now(), debounce_key = null where id = any(array(
 	select id from {{schema}}.{{table}} where debounce_key is not null and not_before > now() for update skip locked))`

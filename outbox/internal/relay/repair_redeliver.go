@@ -45,7 +45,8 @@ const (
 
 // recheckRows redelivers the published, unsettled events that were delivered before the data loss.
 func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
-	// Each kind of row is one range of an index. A recheck may turn a dispatching row into a failed one, so those go first.
+	// Each kind of row is one range of an index. Failed rows go first: a recheck may turn a dispatching row into a
+	// failed one, which would otherwise be checked twice.
 	for _, kind := range []struct {
 		where string
 		after int64
@@ -191,8 +192,8 @@ func (r *recovery) querySuspects(ctx context.Context, query string, args ...any)
 	return rows, nil
 }
 
-// deliverAgain has events published again to their owners, except events with a failure or an operator's decision that
-// still holds.
+// deliverAgain schedules the rows' events for another delivery to their owners, and returns how many it scheduled. It
+// leaves out events with a failure or an operator's decision that is still valid.
 func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again int, err error) {
 	byOwner := map[string][]suspectRow{}
 	for _, d := range rows {
@@ -235,8 +236,8 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	if len(ids) == 0 {
 		return again, nil
 	}
-	// The case expression hides the row's state from the planner, which expects no unsettled row and would compare each
-	// one with the whole list.
+	// The case expression hides the row's state from the planner. The planner expects no unsettled row, and would
+	// otherwise compare every unsettled row with the whole list.
 	const update = `
 		update {{schema}}.outbox o set generation = u.next, attempt = case when u.next > o.generation then 0 else o.attempt end,
 			status = 'dispatching', tracked_status = 'redeliver', next_retry_at = null,
@@ -266,8 +267,8 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 	return again, nil
 }
 
-// replaySucceeded replays the rows whose failure record holds a success, and returns their new records by index. The
-// relay publishes nothing meanwhile, so the writes overlap.
+// replaySucceeded replays the events whose failure record holds a success, and returns their new records at the indexes
+// of rows. It writes the records concurrently, because the relay publishes nothing until it is done.
 func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, records []ledger.Recorded) ([]*mesh.Record, error) {
 	replays := make([]*mesh.Record, len(rows))
 	writing, ctx := errgroup.WithContext(ctx)
@@ -290,9 +291,10 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 	return replays, writing.Wait()
 }
 
-// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again; -1 means
-// no delivery, or a replay. If the generation stays the same, the handler does not run: its process reports the
-// recorded result.
+// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again. It
+// returns -1 if the caller must not redeliver the event, either because no delivery is needed or because the event is
+// being replayed. If the record is ahead of the row, it also updates the row. A redelivery in the same generation does
+// not run the handler: the handler's process reports the recorded result.
 func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, rec, replay *mesh.Record) (int, error) {
 	switch {
 	case replay != nil:

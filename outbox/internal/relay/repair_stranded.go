@@ -83,22 +83,22 @@ func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err e
 func (s *strandedSearch) checkSequence(ctx context.Context) error {
 	progress := s.progress.Load() // load before the query, because the reader and the sequence keep advancing
 	var last, highest int64
-	var numbers uint32
+	var filenode uint32
 	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
 		select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq')
-		from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s`)).Scan(&last, &highest, &numbers)
+		from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s`)).Scan(&last, &highest, &filenode)
 	if err != nil {
 		return fmt.Errorf("read the outbox's sequence: %w", err)
 	}
-	if last < max(progress, highest) || numbers != s.sequenceFile {
+	if last < max(progress, highest) || filenode != s.sequenceFile {
 		return errSequenceReset
 	}
 	return nil
 }
 
-// A stranded row is unsettled and untracked although it lies below meta.relay_low, so no relay would read it. The relay
-// scans by seq from the first row to relay_low, over and over, because no index may cover the status (see migration
-// 0001).
+// A stranded row is unsettled and untracked although it lies below meta.relay_low, so no relay would read it. To find
+// such rows, the relay repeatedly scans by seq from the first row to relay_low. It cannot search by status, because
+// that column must not be indexed (see migration 0001).
 //
 // One pass takes 50 minutes for 10,000,000 rows, and 3 seconds for 10,000. The load is the same at any size: every 3
 // seconds, one statement reads at most 10,000 rows through the index on seq. On Postgres 15 with 2 cores that took 6 to

@@ -22,7 +22,7 @@ type routes struct {
 	durables         map[string]*owner // the same owners, keyed by durable name
 	all              []mesh.Durable    // the latest listing of all durables
 	ordered          map[string]bool   // by consumer: whether its owner or a tap is ordered; kept when the owner disappears
-	appeared         []string          // consumers whose waiting rows the reader must read; see takeAppeared
+	consumersToRead  []string          // consumers whose waiting rows the reader must read
 	missing          map[string]bool   // consumers that have waiting rows and no durable
 	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
 
@@ -32,17 +32,18 @@ type routes struct {
 // An owner is the durable that owns a consumer.
 type owner struct {
 	durable       mesh.Durable
-	refreshedAt   time.Time // when durable was fetched from the server
-	initialCredit int64     // value of the field credit at the latest refresh
-	credit        int64     // messages that may be published before the next refresh; 0 stops publishing
-	byteCredit    int64     // payload bytes that may be published before the next refresh
-	lagging       bool      // the owner had too many unacked messages at the latest refresh
-	floors        []ackFloorSample
+	refreshedAt   time.Time        // when durable was fetched from the server
+	initialCredit int64            // credit as granted at the latest refresh
+	credit        int64            // messages that may be published before the next refresh; 0 stops publishing
+	byteCredit    int64            // payload bytes that may be published before the next refresh
+	lagging       bool             // the owner had too many unacked messages at the latest refresh
+	floors        []ackFloorSample // earlier ack floors, oldest first; see ackFloorHistory
 }
 
-// newOwner builds an owner from a durable's current state.
+// newOwner builds an owner from a durable's current state. lagsNow reports whether the owner has just started to lag.
 func (t *routes) newOwner(d mesh.Durable) (o *owner, lagsNow bool) {
-	before, room := t.durables[d.Name], t.creditOf(d)
+	before := t.durables[d.Name]
+	room := t.creditOf(d)
 	o = &owner{durable: d, refreshedAt: time.Now(), initialCredit: room, credit: room, byteCredit: t.lagShare.bytes - int64(float64(d.Lag())*t.lagShare.avgMsgBytes), lagging: room == 0, floors: ackFloorHistory(before, d, t.claimTimeout)}
 	return o, o.lagging && (before == nil || !before.lagging)
 }
@@ -62,7 +63,7 @@ func (t *routes) accepts(consumer string) bool {
 
 func (t *routes) acceptsLocked(consumer string) bool {
 	if o := t.owners[consumer]; o != nil {
-		return o.credit > 0 && !t.heldLocked(consumer)
+		return o.credit > 0 && !t.awaitsHandoverLocked(consumer)
 	}
 	return t.tapped[consumer]
 }
@@ -86,14 +87,14 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
 	switch {
-	case slices.Contains(t.appeared, consumer):
+	case slices.Contains(t.consumersToRead, consumer):
 		return false
 	case o == nil:
 		if !t.tapped[consumer] {
 			t.addMissing(consumer)
 		}
 		return t.tapped[consumer]
-	case o.credit == 0, t.heldLocked(consumer):
+	case o.credit == 0, t.awaitsHandoverLocked(consumer):
 		return false
 	default:
 		o.credit--
@@ -134,8 +135,8 @@ func (t *routes) rereadOrdered() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for consumer, ordered := range t.ordered {
-		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.tapped[consumer]) && !slices.Contains(t.appeared, consumer) {
-			t.appeared = append(t.appeared, consumer)
+		if o := t.owners[consumer]; ordered && (o != nil && o.credit > 0 || t.tapped[consumer]) && !slices.Contains(t.consumersToRead, consumer) {
+			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 }
@@ -145,8 +146,8 @@ func (t *routes) rereadWaiting(consumers []string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, consumer := range consumers {
-		if t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
-			t.appeared = append(t.appeared, consumer)
+		if t.acceptsLocked(consumer) && !slices.Contains(t.consumersToRead, consumer) {
+			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 }
@@ -185,12 +186,12 @@ func (t *routes) withTaps() (consumers []string) {
 	return slices.Compact(consumers)
 }
 
-// takeAppeared returns and clears the list of consumers whose waiting rows must be read.
-func (t *routes) takeAppeared() []string {
+// takeConsumersToRead returns and clears the list of consumers whose waiting rows must be read.
+func (t *routes) takeConsumersToRead() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := t.appeared
-	t.appeared = nil
+	a := t.consumersToRead
+	t.consumersToRead = nil
 	return a
 }
 
@@ -258,8 +259,9 @@ func (t *routes) withUnanswered(list []mesh.Durable, unanswered []string) []mesh
 	return append(all, list...)
 }
 
-// applyListing replaces the routes with a new listing. claimed marks the tapped consumers that an owner has claimed. news
-// reports whether waiting rows can now be published; lagging lists the owners that have started to lag.
+// applyListing replaces the routes with a new listing. upTo is the stream's last sequence at that listing. claimed
+// marks the tapped consumers that an owner has claimed. The result news reports whether waiting rows can now be
+// published, and lagging lists the owners that have started to lag.
 func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[string]bool) (news bool, lagging []mesh.Durable) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -279,12 +281,13 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 	}
 	for consumer, o := range owners {
 		delete(t.missing, consumer)
-		// A new owner: replays have waited for one, even if taps got the other rows.
+		// The consumer has a new owner. Reread its rows even if taps have been receiving its events, because replays
+		// wait for an owner.
 		if t.owners != nil && t.owners[consumer] == nil {
 			t.rereadLocked(consumer, 0)
 		}
 		if o.credit > 0 && (!t.acceptsLocked(consumer) || t.tapped[consumer]) {
-			t.appeared = append(t.appeared, consumer)
+			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 	for _, consumer := range tappedOnly(list) {
@@ -294,7 +297,7 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 		tapped[consumer] = true
 		delete(t.missing, consumer)
 		if !t.acceptsLocked(consumer) {
-			t.appeared = append(t.appeared, consumer)
+			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 	t.owners = owners
@@ -303,11 +306,11 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 	t.all = list
 	t.lastSeqAtListing = upTo
 	t.setOrderedLocked(list)
-	return len(t.appeared) > 0, lagging
+	return len(t.consumersToRead) > 0, lagging
 }
 
-// setOrderedLocked updates routes.ordered. A consumer that becomes ordered is read again, because only the reader of
-// waiting rows republishes an ordered consumer's rows.
+// setOrderedLocked updates routes.ordered. When a consumer becomes ordered, the reader must read its waiting rows
+// again, because only readWaiting republishes an ordered consumer's rows.
 func (t *routes) setOrderedLocked(list []mesh.Durable) {
 	ordered := map[string]bool{}
 	maps.Copy(ordered, t.ordered)
@@ -320,8 +323,8 @@ func (t *routes) setOrderedLocked(list []mesh.Durable) {
 		}
 		for _, consumer := range d.Consumers {
 			ordered[consumer] = true
-			if !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.appeared, consumer) {
-				t.appeared = append(t.appeared, consumer)
+			if !t.ordered[consumer] && t.acceptsLocked(consumer) && !slices.Contains(t.consumersToRead, consumer) {
+				t.consumersToRead = append(t.consumersToRead, consumer)
 			}
 		}
 	}
@@ -360,7 +363,7 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 	opened := before.credit == 0 && o.credit > 0
 	for _, consumer := range d.Consumers {
 		if opened && t.owners[consumer] == before {
-			t.appeared = append(t.appeared, consumer)
+			t.consumersToRead = append(t.consumersToRead, consumer)
 		}
 	}
 	*before = *o

@@ -22,7 +22,7 @@ import (
 // messages, but a process before 0.3 handles them, and its outcomes settle the rows. So a row is handed over
 // only when its original message can no longer produce an outcome.
 //
-// New events of an ordered owner wait until all its unowned rows are pending; see routes.heldLocked.
+// New events of an ordered owner wait until all its unowned rows are pending; see routes.awaitsHandoverLocked.
 type handover struct {
 	*session
 	routes    *routes
@@ -107,8 +107,8 @@ func (h *handover) toOwner(ctx context.Context, durable string, consumers []dueH
 // A seqRange is the stream sequences from first to last, inclusive.
 type seqRange struct{ first, last uint64 }
 
-// openMessages returns a durable's subscription, and the range of messages that may still produce an outcome. It waits
-// until all other outcomes are applied. The name is "" if the durable is gone.
+// openMessages returns the name of a durable's subscription, and the range of messages that may still produce an
+// outcome. It waits until the outcomes of all other messages are applied. owner is "" if the durable is gone.
 func (h *handover) openMessages(ctx context.Context, durable string) (owner string, open seqRange, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.tuning.SettleTimeout)
 	defer cancel()
@@ -127,9 +127,9 @@ func (h *handover) openMessages(ctx context.Context, durable string) (owner stri
 	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitOutcomes(ctx)
 }
 
-// finishedUpTo returns the sequence up to which an owner will run no more handlers for unowned messages. A retry of any
-// other event can hold the ack floor back for hours. So if the owner's processes skip unowned messages, it uses the
-// last delivered sequence instead.
+// finishedUpTo returns the sequence up to which an owner will run no more handlers for unowned messages. The ack floor
+// is a safe answer, but a retry of any other event can hold it back for hours. So if the owner's processes skip unowned
+// messages, finishedUpTo returns the last delivered sequence instead.
 func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64) (uint64, error) {
 	if d.Lag() == 0 {
 		return last, nil
@@ -209,8 +209,8 @@ type handoverResult struct {
 	done       bool
 }
 
-// step gives a consumer's next unowned rows to its new owner. It does nothing if more events were published for taps
-// alone since the caller read the range open.
+// step gives a consumer's next unowned rows to its new owner. It does nothing if the consumer has had new unowned
+// events since c was listed, because the range open may not cover their messages.
 func (h *handover) step(ctx context.Context, c dueHandover, open seqRange) (r handoverResult, err error) {
 	ctx, cancel := context.WithTimeout(ctx, h.tuning.SettleTimeout)
 	defer cancel()

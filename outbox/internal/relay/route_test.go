@@ -11,23 +11,24 @@ func ownerOf(name string, lag uint64, consumers ...string) mesh.Durable {
 	return mesh.Durable{Name: "own_" + name, Subscription: name, Kind: mesh.KindOwner, Consumers: consumers, Pending: lag}
 }
 
-// Owners whose durables do not answer are kept; those that are gone, or own something else now, are not.
+// An owner whose durable does not respond keeps its consumers, unless another owner now has them. A deleted owner is
+// dropped.
 func TestOwnersOfUnansweredDurablesAreKept(t *testing.T) {
 	routes := routes{maxLag: 10, claimTimeout: time.Minute}
 	routes.applyListing([]mesh.Durable{ownerOf("orders", 0, "orders"), ownerOf("audit", 0, "stock", "mail"), ownerOf("gone", 0, "gone")}, 0, nil)
-	routes.takeAppeared()
+	routes.takeConsumersToRead()
 	routes.applyListing(routes.withUnanswered([]mesh.Durable{ownerOf("mail", 0, "mail")}, []string{"own_audit", "own_new"}), 0, nil)
 	for consumer, want := range map[string]string{"stock": "audit", "mail": "mail", "orders": "", "gone": ""} {
 		if got := routes.subscription(consumer); got != want {
 			t.Errorf("%s is owned by %q, want %q", consumer, got, want)
 		}
 	}
-	if a := routes.takeAppeared(); len(a) != 0 {
+	if a := routes.takeConsumersToRead(); len(a) != 0 {
 		t.Errorf("%v appeared", a)
 	}
 }
 
-// An owner that lags is closed at the bound, and opens when it has worked off half of it.
+// Publishing to a lagging owner stops at the lag limit, and resumes when the lag is below half the limit.
 func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 	routes := routes{maxLag: 10, claimTimeout: time.Minute}
 	for _, step := range []struct {
@@ -36,7 +37,7 @@ func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 		appeared int
 	}{{0, 10, 1}, {8, 0, 0}, {5, 0, 0}, {4, 6, 1}, {3, 7, 1}, {10, 0, 0}, {9, 0, 0}} {
 		routes.applyListing([]mesh.Durable{ownerOf("orders", step.lag, "orders")}, 0, nil)
-		a := routes.takeAppeared()
+		a := routes.takeConsumersToRead()
 		n := 0
 		for routes.admit("orders", 1) {
 			n++
@@ -47,7 +48,7 @@ func TestOwnerThatLagsOpensAtHalfTheBound(t *testing.T) {
 	}
 }
 
-// What an owner had answered is known only a claim timeout later, and begins anew with another durable.
+// agedAckFloor reports an ack floor only after a claim timeout. A recreated durable starts a new history.
 func TestFloorsAreKnownAClaimTimeoutLater(t *testing.T) {
 	routes := routes{maxLag: 10}
 	at := func(floor uint64, created int64) mesh.Durable {
@@ -77,9 +78,9 @@ func TestOrderedTapOrdersItsConsumers(t *testing.T) {
 	owner := ownerOf("orders", 0, "orders")
 	tap := mesh.Durable{Name: "tap_audit", Kind: mesh.KindTap, Consumers: []string{"mail", "orders"}, Ordered: true}
 	routes.applyListing([]mesh.Durable{tap, owner}, 0, nil)
-	routes.takeAppeared()
+	routes.takeConsumersToRead()
 	routes.rereadOrdered()
-	if again := routes.takeAppeared(); !routes.inOrder("orders") || !routes.inOrder("mail") || len(again) != 2 {
+	if again := routes.takeConsumersToRead(); !routes.inOrder("orders") || !routes.inOrder("mail") || len(again) != 2 {
 		t.Errorf("ordered: %v, read again: %v; want mail and orders in both", routes.ordered, again)
 	}
 	if routes.applyListing([]mesh.Durable{owner}, 0, nil); routes.inOrder("orders") {

@@ -21,7 +21,8 @@ type unownedConsumers struct {
 	published map[string]int
 	rereads   map[string]int64 // by consumer: the seq from which the reader must look for pending rows again
 
-	// rows is held while rows become unowned or are handed over, since both move meta.unowned_from.
+	// rows is locked by transactions that mark rows as unowned or hand them over, because both update
+	// meta.unowned_from.
 	rows slowlock.Mutex
 }
 
@@ -119,12 +120,12 @@ func (p *publisher) unownedInFlight() map[string]bool {
 func (t *routes) forTaps(consumer string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.tapped[consumer] || t.heldLocked(consumer)
+	return t.tapped[consumer] || t.awaitsHandoverLocked(consumer)
 }
 
-// heldLocked reports whether a consumer's new events must wait until its owner has got the events from before it
-// existed.
-func (t *routes) heldLocked(consumer string) bool {
+// awaitsHandoverLocked reports whether a consumer's new events must wait for a handover. They must if the consumer's
+// owner is ordered and has not yet been given all unowned events.
+func (t *routes) awaitsHandoverLocked(consumer string) bool {
 	return t.unowned.published[consumer] > 0 && t.owners[consumer] != nil && t.owners[consumer].durable.Ordered
 }
 
@@ -179,8 +180,8 @@ func (t *routes) handedOver(h dueHandover) {
 	if t.unowned.published[h.consumer] != h.published {
 		return
 	}
-	if t.heldLocked(h.consumer) {
-		t.appeared = append(t.appeared, h.consumer)
+	if t.awaitsHandoverLocked(h.consumer) {
+		t.consumersToRead = append(t.consumersToRead, h.consumer)
 	}
 	t.rereadLocked(h.consumer, 0) // a row that was locked when its publish was recorded may still be pending
 	delete(t.unowned.published, h.consumer)

@@ -53,7 +53,7 @@ func (l *routeWatcher) refresh(ctx context.Context, fresh bool) error {
 		return err
 	}
 	info := stream.CachedInfo()
-	if err := l.checkStream(info); err != nil {
+	if err := l.observeStream(info); err != nil {
 		return err
 	}
 	l.routes.updateLagShare(info)
@@ -214,8 +214,9 @@ func (l *routeWatcher) routesLoop(ctx context.Context) error {
 	return nil
 }
 
-// checkStream returns errStreamChanged if the stream was recreated or its last sequence went back.
-func (l *routeWatcher) checkStream(info *jetstream.StreamInfo) error {
+// observeStream records the stream's last sequence. It returns errStreamChanged if the stream was recreated or its last
+// sequence went back.
+func (l *routeWatcher) observeStream(info *jetstream.StreamInfo) error {
 	last := info.State.LastSeq
 	if !info.Created.Equal(l.streamCreated) || last < l.streamLast {
 		return errStreamChanged

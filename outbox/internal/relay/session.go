@@ -88,7 +88,8 @@ func (r *Relay) session(ctx context.Context) (err error) {
 			}
 		})
 	}
-	// Renew the lease from before open, which can outlast a lease with a large backlog, until the last row is written.
+	// Start renewing the lease before open, which can take longer than one lease if the backlog is large. Renewal
+	// continues until the last row is written.
 	part(&renewing, s.leaseCtx, "lease", l.renewLoop)
 	renewing.Go(func() { s.toPostgres.measure(s.leaseCtx, r.db.Pool.Ping) })
 	renewing.Go(func() { s.toNATS.measure(s.leaseCtx, r.m.Conn().FlushWithContext) })
@@ -133,7 +134,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	front := &readProgress{passedSeqs: make(chan int64, maxPassedSeqs)}
 	maxPayload := s.messageLimit(ctx)
 	reconnects := s.m.Conn().Stats().Reconnects
-	if err := s.openSources(ctx); err != nil {
+	if err := s.loadFormerSources(ctx); err != nil {
 		return nil, err
 	}
 	var low int64
@@ -180,7 +181,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}
 	topics := s.newTopics(routes)
 	recovery := &recovery{session: s, readProgress: front, routes: routes, topics: topics}
-	if err := recovery.checkForDataLoss(ctx, watcher); err != nil {
+	if err := recovery.repairDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
 	holds, err := s.openHolds(ctx, routes)
@@ -213,9 +214,9 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}}, nil
 }
 
-// openSources reads the former source ids. It runs before open may change the current id; an adoption in between ends
-// the lease.
-func (s *session) openSources(ctx context.Context) (err error) {
+// loadFormerSources reads the outbox's former source ids. It runs before open, which may replace the current id. If an
+// operator adopts the database in between, the lease ends, so the session never works with an outdated list.
+func (s *session) loadFormerSources(ctx context.Context) (err error) {
 	s.formerSources, err = s.host.FormerSources(ctx)
 	return err
 }

@@ -19,12 +19,14 @@ type dbClock struct {
 	mu        sync.Mutex
 	dbTime    time.Time // the database's time at the latest observation
 	localTime time.Time // this process's monotonic time at that observation
-	epoch     int64     // lease epoch at the latest observation; a relay that held the lease since has handled any jump
-	offset    time.Duration
-	jumpedAt  time.Time     // local time of the last observation before the latest jump
-	applied   time.Duration // total shift already applied to due times
+	// epoch is the lease epoch at the latest observation. If another relay has held the lease since, that relay has
+	// already handled any jump.
+	epoch    int64
+	offset   time.Duration // sum of the jumps; negative if the clock was set back
+	jumpedAt time.Time     // local time of the last observation before the latest jump
+	applied  time.Duration // total shift already applied to due times
 
-	exactDB, exactLocal time.Time // the latest observation that was answered quickly
+	exactDB, exactLocal time.Time // dbTime and localTime of the latest query that took less than minClockOffset
 }
 
 // minClockJump is the smallest change that counts as a jump. Slow requests and ordinary clock corrections stay below
@@ -57,7 +59,8 @@ func (c *dbClock) observe(epoch int64, dbTime, sentAt, repliedAt time.Time) {
 // minClockOffset is the smallest difference between two clocks that is corrected.
 const minClockOffset = time.Second
 
-// behind returns how far the database's clock is behind another, which shows now.
+// behind returns how far the database's clock is behind another clock, whose current time is now. It returns 0 if the
+// difference is unknown or less than minClockOffset.
 func (c *dbClock) behind(now time.Time) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()

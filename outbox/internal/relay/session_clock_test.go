@@ -5,16 +5,17 @@ import (
 	"time"
 )
 
-// Due times follow a clock that is set back, and return with it; one that was set forward before only returns.
+// Due times move back when the clock is set back, and forward again when it is corrected. A jump forward and its
+// correction move nothing.
 func TestClockIsFollowedBelowItsPlace(t *testing.T) {
 	var c dbClock
 	began := time.Now()
 	passed, set := time.Duration(0), time.Duration(0)
 	epoch := int64(1)
 	for i, step := range []struct {
-		set   time.Duration // the clock, by
-		epoch int64         // more
-		want  time.Duration // that due times move by
+		set   time.Duration // how far the database's clock jumps
+		epoch int64         // how much the lease epoch rises
+		want  time.Duration // the expected shift of due times
 	}{
 		{}, {set: time.Second}, {set: -time.Hour, want: -time.Hour}, {set: time.Hour, want: time.Hour},
 		{set: time.Hour}, {epoch: 1}, {set: -time.Hour}, {set: -time.Minute, want: -time.Minute}, {set: time.Hour, want: time.Minute},

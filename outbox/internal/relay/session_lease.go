@@ -29,12 +29,12 @@ type lease struct {
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
 	renewals traffic.Recent
-	lapsed   chan struct{} // signals a renewal that came after writers had stopped notifying
+	lapsed   chan struct{} // signals a renewal so late that writers had stopped sending NOTIFY
 
 	home             string      // identity of the database
 	inherited        bool        // the previous holder did not release its lease
 	previousEnd      *time.Time  // when the previous lease was to expire; nil if it was released
-	complete         atomic.Bool // the session has found that the database lost no transaction
+	noDataLoss       atomic.Bool // the session has verified that the database lost no transaction
 	positionRecorded atomic.Bool // NATS has stored this session's WAL position
 }
 
@@ -54,7 +54,9 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		where m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms'
 		returning m.lease_epoch, earlier.lease_holder is not null, earlier.lease_until, {{schema}}.home(), m.lease_until, ` + walPositionColumns
 	for waiting := false; ; waiting = true {
-		l, here, asked := &lease{relay: r, lapsed: make(chan struct{}, 1)}, new(walPosition), time.Now()
+		l := &lease{relay: r, lapsed: make(chan struct{}, 1)}
+		here := new(walPosition)
+		asked := time.Now()
 		l.position.Store(here)
 		l.extend(asked)
 		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take), r.m.Instance(), r.tuning.Lease.Milliseconds()).Scan(&l.epoch, &l.inherited, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
@@ -136,12 +138,13 @@ func (l *lease) renew(ctx context.Context) error {
 
 // release lets the next relay start at once. If it fails, the lease expires.
 //
-// While a loss of transactions is neither ruled out nor recorded in NATS, release restores the state of the previous
-// lease, which the next relay needs to detect it. It must not do so otherwise: NATS may have stored a checkpoint whose
-// answer was lost, and beside that checkpoint the previous lease looks like a restored backup.
+// The next relay needs the previous lease's state to detect lost transactions. So release restores that state if this
+// session has neither ruled out a loss nor stored its checkpoint in NATS. In all other cases release must not restore
+// it. NATS may have stored a checkpoint even though its reply was lost, and compared with that checkpoint the previous
+// lease would look like a restored backup.
 func (l *lease) release() {
 	var before *time.Time
-	unchecked := !l.complete.Load() && !l.positionRecorded.Load()
+	unchecked := !l.noDataLoss.Load() && !l.positionRecorded.Load()
 	if unchecked {
 		before = l.previousEnd
 	}

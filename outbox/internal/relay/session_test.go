@@ -16,7 +16,7 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 			30 * time.Millisecond:  {8000, 4096},
 			time.Second:            {8000, 4096},
 		} {
-			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, pace: modeChooser{fixed: true}}}
+			s := &session{Relay: &Relay{cfg: Config{BatchSize: 1000, GrowBatchSize: true, MaxInFlight: 4096}, mode: modeChooser{fixed: true}}}
 			pings := 0
 			ping := func(context.Context) error {
 				pings++
@@ -39,7 +39,7 @@ func TestRequestsGrowWithTheDistance(t *testing.T) {
 	})
 }
 
-// The outcomes are those of events that were marked already, which tell nothing about the time to settle.
+// The outcomes belong to rows that are already marked, so they do not affect the settle time estimate.
 func TestMarksWaitWhileOutcomesArriveQuickly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := &publisher{s: &session{Relay: &Relay{cfg: Config{MaxInFlight: 64}}}, dedupeWindow: time.Minute}

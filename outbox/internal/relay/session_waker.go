@@ -19,8 +19,8 @@ import (
 // A waker decides when the reader queries for new rows.
 //
 // While few rows arrive, the relay sleeps: meta.relay_asleep tells writers to NOTIFY, and every commit wakes the relay
-// at once. When notifying would slow the writers, the relay polls instead; see [traffic.Meter]. The listener can make that
-// change by itself, because the reader stands still while NATS is down.
+// at once. When notifying would slow the writers, the relay polls instead; see [traffic.Meter]. The listen loop can
+// switch to polling without the reader, because the reader is blocked while NATS is down.
 //
 // Before it sleeps, the relay sets relay_asleep and queries once more. A commit that races with that update is found by
 // polls with doubling pauses, up to the poll interval.
@@ -87,10 +87,11 @@ func (w *waker) listen(ctx context.Context) error {
 			} else {
 				w.signal()
 			}
-			now, queued := time.Now(), false
-			if now.Sub(previous) < time.Second && now.Sub(checked) > traffic.QueueCheckInterval { // a lone event costs no check
+			now := time.Now()
+			queued := false
+			if now.Sub(previous) < time.Second && now.Sub(checked) > traffic.QueueCheckInterval { // skip the query for an isolated event
 				checked = now
-				queued = w.commitsQueue(ctx)
+				queued = w.commitsAreQueued(ctx)
 			}
 			previous = now
 			if err := w.record(ctx, func(t *traffic.Meter) { t.Notified(now, queued) }); err != nil {
@@ -115,9 +116,9 @@ func (w *waker) listen(ctx context.Context) error {
 // countQueued counts the commits that wait for NOTIFY's lock, in all databases of the server.
 const countQueued = `select count(*) from pg_locks where locktype = 'object' and classid = 'pg_database'::regclass and objid = 0 and not granted`
 
-// commitsQueue reports whether commits queue for NOTIFY's lock. It ignores errors: the user may not be allowed to read
+// commitsAreQueued reports whether commits queue for NOTIFY's lock. It ignores errors: the user may not be allowed to read
 // pg_locks, and listen notices a broken connection.
-func (w *waker) commitsQueue(ctx context.Context) bool {
+func (w *waker) commitsAreQueued(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, pingInterval/2)
 	defer cancel()
 	var n int
@@ -137,7 +138,8 @@ func (w *waker) recordArrivals(ctx context.Context, written int) error {
 	return w.record(ctx, func(t *traffic.Meter) { t.Arrived(time.Now(), written, published) })
 }
 
-// lapseLoop polls after a late renewal of the lease. Writers have taken the relay for dead, and sent no notification.
+// lapseLoop makes the reader poll after a late renewal of the lease. Until that renewal, writers assumed that the relay
+// was dead and sent no notifications.
 func (w *waker) lapseLoop(ctx context.Context) error {
 	for {
 		select {
@@ -153,7 +155,7 @@ func (w *waker) lapseLoop(ctx context.Context) error {
 	}
 }
 
-// record changes the traffic, and tells writers to stop notifying if it has become too heavy.
+// record applies change to the traffic meter, and tells writers to stop notifying if the traffic has become too heavy.
 func (w *waker) record(ctx context.Context, change func(*traffic.Meter)) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -193,8 +195,8 @@ func (w *waker) wait(ctx context.Context, maxWait time.Duration) error {
 	return nil
 }
 
-// nextPause returns the time until the next poll. It goes to sleep if the traffic allows, and then returns 0, so that the
-// reader queries once more.
+// nextPause returns the time until the next poll. If the traffic has become light, it sets relay_asleep and returns 0,
+// so that the reader queries once more before it sleeps.
 func (w *waker) nextPause(ctx context.Context) (time.Duration, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

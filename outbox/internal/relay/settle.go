@@ -16,16 +16,18 @@ import (
 
 // settleRows applies the last outcome of each event. If one attempt ran twice, the success wins.
 //
-// An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success counts
-// whatever its attempt, since two runs of one event may count differently. A skipped or dispatched row ignores all outcomes, with
-// two exceptions. A dispatched row accepts a failure of a later generation, which comes from outbox.Operator.Refill. An
-// unowned row accepts any outcome, because an owner before 0.3 handles the message published for taps.
+// An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success
+// applies whatever its attempt number, because two runs of one event may number their attempts differently. A skipped
+// or dispatched row ignores all outcomes, with two exceptions. A dispatched row accepts a failure of a later
+// generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because an owner before 0.3
+// handles the message published for taps.
 //
-// A late failure of a lost message does not cancel the row's republish, nor replace the stream_seq of a marked
-// republish. A postponed event waits in its row only, and is published to its owner when due.
+// The failure of a lost message may arrive late. It does not cancel the row's pending republish, and does not overwrite
+// stream_seq if the republish is already recorded. A postponed event has no message in the stream to wait on: its row
+// is flagged for redelivery, and is published to its owner when due.
 //
-// A pending row ignores a retryable failure from an earlier events stream. That message is gone, so the row must stay
-// pending to be published ahead of its followers.
+// A pending row ignores a retryable failure from before the events stream was recreated. That message is gone, so the
+// row must stay pending to be published ahead of the later events of its aggregate.
 //
 // A success leaves tracked_status and the error columns unchanged unless the event had failed, so it needs no index
 // update. The unnest calls are in a select list because a from clause would copy each array into a table first, which
@@ -77,6 +79,8 @@ from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[], $6:
 join {{schema}}.outbox o on o.id = u.id
 on conflict do nothing`
 
+// logLateSuccesses adds to the delivery log the successes that changed no row, because the row was already in a later
+// generation.
 const logLateSuccesses = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
 select u.id, u.generation, u.attempt, ($8::text[])[u.instance], u.started_at, u.duration_ms, '', ''
@@ -155,7 +159,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	var unsureSeqs []int64
 	var commands commandColumns
 	var returned []*wire.Outcome
-	var outlived []string // successes of messages from before this session, which NATS may have lost since
+	var preSessionSuccesses []string // successes of messages from before this session, which NATS may have lost since
 	total := 0
 	for _, a := range got {
 		instance := store.CleanText(a.batch.Instance)
@@ -184,8 +188,10 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 				unsureGenerations = append(unsureGenerations, o.Generation)
 				unsureSeqs = append(unsureSeqs, int64(o.StreamSeq))
 			}
-			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.began) { // a bridge of 0.1 reports nothing
-				outlived = append(outlived, o.EventID)
+			// A handler that names no inbox is from before 0.3. It may be a bridge of release 0.1, which never reports
+			// commands.
+			if o.Succeeded() && a.inbox != "" && o.PublishedAt.Before(s.began) {
+				preSessionSuccesses = append(preSessionSuccesses, o.EventID)
 			}
 			for j := range o.Earlier {
 				failed.addEarlier(o.EventID, &o.Earlier[j])
@@ -195,7 +201,7 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 			}
 			if at, twice := last[o.EventID]; !twice {
 				last[o.EventID] = rows.add(o, instance)
-			} else if rows.olderThan(at, o) {
+			} else if rows.supersededBy(at, o) {
 				rows.set(at, o, instance)
 			}
 		}
@@ -214,12 +220,12 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	batch := s.lease.fenced(3 * time.Second)
 	var seqs []int64
-	if update == settleRows && rows.firstSuccesses() {
+	if update == settleRows && rows.allFirstSuccesses() {
 		seqs = s.publisher.seqsOf(rows.ids)
 	}
 	if seqs != nil {
 		batch.Queue(forceIndexScans)
-		batch.Queue(s.cfg.Schema.SQL(settleFirstSuccesses), rows.freshArgs(seqs)...).Exec(count)
+		batch.Queue(s.cfg.Schema.SQL(settleFirstSuccesses), rows.firstSuccessArgs(seqs)...).Exec(count)
 	} else {
 		batch.Queue(s.cfg.Schema.SQL(update), rows.args()...).Exec(count)
 	}
@@ -232,8 +238,8 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	if len(commands.ids) > 0 {
 		batch.Queue(s.cfg.Schema.SQL(updateCommands+strings.TrimPrefix(update, settleRows)), commands.args()...)
 	}
-	if len(outlived) > 0 {
-		batch.Queue(s.cfg.Schema.SQL(replayUnreported+strings.TrimPrefix(update, settleRows)), store.UUIDs(outlived))
+	if len(preSessionSuccesses) > 0 {
+		batch.Queue(s.cfg.Schema.SQL(replayUnreported+strings.TrimPrefix(update, settleRows)), store.UUIDs(preSessionSuccesses))
 	}
 	if err := s.lease.commit(ctx, batch); err != nil {
 		return fmt.Errorf("settle rows: %w", err)
@@ -253,5 +259,5 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	s.stats.ignored.Add(int64(total) - settledRows)
 	s.publisher.settledRows(&rows)
-	return s.holds.takeBack(ctx, returned, strings.TrimPrefix(update, settleRows))
+	return s.holds.holdReturned(ctx, returned, strings.TrimPrefix(update, settleRows))
 }

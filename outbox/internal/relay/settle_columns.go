@@ -105,8 +105,8 @@ func (c *settleColumns) set(at int, o *wire.Outcome, instance string) {
 	c.postponed[at] = o.Postponed
 }
 
-// olderThan reports whether o supersedes the outcome at index at.
-func (c *settleColumns) olderThan(at int, o *wire.Outcome) bool {
+// supersededBy reports whether o supersedes the outcome at index at.
+func (c *settleColumns) supersededBy(at int, o *wire.Outcome) bool {
 	if c.generations[at] != o.Generation {
 		return c.generations[at] < o.Generation
 	}
@@ -142,8 +142,8 @@ func (c *settleColumns) args() []any {
 	return []any{store.UUIDs(c.ids), generations, c.attempts, retryCounts, retryIn, codes, messages, c.instance, c.started, c.durations, c.streamSeqs, c.published, c.instances, postponed}
 }
 
-// firstSuccesses reports whether every event succeeded at its first attempt.
-func (c *settleColumns) firstSuccesses() bool {
+// allFirstSuccesses reports whether every event succeeded at its first attempt.
+func (c *settleColumns) allFirstSuccesses() bool {
 	for i := range c.ids {
 		if !c.succeeded(i) || c.attempts[i] != 1 || c.generations[i] != 0 || c.retryCounts[i] != 0 || c.postponed[i] {
 			return false
@@ -152,8 +152,8 @@ func (c *settleColumns) firstSuccesses() bool {
 	return len(c.ids) > 0
 }
 
-// freshArgs returns the arguments of settleFirstSuccesses.
-func (c *settleColumns) freshArgs(seqs []int64) []any {
+// firstSuccessArgs returns the arguments of settleFirstSuccesses.
+func (c *settleColumns) firstSuccessArgs(seqs []int64) []any {
 	instance := c.instance
 	if len(c.instances) == 1 {
 		instance = nil

@@ -22,8 +22,8 @@ type settler struct {
 	recovery  *recovery
 	reclaimer *reclaimer
 
-	began    time.Time // of the session, by the mesh's clock
-	gathered time.Time // when the latest outcomes were taken
+	began    time.Time // when the session began, by the mesh's clock
+	gathered time.Time // when gather last returned
 }
 
 // settleLoop applies outcomes and acks them after the commit, marks unsettled rows as dispatching, and runs the sweep.
@@ -115,7 +115,8 @@ const (
 	maxGatherWait  = 100 * time.Millisecond
 )
 
-// From steadyRate outcomes a second up, and while more are to come, statements are at least settleSpacing apart.
+// At steadyRate outcomes per second or more, the settler keeps its statements at least settleSpacing apart, so that
+// each applies more outcomes. It waits only while further outcomes are expected.
 const (
 	steadyRate    = 80
 	settleSpacing = 40 * time.Millisecond

@@ -10,9 +10,9 @@ import (
 )
 
 // A sweep advances the watermark meta.relay_low, where a new relay starts reading. It sets tracked_status on each row
-// that is still unsettled one TrackInterval after the relay read it, so that an index finds the row. It works in small
-// steps, with outcomes applied in between: that update costs as much as settling the row, and a million rows may wait
-// for an absent consumer.
+// that is still unsettled one TrackInterval after the relay read it, so that an index finds the row. Setting
+// tracked_status costs as much as settling the row, and a million rows may wait for an absent consumer. So the sweep
+// works in small steps, and settleLoop applies outcomes in between.
 type sweep struct {
 	*settler
 	nextUpTo  int64 // the relay's position when this interval began; the next sweep ends there
@@ -72,7 +72,8 @@ func (w *sweep) advance(ctx context.Context) error {
 	defer w.sweeping.Unlock()
 	low := w.low.Load()
 	if low < w.upTo {
-		batch, scale := w.asyncCommitBatch(), int64(w.toPostgres.scale())
+		batch := w.asyncCommitBatch()
+		scale := int64(w.toPostgres.scale())
 		batch.Queue(w.cfg.Schema.SQL(trackRows), low, min(low+maxSweepScan*scale, w.upTo), maxSweepRows*scale).QueryRow(func(row pgx.Row) error { return row.Scan(&low) })
 		if err := w.lease.commit(ctx, batch); isLockTimeout(err) {
 			w.log.Warn().Err(err).Msg("outbox rows are locked; a relay takeover would take longer")
@@ -99,8 +100,8 @@ func (w *sweep) advance(ctx context.Context) error {
 	return nil
 }
 
-// asyncCommitBatch begins a transaction that checks the lease and commits asynchronously. Steps that a crash loses are
-// repeated, and the WAL order ensures that a later step never survives an earlier one.
+// asyncCommitBatch begins a transaction that checks the lease and commits asynchronously. If a crash loses a step, the
+// sweep repeats it. The WAL is written in order, so a crash that loses one step also loses all later ones.
 func (w *sweep) asyncCommitBatch() *pgx.Batch {
 	batch := w.lease.fenced(3 * time.Second)
 	batch.Queue(forceIndexScans)

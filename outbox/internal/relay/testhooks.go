@@ -59,7 +59,7 @@ func (p *Purger) Ledger(ctx context.Context) error {
 	if err := p.join(ctx); err != nil {
 		return err
 	}
-	if err := p.p.openSources(ctx); err != nil {
+	if err := p.p.loadFormerSources(ctx); err != nil {
 		return err
 	}
 	p.p.recordsPurgedAt = time.Time{}
@@ -67,7 +67,7 @@ func (p *Purger) Ledger(ctx context.Context) error {
 }
 
 // PublishByBatches makes a relay publish every backlog in atomic batches. Call it before the relay runs.
-func PublishByBatches(r *Relay) { r.pace.fixed, r.pace.batches = true, true }
+func PublishByBatches(r *Relay) { r.mode.fixed, r.mode.batches = true, true }
 
 // PlannedOnce returns the statements that use a generic plan, and their planner settings.
 func PlannedOnce(s store.Schema) (settings, next, due string) {
@@ -97,7 +97,8 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, proce
 	if len(processes) == 0 {
 		processes = []string{r.m.Instance()}
 	}
-	got, now := make([]outcomeMsg, len(processes)), time.Now()
+	got := make([]outcomeMsg, len(processes))
+	now := time.Now()
 	for i, e := range events {
 		batch := &got[i%len(got)].batch
 		batch.Instance = processes[i%len(got)]

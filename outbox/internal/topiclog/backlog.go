@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	maxCounts       = 8 // subscribers whose copies one step counts
+	maxCounts       = 8 // most subscribers whose unsettled copies are counted in one step
 	maxBacklogPause = time.Second
 )
 
-// backlogLoop serves the subscribers that lag or have no room, and hands them back to the live loop.
+// backlogLoop serves the subscribers that lag or have no room. It returns each to the live loop once it has caught up
+// and has room.
 func (l *Log) backlogLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if worked, pause := l.backlogStep(ctx); !worked {
@@ -25,29 +26,31 @@ func (l *Log) backlogLoop(ctx context.Context) {
 	}
 }
 
-// backlogStep counts the copies of some subscribers, and copies one batch. Without work it returns how long to wait.
+// backlogStep counts the unsettled copies of some subscribers, and copies one batch of events. If there was nothing to
+// do, worked is false and pause says how long to wait.
 func (l *Log) backlogStep(ctx context.Context) (worked bool, pause time.Duration) {
-	if l.failed(ctx, "load", l.ensureLoaded(ctx)) {
+	if l.logFailure(ctx, "load", l.ensureLoaded(ctx)) {
 		return false, maxBacklogPause
 	}
 	l.steps.RLock()
 	defer l.steps.RUnlock()
 	toCount, toCopy, pause := l.planBacklog()
 	for _, s := range toCount {
-		l.failed(ctx, "count", l.count(ctx, s))
+		l.logFailure(ctx, "count", l.count(ctx, s))
 	}
 	if len(toCopy) > 0 {
-		l.failed(ctx, "copy", l.copyBatch(ctx, toCopy))
+		l.logFailure(ctx, "copy", l.copyBatch(ctx, toCopy))
 	}
 	return len(toCount)+len(toCopy) > 0, pause
 }
 
-// planBacklog chooses the next work, for those who have waited longest. It returns subscribers that are at the head to
-// the live loop.
+// planBacklog chooses the subscribers to count and to copy for, preferring those that have waited longest. It also
+// moves subscribers that have caught up back to the live loop.
 func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	now, pause := time.Now(), maxBacklogPause
+	now := time.Now()
+	pause = maxBacklogPause
 	due := func(at time.Time) bool {
 		pause = min(pause, at.Sub(now))
 		return !at.After(now)
@@ -77,7 +80,7 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 	}
 	slices.SortFunc(toCount, func(a, b *subscriber) int { return a.unsettled.nextCount.Compare(b.unsettled.nextCount) })
 	slices.SortFunc(toCopy, func(a, b *subscriber) int { return a.servedAt.Compare(b.servedAt) })
-	// A subscriber that has failed goes alone, so that it fails no other.
+	// A subscriber whose copying failed recently gets a transaction of its own, so that it cannot make the others fail.
 	if len(toCopy) > 0 && toCopy[0].batch > 0 {
 		toCopy = toCopy[:1]
 	} else {
@@ -88,8 +91,9 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 
 var copyBacklog = copyStatements(`select unnest($1::text[]) as consumer`)
 
-// copyBatch copies the next events for subscribers that lag. After a failure each of them continues alone with one
-// event, and doubles its batch with each success. So all copies before a blocked one are made.
+// copyBatch copies the next events for subscribers that lag. After a failure, each of them is retried in its own
+// transaction with a batch of one event, and the batch doubles with each success. So if one event cannot be copied, all
+// events before it still are.
 func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 	var consumers []string
 	limit, lockTimeout := l.Tuning.CopyBatch, copyLockTimeout
@@ -130,7 +134,9 @@ func (l *Log) copyBatch(ctx context.Context, list []*subscriber) error {
 		s.failures = s.failures + 1
 		s.batch = 1
 		s.nextAttempt = s.servedAt.Add(retry.Delay(s.failures, 5*time.Millisecond, maxBacklogPause))
-		if err == nil { // the tables differ from the state: a reply was lost, or they were changed by hand
+		if err == nil {
+			// Nothing was copied, so the state in memory differs from the tables. Either the reply to a commit was
+			// lost, or someone edited the tables.
 			s.unsettled.counted = false
 			l.loaded.Store(false)
 			l.registrations.stale.Store(true)

@@ -11,18 +11,21 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The bounds of one transaction. Its consumers share the rows and the bytes, and each gets at least one event.
+// These constants limit one copying transaction. The rows and bytes are divided among its consumers, but each consumer
+// gets at least one event.
 const (
 	maxStepRows  = 2000
 	maxStepBytes = store.MaxReadBytes
 	maxConsumers = 100
 
-	// copyLockTimeout is how long a copy waits for an open transaction that has written its key.
+	// copyLockTimeout is how long the insert of a copy waits for an open transaction that has written the same
+	// idempotency key.
 	copyLockTimeout = 100 * time.Millisecond
 )
 
 const (
-	// checkPeriod is how long copying looks up ids and keys after a collision. Postgres logs each collision as an error.
+	// checkPeriod is how long after a unique violation the copying statements look up ids and keys before they insert.
+	// Retrying after each violation would be noisy, because Postgres logs every violation as an error.
 	checkPeriod     = 10 * time.Minute
 	uniqueViolation = "23505"
 )
@@ -30,24 +33,25 @@ const (
 // keyPrefix starts a copy's key. Consumers have no "." in their names, so no two consumers or runs share a prefix.
 const keyPrefix = `case e.run when 0 then e.consumer else e.consumer || '.' || e.run end`
 
-// CopyKey is the key of the copy of event e. In run 0 it equals mesh.Keyf("%s:%s", consumer, key).
-// It reads consumer, run and idempotency_key of a row named e.
+// CopyKey is the SQL expression for the idempotency key of a copy. It reads the columns consumer, run and
+// idempotency_key of a row named e. In run 0 it equals mesh.Keyf("%s:%s", consumer, key).
 const CopyKey = `(select case when length(k) > 128 then left(k, 95) || ':' || left(encode(sha256(convert_to(k, 'UTF8')), 'hex'), 32) else k end
 	from (select ` + keyPrefix + ` || ':' || e.idempotency_key offset 0) x (k))`
 
-// digestKey replaces CopyKey if an event of another consumer or type holds that.
+// digestKey is used instead of CopyKey if an event of another consumer or type already has that key.
 const digestKey = keyPrefix + ` || '.key:' || left(encode(sha256(convert_to(e.event_type || ' ' || e.idempotency_key, 'UTF8')), 'hex'), 32)`
 
-// eventKey replaces either if the copy of an earlier event still has it, whose key the log has forgotten.
+// eventKey is used instead of CopyKey or digestKey if the copy of an earlier published event still has that key. This
+// happens when a key is reused after the earlier event was purged from the log.
 const eventKey = keyPrefix + ` || '.event:' || e.id`
 
-// IsCopyOfAnother tells whether row o is a copy, but not of the published event e.
+// IsCopyOfAnother is the SQL condition that outbox row o is a copy of a published event other than e.
 const IsCopyOfAnother = `coalesce(left(o.id::text, 21) = left(o.headers ->> '` + mesh.PublishedIDHeader + `', 21)
 	and o.headers ->> '` + mesh.PublishedIDHeader + `' <> e.id::text, false)`
 
-// CopyOf is a lateral subquery for subscriber s's copy of the published event e. It finds the copy by its id, or else by
-// its key: an event that was written with that key, for the same consumer and type, counts as the copy. The copy of an
-// earlier event with that key does not.
+// CopyOf is a lateral subquery for subscriber s's copy of the published event e. It finds the copy by its id, or else
+// by its key. An event that was written directly to the outbox with that key, for the same consumer and type, counts as
+// the copy. A copy of an earlier published event with that key does not count.
 const CopyOf = `lateral (
 	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
 	union all
@@ -56,18 +60,22 @@ const CopyOf = `lateral (
 	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + IsCopyOfAnother + `
 	limit 1)`
 
-// holderOf is null if the key is free. Its holder is the 'same' action as event e if it has e's consumer and type, unless
-// it is the copy of a 'former' event.
+// holderOf returns an SQL expression that classifies the outbox row that has the given idempotency key. Its value is:
+//   - null if no row has the key;
+//   - 'other' if the row's consumer or type differs from that of event e;
+//   - 'former' if the row is the copy of an earlier published event;
+//   - 'same' otherwise: the row already stands for the same action as e.
 func holderOf(key string) string {
 	return `(select case when (o.consumer, o.event_type) <> (e.consumer, e.event_type) then 'other' when ` + IsCopyOfAnother + ` then 'former' else 'same' end
 		from {{schema}}.outbox o where o.idempotency_key = ` + key + `)`
 }
 
-// isWanted tells whether subscriber s gets a copy of event e.
+// isWanted is the SQL condition that subscriber s gets a copy of event e: the event is not erased, and was not numbered
+// before the subscriber's start time.
 const isWanted = `e.content_type <> '` + mesh.ErasedContentType + `' and e.numbered_at >= coalesce(s.start_at, '-infinity')`
 
-// nextEvents selects the next c.events events of consumer c, across its types. A type whose events were deleted by hand
-// yields a row without an id, which moves the place to the head.
+// nextEvents selects the next c.events events for consumer c, across all its types. If a type's remaining events were
+// deleted by hand, it returns a row without an id, so that the subscriber's place still advances to the type's head.
 const nextEvents = `
 select *, coalesce(sum(size) over (order by position rows between unbounded preceding and 1 preceding), 0) as bytes_before
 from (
@@ -82,7 +90,8 @@ from (
 ) e where position is not null`
 
 // candidates selects the next events for the consumers that the query {{consumers}} selects, with the ids and keys of
-// their copies. $1 belongs to that query; $2 to $5 are the bounds.
+// their copies. $1 is that query's parameter. $2 limits the events per consumer. $3, $4 and $5 limit the total events,
+// bytes and consumers.
 const candidates = `
 select e.*, {{schema}}.topic_copy_id(e.id, e.consumer, e.run) as copy_id, ` + CopyKey + ` as key
 from (
@@ -91,11 +100,14 @@ from (
 ) c, lateral (` + nextEvents + `) e
 where e.bytes_before < c.bytes`
 
-// uncheckedCopies assumes that the outbox has none of the ids and keys. Otherwise the insert fails.
+// uncheckedCopies selects the copies to insert, assuming that none of their ids and keys is in the outbox yet. If one
+// is, the insert fails with a unique violation.
 const uncheckedCopies = `
 select consumer, event_type, position, id, tid, size, copy_id, false as rekeyed, key, wanted is true as made from (` + candidates + `) e`
 
-// checkedCopies looks up each id and key. Each "offset 0" makes Postgres compute a column once.
+// checkedCopies selects the copies to insert, after looking up each id and key in the outbox. It sets made to false for
+// a copy that already exists, and chooses another key if the key is taken. Each "offset 0" makes Postgres compute a
+// column only once.
 var checkedCopies = `
 select consumer, event_type, position, id, tid, size, copy_id, (holder = 'other') is true as rekeyed,
 	case when holder is null then key when 'former' in (holder, digest_holder) then ` + eventKey + ` when digest_holder is null then ` + digestKey + ` end as key,
@@ -106,8 +118,8 @@ from (
 	) e offset 0
 ) e`
 
-// insertCopies begins the insert of copies c of events e. It has no "on conflict", which would drop a copy whose seq or
-// key collides unexpectedly. The transaction must fail then.
+// insertCopies is the first part of a statement that inserts the copies c of the events e. It has no "on conflict"
+// clause on purpose. If a copy's seq or key collides unexpectedly, the transaction must fail rather than drop the copy.
 const insertCopies = `
 insert into {{schema}}.outbox (` + store.WrittenColumns + `, log_position, logged_at)
 select c.copy_id, c.consumer, e.event_type, e.aggregate_type, e.aggregate_id, c.key, e.payload, e.content_type,
@@ -136,7 +148,8 @@ moved as (
 )
 select * from moves`
 
-// copyStatements returns both forms of copyEvents for the consumers that a query selects, by whether they check.
+// copyStatements returns the two forms of copyEvents for the consumers that a query selects. The map's key is true for
+// the form that looks up ids and keys first.
 func copyStatements(consumers string) map[bool]string {
 	statement := func(copies string) string {
 		return strings.Replace(strings.Replace(copyEvents, "{{copies}}", copies, 1), "{{consumers}}", consumers, 1)
@@ -145,7 +158,8 @@ func copyStatements(consumers string) map[bool]string {
 }
 
 // commitCopies commits the batch that build returns. Ids and keys are rarely taken, so the first attempt does not look
-// them up. After a collision it builds the batch again with checks, and so do all steps for checkPeriod.
+// them up. After a unique violation, commitCopies builds the batch again with the lookups. All calls in the following
+// checkPeriod use the lookups from the start.
 func (l *Log) commitCopies(ctx context.Context, build func(check bool) *pgx.Batch) error {
 	if at := l.collidedAt.Load(); at == nil || time.Since(*at) > checkPeriod {
 		err := l.commit(ctx, build(false))
@@ -157,14 +171,14 @@ func (l *Log) commitCopies(ctx context.Context, build func(check bool) *pgx.Batc
 	return l.commit(ctx, build(true))
 }
 
-// A move is the progress of one subscriber in one type.
+// A move is the result of one copying statement for one subscriber and event type: the new place, and the copies made.
 type move struct {
 	consumer, eventType string
 	place               int64
 	copies              int
 	bytes               int64
-	rekeyed             int    // copies whose key another event holds
-	example             string // the id of one such published event
+	rekeyed             int    // copies that got a digest key, because another event has their usual key
+	example             string // the published event's id for one rekeyed copy, for the log line
 }
 
 // queueCopy adds a statement made by copyStatements to a batch. Each consumer gets at most limit copies.

@@ -1,17 +1,20 @@
-// Package topiclog turns published events into outbox rows, one for each subscriber. The active relay runs a [Log]
-// under the fence of its lease.
+// Package topiclog turns published events into outbox rows, one for each subscriber. Such a row is called a copy. The
+// active relay runs a [Log], whose writes first check that the relay still holds its lease.
 //
 //	Publish ─▶ topic_event ─(number)─▶ position ─(copy)─▶ outbox row for each subscriber ─▶ the relay's usual path
 //
 // # Numbering
 //
-// Committed events without a position get the next positions, in the order of seq. Numbering transactions run one at a
-// time, so no lower position appears later, and one number describes how far a subscriber is: its place.
+// Numbering gives each committed event the next position in the log, in seq order. Numbering transactions run one at a
+// time, so an event never gets a lower position than one that is already visible. A subscriber's progress in an event
+// type is therefore a single number, its place: the position up to which the events have been processed for it. The
+// head is the highest position assigned.
 //
 // # Copying
 //
-// One statement inserts a consumer's next copies in the order of position, across its types, and moves its places.
-// Payloads never leave Postgres. Two loops run that statement, and each subscriber belongs to one of them at a time:
+// One statement inserts a consumer's next copies in position order, across all its types, and advances its places.
+// Payloads never leave Postgres. A subscriber's unsettled copies are limited; it "has room" if another batch fits
+// within the limits. Two loops run the statement, and each subscriber belongs to one of them at a time:
 //
 //	              it lags, or has no room for a batch
 //	live loop   ──────────────────────────────────────▶   backlog loop
@@ -19,31 +22,36 @@
 //	              it has reached the head, and has room
 //
 // The live loop numbers and copies in one transaction. It touches only the subscribers of the types that it numbered.
-// The backlog loop serves the others in turn, and counts their unsettled copies. A subscriber without room holds its
-// place, and so the log. While events arrive one at a time, a shorter statement numbers and copies each.
+// While events arrive one at a time, it uses a cheaper statement that numbers and copies a single event. The backlog
+// loop serves the other subscribers in turn, and counts their unsettled copies. The place of a subscriber without room
+// does not advance, and the events after that place are not purged.
 //
 // Copies are inserted without looking up their ids and keys. If one is taken, the transaction fails and runs again with
 // the lookups.
 //
-// The places in the table decide what is copied. The state in memory only decides when, and is read again after an
-// error.
+// The places in table topic_subscriber decide which events are copied. The state in memory only decides when to copy,
+// and is reloaded after an error.
 //
 // # Old snapshots
 //
-// A report or pg_dump keeps Postgres from removing old row versions and index entries. A floor keeps the search for
-// unnumbered events short then, and a pacer makes the live loop take fewer, larger steps.
+// A long-running query or pg_dump holds an old snapshot, which keeps Postgres from removing old row versions and index
+// entries. Two mechanisms limit the cost. The search for unnumbered events starts at a lower bound (type floor), and
+// the live loop takes fewer, larger steps (type pacer).
 //
 // # Registrations
 //
-// The sync loop polls the index of package subscribers, merges changed registrations into table topic_subscriber, and
-// writes back what NATS lacks. It also stores the outbox's report, and purges the log.
+// Subscribers register in NATS; see package subscribers. The sync loop polls the index of these registrations, and
+// merges the changed ones into table topic_subscriber. If NATS has lost a registration, the loop restores it from the
+// table. The loop also stores the outbox's report in NATS, and purges the log.
 //
 // # Rebuilds
 //
-// A higher run resets the subscriber's places at once. Copying then waits until every unsettled copy that is [Superseded]
-// is skipped, and only then does the report show the run. A copy's id tells its run, so each session repeats this check,
-// and a crash or a failover cannot leave such a copy behind. If an operator must empty the read model, copying also
-// waits for the resume. The table has that state, so a lost NATS store does not end it.
+// A rebuild delivers a subscriber's events again under a higher run number. The new run resets the subscriber's places
+// at once. Copying then waits until every unsettled copy that is [Superseded] has been skipped, and only then does the
+// report show the new run. A copy's id is derived from its run, so each session can repeat this check, and a crash or a
+// failover cannot leave such a copy behind. If an operator must empty the read model, copying also waits until the
+// operator resumes the subscription. That state is stored in the table, so the wait continues even if NATS loses its
+// data.
 //
 // # Lost transactions
 //

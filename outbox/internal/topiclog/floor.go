@@ -6,34 +6,34 @@ import (
 	"time"
 )
 
-// A floor is a seq below which the log has no unnumbered event, and will get none. Searches for unnumbered events start
-// there. While an old snapshot is open, the index topic_event_new keeps an entry for every numbered event, and a search
-// from its start would visit them all.
+// A floor is a seq below which the log has no unnumbered event, and never will. Searches for unnumbered events start
+// there. While an old snapshot is open, the index topic_event_new keeps an entry for every event numbered since, and a
+// search from the start of the index would visit them all.
 //
 // Transactions do not commit in the order of their seqs. But a writer takes its transaction id before its seq. So once
 // a seq is visible, only transactions that are open at that moment can still commit a lower one. Only the live loop and
 // [Log.Recover] use the floor, and never at the same time.
 type floor struct {
 	seq      int64
-	sequence uint32 // filenode of the log's sequence; a restart changes it, and voids the floor
+	sequence uint32 // filenode of the log's sequence; restarting the sequence changes it, which resets the floor
 
 	next, nextXID int64 // the floor rises to next when every transaction below nextXID has ended
 
-	numbered int       // events since the latest search
+	numbered int       // events numbered since the latest call of findUnnumbered
 	missed   bool      // the latest step found no event
-	recheck  time.Time // when to search from the start again, which finds a sequence that was set back
+	recheck  time.Time // when to search from seq 0 again, in case the sequence was set back
 }
 
 const (
-	floorStep  = 200 // events between two tries to raise the floor
+	floorStep  = 200 // events numbered between two attempts to raise the floor
 	minRecheck = time.Second
-	// recheckFactor limits the searches from the start to a small part of the time.
+	// The pause between two searches from seq 0 is recheckFactor times the duration of the search, so they cost little.
 	recheckFactor = 200
 
 	sequenceFile = `pg_relation_filenode('{{schema}}.topic_event_seq_seq')`
 )
 
-// unnumbered is the condition for unnumbered events. The parameters $n and $n+1 are the floor's seq and sequence.
+// unnumbered returns the SQL condition for unnumbered events. Parameter $n is floor.seq, and $n+1 is floor.sequence.
 func unnumbered(n int) string {
 	return fmt.Sprintf(`position is null and seq >= case when `+sequenceFile+` = $%d::oid then $%d::bigint else 0 end`, n+1, n)
 }
@@ -48,12 +48,14 @@ func (f *floor) recordStep(numbered int) {
 	f.missed = numbered == 0
 }
 
-// due reports whether to call findUnnumbered even if an event is known to wait.
+// due reports whether the floor needs an update. The live loop then calls findUnnumbered even if it already expects an
+// event.
 func (f *floor) due() bool { return f.numbered >= floorStep || f.missed && time.Now().After(f.recheck) }
 
-// findUnnumbered reports whether an event waits for its position, and raises the floor if it can.
+// findUnnumbered reports whether the log has an unnumbered event. It also raises the floor if it can.
 func (l *Log) findUnnumbered(ctx context.Context) (found bool, err error) {
-	f, began := &l.floor, time.Now()
+	f := &l.floor
+	began := time.Now()
 	from := f.seq
 	if began.After(f.recheck) {
 		from = 0

@@ -13,7 +13,8 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// onOwnServer returns an env on a Postgres server of its own: a writing transaction of another test would hold the floor.
+// onOwnServer returns an env on a Postgres server of its own, because another test's open write transaction would keep
+// the floor from rising.
 func onOwnServer(t *testing.T) *env {
 	t.Helper()
 	_, nc := natstest.Start(t)

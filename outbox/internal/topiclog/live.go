@@ -14,8 +14,9 @@ import (
 const (
 	maxNumbered = 1000 // events per transaction
 
-	// While writers do not notify, the live loop polls. The pause doubles from minPoll while it finds nothing. After a
-	// step with several events it is about gatherPause, because a step costs little more for five.
+	// While writers do not notify, the live loop polls. The pause starts at minPoll and doubles while the loop finds
+	// nothing. After a step with several events, the loop waits about gatherPause to collect more, because a step costs
+	// little more for five events than for one.
 	minPoll     = 4 * time.Millisecond
 	gatherPause = 8 * time.Millisecond
 	maxBusyPoll = 16 * time.Millisecond
@@ -23,18 +24,24 @@ const (
 
 // liveLoop numbers new events, and copies them for the subscribers that are at the head.
 func (l *Log) liveLoop(ctx context.Context) {
-	pause, failures, expected, several := minPoll, 0, false, true
+	pause := minPoll
+	failures := 0
+	expected := false
+	several := true
 	for ctx.Err() == nil {
 		began := time.Now()
-		found, err := l.published.Swap(false) || expected, error(nil)
+		found := l.published.Swap(false) || expected
+		var err error
 		if !found || l.floor.due() {
 			found, err = l.findUnnumbered(ctx)
 		}
 		numbered, more := 0, false
 		if found {
-			l.used.Store(true)
+			l.topicsInUse.Store(true)
 			kind := numberAndCopy
-			if failures > 0 { // one subscriber's copy can fail the step; the backlog loop finds that subscriber
+			if failures > 0 {
+				// One subscriber's copy may have caused the failure, so only number. The backlog loop then copies, and
+				// isolates that subscriber.
 				kind = numberOnly
 			} else if !several && l.notifies.Load() {
 				kind = numberAndCopyOne
@@ -47,7 +54,7 @@ func (l *Log) liveLoop(ctx context.Context) {
 		if err != nil {
 			failures++
 			if failures > 1 {
-				l.failed(ctx, "number", err)
+				l.logFailure(ctx, "number", err)
 				_ = retry.Sleep(ctx, retry.Delay(failures, 10*time.Millisecond, 2*time.Second)) // the loop checks ctx
 			}
 			continue
@@ -58,10 +65,10 @@ func (l *Log) liveLoop(ctx context.Context) {
 		switch {
 		case more:
 			continue
-		case notifies || !l.used.Load():
+		case notifies || !l.topicsInUse.Load():
 			pause = retry.Next(pause, minPoll, l.PollInterval)
 		case numbered > 1:
-			pause = max(gatherPause-time.Since(began)/2, minPoll) // the copies have waited for the step too
+			pause = max(gatherPause-time.Since(began)/2, minPoll) // the step itself has already delayed the copies
 		case numbered > 0:
 			pause = minPoll
 		default:
@@ -70,22 +77,25 @@ func (l *Log) liveLoop(ctx context.Context) {
 		if spacing := l.pacer.pause(); numbered > 0 && spacing > 0 {
 			_ = retry.Sleep(ctx, spacing) // the loop checks ctx
 		}
-		// A commit that races with the start of notifications sends none, so poll a few times after a change.
-		if l.wakeLive.wait(ctx, pause) && !l.published.Load() && l.used.Load() {
+		// A transaction that commits just as notifications are switched on sends none. So after SetNotifying has woken
+		// the loop, start again with short polls.
+		if l.wakeLive.wait(ctx, pause) && !l.published.Load() && l.topicsInUse.Load() {
 			pause = minPoll
 		}
 	}
 }
 
-// meshTime adds the seconds of parameter $n, which is [Session.ClockOffset], to a time of the database.
+// meshTime returns an SQL expression that converts the database time t to the mesh's clock. Parameter $n must be
+// [Session.ClockOffset] in seconds.
 func meshTime(t string, n int) string { return fmt.Sprintf("%s + $%d::float8 * interval '1 s'", t, n) }
 
-// number gives the next $1 events the positions after $2, and a time not before $3. It returns each type's head,
-// and leaves the types in the setting jetmesh.numbered.
+// numberEvents gives the next $1 unnumbered events the positions after $2, and a numbered_at no earlier than $3. It
+// returns the new head of each affected type, and stores those types in the setting jetmesh.numbered for liveConsumers.
 //
-// It reads each type's row once, because an old snapshot makes that slow. The update looks its values up in a JSON object,
-// because a join could be planned as a loop over both sides.
-var number = `
+// The statement reads each type's row in table topic only once, because that read is slow while an old snapshot is
+// open. The update looks its values up in a JSON object, because a join could be planned as a nested loop over both
+// sides.
+var numberEvents = `
 with fresh as materialized (
 	select id, seq, event_type, position,
 		nth + coalesce(max(case when nth = 1 then (select published from {{schema}}.topic t where t.event_type = e.event_type) end)
@@ -109,15 +119,16 @@ types as (
 )
 select *, (select set_config('jetmesh.numbered', array_agg(event_type)::text, true) is null from types) from types`
 
-// numberByCommit is number for the events that have waited for a relay. If Postgres tracks commit times, each event gets
-// the latest one up to its position, so that a subscriber that has started meanwhile does not take it for new.
+// numberByCommit is the form of numberEvents for events that were published while no relay was running. If Postgres
+// tracks commit times, an event's numbered_at is the latest commit time among the events up to its position, instead of
+// the current time. A subscriber whose start time lies after that commit then does not receive the event as a new one.
 var numberByCommit = strings.NewReplacer(
 	"select id, seq, event_type, position,", `select id, seq, event_type, position, greatest($3::timestamptz, max(`+meshTime(`coalesce(
 		case when current_setting('track_commit_timestamp') = 'on' then pg_xact_commit_timestamp(writer) end, clock_timestamp())`, 6)+`) over (order by position)) as at,`,
 	"select id, seq, event_type from", "select id, seq, event_type, xmin as writer from",
 	"numbered_at = (select at from clock)", "numbered_at = ((select jsonb_object_agg(id, at) from fresh) ->> e.id::text)::timestamptz",
 	"max(position), (select at from clock)", "max(position), max(at)",
-).Replace(number)
+).Replace(numberEvents)
 
 // liveConsumers selects the subscribers of the types that were just numbered, except those in $1.
 const liveConsumers = `
@@ -127,9 +138,10 @@ where s.consumer <> all($1::text[])`
 
 var copyLive = copyStatements(liveConsumers)
 
-// copyOne does the work of number and the unchecked copyLive for one event. It needs no sort, window or
-// aggregate to be set up (measured: 0.7 instead of 1.9 ms). It copies for at most $4 consumers that are not in $1, and
-// that the tables show at the head of all their types. It returns a row for each, or one row without a consumer.
+// copyOne does the work of numberEvents and the unchecked copyLive for a single event. It is faster because Postgres
+// sets up no sort, window or aggregate (measured: 0.7 instead of 1.9 ms). It copies for at most $4 consumers, leaving
+// out those in $1 and those that lag in any of their types according to the tables. It returns one row per consumer, or
+// a single row with an empty consumer if there is none.
 var copyOne = `
 with event as (
 	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz),
@@ -165,26 +177,26 @@ from event e left join copies c on true`
 type stepKind int
 
 const (
-	numberOnly       stepKind = iota
-	numberAndCopy             // for the live subscribers
-	numberAndCopyOne          // the same, if only one event is expected
+	numberOnly       stepKind = iota // number events, and leave the copying to the backlog loop
+	numberAndCopy                    // number events, and copy them for the live loop's subscribers
+	numberAndCopyOne                 // like numberAndCopy, but faster if only one event is expected
 )
 
 // A liveResult is what one transaction of the live loop has done.
 type liveResult struct {
-	heads    map[string]int64 // of the numbered types
+	heads    map[string]int64 // by event type: the new head, for the types that were numbered
 	headTime time.Time
 	numbered int
-	more     bool // further events may wait
+	more     bool // more unnumbered events may remain
 	moves    []move
 }
 
-// queueNumber adds the statement number to a batch.
+// queueNumber adds the statement numberEvents to a batch, or numberByCommit until the log has caught up.
 func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *liveResult) {
 	var eventType string
 	var position int64
 	var at time.Time
-	statement := number
+	statement := numberEvents
 	if !l.caughtUp.Load() {
 		statement = numberByCommit
 	}
@@ -217,7 +229,8 @@ func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTi
 		})
 }
 
-// liveStep runs one transaction of the live loop. It reports whether further events may wait.
+// liveStep runs one transaction of the live loop. It returns how many events it numbered, and whether more unnumbered
+// events may remain.
 func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more bool, err error) {
 	if err := l.ensureLoaded(ctx); err != nil {
 		return 0, false, err
@@ -225,7 +238,9 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 	l.steps.RLock()
 	defer l.steps.RUnlock()
 	l.mu.Lock()
-	head, headTime, others := l.head, l.headTime, make([]string, 0, len(l.backlog))
+	head := l.head
+	headTime := l.headTime
+	others := make([]string, 0, len(l.backlog))
 	for consumer := range l.backlog {
 		others = append(others, consumer)
 	}

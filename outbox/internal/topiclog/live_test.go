@@ -13,7 +13,7 @@ import (
 
 var topicA = mesh.Topic[int]{Type: "a", AggregateType: "order"}
 
-// The relay looks at the log only for this notice. Without it, an event waits for the poll interval.
+// Only this notification makes the relay check the log at once. Without it, an event waits for the poll interval.
 func TestEveryFormOfPublishNotifiesTheLog(t *testing.T) {
 	t.Parallel()
 	e, ctx := newEnv(t), t.Context()
@@ -52,7 +52,7 @@ func TestManyPublishesStopTheNotifications(t *testing.T) {
 	await(e, true, `select relay_asleep from mesh.meta`)
 }
 
-// While writers notify, a lone event has a statement of its own. It must copy as the general statement does.
+// While writers notify, a single event is copied by the statement copyOne. It must behave like the general statement.
 func TestLoneEventsAreCopiedLikeABatch(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)

@@ -24,14 +24,16 @@ import (
 
 // A Session is the relay's session, which runs the log.
 type Session interface {
-	// Fence adds the check of the lease to a transaction, and Commit runs it.
+	// Fence adds a check of the relay's lease to a batch. Commit runs the batch as one transaction.
 	Fence(batch *pgx.Batch, lockTimeout time.Duration)
 	Commit(ctx context.Context, batch *pgx.Batch) error
-	// Arrived reports committed work, and wakes the reader.
+	// Arrived tells the relay that a step has committed, and how many events it numbered. It wakes the relay's reader.
 	Arrived(numbered int)
-	// TapsOnly reports whether a consumer has taps and no owner. Its rows would be settled without a handler.
+	// TapsOnly reports whether a consumer has taps and no owner. The log makes no copies for such a consumer, because
+	// the relay would settle them although no owner has handled them.
 	TapsOnly(consumer string) bool
-	// ClockOffset is how far the mesh's clock is ahead of the database's. The log's times are those of the mesh, as starts are.
+	// ClockOffset is how far the mesh's clock is ahead of the database's. The log stores its times by the mesh's clock,
+	// because they are compared with subscribers' start times, which use that clock.
 	ClockOffset() time.Duration
 	// Skip skips events as an operator does. It ignores events that are settled.
 	Skip(ctx context.Context, ids []string, reason string) error
@@ -44,9 +46,9 @@ type Config struct {
 	Schema        store.Schema
 	Source        string   // the outbox's id
 	FormerSources []string // ids that the outbox had before
-	Epoch         int64    // of the session's lease
+	Epoch         int64    // epoch of the session's lease
 	PollInterval  time.Duration
-	Retention     time.Duration // for types without their own
+	Retention     time.Duration // default for event types without a retention of their own
 	Tuning        tuning.Values
 	Metrics       *Metrics
 	Logger        zerolog.Logger
@@ -58,23 +60,23 @@ type Log struct {
 	session Session
 	store   subscribers.Store
 
-	// steps is held shared by each step that copies, and exclusively to replace the state below.
+	// steps is read-locked by each step that copies events, and write-locked by load while it replaces the state below.
 	steps slowlock.Mutex
 
 	mu       sync.Mutex
-	all      map[string]*subscriber   // by consumer
-	byType   map[string][]*subscriber // without tombstones
+	all      map[string]*subscriber   // every subscriber, by consumer
+	byType   map[string][]*subscriber // by event type: its subscribers, except removed ones
 	backlog  map[string]*subscriber   // the subscribers of the backlog loop, by consumer
 	heads    map[string]int64         // by type: the highest position
 	head     int64                    // the highest position of all
-	headTime time.Time                // its numbered_at
+	headTime time.Time                // numbered_at of the event at head
 
-	caughtUp atomic.Bool // the events from before this session have their positions
-	loaded   atomic.Bool // the state is believed to match the tables
-	used     atomic.Bool // this outbox has a published event, or the mesh has a subscriber
-	notifies atomic.Bool // writers notify, so the live loop need not poll
+	caughtUp    atomic.Bool // all events published before this session are numbered
+	loaded      atomic.Bool // the state above is believed to match the tables; false forces a reload
+	topicsInUse atomic.Bool // this outbox has a published event, or the mesh has a subscriber
+	notifies    atomic.Bool // writers notify, so the live loop need not poll
 
-	collidedAt atomic.Pointer[time.Time] // when the id or key of a copy was last found taken
+	collidedAt atomic.Pointer[time.Time] // when inserting a copy last caused a unique violation
 
 	wakeLive, wakeBacklog, wakeRuns, wakeSync signal
 	published                                 atomic.Bool // a notification has announced an event
@@ -94,12 +96,13 @@ func New(session Session, cfg Config) *Log {
 	}
 }
 
-// Run works until ctx ends. It logs failures and retries: written events must not wait for topics.
+// Run runs the log's loops until ctx ends. It logs failures and retries instead of returning an error, because a
+// problem with topics must not stop the delivery of events written directly to the outbox.
 func (l *Log) Run(ctx context.Context) {
-	defer l.Metrics.survey.Store(nil)
+	defer l.Metrics.status.Store(nil)
 	// Read the registrations first, so that a subscriber that was removed meanwhile gets no more copies.
-	if err := l.sync(ctx); l.used.Load() {
-		l.failed(ctx, "sync subscribers", err)
+	if err := l.sync(ctx); l.topicsInUse.Load() {
+		l.logFailure(ctx, "sync subscribers", err)
 	}
 	var wg sync.WaitGroup
 	for _, loop := range []func(context.Context){l.liveLoop, l.backlogLoop, l.runsLoop, l.syncLoop, l.scheduleLoop} {
@@ -108,9 +111,12 @@ func (l *Log) Run(ctx context.Context) {
 	wg.Wait()
 }
 
-// Recover restores what a database that lost transactions can derive again: registrations, the end of earlier runs,
-// due events, positions and copies. Call it before Run, and before the relay publishes or applies outcomes. A lost copy's outcome
-// would otherwise find no row, and a copy of an earlier run could be published. Run finishes what fails here.
+// Recover rebuilds the log's state after the database has lost transactions. It syncs the registrations, skips
+// superseded copies, moves due scheduled events into the log, and numbers and copies events again. If a step fails, Run
+// finishes the work later.
+//
+// Call Recover before Run, and before the relay publishes events or applies outcomes. Otherwise the outcome of a lost
+// copy would find no row, and a copy of an earlier run could be published.
 func (l *Log) Recover(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
@@ -126,12 +132,12 @@ func (l *Log) Recover(ctx context.Context) {
 		}
 		more = err == nil && ctx.Err() == nil && (numbered >= maxNumbered || worked)
 	}
-	if l.used.Load() {
-		l.failed(ctx, "recover", err)
+	if l.topicsInUse.Load() {
+		l.logFailure(ctx, "recover", err)
 	}
 }
 
-// recoverTimeout bounds how long written events wait for [Log.Recover].
+// recoverTimeout bounds [Log.Recover], during which the relay publishes nothing.
 const recoverTimeout = 20 * time.Second
 
 // Notify tells the log that a transaction has published an event.
@@ -146,25 +152,25 @@ func (l *Log) SetNotifying(on bool) {
 	l.wakeLive.send()
 }
 
-// planning steers the planner for the rest of a transaction. The statistics of a queue are wrong within minutes, so
-// each statement of this package is written to have one plan under these settings.
-const planning = `set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
+// plannerSettings sets the planner's options for the rest of a transaction. The statistics of a queue table are stale
+// within minutes, so each statement of this package is written to have only one sensible plan under these settings.
+const plannerSettings = `set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
 	set_config('jit', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true), set_config('work_mem', '16MB', true)`
 
-// A loop's transactions hold its advisory lock, and check the fence once they have it. The fence alone would let a
-// former relay's last transaction overlap with this relay's first.
+// The live loop and the backlog loop each have an advisory lock. A transaction takes its loop's lock first, and then
+// checks the lease. The lease check alone would let a former relay's last transaction overlap with this relay's first.
 const (
 	liveLock    = 1
 	backlogLock = 2
 
-	takeLock = `select ` + planning + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
+	takeLock = `select ` + plannerSettings + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
 )
 
 // begin starts a fenced transaction that holds the given locks.
 func (l *Log) begin(lockTimeout time.Duration, locks ...int) *pgx.Batch {
 	batch := readcommitted.NewBatch()
 	if len(locks) == 0 {
-		batch.Queue(`select ` + planning)
+		batch.Queue(`select ` + plannerSettings)
 	}
 	for _, lock := range locks {
 		batch.Queue(l.Schema.SQL(takeLock), lock, strconv.FormatInt(lockTimeout.Milliseconds(), 10))
@@ -182,12 +188,13 @@ func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
 	return l.session.Commit(ctx, batch)
 }
 
-// beginRead starts a transaction that only reads, and send runs it. The timeout keeps a locked table from taking the
-// connections that written events need. Every read has an index for its order.
+// beginRead starts a batch that only reads; run it with [Log.send]. The short lock timeout keeps a locked table from
+// tying up the connections that the rest of the relay needs. Sorting is disabled, because an index provides the order
+// of every read.
 func beginRead() *pgx.Batch {
 	batch := readcommitted.NewBatch()
 	batch.Queue(`select set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
-		set_config('enable_incremental_sort', 'off', true), ` + planning)
+		set_config('enable_incremental_sort', 'off', true), ` + plannerSettings)
 	return batch
 }
 
@@ -197,7 +204,7 @@ func (l *Log) send(ctx context.Context, batch *pgx.Batch) error {
 	return l.DB.Send(ctx, batch)
 }
 
-// read runs one query, as described for queue.
+// read runs one query in its own transaction. dest and each work as in [Log.queue].
 func (l *Log) read(ctx context.Context, query string, args, dest []any, each func()) error {
 	batch := beginRead()
 	l.queue(batch, query, args, dest, each)
@@ -222,13 +229,14 @@ const (
 	deniedPause   = 10 * time.Second
 )
 
-// failed reports whether a task has failed, and logs the error. It stays silent while nobody uses topics, because the
-// relay's user then needs no grants on their tables. It pauses in that case: Postgres logs every denial.
-func (l *Log) failed(ctx context.Context, task string, err error) bool {
+// logFailure reports whether err is not nil, and logs it at most once per faultInterval for each task. It logs nothing
+// while topics are not in use, because the relay's database user then needs no grants on their tables. In that case it
+// sleeps for deniedPause after a permission error, because Postgres logs every denied statement.
+func (l *Log) logFailure(ctx context.Context, task string, err error) bool {
 	if err == nil || ctx.Err() != nil {
 		return err != nil
 	}
-	if !l.used.Load() {
+	if !l.topicsInUse.Load() {
 		if pgrights.DescribeDenial(err) != "" {
 			_ = retry.Sleep(ctx, deniedPause) // the caller checks ctx
 		}

@@ -8,7 +8,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// noteSurvey remembers an operator's question about a subscriber, for the runs loop.
+// noteSurvey stores a subscriber's survey if it is new, and wakes the runs loop to answer it. A survey is an operator's
+// request to count the events that a rebuild would not deliver again.
 func (l *Log) noteSurvey(asked subscribers.Subscriber) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -19,8 +20,9 @@ func (l *Log) noteSurvey(asked subscribers.Subscriber) {
 	}
 }
 
-// countLoss counts the events of consumer $1 that a run from the time $2 on would not deliver again. It reads all of the
-// consumer's rows.
+// countLoss counts the events of consumer $1 that a rebuild starting at time $2 would not deliver again. The first
+// count is of events written directly to the outbox. The second is of published events from before $2, or of types that
+// the consumer no longer subscribes to. The statement reads all of the consumer's outbox rows.
 const countLoss = `
 select (
 	select count(*) from (select status, headers from {{schema}}.outbox where consumer >= $1::text and consumer <= $1::text order by consumer, seq offset 0) o

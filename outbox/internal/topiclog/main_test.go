@@ -71,7 +71,8 @@ func scan[T any](e *env, sql string, args ...any) (value T) {
 	return value
 }
 
-// publishIn publishes the events with the payloads from to to, of one aggregate. Their keys are type-payload.
+// publishIn publishes events of one aggregate, one for each payload in the range [from, to]. Each key is
+// "type-payload".
 func (e *env) publishIn(db execer, eventType string, from, to int) {
 	e.t.Helper()
 	e.exec(db, `insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, trace_id)

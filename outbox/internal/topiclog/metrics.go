@@ -18,21 +18,22 @@ import (
 )
 
 const (
-	maxLabeled = 100 // subscribers that have series of their own
+	maxLabeled = 100 // most subscribers that get their own series in the lag metrics
 
 	// A scrape counts the unnumbered events at most once per scrapeInterval, and waits at most scrapeTimeout.
 	scrapeInterval = 5 * time.Second
 	scrapeTimeout  = time.Second
 )
 
-// Metrics holds the counters of a relay's logs, and the active log's latest survey. The zero value is ready for use.
+// Metrics holds the counters of a relay's logs across sessions, and the latest status of the running log. The zero
+// value is ready for use.
 type Metrics struct {
 	published, copied, rekeyed, purged, errors atomic.Int64
 
-	survey atomic.Pointer[survey] // nil unless a log runs
+	status atomic.Pointer[logStatus] // nil unless a log runs
 }
 
-// Collector exports the metrics. desc describes one, and adds the relay's constant labels.
+// Collector exports the metrics. desc must create a metric's descriptor, with the relay's constant labels added.
 func (m *Metrics) Collector(db readcommitted.DB, schema store.Schema, desc func(name, help string, labels ...string) *prometheus.Desc) prometheus.Collector {
 	return &collector{
 		metrics: m, db: db, schema: schema,
@@ -72,7 +73,8 @@ const countUnnumbered = `
 select array[count(*), coalesce(extract(epoch from now() - min(created_at)), 0)]::float8[]
 from (select created_at from {{schema}}.topic_event where position is null order by seq limit 100000) e`
 
-// countUnnumbered runs on standbys too: the active relay may be from before 0.3 and know no topics.
+// countUnnumbered returns the number of unnumbered events and the age of the oldest, cached for scrapeInterval. It runs
+// on standbys too, because the active relay may be from before 0.3 and not support topics.
 func (c *collector) countUnnumbered() []float64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,7 +113,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		gauge(c.unnumbered, waiting[0])
 		gauge(c.unnumberedAge, waiting[1])
 	}
-	s := c.metrics.survey.Load()
+	s := c.metrics.status.Load()
 	if s == nil {
 		return
 	}
@@ -122,7 +124,8 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.kept, float64(kept))
 	lagging := slices.SortedFunc(maps.Keys(s.waits), func(a, b string) int { return cmp.Or(cmp.Compare(s.waits[b], s.waits[a]), cmp.Compare(a, b)) })
 	for _, consumer := range lagging[:min(len(lagging), maxLabeled)] {
-		progress, lag := s.report.Consumers[consumer], int64(0)
+		progress := s.report.Consumers[consumer]
+		lag := int64(0)
 		for _, events := range progress.Lag {
 			lag += events
 		}

@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// The relay plans its statements once, here for tables that are known to be empty. They then grow.
+// The relay plans each statement once. Here it does so while the statistics show empty tables, and the plans must still
+// be good after the tables have grown.
 func TestStepsReadFewRowsWhateverTheStatisticsSay(t *testing.T) {
 	t.Parallel()
 	const others, steps = 2000, 40

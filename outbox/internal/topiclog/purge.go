@@ -11,7 +11,7 @@ import (
 
 const (
 	maxPurged = 1000 // events per transaction
-	// maxPurgeStep bounds the time between reading the registrations and purging.
+	// maxPurgeStep is how long a step keeps purging after it has read the registrations, which may change meanwhile.
 	maxPurgeStep = 250 * time.Millisecond
 )
 
@@ -20,12 +20,12 @@ const (
 type purger struct {
 	*Log
 	next  time.Time
-	types []string // what is left of the current pass
+	types []string // event types that the current pass has yet to purge
 }
 
-// step purges for a moment, right after reading the registrations. It reports whether the pass has more to do.
+// step syncs the registrations, and then purges for about maxPurgeStep. It reports whether the pass has more to do.
 func (p *purger) step(ctx context.Context) (more bool, err error) {
-	if s := p.Metrics.survey.Load(); len(p.types) == 0 && s != nil && len(s.expired) > 0 && time.Now().After(p.next) {
+	if s := p.Metrics.status.Load(); len(p.types) == 0 && s != nil && len(s.expired) > 0 && time.Now().After(p.next) {
 		p.types = s.expired
 		p.next = time.Now().Add(store.PurgeInterval(p.Retention, p.Tuning.LogPurgeInterval))
 	}
@@ -37,11 +37,12 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 			p.types = nil
 		}
 	}()
-	// The bucket is checked last: if it is old now, the sync has not read a new one.
+	// Subscribers may not have registered yet in a new bucket, so do not purge during NewBucketGrace. Check the
+	// bucket's age after the sync: if it is old enough now, the sync cannot have read a newly created bucket.
 	if err := p.sync(ctx); err != nil {
 		return false, err
 	}
-	if len(p.registrations.corrupt) > 0 { // a corrupt registration may ask for any event
+	if len(p.registrations.corrupt) > 0 { // an unreadable registration may need any event, so keep all
 		return false, nil
 	}
 	bucket, err := p.Mesh.JetStream().Stream(ctx, kv.Stream(p.Mesh.Names.FloorsBucket()))
@@ -67,8 +68,9 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 	return len(p.types) > 0, nil
 }
 
-// purgeType deletes up to $3 of the oldest events of type $2. It takes no advisory lock: only the sync loop moves a
-// place back, and a former relay's last purge was right when it began.
+// purgeType deletes up to $3 of the oldest events of type $2. It needs no advisory lock. Only the sync loop moves a
+// place back, and the purge runs in that loop. A former relay's last purge may still be running, but it deletes only
+// events that no subscriber needed when it began.
 var purgeType = `
 with gone as (
 	delete from {{schema}}.topic_event where id = any(array(
@@ -87,7 +89,8 @@ select count(*) from gone`
 
 func (p *purger) purge(ctx context.Context, eventType string) (purged int, err error) {
 	batch := p.begin(time.Second)
-	// Numbering waits for the type's row until the commit. A purge that a crash loses is repeated.
+	// Commit asynchronously, because the purge locks the type's row in table topic, and numbering waits for that lock.
+	// If a crash loses the commit, a later pass repeats the purge.
 	batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
 	p.queue(batch, purgeType, []any{p.Retention.Seconds(), eventType, maxPurged, p.session.ClockOffset().Seconds()}, []any{&purged}, nil)
 	if err := p.commit(ctx, batch); err != nil {

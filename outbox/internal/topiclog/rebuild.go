@@ -20,7 +20,7 @@ const (
 // runsLoop serves the subscribers that are being rebuilt.
 func (l *Log) runsLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		l.failed(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
+		l.logFailure(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
 		l.wakeRuns.wait(ctx, runsInterval)
 	}
 }
@@ -29,7 +29,7 @@ func (l *Log) endRuns(ctx context.Context) (err error) {
 	runs := map[string]int{}
 	l.mu.Lock()
 	for consumer, s := range l.all {
-		if s.ending() {
+		if s.mayHaveSupersededCopies() {
 			runs[consumer] = s.Run
 		}
 	}
@@ -42,9 +42,13 @@ func (l *Log) endRuns(ctx context.Context) (err error) {
 	return err
 }
 
-// Superseded is the condition for a row o that is a copy of an earlier run, or an edit of one, and must have no effect:
-// its event is delivered in the present run, or the read model was emptied for that run by its own code. Any other such
-// copy is its event's only chance. A written event may have a copy's headers, but not its id.
+// Superseded is the SQL condition that outbox row o must not be delivered, because a rebuild has replaced it. The row
+// must be a copy from an earlier run, or an operator's edit of such a copy. In addition, either the current run
+// delivers the same event, or the subscriber's own code has emptied the read model for the current run. Any other copy
+// from an earlier run must still be delivered, because the subscriber would otherwise never get its event.
+//
+// The condition recognises a copy by its id, because an event written directly to the outbox may carry a copy's
+// headers.
 const Superseded = `case when o.headers ->> '` + mesh.PublishedIDHeader + `' ~ '^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$' then exists (
 	select from (select (o.headers ->> '` + mesh.PublishedIDHeader + `')::uuid as event,
 			coalesce(o.headers ->> '` + subscribers.OriginalHeader + `', o.headers ->> '` + subscribers.ReplacesHeader + `', o.id::text) as copy offset 0) c,
@@ -56,11 +60,13 @@ const Superseded = `case when o.headers ->> '` + mesh.PublishedIDHeader + `' ~ '
 			or (select true from {{schema}}.outbox n where n.id = {{schema}}.topic_copy_id(c.event, s.consumer, s.run)))
 ) else false end`
 
-// earlierCopies lists the newest first: skipping an exhausted copy releases the held ones behind it.
+// earlierCopies selects the consumer's unsettled copies that are superseded. It lists the newest first, because
+// skipping an exhausted copy would release the held copies behind it.
 const earlierCopies = `select o.id::text from (` + unsettledRows + `) o where ` + Superseded + ` order by o.seq desc`
 
-// disownCopies keeps copies that only taps have received from being handed to a later owner. meta.unowned_from has no
-// entry, and the statement reads no row, unless the consumer has such events.
+// disownCopies clears the unowned flag of superseded copies that only taps have received, so that they are not handed
+// over to a later owner. If the consumer has no unowned events, meta.unowned_from has no entry for it and the statement
+// reads no outbox row.
 const disownCopies = `
 update {{schema}}.outbox set unowned = false where seq = any(array(
 	select seq from (
@@ -70,7 +76,8 @@ update {{schema}}.outbox set unowned = false where seq = any(array(
 		order by o.consumer, o.seq offset 0) o
 	where o.unowned and ` + Superseded + `))`
 
-// endRun skips the consumer's unsettled copies that are superseded. If none is left, copying and the report may go on.
+// endRun skips the consumer's unsettled copies that are superseded. Once none is left, it sets endedRun, which lets
+// copying resume and makes the report show the new run.
 func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	find := func() (ids []string, err error) {
 		var id string
@@ -91,7 +98,8 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 			}
 		}
 		l.Logger.Info().Str("consumer", consumer).Int("run", run).Int("events", len(ids)).Msg("skipped the copies of an earlier run")
-		// A copy remains if its outcome is on its way to the row.
+		// Skip ignores a copy whose outcome has not reached its row yet. If any copy remains, the next call tries
+		// again.
 		if ids, err = find(); err != nil || len(ids) > 0 {
 			return err
 		}
@@ -109,8 +117,9 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 	return nil
 }
 
-// noticeResumes lets a rebuild go on whose subscription a program before 0.4 has resumed, without a mark. A durable that is
-// younger than the rebuild has only lost its pause.
+// noticeResumes continues the rebuilds whose subscription was resumed by a program before 0.4, which does not set the
+// mark Resumed. It sets the mark if the owner's durable is no longer paused. It ignores a durable that was created
+// after the rebuild began: that durable is unpaused because it was recreated, not because an operator resumed it.
 func (l *Log) noticeResumes(ctx context.Context) error {
 	var waiting []subscribers.Subscriber
 	l.mu.Lock()

@@ -13,15 +13,15 @@ import (
 	"jetmesh/mesh"
 )
 
-// reports is the sync loop's state of reporting.
+// reports is the state that the sync loop keeps between two reports.
 type reports struct {
-	stored     *subscribers.Report // the latest one, without its time
-	surveyedAt time.Time
-	urgent     atomic.Bool
+	stored       *subscribers.Report // the latest stored report, with At unset so that it can be compared
+	statusReadAt time.Time
+	urgent       atomic.Bool // report without waiting for ReportInterval
 }
 
-// A survey is the state of the log at one moment, for the report, the metrics and the purge.
-type survey struct {
+// A logStatus is the state of the log at one moment. The report, the metrics and the purge use it.
+type logStatus struct {
 	report  subscribers.Report
 	waits   map[string]time.Duration // by consumer: the age of its oldest event without a copy
 	expired []string                 // types whose oldest event is past its retention
@@ -29,26 +29,28 @@ type survey struct {
 
 // report stores the outbox's report if it has changed, or if NATS has lost it.
 func (l *Log) report(ctx context.Context) error {
-	r, listed := &l.reports, l.registrations.listed
+	r := &l.reports
+	listed := l.registrations.listed
 	missing := !slices.Contains(listed, l.Source)
-	unused := len(listed) == 0 && !l.used.Load()
+	unused := len(listed) == 0 && !l.topicsInUse.Load()
 	prompt := r.urgent.Swap(false) || r.stored == nil || r.stored.Index != l.registrations.index
-	if !prompt && (!missing || unused) && time.Since(r.surveyedAt) < l.Tuning.ReportInterval {
+	if !prompt && (!missing || unused) && time.Since(r.statusReadAt) < l.Tuning.ReportInterval {
 		return nil
 	}
-	r.surveyedAt = time.Now()
-	s, err := l.survey(ctx)
+	r.statusReadAt = time.Now()
+	s, err := l.readStatus(ctx)
 	if err == nil {
-		l.Metrics.survey.Store(s)
-	} else if l.Metrics.survey.Store(nil); !missing || s.report.Name == "" {
+		l.Metrics.status.Store(s)
+	} else if l.Metrics.status.Store(nil); !missing || s.report.Name == "" {
 		return err
 	}
-	// A mesh without topics gets no documents, because programs before 0.3 list them among the subscriptions.
+	// Store no report in a mesh that does not use topics, because programs before 0.3 would list it as a subscription.
 	if unused && len(s.report.Types) == 0 {
 		r.stored = &s.report
 		return err
 	}
-	// After an error the report is empty: operators must know that the outbox exists, and that it has applied nothing.
+	// If reading the status failed and NATS has no report, store the empty one. It tells operators that the outbox
+	// exists and has not applied any registration.
 	if !missing && r.stored != nil && reflect.DeepEqual(*r.stored, s.report) {
 		return nil
 	}
@@ -72,22 +74,24 @@ func (l *Log) maxReportBytes() int {
 	return int(max(min(l.Mesh.JetStream().Conn().MaxPayload(), limit), 2*room)) - room
 }
 
-// subscribed returns a test for the types that have a subscriber now.
+// subscribed returns a function that reports whether an event type had a subscriber when subscribed was called.
 func (l *Log) subscribed() func(eventType string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	byType := l.byType // a load replaces the map, and nothing changes it
+	byType := l.byType // safe without the lock: load replaces the map and never modifies it
 	return func(eventType string) bool { return len(byType[eventType]) > 0 }
 }
 
-// retentionOf is the retention of the row t of table topic, given the default in seconds as $1. It is at least what any
-// subscriber has declared, and null for ever.
+// retentionOf is the SQL expression for the retention of the event type in row t of table topic. $1 is the default in
+// seconds. The result is at least the longest retention that a subscriber has declared. It is null if the type's events
+// are kept forever.
 const retentionOf = `case when not t.keep_forever then greatest(coalesce(t.retention, $1::float8 * interval '1 s'), (
 	select max((s.marks #>> array['keep', s.event_type, 'for'])::bigint) / 1000000000 * interval '1 s'
 	from {{schema}}.topic_subscriber s where s.event_type = t.event_type and not s.removed)) end`
 
-// surveyTypes reads one event per type. Events that were deleted by hand count as purged.
-var surveyTypes = `
+// selectTypeStatus selects the counts, times and retention of each event type. It reads only the oldest event of each
+// type. Events that were deleted by hand count as purged.
+var selectTypeStatus = `
 select t.event_type, t.published, coalesce(t.published - e.ordinal + 1, 0), e.numbered_at, t.last_at,
 	case when coalesce(e.ordinal - 1, t.published) > t.purged then coalesce(e.numbered_at, t.last_at) else t.purged_until end,
 	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - r.kept) is true, coalesce(e.aggregate_type, '')
@@ -95,16 +99,16 @@ from {{schema}}.topic t cross join lateral (select ` + retentionOf + ` offset 0)
 	select ordinal, numbered_at, aggregate_type from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
 	order by e.position limit 1) e on true`
 
-var surveyLag = `
+var selectLag = `
 select s.consumer, s.event_type, coalesce((select published from {{schema}}.topic t where t.event_type = s.event_type), e.ordinal) - e.ordinal + 1,
 	extract(epoch from ` + meshTime("now()", 2) + ` - e.numbered_at)::float8
 from unnest($1::text[]) c (name), lateral (select * from {{schema}}.topic_subscriber where consumer = c.name and not removed offset 0) s, lateral (
 	select ordinal, numbered_at from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place
 	order by e.position limit 1) e`
 
-// survey reads the state of the log. After an error the result has at most the outbox's id and name.
-func (l *Log) survey(ctx context.Context) (*survey, error) {
-	s := &survey{report: subscribers.Report{Source: l.Source, Epoch: l.Epoch}, waits: map[string]time.Duration{}}
+// readStatus reads the state of the log. After an error, the result holds at most the outbox's id and name.
+func (l *Log) readStatus(ctx context.Context) (*logStatus, error) {
+	s := &logStatus{report: subscribers.Report{Source: l.Source, Epoch: l.Epoch}, waits: map[string]time.Duration{}}
 	if stored := l.reports.stored; stored != nil {
 		s.report.Name = stored.Name
 	} else if err := l.DB.QueryRow(ctx, `select current_database() || '/' || $1`, string(l.Schema)).Scan(&s.report.Name); err != nil {
@@ -124,9 +128,10 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 		expired                     bool
 	)
 	duration := func() time.Duration { return time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) }
-	batch, offset := beginRead(), l.session.ClockOffset().Seconds()
+	batch := beginRead()
+	offset := l.session.ClockOffset().Seconds()
 	dest := []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired, &t.AggregateType}
-	l.queue(batch, surveyTypes, []any{l.Retention.Seconds(), offset}, dest, func() {
+	l.queue(batch, selectTypeStatus, []any{l.Retention.Seconds(), offset}, dest, func() {
 		if seconds >= mesh.Forever.Seconds()-1 {
 			seconds = 0
 		}
@@ -139,7 +144,7 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 			s.expired = append(s.expired, eventType)
 		}
 	})
-	l.queue(batch, surveyLag, []any{lagging, offset}, []any{&consumer, &eventType, &lag, &seconds}, func() {
+	l.queue(batch, selectLag, []any{lagging, offset}, []any{&consumer, &eventType, &lag, &seconds}, func() {
 		p := progress[consumer]
 		if p.Lag == nil {
 			p.Lag = map[string]int64{}
@@ -157,7 +162,8 @@ func (l *Log) survey(ctx context.Context) (*survey, error) {
 	return s, nil
 }
 
-// progress returns the runs and stops of subscribers, and the consumers that may lag.
+// progress returns, by consumer, the subscriber's run, the reason why its copying has stopped, and its answer to a
+// survey. Subscribers with none of these are left out. lagging lists the consumers of the backlog loop, which may lag.
 func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -170,7 +176,7 @@ func (l *Log) progress() (progress map[string]subscribers.Progress, lagging []st
 		}
 		switch {
 		case s.stoppedAt.IsZero() || time.Since(s.stoppedAt) < l.Tuning.ReportInterval, s.AwaitsEmptying():
-		case s.unsettled.parkedTooMuch(&l.Tuning):
+		case s.unsettled.tooManyParked(&l.Tuning):
 			p.Stopped = subscribers.StoppedExhausted
 		case s.unsettled.failed:
 			p.Stopped = subscribers.StoppedFailing

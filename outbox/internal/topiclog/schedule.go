@@ -18,7 +18,8 @@ const (
 	scheduleInterval = 500 * time.Millisecond
 	maxDue           = 500 // events per transaction
 
-	// An event whose key an open transaction has published is blocked, and tried again after blockedPause.
+	// A scheduled event is blocked if an open transaction has published an event with the same key. It is tried again
+	// after blockedPause.
 	blockedPause   = time.Second
 	dueLockTimeout = 10 * time.Millisecond
 )
@@ -28,14 +29,15 @@ func (l *Log) scheduleLoop(ctx context.Context) {
 	s := scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}}
 	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		pause = scheduleInterval
-		if more, err := s.step(ctx); !l.failed(ctx, "schedule", err) && more {
+		if more, err := s.step(ctx); !l.logFailure(ctx, "schedule", err) && more {
 			pause = time.Millisecond
 		}
 	}
 }
 
-// A scheduler finds a blocked event by trying smaller batches, since an uncommitted key shows only when an insert waits
-// for it. It then passes over that event for a while, so that it delays no other.
+// A scheduler moves due events into the log in batches. The only way to detect an uncommitted key is that an insert
+// waits for it. So after a lock timeout the scheduler tries smaller batches to find the blocked event. It then leaves
+// that event out for a while, so that the event delays no other.
 type scheduler struct {
 	*Log
 	batch   int
@@ -45,8 +47,10 @@ type scheduler struct {
 const selectDue = `select id::text from {{schema}}.topic_scheduled where not_before <= now() and id <> all($1::uuid[])
 	order by not_before, write_order limit $2::int`
 
-// enterLog moves the events $1 that are still due. An event whose key or id the log has for the same type counts as
-// published. If another type holds the key, the event enters under a digest key: a log may keep the holder for ever.
+// enterLog moves those of the scheduled events $1 that are still due into the log. If the log already has an event of
+// the same type with the same key or id, the scheduled event counts as published and is dropped. If an event of another
+// type has the key, the scheduled event gets a digest key instead. It cannot wait for the key to become free, because
+// the log may keep the other event forever.
 const enterLog = `
 with due as (
 	delete from {{schema}}.topic_scheduled where id = any(array(
@@ -73,13 +77,14 @@ entered as (
 )
 select (select count(*) from due), count(*), coalesce(min(id::text), '') from entering where not key_held`
 
-var tuple = regexp.MustCompile(`[(][0-9]+, ?[0-9]+[)]`)
+var tupleID = regexp.MustCompile(`[(][0-9]+, ?[0-9]+[)]`)
 
-// keyInUse reports whether an insert has met another transaction's key. Only such a lock timeout names a tuple; after
-// any other, the event must keep its place in the order.
+// keyInUse reports whether an insert failed because another transaction has written the same key. Only a lock timeout
+// of that kind names a tuple in its context. After any other lock timeout the event must not count as blocked, because
+// it would lose its place in the order.
 func keyInUse(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Code == "23505" || pg.Code == "55P03" && tuple.MatchString(pg.Where)) // unique_violation, lock_not_available
+	return ok && (pg.Code == "23505" || pg.Code == "55P03" && tupleID.MatchString(pg.Where)) // unique_violation, lock_not_available
 }
 
 // step moves one batch, and reports whether more events may be due.
@@ -93,7 +98,7 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	if err := s.read(ctx, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) }); err != nil || len(ids) == 0 {
 		return false, err
 	}
-	s.used.Store(true)
+	s.topicsInUse.Store(true)
 	var moved, rekeyed int
 	batch := s.begin(dueLockTimeout)
 	s.queue(batch, enterLog, []any{store.UUIDs(ids)}, []any{&moved, &rekeyed, &id}, nil)
@@ -107,7 +112,9 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("move scheduled events to the log: %w", err)
-	case moved == 0 && len(ids) < s.batch: // they are locked, and delay nobody; a debounced one must not be overtaken by its successor
+	case moved == 0 && len(ids) < s.batch:
+		// All due events are locked, so no other event waits behind them. Do not mark them as blocked: a debounced
+		// event could then be overtaken by its successor.
 		return false, nil
 	case moved == 0: // other transactions have locked the rows
 		for _, id := range ids {

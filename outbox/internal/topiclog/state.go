@@ -9,26 +9,26 @@ import (
 	"jetmesh/internal/engine/subscribers"
 )
 
-// A subscriber is a consumer's rows of table topic_subscriber, and what the loops know about its copies. Log.mu guards
-// it.
+// A subscriber holds a consumer's rows of table topic_subscriber, and the loops' state for that consumer. Log.mu guards
+// its fields.
 type subscriber struct {
 	subscribers.Subscriber
-	places map[string]int64 // by type, without tombstones
+	places map[string]int64 // by event type: the subscriber's place; removed types have no entry
 
-	endedRun int // no copy that this run supersedes is unsettled
-	survey   subscribers.Survey
-	loss     subscribers.Loss // the answer to it
+	endedRun int                // the latest run for which all superseded copies are known to be settled
+	survey   subscribers.Survey // the latest request to count the events that a rebuild would lose
+	loss     subscribers.Loss   // the answer to survey
 
 	unsettled   unsettled
-	servedAt    time.Time // when the backlog loop last copied for it
-	stoppedAt   time.Time // since when it has lagged without a copy; zero if it does not
+	servedAt    time.Time // when the backlog loop last tried to copy for the subscriber
+	stoppedAt   time.Time // since when the subscriber has lagged without progress; zero otherwise
 	failures    int       // failed copy steps in a row
-	batch       int       // its batch size while it recovers from a failure; otherwise 0
-	nextAttempt time.Time // after a failure
+	batch       int       // reduced batch size while recovering from a failure; otherwise 0
+	nextAttempt time.Time // earliest time to retry after a failure
 }
 
-// ending reports whether copies of an earlier run may still be unsettled.
-func (s *subscriber) ending() bool { return s.endedRun < s.Run }
+// mayHaveSupersededCopies reports whether copies of an earlier run may still be unsettled.
+func (s *subscriber) mayHaveSupersededCopies() bool { return s.endedRun < s.Run }
 
 // lags reports whether the log has events beyond one of the subscriber's places.
 func (l *Log) lags(s *subscriber) bool {
@@ -42,7 +42,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return s.unsettled.hasRoom(&l.Tuning) && !s.ending() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
+	return s.unsettled.hasRoom(&l.Tuning) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.
@@ -53,8 +53,8 @@ func (l *Log) toBacklog(s *subscriber) {
 	}
 }
 
-// restoreTopics repairs table topic if it has lost rows that the log still has events for, as by a truncate. It visits
-// one index entry per type.
+// restoreTopics rebuilds the rows of table topic that are missing or behind the events in the log, for example after
+// that table was truncated. It visits one index entry per type.
 const restoreTopics = `
 with recursive newest as (
 	(select event_type, ordinal, position, numbered_at from {{schema}}.topic_event where position is not null
@@ -73,7 +73,7 @@ const (
 	selectSubscribers = `select consumer, event_type, start_at, removed, changed_at, run, place, marks from {{schema}}.topic_subscriber`
 )
 
-// ensureLoaded reads the state unless it is believed to be current.
+// ensureLoaded reloads the state from the tables, unless the state in memory is believed to be current.
 func (l *Log) ensureLoaded(ctx context.Context) error {
 	if l.loaded.Load() {
 		return nil
@@ -122,7 +122,8 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 		if m := (subscribers.Marks{}); marks != nil && json.Unmarshal(marks, &m) == nil {
 			s.Marks.Merge(m)
 		}
-		// A new position must be above every place.
+		// Raise the head to the highest place. An event numbered at or below a subscriber's place would never be
+		// copied.
 		s.Run = max(s.Run, run)
 		head = max(head, position)
 		if !removed {
@@ -139,13 +140,14 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 	l.headTime = headTime
 	l.setSubscribers(all)
 	if head > 0 || len(all) > 0 {
-		l.used.Store(true)
+		l.topicsInUse.Store(true)
 	}
 	l.loaded.Store(true)
 	return nil
 }
 
-// setSubscribers replaces the subscribers, and keeps what the loops know about them.
+// setSubscribers replaces the subscribers with newly loaded ones. A subscriber that was already known keeps its
+// in-memory state, such as its counts and failures.
 func (l *Log) setSubscribers(all map[string]*subscriber) {
 	l.byType = map[string][]*subscriber{}
 	l.backlog = map[string]*subscriber{}
@@ -158,7 +160,7 @@ func (l *Log) setSubscribers(all map[string]*subscriber) {
 		for eventType := range s.places {
 			l.byType[eventType] = append(l.byType[eventType], s)
 		}
-		if s.ending() {
+		if s.mayHaveSupersededCopies() {
 			l.wakeRuns.send()
 		}
 		if l.lags(s) || !l.mayCopy(s) {

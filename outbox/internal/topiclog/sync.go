@@ -18,21 +18,21 @@ const (
 	minSyncInterval = 100 * time.Millisecond
 	maxSyncInterval = 500 * time.Millisecond
 
-	// fullSyncInterval is the time between reads of all registrations. In a new bucket, a different document can have
-	// the revision that this relay has already seen.
+	// fullSyncInterval is the time between reads of all registrations. Comparing revisions is not enough: in a
+	// recreated bucket, a different document can have a revision that this relay has already seen.
 	fullSyncInterval = time.Minute
 )
 
-// registrations is what the sync loop knows about the documents in NATS.
+// registrations is the sync loop's view of the subscribers' registrations in NATS.
 type registrations struct {
-	index     uint64            // the revision of the index that is applied
-	revisions map[string]uint64 // by consumer: the revision that is applied
-	listed    []string          // the outboxes in the index
+	index     uint64            // revision of the index at the latest sync
+	revisions map[string]uint64 // by consumer: revision of its registration at the latest sync
+	listed    []string          // source ids of the outboxes that the index lists
 	corrupt   []string          // the consumers whose registrations cannot be read; each sync tries them again
-	tapsOnly  []string          // the consumers that the table marks so; nil if unknown
+	tapsOnly  []string          // the consumers whose rows have taps_only set; nil if unknown
 	synced    atomic.Bool       // a sync has succeeded
 	fullAt    time.Time         // when all registrations were last read
-	stale     atomic.Bool       // the next sync must read all of them
+	stale     atomic.Bool       // the next sync must read all registrations
 }
 
 // syncLoop syncs the subscribers, stores the report, and purges.
@@ -40,16 +40,17 @@ func (l *Log) syncLoop(ctx context.Context) {
 	purger := purger{Log: l}
 	interval := min(max(l.PollInterval, minSyncInterval), maxSyncInterval)
 	for ctx.Err() == nil {
-		l.failed(ctx, "report", l.report(ctx))
+		l.logFailure(ctx, "report", l.report(ctx))
 		more, err := purger.step(ctx)
-		if l.failed(ctx, "purge", err); !more {
+		if l.logFailure(ctx, "purge", err); !more {
 			l.wakeSync.wait(ctx, interval)
 		}
-		l.failed(ctx, "sync subscribers", l.sync(ctx))
+		l.logFailure(ctx, "sync subscribers", l.sync(ctx))
 	}
 }
 
-// sync merges the registrations that have changed into the table, and writes back what NATS lacks.
+// sync merges the registrations that have changed in NATS into table topic_subscriber. If NATS has lost a registration
+// or part of one, sync restores it from the table.
 func (l *Log) sync(ctx context.Context) error {
 	r := &l.registrations
 	index, revision, err := l.store.Index(ctx)
@@ -58,7 +59,7 @@ func (l *Log) sync(ctx context.Context) error {
 	}
 	r.listed = index.Outboxes
 	if len(index.Consumers) > 0 {
-		l.used.Store(true)
+		l.topicsInUse.Store(true)
 	}
 	if err := l.ensureLoaded(ctx); err != nil {
 		return err
@@ -113,7 +114,7 @@ func (l *Log) sync(ctx context.Context) error {
 		}
 	}
 	if len(changes)+len(marked) > 0 {
-		r.tapsOnly = nil // new rows lack the mark
+		r.tapsOnly = nil // new rows do not have taps_only set, so the next sync must set it
 		if err := l.load(ctx, changes, marked); err != nil {
 			return err
 		}
@@ -137,7 +138,8 @@ func (l *Log) sync(ctx context.Context) error {
 	return nil
 }
 
-// registered returns the table's registrations. Their maps are shared: a load replaces them, and nothing changes them.
+// registered returns the registrations as loaded from the table. The caller must not modify their maps, which are
+// shared. Reading them needs no lock, because load replaces the maps and never modifies them.
 func (l *Log) registered() map[string]subscribers.Subscriber {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -148,7 +150,8 @@ func (l *Log) registered() map[string]subscribers.Subscriber {
 	return all
 }
 
-// holdTapsOnly stops copying for live subscribers that have only taps. It marks them in the table, for those who wait.
+// holdTapsOnly stops the live loop from copying for subscribers that have taps but no owner. It also updates the column
+// taps_only, so that a caller who waits for a published event can see why it has no copy.
 func (l *Log) holdTapsOnly(ctx context.Context) error {
 	consumers := []string{}
 	l.mu.Lock()
@@ -156,7 +159,7 @@ func (l *Log) holdTapsOnly(ctx context.Context) error {
 		if len(s.places) > 0 && l.session.TapsOnly(consumer) {
 			consumers = append(consumers, consumer)
 			if l.backlog[consumer] == nil {
-				l.loaded.Store(false) // the next load moves it between two steps
+				l.loaded.Store(false) // force a load, which moves the subscriber to the backlog loop between two steps
 			}
 		}
 	}
@@ -188,7 +191,8 @@ type change struct {
 	Run       int       `json:"run"`
 }
 
-// changesOf returns the rows that differ once theirs is merged into ours. A new run changes all rows.
+// changesOf returns the rows of table topic_subscriber that change when theirs, the registration in NATS, is merged
+// into ours, the registration in the table. A new run changes all of the subscriber's rows.
 func changesOf(ours, theirs subscribers.Subscriber) (changes []change) {
 	merged := ours
 	merged.Topics = maps.Clone(ours.Topics)
@@ -210,9 +214,11 @@ func toJSON(v any) string {
 	return string(data)
 }
 
-// storeChanges stores the changes in $1, and moves each place to its start. No index covers numbered_at, but it never
-// falls as position rises, so a binary search finds the last position before the start.
-// $2 is false in a session's first sync: those subscribers may have started long before.
+// storeChanges stores the changes in $1, and sets each changed row's place to the last position before its start time.
+// No index covers numbered_at, but it never decreases as position rises, so a binary search finds that position.
+//
+// $2 is false in a session's first sync. known_since then stays null, because those subscribers may have registered
+// long before the relay saw them.
 const storeChanges = `
 insert into {{schema}}.topic_subscriber (consumer, event_type, start_at, removed, changed_at, run, known_since, place)
 select c.*, case when $2::boolean then now() end, case when c.start_at is null then 0 else (

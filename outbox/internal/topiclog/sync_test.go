@@ -116,7 +116,7 @@ func TestMeshWithoutTopicsStoresNoDocument(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
 	r, _ := e.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
-	promtest.Await(t, r.Collector(), map[string]float64{`jetmesh_topic_kept_events{schema="mesh"}`: 0}) // the first survey
+	promtest.Await(t, r.Collector(), map[string]float64{`jetmesh_topic_kept_events{schema="mesh"}`: 0}) // wait for the first status
 	if all := e.checkpoints(); len(all) != 0 {
 		t.Errorf("got %+v, want no document", all)
 	}

@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	maxUnsettledBytes = 64 << 20 // of one subscriber's copies
-	// maxFollowerBytes bounds the parked copies that wait in the stream, which all consumers share.
+	maxUnsettledBytes = 64 << 20 // limit on the payload bytes of one subscriber's unsettled copies, except parked ones
+	// maxFollowerBytes limits unsettled.followerBytes. Those copies take up space in the events stream, which all
+	// consumers share.
 	maxFollowerBytes = 512 << 20
 
 	minCountPause = 10 * time.Millisecond
@@ -20,32 +21,36 @@ const (
 )
 
 // unsettled is an upper estimate of a subscriber's unsettled copies: the latest count plus the copies made since.
+//
+// A copy is parked if it has failed or is postponed, or if it waits behind such an event of its aggregate. A copy that
+// waits behind another is called a follower. Parked copies have a larger limit of their own, so that they delay only
+// their own aggregates.
 type unsettled struct {
-	counted       bool
-	failed        bool // the latest count has failed
-	copies        int  // without the parked ones
-	bytes         int64
-	parked        int   // those that have failed or are postponed, and those that wait behind such an event
-	followerBytes int64 // of the latter, unless they are held in their rows
-	inProcess     bool  // see [Log.parkInProcess]
+	counted       bool  // false if the copies must be counted (again)
+	failed        bool  // the latest attempt to count failed
+	copies        int   // number of unsettled copies that are not parked
+	bytes         int64 // payload bytes of the copies that are not parked
+	parked        int   // number of parked copies
+	followerBytes int64 // payload bytes of the followers in the stream; held followers wait only in the table
+	inProcess     bool  // the copies wait in an ordered owner's process; see [Log.countInProcessAsParked]
 
-	floor     int64 // the consumer's copies below this seq are settled or tracked
-	pause     time.Duration
+	floor     int64         // the consumer's copies below this seq are settled or have a tracked_status
+	pause     time.Duration // current backoff between two counts
 	nextCount time.Time
 }
 
 // hasRoom reports whether another batch stays within the bounds.
 func (u *unsettled) hasRoom(t *tuning.Values) bool {
-	return u.copies+t.CopyBatch <= t.MaxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && !u.parkedTooMuch(t)
+	return u.copies+t.CopyBatch <= t.MaxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && !u.tooManyParked(t)
 }
 
-func (u *unsettled) parkedTooMuch(t *tuning.Values) bool {
+func (u *unsettled) tooManyParked(t *tuning.Values) bool {
 	return u.parked >= t.MaxParked || u.followerBytes >= maxFollowerBytes
 }
 
-// unsettledRows selects the rows of consumer $1 that are unsettled. No index covers status, so it reads the tracked
-// rows, and the untracked ones from seq $2 or the relay's watermark on. The row comparisons admit only the indexes that
-// begin with these columns.
+// unsettledRows selects the unsettled rows of consumer $1. No index covers status, so the query has two parts: the
+// tracked rows, and the untracked rows from seq $2 or the relay's watermark, whichever is higher. The conditions are
+// row comparisons so that the planner can use only the indexes that begin with these columns.
 const unsettledRows = `
 select * from (
 	select o.* from unnest(array['pending', 'dispatching', 'failed', 'replay', 'retry', 'republish', 'redeliver', 'held']) t (status), lateral (
@@ -60,9 +65,9 @@ select * from (
 	where o.tracked_status is null
 ) o where o.status in ('pending', 'dispatching', 'failed')`
 
-// countCopies also returns the next floor. Only this package inserts copies, so none commits late below it.
-//
-// Copies that wait on purpose have a larger bound of their own, so that they hold up only their aggregates.
+// countCopies counts the unsettled copies of consumer $1, for the fields copies, bytes, parked and followerBytes of
+// type unsettled. It also returns the next floor. Only this package inserts copies, so no copy can commit later with a
+// seq below that floor.
 const countCopies = `
 select count(*) filter (where not parked), coalesce(sum(size) filter (where not parked), 0), count(*) filter (where parked),
 	coalesce(sum(size) filter (where parked and not at_rest), 0),
@@ -78,15 +83,19 @@ from (
 	from open where is_copy
 ) o`
 
-// count counts a subscriber's unsettled copies, and plans the next count. Counts become rarer while they find no room.
+// count counts a subscriber's unsettled copies, and schedules the next count. The pause between counts grows while the
+// subscriber has no room.
 func (l *Log) count(ctx context.Context, s *subscriber) error {
 	l.mu.Lock()
-	u, consumer, waiting := s.unsettled, s.Consumer, len(l.backlog)
+	u := s.unsettled
+	consumer := s.Consumer
+	waiting := len(l.backlog)
 	l.mu.Unlock()
-	began, before := time.Now(), u.copies
+	began := time.Now()
+	before := u.copies
 	err := l.read(ctx, countCopies, []any{consumer, u.floor}, []any{&u.copies, &u.bytes, &u.parked, &u.followerBytes, &u.floor}, nil)
 	if err == nil && !u.hasRoom(&l.Tuning) && (u.inProcess || u.pause == maxCountPause) {
-		l.parkInProcess(ctx, consumer, &u)
+		l.countInProcessAsParked(ctx, consumer, &u)
 	}
 	took := time.Since(began)
 
@@ -104,7 +113,9 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 		u.pause /= 4
 	}
 	pause := max(u.pause, 2*took)
-	if u.pause == maxCountPause && u.copies >= before { // all stalled subscribers together take a tenth of the time
+	if u.pause == maxCountPause && u.copies >= before {
+		// The subscriber is stalled. Pause so long that counting for all stalled subscribers takes at most a tenth of
+		// the time.
 		pause = max(pause, 10*took*time.Duration(waiting))
 	}
 	u.counted = true
@@ -114,9 +125,10 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	return nil
 }
 
-// parkInProcess counts the copies as parked if an ordered owner has taken them all, and asks for more. It keeps postponed
-// events and their followers in its process, so their rows do not show that they wait on purpose.
-func (l *Log) parkInProcess(ctx context.Context, consumer string, u *unsettled) {
+// countInProcessAsParked reclassifies all copies in u as parked if the consumer's owner is ordered, has received all of
+// them, and is asking for more messages. An ordered owner keeps postponed events and their followers in its process, so
+// their rows do not show that they are parked.
+func (l *Log) countInProcessAsParked(ctx context.Context, consumer string, u *unsettled) {
 	owner, _, err := meshaccess.Engine(l.Mesh).Registry.Owner(ctx, consumer) // after an error, the next count asks again
 	u.inProcess = err == nil && owner.Ordered && owner.Pending == 0 && owner.Waiting > 0 && owner.AckPending >= u.copies
 	if u.inProcess {
