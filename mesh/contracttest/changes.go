@@ -42,7 +42,8 @@ func changes(committed, now shape.File) (lines []string) {
 	return lines
 }
 
-// dataChanges assumes open flows whose data has the committed type.
+// dataChanges returns the changes of a flow's data type that may stall open flows. It assumes that their data has the
+// committed type.
 func dataChanges(old, now shape.Reader) []string {
 	lines := describe("data of "+now.Consumer, "the type", shape.CompareStored(old.Shape, now.Shape))
 	switch {
@@ -60,7 +61,8 @@ func has[T interface{ Hash() string }](entries []T, entry T) bool {
 	return slices.ContainsFunc(entries, func(other T) bool { return other.Hash() == hash })
 }
 
-// writerChanges assumes a reader that uses every committed field.
+// writerChanges returns the changes of a writer that may break its readers. It assumes a reader that uses every
+// committed field.
 func writerChanges(old, now shape.Writer) []string {
 	name := title(old.Type, old.Consumer, old.Reply)
 	if old.ContentType != now.ContentType {
@@ -71,13 +73,14 @@ func writerChanges(old, now shape.Writer) []string {
 	return describe(name, "a reader of the committed version", without(shape.CompareChange(old, now, reader), shape.Compare(old, reader)))
 }
 
-// readerChanges assumes a writer of exactly the committed fields. A new field passes, unless another field disappears:
-// that is a rename.
+// readerChanges returns the changes of a reader that may keep it from reading its payloads. It assumes a writer of
+// exactly the committed fields. A new field is allowed, unless another field disappears, which suggests a rename.
 func readerChanges(old, now shape.Reader) []string {
-	if now.Ignores || old.Unknown != "" && old.Unknown == now.Unknown { // what stands between the payload and the type may have changed too
+	// If both versions use an Upcast, a codec or a raw handler, that code may have changed along with the type.
+	if now.Ignores || old.Unknown != "" && old.Unknown == now.Unknown {
 		return nil
 	}
-	if old.Ignores { // it tells nothing about the writer
+	if old.Ignores { // the old reader never decoded the payload, so its shape says nothing about the writer
 		return nil
 	}
 	writer := shape.Writer{Shape: old.Shape, Unknown: old.Unknown, ContentType: old.ContentType}
@@ -93,7 +96,7 @@ func without(found, known shape.Result) shape.Result {
 	return slices.DeleteFunc(found, func(f shape.Finding) bool { return slices.Contains(known, f) })
 }
 
-// unknowns returns a line for each part of the service in which no change can be seen.
+// unknowns returns a line for each payload or field whose shape is unknown, so that Check cannot see it change.
 func unknowns(f shape.File) (lines []string) {
 	for _, w := range f.Writers {
 		found := shape.Compare(w, shape.Reader{Shape: w.Shape, Unknown: w.Unknown})

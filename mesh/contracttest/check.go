@@ -31,7 +31,8 @@ type Service struct {
 // A Writer is a [mesh.Topic], or the result of [Written].
 type Writer any
 
-// Written declares events that are written for a consumer without a topic, with a T encoded by encoding/json.
+// Written declares events that the service writes directly for a consumer, without a topic. Their payload is a T,
+// encoded by encoding/json.
 func Written[T any](consumer, eventType string) Writer {
 	return written{shape.Writer{Type: eventType, Consumer: consumer, Shape: shape.OfWriter(reflect.TypeFor[T]())}}
 }
@@ -51,11 +52,11 @@ func Check(t testing.TB, path string, s Service) {
 	if err != nil {
 		t.Fatalf("contracttest: %v", err)
 	}
-	wish := os.Getenv("JETMESH_CONTRACTS")
-	if wish != "" && wish != "accept" {
-		t.Fatalf("contracttest: JETMESH_CONTRACTS must be accept or unset, not %q", wish)
+	mode := os.Getenv("JETMESH_CONTRACTS")
+	if mode != "" && mode != "accept" {
+		t.Fatalf("contracttest: JETMESH_CONTRACTS must be accept or unset, not %q", mode)
 	}
-	accept := wish == "accept"
+	accept := mode == "accept"
 	for _, line := range unknowns(now) {
 		t.Log(line)
 	}
@@ -78,7 +79,7 @@ func Check(t testing.TB, path string, s Service) {
 			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
-		if bytes.Equal(committed.Encode(), now.AsOfThirdRelease().Encode()) {
+		if bytes.Equal(committed.Encode(), now.AsOfRelease03().Encode()) {
 			t.Logf("%s lacks what release 0.4 adds. Run the test without the variable CI, and commit the file.", path)
 			return
 		}

@@ -13,7 +13,7 @@ import (
 
 // An AwaitStep waits for a published event of type T. Its methods return changed copies.
 type AwaitStep[S, T any] struct {
-	def   flowstate.StepDefinition // without its Events
+	def   flowstate.StepDefinition // Events is empty; define fills it in
 	event flowstate.EventDefinition
 	topic mesh.Topic[T]
 	or    []Step[S]
@@ -44,7 +44,7 @@ func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
 // If makes the step optional; see [AskStep.If].
 func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] { s.def.If = ofData(fn); return s }
 
-// Apply sets a function that changes the flow's data by the event, also if the event refuses the step.
+// Apply sets a function that updates the flow's data from the event. It runs even if the event refuses the step.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 	s.event.Apply = applier(fn, s.decode)
 	return s
@@ -75,8 +75,8 @@ func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
 	return s
 }
 
-// Or lets the event of another [Await] end the step too; the first to arrive counts. other may have its own Apply and
-// Check:
+// Or lets the event of another [Await] end the step too. The first event to arrive is used. other may have its own
+// Apply and Check:
 //
 //	flow.Await[Order](Paid).Or(flow.Await[Order](Declined).Check(refuse)).Within(time.Hour)
 func (s AwaitStep[S, T]) Or(other Step[S]) AwaitStep[S, T] {

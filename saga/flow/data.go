@@ -23,7 +23,7 @@ func dataShape[S any]() shape.Shape {
 	return s.(shape.Shape)
 }
 
-// read is flowstate.Definition.Read.
+// read implements flowstate.Definition.Read.
 func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMessage, _ []string, err error) {
 	defer catch(&err)
 	drift := shape.DriftOf(dataShape[S](), data)
@@ -39,8 +39,10 @@ func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMes
 	case unreadable != nil || len(drift.Added(blank)) == 0:
 		return data, blank, nil
 	case drift.Surplus:
-		// A field may have been renamed while it was empty. Forget the other version's empty fields, here and in the blank
-		// ones, so that it misses its own once this version has filled in the other name.
+		// The data has an empty field that this type lacks, and lacks a field that this type has. So a field may have
+		// been renamed while it was empty. Encode the data again to drop the old field, and rebuild the list of blank
+		// fields below. If this version later fills in the new field, the other version finds its own field missing,
+		// and so detects the rename.
 		data, err = json.Marshal(&s)
 	}
 	if err != nil {
@@ -49,14 +51,14 @@ func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMes
 	return data, blankFields[S](data, nil), nil
 }
 
-// blankFields is flowstate.Definition.Blank.
+// blankFields implements flowstate.Definition.Blank.
 func blankFields[S any](data json.RawMessage, known []string) []string {
 	all := append(append([]string{}, known...), shape.DriftOf(dataShape[S](), data).Missing...)
 	slices.Sort(all)
 	return slices.Compact(all)
 }
 
-// ofData adapts a function of the flow's data. nil stays nil.
+// ofData turns a function of the flow's data into a function of its JSON. It returns nil if fn is nil.
 func ofData[S, T any](fn func(S) T) func(json.RawMessage) (T, error) {
 	if fn == nil {
 		return nil
@@ -105,8 +107,9 @@ func decodeData[S any](data json.RawMessage) (s S, err error) {
 	return s, err
 }
 
-// keepUnknown adds to changed the fields of stored that did not survive decoding, as known shows. During a deploy they
-// belong to the other version of the type. It descends into objects, but not into arrays.
+// keepUnknown returns changed plus the stored fields that the Go type does not know. During a deploy, these fields
+// belong to the other version of the type. known is stored after decoding and encoding it again, and changed is the
+// same value after Apply. keepUnknown descends into objects, but not into arrays.
 func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
 	var was, kept, now map[string]json.RawMessage
 	if string(stored) == string(known) || json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil ||
@@ -125,8 +128,8 @@ func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
 	return merged
 }
 
-// spelling returns the name that a stored field has in the objects. Decoding ignores case, so the old value under the
-// other version's spelling could replace the new one.
+// spelling returns a stored field's name as the objects spell it, which may differ in letter case. Decoding ignores
+// case, so if the old value were kept under the other spelling, it could overwrite the new value.
 func spelling(name string, objects ...map[string]json.RawMessage) string {
 	for _, object := range objects {
 		if object[name] != nil {

@@ -21,25 +21,27 @@ import (
 
 // A Definition describes a kind of flow, whose data has the type S and is stored as JSON.
 type Definition[S any] struct {
-	// Name is 1 to 59 of A-Z a-z 0-9 _ -, and unique in the mesh. The flows' consumer is "flow-" and the name. Flows
-	// store it, so keep the old definition running after a rename, until its flows are purged.
+	// Name is 1 to 59 of A-Z a-z 0-9 _ -, and unique in the mesh. The flows' consumer is "flow-" followed by the name.
+	// Each flow stores the name, so after a rename keep the old definition running until its flows are purged.
 	Name string
 	// Steps run in order; at most 100. A flow keeps the steps with which it started.
 	Steps []Step[S]
 
-	// MaxAttempts is how often a flow tries a function of the definition or its runner that fails, or looks for a process that knows
-	// its step, before it is dead. The pauses double from 1 s to 5 min. Default 20, which takes about an hour.
+	// MaxAttempts is how many times a stalled flow tries to go on before it is dead. A flow stalls if a function of the
+	// definition or its runner fails, or if the process does not know its step. The pauses double from 1 s to 5 min.
+	// Default 20, which takes about an hour.
 	MaxAttempts int
-	// Retention is how long a finished flow is kept, and its id stays taken; default 7 days. A dead flow is kept.
+	// Retention is how long a finished flow is kept; default 7 days. Its id cannot be reused until then. A dead flow is
+	// never purged.
 	Retention time.Duration
 	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
 	// older request is dead. A participant that passes [saga.Barrier] itself must not purge sooner.
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
-	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode, or
-	// a field may have been renamed: one that is not empty is unknown, and another is missing. Without Convert such a
-	// flow stalls. It may run more than once, and must have no side effects.
+	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode,
+	// or if a field may have been renamed: the data has a non-empty field that S lacks, and lacks a field that S has.
+	// Without Convert such a flow stalls. It may run more than once, and must have no side effects.
 	Convert func(stored json.RawMessage) (S, error)
 
 	// Deprecated: use the Done and Undone of a [Runner].
@@ -75,7 +77,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	require(def.MaxAttempts >= 1, "MaxAttempts must be positive, not %d", d.MaxAttempts)
 	names := map[string]bool{}
 	var undoable string   // the first step with an undo
-	var age time.Duration // how old its request can be when the last deadline passes
+	var age time.Duration // the age of that step's request when the last deadline passes
 	var noReturn bool
 	for i, step := range d.Steps {
 		if step == nil {

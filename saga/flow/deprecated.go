@@ -70,7 +70,7 @@ func (c Caller) Reply(ctx context.Context, tx pgx.Tx, data any) error {
 	return sendReply(ctx, outbox.New(nil).WithSchema(c.Schema), tx, c, data)
 }
 
-// Refuse says no to a stored caller with pgx.
+// Refuse sends a refusal to a stored caller with pgx.
 //
 // Deprecated: use [Answer] with [Refused].
 func (c Caller) Refuse(ctx context.Context, tx pgx.Tx, reason string) error {
@@ -105,7 +105,7 @@ func (c Caller) ReplySQL(ctx context.Context, tx outbox.SQLTx, data any) error {
 	return sendReply(ctx, outboxaccess.AnySQL().WithSchema(c.Schema), tx, c, data)
 }
 
-// RefuseSQL says no to a stored caller with database/sql.
+// RefuseSQL sends a refusal to a stored caller with database/sql.
 //
 // Deprecated: use [Answer] with [Refused].
 func (c Caller) RefuseSQL(ctx context.Context, tx outbox.SQLTx, reason string) error {
@@ -119,7 +119,7 @@ func Reply[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], data any) 
 	return toCallerOf(d, func(c Caller) error { return c.Reply(ctx, tx, data) })
 }
 
-// Refuse is [Reply] with a no.
+// Refuse is like [Reply], but sends a refusal.
 //
 // Deprecated: use [CallerOf] and [Answer] with [Refused].
 func Refuse[Q any](ctx context.Context, tx pgx.Tx, d mesh.Delivery[Q], reason string) error {

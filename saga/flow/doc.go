@@ -1,5 +1,5 @@
-// Package flow runs sagas that wait: steps by message, with replies and deadlines. For calls within one request, see
-// package saga.
+// Package flow runs long-lived sagas, whose steps send messages and wait for replies, with deadlines. For calls within
+// one request, see package saga.
 //
 // A flow is a row in the service's own database. Its requests and replies are events, and its deadlines are scheduled
 // events. [New] joins a [Definition] to an outbox client. [Runner.Start] then begins a flow in the caller's transaction,

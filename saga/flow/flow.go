@@ -15,7 +15,8 @@ var ErrExists = errors.New("flow: a flow with this id exists")
 var ErrNotFound = flowstore.ErrNotFound
 
 // ErrTooLate is returned by [Runner.Cancel] for a flow that can no longer be undone, and by [Answer] for a request that
-// was undone or answered otherwise. The call has sent nothing: roll back whatever your transaction did for it.
+// was undone or already has a different answer. The call has sent nothing, so roll back the work that your transaction
+// did for it.
 var ErrTooLate = errors.New("flow: too late")
 
 // A State is where a flow stands.
@@ -36,7 +37,7 @@ type Flow[S any] struct {
 	ID    string // as given to Start
 	Data  S
 	State State
-	// Step is the step that the flow waits for, undoes, or died of; otherwise empty.
+	// Step names the step that the flow is waiting for, is undoing, or died at. Otherwise it is empty.
 	Step string
 	// Cause is set once the flow has begun to undo.
 	Cause *Cause
@@ -47,14 +48,14 @@ type Cause struct {
 	Step              string
 	Refused, TimedOut bool
 	Cancelled         bool   // by [Runner.Cancel]; if none of the three is set, an operator undid the flow
-	Reason            string // the words of whoever refused, cancelled or undid, or the deadline that passed
+	Reason            string // the reason given for the refusal, cancellation or undo, or the missed deadline
 }
 
-// A Late is something that has happened although the flow has ended without it; see [Runner].Late.
+// A Late is an event or a successful request that the flow's result does not account for; see [Runner].Late.
 type Late struct {
 	Step string
-	// Event has the Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that has
-	// had its effect, it has the type "flow.replied" and the reply as JSON.
+	// Event has the Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that
+	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON.
 	Event mesh.Event
 }
 

@@ -14,8 +14,8 @@ import (
 	"jetmesh/saga"
 )
 
-// clockError is how far two processes may disagree about the mesh's clock.
-const clockError = time.Second
+// meshClockSkew is how far two processes may disagree about the mesh's clock.
+const meshClockSkew = time.Second
 
 func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]byte]) error {
 	tx, err := flowstore.Open(h.Outbox, own)
@@ -29,7 +29,8 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 		d.Note("dropped: no flow's handler has kept this event")
 		return nil
 	}
-	meshNow := meshaccess.Private.Now(&d) // before the database's time, so that an event never seems older than it is
+	// Read the mesh's clock before the database's, so that an event never seems older than it is.
+	meshNow := meshaccess.Private.Now(&d)
 	var row flowstore.Row
 	if d.Type == flowstate.TypeTimer {
 		row, err = tx.LockID(ctx, d.AggregateID)
@@ -38,10 +39,12 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	}
 	switch {
 	case errors.Is(err, flowstore.ErrNotFound) || err == nil && row.Definition != h.def.Name:
-		return h.noFlow(ctx, tx, d, meshNow)
+		return h.handleWithoutFlow(ctx, tx, d, meshNow)
 	case err != nil:
 		return err
-	case d.Type == flowstate.TypeTimer && d.ID != row.TimerID: // a failover that loses commits reuses timers' numbers
+	case d.Type == flowstate.TypeTimer && d.ID != row.TimerID:
+		// Compare the event's id, not only the timer's number: after a failover that loses commits, numbers are used
+		// again.
 		return nil
 	}
 	a := ctx.Value(attemptKey{}).(*attempt)
@@ -57,7 +60,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	result := flowstate.Next(h.def, row.Flow, m)
 	if err := tx.Save(ctx, row, result); err != nil {
 		if errors.As(err, new(*mesh.FieldError)) && len(result.Send) > 0 { // such as a request that is too large
-			a.suspect = "send " + result.Send[0].To.Type
+			a.appWork = "send " + result.Send[0].To.Type
 		}
 		return err
 	}
@@ -70,13 +73,13 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	var end func(context.Context, Tx, Flow[S]) error
 	switch {
 	case r.Call == flowstate.Done && h.Done != nil:
-		a.suspect = "Done"
+		a.appWork = "Done"
 		end = h.Done
 	case r.Call == flowstate.Undone && h.Undone != nil:
-		a.suspect = "Undone"
+		a.appWork = "Undone"
 		end = h.Undone
 	case len(r.Late) > 0:
-		a.suspect = "Late"
+		a.appWork = "Late"
 	default:
 		return nil
 	}
@@ -85,7 +88,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 		err = end(ctx, tx, f)
 	}
 	for i := 0; err == nil && i < len(r.Late); i++ {
-		a.suspect = "Late"
+		a.appWork = "Late"
 		l := r.Late[i]
 		err = h.Late(ctx, tx, f, Late{Step: l.Step, Event: mesh.Event{
 			Type: l.Answer.Type, AggregateType: r.Flow.AggregateType, AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
@@ -94,9 +97,10 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	return err
 }
 
-// noFlow keeps a recent awaited event, whose flow an open transaction may be starting. It drops any other event, and
-// leaves a record of a request that has had its effect.
-func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], meshNow time.Time) error {
+// handleWithoutFlow handles an event whose flow does not exist. It keeps a recent awaited event for a second try,
+// because an open transaction may be starting the flow. It drops any other event. For a successful reply it also stores
+// a flagged record, so that an operator learns of the request's effect.
+func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], meshNow time.Time) error {
 	now, _, err := tx.Now(ctx)
 	if err != nil {
 		return err
@@ -121,16 +125,17 @@ func (h *handler[S, Tx]) noFlow(ctx context.Context, tx flowstore.Tx, d mesh.Del
 	if d.Type != flowstate.TypeTimer {
 		d.Note("dropped: no flow of " + h.def.Name + " has this id")
 	}
-	return tx.Drop(ctx, h.def.Name, m.Type)
+	return tx.CountDropped(ctx, h.def.Name, m.Type)
 }
 
-// recordLost adds a success to the record of a flow that does not exist.
+// recordLost records a successful reply whose flow does not exist. It creates the placeholder of [flowstate.Lost], or
+// adds the reply to an existing placeholder.
 func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, aggregateID string, m flowstate.Message) error {
 	if first, err := tx.Insert(ctx, flowstate.Lost(h.def, f, aggregateID, m)); first || err != nil {
 		return err
 	}
 	switch row, err := tx.Lock(ctx, h.def.Name, f.ID); {
-	case errors.Is(err, flowstore.ErrNotFound): // the key is of a flow with another id
+	case errors.Is(err, flowstore.ErrNotFound): // the key belongs to a flow with another aggregate id
 		return nil
 	case err != nil:
 		return err
@@ -141,8 +146,8 @@ func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flow
 
 // recheck handles a relay's report of a failover, one page of flows at a time.
 func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte]) error {
-	var over flowstate.Failover
-	if json.Unmarshal(d.Data, &over) != nil {
+	var failover flowstate.Failover
+	if json.Unmarshal(d.Data, &failover) != nil {
 		d.Note("dropped: the payload is not a relay's report of a failover")
 		return nil
 	}
@@ -152,19 +157,22 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 		return err
 	}
 	ahead := now.Sub(meshNow)
-	here := flowstate.Failover{From: over.From.Add(ahead - clockError), To: over.To.Add(ahead + clockError), After: over.After}
-	if over.After, err = tx.Recheck(ctx, h.def, here); err != nil || over.After == "" {
+	byDatabaseClock := flowstate.Failover{From: failover.From.Add(ahead - meshClockSkew), To: failover.To.Add(ahead + meshClockSkew), After: failover.After}
+	if failover.After, err = tx.Recheck(ctx, h.def, byDatabaseClock); err != nil || failover.After == "" {
 		return err
 	}
-	payload, err := json.Marshal(over)
+	payload, err := json.Marshal(failover)
 	if err != nil {
 		return err
 	}
 	return tx.Write(ctx, mesh.Event{Consumer: d.Consumer, Type: d.Type, AggregateType: d.AggregateType, AggregateID: d.AggregateID, Payload: payload})
 }
 
-// message never fails: a timer that does not decode has a number that no flow has, and a refusal needs no reason. now and
-// meshNow are one moment, by the clocks of the flows' database and of the mesh.
+// message converts a delivery to a message for the flow. now and meshNow are the same moment, by the clock of the
+// flows' database and by the mesh's clock.
+//
+// Decoding errors are ignored. A timer that does not decode gets the number 0, which no flow uses, and a refusal is
+// valid without a reason.
 func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message {
 	m := flowstate.Message{Now: now, Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey], Repeat: d.Headers[flowstate.HeaderRepeat] != "",
 		AggregateType: d.AggregateType, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
@@ -186,7 +194,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		m.PublishedID = d.PublishedID()
 		m.CommittedBy = now
 		if stored := cmp.Or(d.LoggedAt, d.PublishedAt()); !stored.IsZero() {
-			m.CommittedBy = now.Add(min(stored.Sub(meshNow)+clockError, 0))
+			m.CommittedBy = now.Add(min(stored.Sub(meshNow)+meshClockSkew, 0))
 		}
 	}
 	return m

@@ -11,8 +11,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// A Request declares a request with a payload of type Q and a reply of type R, both JSON, for the flow that asks and
-// the participant that answers:
+// A Request declares a request with a payload of type Q and a reply of type R, both JSON. The flow that asks and the
+// participant that answers share the declaration:
 //
 //	var CollectPayment = flow.Request[Payment, Receipt]{Consumer: "payments", Type: "payment.collect"}
 type Request[Q, R any] struct {
@@ -34,7 +34,7 @@ type Undo[Q any] struct {
 // None is the type of a reply without data.
 type None struct{}
 
-// A Refusal is the error with which a participant's handler says no.
+// A Refusal is the error with which a participant's handler refuses a request or an undo.
 type Refusal struct {
 	Reason string `json:"reason"`
 }
@@ -48,9 +48,9 @@ func Refused(reason string) error { return &Refusal{Reason: reason} }
 // [Answer] from a later transaction.
 var ErrReplyLater = errors.New("flow: the reply follows later")
 
-// Handle makes the participant's subscription for a request. It runs the barrier, fn and the reply in one transaction of
-// the client, as [outbox.Handle] does. fn does not run for a duplicate, which gets the first answer again, or after
-// the request's undo.
+// Handle makes the participant's subscription for a request. It runs the barrier, fn and the reply in one transaction
+// of the client, as [outbox.Handle] does. fn does not run for a duplicate request, which gets the first answer again.
+// Nor does it run for a request that arrives after its undo.
 //
 // If fn returns a [Refusal], its changes are rolled back, and the flow undoes its earlier steps. Any other error is
 // retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
@@ -73,7 +73,8 @@ func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error
 	return func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (None, error) { return None{}, fn(ctx, tx, d) }
 }
 
-// participate returns nil for a nil fn, which the mesh reports.
+// participate wraps a participant's handler with the barrier and the reply. It returns nil if fn is nil, so that the
+// mesh reports the missing handler.
 func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 	fn func(context.Context, Tx, mesh.Delivery[Q]) (R, error)) func(context.Context, Tx, mesh.Delivery[Q]) error {
 	if fn == nil {
@@ -102,7 +103,7 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 				return err
 			}
 		}
-		first, err := c.pass(ctx, tx, undo, d.Headers[flowstate.HeaderExpires])
+		first, err := c.passBarrier(ctx, tx, undo, d.Headers[flowstate.HeaderExpires])
 		switch {
 		case err != nil:
 			return err
@@ -110,7 +111,7 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 			return c.reply(ctx, tx, None{})
 		case !first:
 			d.Note("no effect: the request is a duplicate, was undone, or has expired")
-			return c.repeat(ctx, tx)
+			return c.repeatAnswer(ctx, tx)
 		case !undo:
 			if err := exec(`savepoint jetmesh_flow`); err != nil {
 				return err
@@ -124,7 +125,8 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 			return c.refuse(ctx, tx, refusal.Reason)
 		}
 		switch {
-		case errors.Is(err, ErrReplyLater) && undo: // a repeated undo is answered at once, although this one is unfinished
+		case errors.Is(err, ErrReplyLater) && undo:
+			// The barrier would confirm a repeated undo at once, although this undo is still unfinished.
 			return mesh.Permanent(errors.New("flow: an undo cannot reply later: return mesh.Postpone until it is complete"))
 		case errors.Is(err, ErrReplyLater):
 			return nil

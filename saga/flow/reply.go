@@ -45,16 +45,16 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 	return c, nil
 }
 
-// Answer answers a request or an undo in the participant's transaction. It is for a handler that has returned
-// [ErrReplyLater], or is not made with [Handle]. The latter must first pass [saga.Barrier] with the [Caller]'s Key, or an
-// undo can overtake its request.
+// Answer answers a request or an undo in the participant's transaction. Use it after a handler has returned
+// [ErrReplyLater], or in a handler that is not made with [Handle]. A handler that is not made with Handle must first
+// pass [saga.Barrier] with the [Caller]'s Key, or an undo can overtake its request.
 //
 // reply is sent as JSON, unless it is the result of [Refused]. A refused request must have left no effect: Answer marks
 // it as undone in the barrier, and its undo never runs. Refusing an undo makes the flow dead; do so in a transaction that
 // has not passed the barrier.
 //
-// Answer returns [ErrTooLate] if the request was undone or refused meanwhile or has expired, and for a refusal after a reply. Your
-// transaction must then not commit.
+// Answer returns [ErrTooLate] if the request has expired or has meanwhile been undone or refused, or if you refuse a
+// request that already has a reply. Your transaction must then not commit.
 func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reply any) error {
 	err, _ := reply.(error)
 	if value, ok := reply.(Refusal); ok {
@@ -63,7 +63,7 @@ func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller,
 	if refusal, ok := errors.AsType[*Refusal](err); ok && refusal != nil {
 		return sendRefusal(ctx, box, tx, c, refusal.Reason)
 	}
-	if err != nil { // as JSON it would tell the flow that the step has succeeded
+	if err != nil { // sent as JSON, the error would look like a successful reply
 		return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "reply", Reason: "is an error: to say no, pass flow.Refused(reason)"})
 	}
 	return sendReply(ctx, box, tx, c, reply)
@@ -74,7 +74,7 @@ func sendReply[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Call
 	if err != nil {
 		return err
 	}
-	if err := c.mayAnswer(ctx, t, false); err != nil {
+	if err := c.claimAnswer(ctx, t, false); err != nil {
 		return err
 	}
 	return c.reply(ctx, t, data)
@@ -100,7 +100,7 @@ func (c Caller) refuse(ctx context.Context, tx flowstore.Tx, reason string) erro
 		return c.write(ctx, tx, flowstate.TypeUndoRefused, Refusal{reason})
 	}
 	// If the step times out before the refusal arrives, its undo must find nothing to do.
-	if err := c.mayAnswer(ctx, tx, true); err != nil {
+	if err := c.claimAnswer(ctx, tx, true); err != nil {
 		return err
 	}
 	return c.write(ctx, tx, flowstate.TypeRefused, Refusal{reason})
@@ -124,8 +124,9 @@ func (c Caller) event(eventType string, payload []byte) mesh.Event {
 
 var errEmptyCaller = errors.New("flow: the Caller is empty: make it with CallerOf")
 
-// mayAnswer orders the answer to a request and the request's undo.
-func (c Caller) mayAnswer(ctx context.Context, tx flowstore.Tx, refuses bool) error {
+// claimAnswer records in the barrier that this transaction answers the request, so that the answer cannot race with the
+// request's undo. It returns [ErrTooLate] if the request may no longer be answered.
+func (c Caller) claimAnswer(ctx context.Context, tx flowstore.Tx, refuses bool) error {
 	if c.Undo {
 		return nil
 	}
@@ -150,9 +151,10 @@ from (select) one left join (
 	where consumer = $2 and event_type in ('` + flowstate.TypeReplied + `', '` + flowstate.TypeRefused + `') and headers ->> '` + flowstate.HeaderKey + `' = $3
 		and content_type <> '` + mesh.ErasedContentType + `' order by seq limit 1) o on true`
 
-// repeat answers a request that has come again, in case the flow never got the answer. It sends nothing if the answer is
-// still to come, or its row was purged.
-func (c Caller) repeat(ctx context.Context, tx flowstore.Tx) error {
+// repeatAnswer answers a duplicate request, in case the flow never got the first answer. It sends that answer again,
+// or a refusal if the request has been undone. It sends nothing if the request has not been answered yet, or if the
+// answer was purged from the outbox.
+func (c Caller) repeatAnswer(ctx context.Context, tx flowstore.Tx) error {
 	var eventType string
 	var payload []byte
 	var undone bool
@@ -171,14 +173,14 @@ func (c Caller) repeat(ctx context.Context, tx flowstore.Tx) error {
 	return tx.Write(ctx, e)
 }
 
-const passBarrier = `select {{schema}}.flow_barrier($1, $2, nullif($3, '')::timestamptz)`
+const selectBarrier = `select {{schema}}.flow_barrier($1, $2, nullif($3, '')::timestamptz)`
 
-// pass reports whether the request or its undo is to be carried out now.
-func (c Caller) pass(ctx context.Context, tx flowstore.Tx, undo bool, expires string) (first bool, err error) {
+// passBarrier records the request or its undo in the barrier, and reports whether the handler should run.
+func (c Caller) passBarrier(ctx context.Context, tx flowstore.Tx, undo bool, expires string) (first bool, err error) {
 	op := saga.Forward
 	if undo {
 		op = saga.Compensate
 	}
-	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(passBarrier), []any{c.Key, string(op), expires}, &first)
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectBarrier), []any{c.Key, string(op), expires}, &first)
 	return first, flowstore.Explain("pass the barrier", err)
 }

@@ -21,12 +21,12 @@ type Runner[S, Tx any] struct {
 	Definition Definition[S]
 
 	// Done runs after the last step, and Undone after the last undo, in the transaction that finishes the flow. Both
-	// are optional, and have a minute. After an error the transaction is rolled back and retried; see
+	// are optional, and time out after a minute. After an error the transaction is rolled back and retried; see
 	// [Definition].MaxAttempts. Set them before you call [Runner.Subscription].
 	Done, Undone func(ctx context.Context, tx Tx, f Flow[S]) error
-	// Late runs, like Done and Undone and after them, for something that the flow's result does not account for: an awaited
-	// event that came too late, or the success of a request that no undo covers. Without it such a flow is flagged for an
-	// operator, and not purged.
+	// Late runs for each message that the flow's result does not account for: an awaited event that came too late, or
+	// the success of a request that no undo covers. It runs in the same way as Done and Undone, and after them. If Late
+	// is nil, such a flow is flagged for an operator, and not purged.
 	Late func(ctx context.Context, tx Tx, f Flow[S], late Late) error
 }
 
@@ -35,7 +35,8 @@ func New[S, Tx any](box outbox.Client[Tx], def Definition[S]) Runner[S, Tx] {
 	return Runner[S, Tx]{Outbox: box, Definition: def}
 }
 
-// checkSchema refuses a declaration whose deprecated Schema is not the client's, since its rows would move unnoticed.
+// checkSchema returns an error if a declaration's deprecated Schema differs from the client's. Otherwise its rows would
+// silently go to another schema.
 func checkSchema[Tx any](box outbox.Client[Tx], declared outbox.Schema) error {
 	if declared == "" || declared == box.Schema() {
 		return nil
@@ -77,7 +78,8 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return failed(err)
 	}
-	// All events of the flow share this one's aggregate and trace.
+	// This event is never written. It validates the aggregate and finds the trace id, which all events of the flow
+	// share.
 	e := mesh.Event{Consumer: "any", Type: "any", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
 	ctx = t.Traced(ctx)
 	e.Trace(ctx)

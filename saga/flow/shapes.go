@@ -8,7 +8,8 @@ import (
 	"jetmesh/internal/private/meshaccess"
 )
 
-// shapes replaces the flow's raw handler with what its steps read and write.
+// shapes returns the payloads that the flow's steps read and write, and the shape of its data. They replace the reader
+// that the subscription's raw handler would report.
 func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
 	for _, step := range d.Steps {
 		r, w := step.shapes(flowstate.Consumer(d.Name))
@@ -37,12 +38,13 @@ func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shap
 	return readers, writers
 }
 
-// shapes reports that a step without Apply and Check never decodes its event.
+// shapes returns a reader for each awaited event. An event without Apply and Check is never decoded, so its reader
+// ignores the payload.
 func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer) {
 	r := shape.Reader{Type: s.topic.Type, Consumer: consumer, From: shape.FromNow}
 	switch {
 	case s.event.Apply == nil && s.event.Refuses == nil:
-		// The shape is for release 0.3.
+		// Release 0.3 does not know Ignores, so give it an empty shape instead.
 		r.Ignores = true
 		r.Shape = shape.OfReader(reflect.TypeFor[None]())
 	case s.topic.Codec != nil:
@@ -60,7 +62,7 @@ func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer
 	return readers, nil
 }
 
-// shapes adds the reply to what the participant's handler reads.
+// shapes returns the readers of the participant's handler unchanged, and adds a writer for its reply.
 func (r Request[Q, R]) shapes(readers []shape.Reader) ([]shape.Reader, []shape.Writer) {
 	return readers, []shape.Writer{{Type: r.Type, Consumer: r.Consumer, Reply: true, Shape: shape.OfWriter(reflect.TypeFor[R]())}}
 }

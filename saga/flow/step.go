@@ -60,11 +60,11 @@ func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 	return s
 }
 
-// If makes the step optional: the flow passes over it unless fn returns true when the step is next.
+// If makes the step optional. The flow calls fn when it reaches the step, and skips the step if fn returns false.
 func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] { s.def.If = ofData(fn); return s }
 
-// Undo sets the event that undoes the request, and has the same payload. Give one to every request with an effect, the
-// last included: without it, a request that timed out may still take effect.
+// Undo sets the event that undoes the request. It is sent with the request's payload. Give an undo to every request
+// that has an effect, even in the last step: without one, a request that timed out may still take effect.
 func (s AskStep[S, Q, R]) Undo(u Undo[Q]) AskStep[S, Q, R] {
 	s.def.Undo.To = flowstate.Address{Consumer: u.Consumer, Type: u.Type}
 	s.hasUndo = true
@@ -78,7 +78,7 @@ func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
 	return s
 }
 
-// Apply sets a function that changes the flow's data by the reply. It may run more than once, and must have no side
+// Apply sets a function that updates the flow's data from the reply. It may run more than once, and must have no side
 // effects.
 func (s AskStep[S, Q, R]) Apply(fn func(data *S, reply R)) AskStep[S, Q, R] {
 	s.def.Apply = applier(fn, func(a flowstate.Answer) (reply R, err error) {
@@ -97,7 +97,8 @@ func (s AskStep[S, Q, R]) define(*S) (flowstate.StepDefinition, error) {
 	if s.hasUndo {
 		def.Undo.Within = cmp.Or(def.Undo.Within, DefaultUndoWithin)
 		errs = append(errs, checkAddress("undo", def.Undo.To), checkDuration("UndoWithin", def.Undo.Within))
-		// Behind another barrier, the undo would find no request, and succeed without undoing anything.
+		// Another consumer may have another barrier. There the undo would find no request, and succeed without undoing
+		// anything.
 		if def.Undo.To.Consumer != def.To.Consumer || def.Undo.To.Type == def.To.Type {
 			errs = append(errs, errors.New("the undo needs the request's consumer, and another type"))
 		}
@@ -137,7 +138,8 @@ func (s SleepStep[S]) define(*S) (flowstate.StepDefinition, error) {
 // NoReturn makes the point of no return. Once the steps before it are done, the flow cannot be cancelled or undone. If a
 // later step is refused or times out, the flow is dead, and waits for an operator or for the late answer.
 //
-// Flows that started before NoReturn was added do not have it. Keep the undos of the later steps until they have finished.
+// Flows that started before NoReturn was added do not have it. Keep the undos of the later steps until those flows have
+// finished.
 func NoReturn[S any]() Step[S] { return noReturn[S]{} }
 
 type noReturn[S any] struct{}

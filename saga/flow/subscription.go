@@ -19,7 +19,8 @@ import (
 // It subscribes to the awaited topics from the start of its oldest open flow, so a flow may start before the handler
 // first runs. While the database fails, it postpones its events. [mesh.Mesh.Run] reports mistakes in the definition.
 func (r Runner[S, Tx]) Subscription() mesh.Subscription {
-	d, h := r.Definition, &handler[S, Tx]{Runner: r}
+	d := r.Definition
+	h := &handler[S, Tx]{Runner: r}
 	consumer := flowstate.Consumer(d.Name)
 	sub := outbox.Handle(r.Outbox, mesh.RawRoute(consumer, mesh.AnyType), h.handle)
 	var err error
@@ -27,7 +28,7 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 		return sub.Invalid(err)
 	}
 	sub = sub.Invalid(checkSchema(r.Outbox, d.Schema)).Invalid(h.adoptCallbacks())
-	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverFail), d.shapes)
+	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverDeadLetter), d.shapes)
 	sub.Title = "Runs the flows of " + d.Name
 	h.def.HasLate = r.Late != nil
 	for _, s := range h.def.Steps {
@@ -38,7 +39,8 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	return sub
 }
 
-// A handler takes events of any type, so that it also keeps those for a step that only another process knows.
+// A handler runs the flows of one definition. It accepts events of any type, so that it also stores events for a step
+// that only another version of the definition knows.
 type handler[S, Tx any] struct {
 	Runner[S, Tx]
 	def *flowstate.Definition
@@ -47,8 +49,9 @@ type handler[S, Tx any] struct {
 // clockSlack allows for differences between the clocks of the flows' database, the publishers' and this process.
 const clockSlack = 5 * time.Minute
 
-// topicStart returns where a first subscription begins. Earlier events would delay the awaited ones, and could be taken
-// for them. If the flows cannot be read, it returns the zero time: the oldest event.
+// topicStart returns the time from which a new subscription reads an awaited topic. Earlier events would delay the
+// awaited events, and could be mistaken for them. If the flows cannot be read, it returns the zero time, which means
+// the topic's oldest event.
 func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
 	if outboxaccess.Private.Shared(h.Outbox) { // a handler may be using the connection
 		return time.Time{}
@@ -76,10 +79,10 @@ func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
 	}
 }
 
-// An attempt passes facts between neverFail and the handler, across outbox.Handle.
+// An attempt passes facts between neverDeadLetter and the handler. It travels in the context, through outbox.Handle.
 type attempt struct {
-	suspect string // the application's part in the transaction, once it has begun
-	failure string // how that part failed in the previous transaction
+	appWork string // the application's work that this transaction has begun, such as "Done"; gets the blame for an error
+	failure string // how that work failed in the previous transaction
 }
 
 type attemptKey struct{}
@@ -87,10 +90,10 @@ type attemptKey struct{}
 // transactionTimeout bounds each transaction of a flow's handler.
 const transactionTimeout = time.Minute
 
-// neverFail keeps the events of flows from becoming dead letters. If a transaction fails after the application's part
-// has begun, a second one counts the failure in the flow. Unlike a savepoint, that also catches a timeout and a failed
-// COMMIT. Any other failure is the database's, and postpones the event.
-func neverFail(once mesh.Handler) mesh.Handler {
+// neverDeadLetter keeps the events of flows from becoming dead letters. If a transaction fails after the application's
+// work has begun, a second transaction records the failed attempt in the flow. Unlike a savepoint, this also catches a
+// timeout and a failed COMMIT. Any other failure is blamed on the database, and postpones the event.
+func neverDeadLetter(once mesh.Handler) mesh.Handler {
 	return func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		timeout := transactionTimeout
 		if end, ok := ctx.Deadline(); ok { // running into the subscription's Timeout would count as an attempt
@@ -103,8 +106,8 @@ func neverFail(once mesh.Handler) mesh.Handler {
 		}
 		var first attempt
 		err := run(&first)
-		if err != nil && first.suspect != "" {
-			err = run(&attempt{failure: first.suspect + ": " + err.Error()})
+		if err != nil && first.appWork != "" {
+			err = run(&attempt{failure: first.appWork + ": " + err.Error()})
 		}
 		return mesh.Postpone(min(max(time.Since(d.Time)/4, time.Second), 30*time.Second), err)
 	}

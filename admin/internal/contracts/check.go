@@ -13,7 +13,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// CheckContracts compares a file's writers with the mesh's readers, and its changed readers with writers and payloads.
+// CheckContracts checks whether a contracts file is safe to deploy. It compares the file's writers with the mesh's
+// readers. It compares the file's new and changed readers with the known writers and with stored payloads.
 func (h *Handlers) CheckContracts(ctx context.Context, r handler.In[handler.None, client.ContractCheckRequest]) (_ handler.Out, err error) {
 	c := check{Handlers: h}
 	if c.file, err = parseFile("file", r.Body.File); err != nil {
@@ -48,7 +49,7 @@ func parseFile(field string, data []byte) (shape.File, error) {
 	return f, nil
 }
 
-// parseBase returns the zero value if there is none.
+// parseBase parses the optional base file. It returns the zero value if the request has none.
 func parseBase(data []byte) (shape.File, error) {
 	if len(data) == 0 || string(data) == "null" {
 		return shape.File{}, nil
@@ -59,9 +60,10 @@ func parseBase(data []byte) (shape.File, error) {
 type check struct {
 	*Handlers
 	state *state
-	// base and pushed are the deployed version by the caller's word and by the mesh's. Each has the Version 0 if it is unknown.
+	// file is the version to check. base is the deployed version as the caller gave it, and pushed is the service's
+	// most recently pushed file. base and pushed have Version 0 if they are unknown.
 	file, base, pushed shape.File
-	lostAt             time.Time // when NATS has lately lost its store
+	storeLostAt        time.Time // when NATS lost its store, if within restartWindowAfterStoreLoss
 	out                client.ContractCheck
 }
 
@@ -75,11 +77,11 @@ func (c *check) findDeployed() {
 	}
 	if file := string(c.file.Encode()); string(c.base.Encode()) == file && string(c.pushed.Encode()) != file {
 		c.base = shape.File{}
-		c.leaveOut("the base, which is the file itself, and so does not show what is deployed")
+		c.noteLeftOut("the base, which is the file itself, and so does not show what is deployed")
 	}
 }
 
-func (c *check) leaveOut(what string) { c.out.LeftOut = append(c.out.LeftOut, what) }
+func (c *check) noteLeftOut(what string) { c.out.LeftOut = append(c.out.LeftOut, what) }
 
 func (c *check) add(r shape.Reader, found shape.Result, suffix string) {
 	for _, f := range found {
@@ -89,8 +91,9 @@ func (c *check) add(r shape.Reader, found shape.Result, suffix string) {
 	}
 }
 
-// say adds a finding whose reason continues the reader's name.
-func (c *check) say(r shape.Reader, v shape.Verdict, format string, args ...any) {
+// addFinding adds a finding about a reader. The formatted reason continues a sentence that begins with the reader's
+// name.
+func (c *check) addFinding(r shape.Reader, v shape.Verdict, format string, args ...any) {
 	c.add(r, shape.Result{{Verdict: v, Reason: fmt.Sprintf(format, args...)}}, "")
 }
 
@@ -108,8 +111,8 @@ func findingOf(r shape.Reader, f shape.Finding) client.ContractFinding {
 	}
 }
 
-// addSilent reports an outbox that did not answer.
-func (c *check) addSilent(o client.OutboxAnswer, consequence string) {
+// addUnansweredOutbox adds a "cannot tell" finding for an outbox that did not answer.
+func (c *check) addUnansweredOutbox(o client.OutboxAnswer, consequence string) {
 	c.out.Findings = append(c.out.Findings, client.ContractFinding{
 		Verdict: client.ContractCannotTell, Outbox: o.Name,
 		Detail: fmt.Sprintf("outbox %s: %s: %s", o.Name, consequence, cmp.Or(o.Detail, string(o.Reason))),

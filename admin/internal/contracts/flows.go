@@ -13,10 +13,10 @@ import (
 	"jetmesh/internal/jsonx/shape"
 )
 
-// maxFlows bounds the open flows of a definition whose data is tried.
+// maxFlows is the maximum number of open flows per definition whose data is tried.
 const maxFlows = 100_000
 
-// tryFlowData tries the type of a definition's data on its open flows.
+// tryFlowData checks that the new type of a definition's data can read the data stored in its open flows.
 func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *client.ContractTrial) error {
 	actor := access.ActorOf(ctx)
 	if needs := actor.MissingPermission(access.ViewEvents, data.Consumer); needs != "" {
@@ -29,7 +29,7 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 	converts := data.Unknown == shape.Upcast
 	data.Unknown = ""
 	tried := 0
-	err := h.Flows().OpenData(ctx, strings.TrimPrefix(data.Consumer, flowstate.Consumer("")), maxFlows, func(f *flowstate.Flow) {
+	err := h.Flows().EachOpenFlow(ctx, strings.TrimPrefix(data.Consumer, flowstate.Consumer("")), maxFlows, func(f *flowstate.Flow) {
 		tried++
 		stored, _ := t.hide(f.Data)
 		found := slices.DeleteFunc(shape.Try(data, stored), func(f shape.Finding) bool { return f.Kind != shape.Mismatch })
@@ -74,7 +74,7 @@ func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
 		if err := h.DB.QueryRow(ctx, h.Schema.SQL(countOldReplies), t.reader.Subscription).Scan(&waiting); err != nil {
 			return err
 		}
-		if waiting > 0 { // only the flow's row knows which step a reply answers
+		if waiting > 0 { // the replies cannot be tried, because only the flow's row tells which step each answers
 			t.findings.list = append(t.findings.list, findingOf(t.reader, shape.Finding{Verdict: shape.CannotTell,
 				Reason: fmt.Sprintf("has replies that have waited over a minute, and were not tried: %d", waiting)}))
 		}
@@ -86,11 +86,11 @@ func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
 	for _, t := range ts.all {
 		types = append(types, t.reader.Type)
 	}
-	return h.Flows().OpenWith(ctx, types, maxWaiting, func(f *flowstate.Flow) {
-		ts.waiting++ // so that the result tells if some flows were left out
+	return h.Flows().EachOpenFlowUsing(ctx, types, maxWaiting, func(f *flowstate.Flow) {
+		ts.waiting++ // count the flow itself, so that the result reports it if the limit cut the list short
 		try := func(all []*trial, contentType string, payload []byte) {
 			for _, t := range all {
-				delete(t.waited, f.ID) // a flow may hold several
+				delete(t.waited, f.ID) // a flow may hold several payloads, all under the flow's id
 				ts.tryWaiting(t, f.ID, contentType, payload)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 )
 
-// Handlers has the operations on contracts.
+// Handlers implements the admin API's operations on contracts.
 type Handlers struct{ *handler.Deps }
 
 // GetContracts returns the readers of each event type.

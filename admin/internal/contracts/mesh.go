@@ -24,15 +24,15 @@ import (
 
 // The reasons why a reader's shape is unknown. Each continues a sentence that begins with the reader's name.
 const (
-	released  = "runs in a process of release 0.2, which stores no shapes"
-	notStored = "runs in a process that has not stored its shapes"
-	unlisted  = "has just run in a process that is not listed, as those of release 0.1 are not"
-	stopped   = "has no running process, and no stored shapes"
-	moved     = "has taken over a consumer, and has stored no shapes for it"
-	absent    = "gets this type, but has no subscription: NATS may have lost it"
-	noRoom    = "has shapes for which NATS had no room"
-	endpoint  = "pass payloads on to receivers with unknown shapes"
-	httpOwner = "is an HTTP owner"
+	reasonRelease02      = "runs in a process of release 0.2, which stores no shapes"
+	reasonNotStored      = "runs in a process that has not stored its shapes"
+	reasonUnlisted       = "has just run in a process that is not listed, as those of release 0.1 are not"
+	reasonStopped        = "has no running process, and no stored shapes"
+	reasonMoved          = "has taken over a consumer, and has stored no shapes for it"
+	reasonNoSubscription = "gets this type, but has no subscription: NATS may have lost it"
+	reasonNoRoom         = "has shapes for which NATS had no room"
+	reasonEndpoint       = "pass payloads on to receivers with unknown shapes"
+	reasonHTTPOwner      = "is an HTTP owner"
 )
 
 // endpointsName stands for all webhook endpoints that are not owners. No subscription has this name.
@@ -40,16 +40,16 @@ const endpointsName = "webhook endpoints"
 
 type reader struct {
 	shape.Reader
-	hash    string // of the shape
+	hash    string // the hash of the shape
 	running bool
-	pushed  bool                        // only a service's file tells of it
-	takes   func(eventType string) bool // limits a reader of all types; may be nil
+	pushed  bool                        // it is known only from a pushed file
+	takes   func(eventType string) bool // for a reader of all types: which types it gets; nil means all
 }
 
 type writer struct {
 	shape.Writer
-	subscription, hash string // of a flow or its participant
-	service            string // of a pushed file
+	subscription, hash string // set if the writer is a flow or a participant
+	service            string // set if the writer comes from a pushed file
 }
 
 type route struct{ consumer, eventType string }
@@ -63,10 +63,10 @@ type state struct {
 	shapes    map[string]shape.Shape
 	outboxes  []client.OutboxAnswer
 
-	named      []reader          // webhook endpoints that name their types, and so count before a first event
-	accounted  map[string]bool   // the consumers that have or had a subscription
-	blindFlows map[string]string // by subscription: why it is unknown which replies a flow reads
-	truncated  []string          // the outboxes that listed only some of their types
+	typedEndpoints     []reader          // webhook endpoints that list their types; they count even before such an event exists
+	hasSubscription    map[string]bool   // the consumers that have or had a subscription
+	flowsWithoutShapes map[string]string // by subscription: why it is unknown which replies a flow reads
+	truncated          []string          // the outboxes that listed only some of their types
 
 	subscriptions map[string]*mesh.SubscriptionState // by name, removed ones too
 	owners        map[string]*mesh.SubscriptionState // by consumer; not the webhook endpoints
@@ -78,7 +78,8 @@ type state struct {
 	services      []service
 }
 
-// readState reads NATS anew for each request: a cached reader could be one deploy behind.
+// readState collects the mesh's readers and writers. It reads NATS for every request, because a cached reader could be
+// one deploy behind.
 func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	var (
 		subs       []mesh.SubscriptionState
@@ -114,11 +115,12 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 	s := &state{
 		readers: map[string][]reader{}, anyType: map[string][]reader{}, writers: map[string][]writer{},
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
-		accounted: map[string]bool{endpoints.TopicsConsumer: true}, blindFlows: map[string]string{},
+		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
 		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
 		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{},
 	}
-	infos, running := map[string][]roster.SubscriptionInfo{}, readers.Running(processes)
+	infos := map[string][]roster.SubscriptionInfo{}
+	running := readers.Running(processes)
 	s.running = running
 	for _, p := range processes {
 		s.instances[p.Instance] = true
@@ -131,7 +133,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		sub := &subs[i]
 		s.subscriptions[sub.Name] = sub
 		for _, consumer := range sub.Consumers {
-			s.accounted[consumer] = true
+			s.hasSubscription[consumer] = true
 		}
 		if !standing(sub) || ofEndpoints[sub.Name] || endpoints.IsRouter(sub) {
 			continue
@@ -145,7 +147,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		if doc == nil {
 			doc = new(readers.Document)
 		}
-		versions := doc.Counting(running[sub.Name], d.Mesh.Now())
+		versions := doc.ActiveVersions(running[sub.Name], d.Mesh.Now())
 		for _, v := range versions {
 			s.addVersion(sub, doc, v, slices.Contains(running[sub.Name], v.Hash))
 		}
@@ -155,7 +157,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 			}
 		}
 		if len(versions)+len(infos[sub.Name]) == 0 {
-			s.addUnknown(sub, stopped, false)
+			s.addUnknown(sub, reasonStopped, false)
 		} else {
 			s.addMoved(sub, versions, infos[sub.Name])
 		}
@@ -176,7 +178,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 
 func (s *state) addVersion(sub *mesh.SubscriptionState, doc *readers.Document, v readers.Version, running bool) {
 	if v.NoRoom {
-		s.addUnknown(sub, noRoom, running)
+		s.addUnknown(sub, reasonNoRoom, running)
 	}
 	own := map[route]bool{}
 	for _, stored := range v.Readers {
@@ -212,19 +214,20 @@ func (s *state) addMoved(sub *mesh.SubscriptionState, versions []readers.Version
 		})
 		running := slices.ContainsFunc(infos, func(i roster.SubscriptionInfo) bool { return i.Routes == nil || i.Routes[consumer] != nil })
 		if !stored && !running && !isFlow(consumer) { // a flow may read nothing but replies
-			s.add(unknownReader(sub, consumer, mesh.AnyType, moved, false))
+			s.add(unknownReader(sub, consumer, mesh.AnyType, reasonMoved, false))
 		}
 	}
 }
 
 func isFlow(consumer string) bool { return strings.HasPrefix(consumer, flowstate.Consumer("")) }
 
-// addReceiver notes that a consumer subscribes to a type, or has such events. Postgres remembers both after NATS has
-// lost its store, while a service that is scaled to zero has not yet made its subscription again.
+// addReceiver notes that a consumer subscribes to a type, or has events of that type. If the consumer has no
+// subscription, it adds a reader of unknown shape. That happens after NATS has lost its store: Postgres still knows the
+// consumer, but a service that is scaled to zero has not created its subscription again.
 func (s *state) addReceiver(consumer, eventType string) {
 	s.addRoute(consumer, eventType)
-	if !s.accounted[consumer] {
-		s.add(reader{Reader: shape.Reader{Type: eventType, Consumer: consumer, Subscription: "consumer " + consumer, Unknown: absent}})
+	if !s.hasSubscription[consumer] {
+		s.add(reader{Reader: shape.Reader{Type: eventType, Consumer: consumer, Subscription: "consumer " + consumer, Unknown: reasonNoSubscription}})
 	}
 }
 
@@ -239,9 +242,9 @@ func (s *state) shape(doc *readers.Document, hash string) shape.Shape {
 
 // addProcess adds the handlers of a process whose shapes are not stored.
 func (s *state) addProcess(sub *mesh.SubscriptionState, info roster.SubscriptionInfo) {
-	reason := notStored
+	reason := reasonNotStored
 	if info.Readers == "" {
-		reason = released
+		reason = reasonRelease02
 	}
 	for _, consumer := range sub.Consumers {
 		types := info.Types
@@ -266,8 +269,8 @@ func unknownReader(sub *mesh.SubscriptionState, consumer, eventType, reason stri
 	}}
 }
 
-// addEndpoints adds each owner, and one reader for all other endpoints of a consumer. It returns the names of the
-// endpoints' subscriptions.
+// addEndpoints adds a reader for each webhook endpoint that owns a consumer, and one shared reader for the other
+// endpoints of each consumer. It returns the names of the endpoints' subscriptions.
 func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
 	names, taps := map[string]bool{}, map[string][]*endpoints.Endpoint{}
 	for i := range list {
@@ -275,16 +278,16 @@ func (s *state) addEndpoints(list []endpoints.Endpoint) map[string]bool {
 		name := endpoints.SubscriptionOf(e.ID)
 		names[name] = true
 		for _, consumer := range e.Consumers {
-			s.accounted[consumer] = true
+			s.hasSubscription[consumer] = true
 			if e.Owner {
-				s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: name, Unknown: httpOwner}, e)
+				s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: name, Unknown: reasonHTTPOwner}, e)
 			} else {
 				taps[consumer] = append(taps[consumer], e)
 			}
 		}
 	}
 	for consumer, all := range taps {
-		s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: endpoint}, all...)
+		s.addEndpointReader(shape.Reader{Consumer: consumer, Subscription: endpointsName, Tap: true, Unknown: reasonEndpoint}, all...)
 	}
 	return names
 }
@@ -301,13 +304,13 @@ func (s *state) addEndpointReader(r shape.Reader, list ...*endpoints.Endpoint) {
 	slices.Sort(named)
 	named = slices.Compact(named)
 	if len(named) > 0 {
-		s.named = append(s.named, reader{Reader: r, running: true, takes: func(eventType string) bool { return webhook.MatchesType(named, eventType) }})
+		s.typedEndpoints = append(s.typedEndpoints, reader{Reader: r, running: true, takes: func(eventType string) bool { return webhook.MatchesType(named, eventType) }})
 	}
 }
 
 func (s *state) addTraffic(a peers.Answer) {
 	var t client.Traffic
-	o := summary(a, &t)
+	o := decodeAnswer(a, &t)
 	s.outboxes = append(s.outboxes, o)
 	for _, r := range t.Routes {
 		s.addReceiver(r.Consumer, r.EventType)
@@ -321,8 +324,8 @@ func (s *state) addTraffic(a peers.Answer) {
 	}
 }
 
-// summary decodes an outbox's answer into body, or says why there is none.
-func summary(a peers.Answer, body any) client.OutboxAnswer {
+// decodeAnswer decodes an outbox's answer into body. The result says whether the outbox answered, and if not, why.
+func decodeAnswer(a peers.Answer, body any) client.OutboxAnswer {
 	o := a.Summary()
 	if o.Answered && (a.Status != http.StatusOK || json.Unmarshal(a.Body, body) != nil) {
 		o.Answered = false
@@ -333,8 +336,8 @@ func summary(a peers.Answer, body any) client.OutboxAnswer {
 }
 
 func (s *state) add(r reader) {
-	if isFlow(r.Consumer) && !r.Tap && slices.Contains([]string{notStored, stopped, noRoom, absent}, r.Unknown) {
-		s.blindFlows[r.Subscription] = r.Unknown
+	if isFlow(r.Consumer) && !r.Tap && slices.Contains([]string{reasonNotStored, reasonStopped, reasonNoRoom, reasonNoSubscription}, r.Unknown) {
+		s.flowsWithoutShapes[r.Subscription] = r.Unknown
 	}
 	if r.Type == mesh.AnyType {
 		s.anyType[r.Consumer] = append(s.anyType[r.Consumer], r)
@@ -350,7 +353,8 @@ func (s *state) addRoute(consumer, eventType string) {
 	}
 }
 
-// readersOf lists the readers of a type once each, with those of all types whose consumer gets it.
+// readersOf lists the readers of a type, without duplicates. It includes each reader of all types whose consumer gets
+// this type.
 func (s *state) readersOf(eventType string) []reader {
 	all := slices.Clone(s.readers[eventType])
 	for _, consumer := range s.consumers[eventType] {
@@ -361,7 +365,7 @@ func (s *state) readersOf(eventType string) []reader {
 			}
 		}
 	}
-	for _, r := range s.named {
+	for _, r := range s.typedEndpoints {
 		r.Type = eventType
 		if r.takes(eventType) {
 			all = append(all, r)
@@ -380,7 +384,7 @@ func (s *state) readersOf(eventType string) []reader {
 	return list
 }
 
-// An identity is equal for readers that differ only in whether they run.
+// An identity is a comparable key for a reader. It ignores whether the reader is running.
 type identity struct {
 	shape.Reader
 	hash string

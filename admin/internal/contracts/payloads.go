@@ -20,15 +20,21 @@ import (
 
 const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off`
 
-// wanted has a column for each property of the readers. The event type of a reply's reader is empty, so that it matches no row.
-type wanted struct {
+// readerColumns holds the readers' properties as parallel arrays, for unnest in SQL. The reader of a reply has an empty
+// event type, so that it matches no row.
+type readerColumns struct {
 	consumers, types, starts []string
 	taps                     []bool
 }
 
-// selectWaiting finds the payloads of an outbox that its readers will get: unsettled rows, which are above the relay's
-// watermark or tracked; rows that only taps have had; scheduled, recurring and kept events; and those of the log that are not copied yet.
-// A tap has its published rows in NATS.
+// selectWaiting finds the payloads in an outbox that the readers have yet to receive:
+//
+//   - unsettled rows, which are above the relay's watermark or tracked;
+//   - rows that only taps have received, because their consumer has no owner;
+//   - scheduled, recurring and kept events;
+//   - events in the topic log that are not copied to the subscriber yet.
+//
+// For a tap it skips the rows that are already published, because tryStreams reads those from NATS.
 const selectWaiting = `
 with w as (select * from unnest($1::text[], $2::text[], $3::text[], $4::boolean[]) with ordinality w (consumer, event_type, start, tap, n)),
 subscriber as (
@@ -99,13 +105,13 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 	if len(ts.all) == 0 {
 		return nil
 	}
-	var w wanted
+	var w readerColumns
 	for _, t := range ts.all {
 		r := t.reader
 		if r.Reply {
 			r.Type = ""
 		}
-		w = wanted{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.taps, r.Tap)}
+		w = readerColumns{append(w.consumers, r.Consumer), append(w.types, r.Type), append(w.starts, r.From), append(w.taps, r.Tap)}
 	}
 	pushed, err := h.ownServices(ctx)
 	if err != nil {
@@ -142,7 +148,7 @@ func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {
 	})
 }
 
-func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w wanted) error {
+func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w readerColumns) error {
 	var (
 		n               int
 		id, contentType string
@@ -153,7 +159,7 @@ func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w want
 	rows, _ := tx.Query(reading, h.Schema.SQL(selectWaiting), w.consumers, w.types, w.starts, w.taps) // ForEachRow returns the error
 	_, err := pgx.ForEachRow(rows, []any{&n, &id, &contentType, &payload}, func() error {
 		if !ts.tryWaiting(ts.all[n-1], id, contentType, payload) {
-			stop() // or closing the rows would read the rest
+			stop() // otherwise closing the rows would read all the remaining ones
 			return errFull
 		}
 		return ctx.Err()

@@ -18,11 +18,11 @@ import (
 // A change is a reader that the deploy adds, changes or drops.
 type change struct {
 	shape.Reader
-	deployed      []shape.Reader // its versions in the mesh
+	deployed      []shape.Reader // the versions of this reader that are deployed
 	dropped       bool
-	mayGetHistory bool // it is new, and starts at a time that the file does not tell
+	mayGetHistory bool // it is new, and the file does not say where it starts, so it may get old events
 	writers       []writer
-	tried         client.ContractReaderTrial // in all places together
+	tried         client.ContractReaderTrial // the totals over all outboxes and NATS
 }
 
 // checkReaders judges the file's new and changed readers, and those that it drops.
@@ -43,7 +43,7 @@ func (c *check) checkReaders(ctx context.Context) error {
 		}
 	}
 	if c.out.Payloads > c.out.Waiting {
-		c.leaveOut("the handled events between the newest and the oldest few of each type")
+		c.noteLeftOut("the handled events between the newest and the oldest few of each type")
 	}
 	return nil
 }
@@ -64,9 +64,10 @@ func (c *check) compareReaders() (try []*change) {
 		subscribes := r.From != "" && r.From != shape.FromWritten && !r.Tap
 		_, subscribed := c.state.subscribed[route{r.Consumer, r.Type}]
 		unchanged := true
-		for _, old := range c.deployedVersions(r) { // one that differs may be all that runs after a rollback
+		// Compare with every deployed version, because after a rollback any of them may be the only one that runs.
+		for _, old := range c.deployedVersions(r) {
 			ch.deployed = append(ch.deployed, old.Reader)
-			if subscribed || !subscribes { // the start applies only once
+			if subscribed || !subscribes { // From matters only until the consumer has subscribed
 				old.From = r.From
 			}
 			unchanged = unchanged && old.identity() == reader{Reader: r, hash: hashOf(r)}.identity()
@@ -108,7 +109,7 @@ func (c *check) compareReaders() (try []*change) {
 				try = append(try, ch)
 			}
 		case r.Type == mesh.AnyType:
-			c.say(r, shape.CannotTell, "handles all types, so no stored payloads were tried")
+			c.addFinding(r, shape.CannotTell, "handles all types, so no stored payloads were tried")
 		default:
 			try = append(try, ch)
 		}
@@ -133,8 +134,10 @@ func (c *check) droppedReaders() (dropped []*change) {
 			shared := slices.ContainsFunc(c.state.services, func(s service) bool { return s.Service != c.file.Service && slices.ContainsFunc(s.Readers, handles) })
 			switch {
 			case shared || slices.ContainsFunc(c.file.Readers, handles) || slices.ContainsFunc(dropped, func(o *change) bool { return handles(o.Reader) }):
-			case r.Tap && !slices.ContainsFunc(c.file.Readers, func(o shape.Reader) bool { return o.Subscription == r.Subscription }): // nobody depends on a tap
-			case r.Tap && r.takes == nil && r.Unknown != "": // it may have passed over the type
+			case r.Tap && !slices.ContainsFunc(c.file.Readers, func(o shape.Reader) bool { return o.Subscription == r.Subscription }):
+				// The whole tap is removed. That is safe, because nothing depends on a tap.
+			case r.Tap && r.takes == nil && r.Unknown != "":
+				// The tap's shapes are unknown, so it may never have handled this type.
 			default:
 				counted := shape.Reader{Type: r.Type, Consumer: r.Consumer, Subscription: r.Subscription, Tap: r.Tap, Ignores: true}
 				dropped = append(dropped, &change{Reader: counted, dropped: true, writers: c.writersOf(counted)})
@@ -147,31 +150,32 @@ func (c *check) droppedReaders() (dropped []*change) {
 func (c *check) judgeDropped(ch *change) {
 	const drops = "would no longer handle this type, "
 	reaches := func(w shape.Writer) bool { return w.Reaches(ch.Reader) }
-	subscribed, once := c.state.subscribed[route{ch.Consumer, ch.Type}]
+	subscribed, everSubscribed := c.state.subscribed[route{ch.Consumer, ch.Type}]
 	retired := slices.ContainsFunc(slices.Concat(c.base.Writers, c.pushed.Writers), reaches) ||
 		slices.ContainsFunc(c.state.services, func(s service) bool {
 			return slices.ContainsFunc(s.retired, func(w shape.Writer) bool { return reaches(w) && s.since[w.Hash()].After(ch.tried.WrittenAt) })
 		})
 	switch {
 	case subscribed:
-		c.say(ch.Reader, shape.Breaks, drops+"to which it subscribes: first run `jetmesh topics unsubscribe %s %s`", ch.Consumer, ch.Type)
+		c.addFinding(ch.Reader, shape.Breaks, drops+"to which it subscribes: first run `jetmesh topics unsubscribe %s %s`", ch.Consumer, ch.Type)
 	case ch.tried.Waiting > 0:
-		c.say(ch.Reader, shape.Breaks, drops+"of which events still wait: %d", ch.tried.Waiting)
-	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !once }):
-		c.say(ch.Reader, shape.Breaks, drops+"which is still written")
-	case once || retired:
+		c.addFinding(ch.Reader, shape.Breaks, drops+"of which events still wait: %d", ch.tried.Waiting)
+	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !everSubscribed }):
+		c.addFinding(ch.Reader, shape.Breaks, drops+"which is still written")
+	case everSubscribed || retired:
 	case !ch.tried.WrittenAt.IsZero():
-		c.say(ch.Reader, shape.Breaks, drops+"which was written in the last day")
+		c.addFinding(ch.Reader, shape.Breaks, drops+"which was written in the last day")
 	default:
-		c.say(ch.Reader, shape.CannotTell, drops+"and no pushed file shows that its writer has stopped")
+		c.addFinding(ch.Reader, shape.CannotTell, drops+"and no pushed file shows that its writer has stopped")
 	}
 }
 
-// judgeWithoutWriter says what the payloads leave open about a reader whose writer has not declared its shape.
+// judgeWithoutWriter judges a reader that has no known writer, so that stored payloads are the only evidence. It adds
+// "cannot tell" if there was no payload to try, and for each new field that no payload has.
 func (c *check) judgeWithoutWriter(ch *change) {
 	const remedy = ": push the writer's file with `jetmesh contracts push`"
 	if ch.tried.Payloads == 0 {
-		c.say(ch.Reader, shape.CannotTell, "has no known writer, and no stored payload to try"+remedy)
+		c.addFinding(ch.Reader, shape.CannotTell, "has no known writer, and no stored payload to try"+remedy)
 		return
 	}
 	for _, added := range addedFields(ch.Reader, ch.deployed) {
@@ -187,15 +191,16 @@ func (ch *change) has(f client.ContractFinding) bool {
 	return f.Subscription == ch.Subscription && f.Consumer == ch.Consumer && f.EventType == ch.Type
 }
 
-// tryEverywhere has each outbox try the readers on its own payloads, so that no payload travels. It then tries those that
-// only NATS has. It reports whether every outbox has answered.
+// tryEverywhere asks each outbox to try the readers on its own payloads, so that no payload leaves its outbox. It then
+// tries the payloads that only NATS has. It reports whether every outbox has answered.
 func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete bool, err error) {
 	file, base := shape.File{Version: shape.FileVersion, Flows: c.file.Flows}, shape.File{Version: shape.FileVersion}
 	for _, ch := range changes {
 		file.Readers = append(file.Readers, ch.Reader)
 		base.Readers = append(base.Readers, ch.deployed...)
 	}
-	request := map[string]*shape.File{"file": &file, "base": nil} // a server that tries only a sample refuses the field base
+	// Always send the field base, even as null. An older server, which tries only a sample, then refuses the request.
+	request := map[string]*shape.File{"file": &file, "base": nil}
 	if len(base.Readers) > 0 {
 		request["base"] = &base
 	}
@@ -212,15 +217,15 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete 
 	complete = true
 	for _, a := range answers {
 		var trial client.ContractTrial
-		if o := summary(a, &trial); !o.Answered {
-			c.addSilent(o, "its stored payloads were not tried")
+		if o := decodeAnswer(a, &trial); !o.Answered {
+			c.addUnansweredOutbox(o, "its stored payloads were not tried")
 			complete = false
 		}
 		c.addTrial(changes, trial, a.Outbox.Name)
 	}
 	trial, err := c.tryStreams(ctx, file, base)
 	if c.addTrial(changes, trial, ""); err != nil {
-		c.doubt("not all payloads in NATS were tried: %s", problem.Message(err))
+		c.addCannotTell("not all payloads in NATS were tried: %s", problem.Message(err))
 	}
 	return complete, nil
 }
@@ -254,10 +259,12 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 			writers = changes[i].writers
 		}
 		switch {
-		case slices.ContainsFunc(writers, func(w writer) bool { return w.subscription != "" }): // a flow's shape is always the current one
+		case slices.ContainsFunc(writers, func(w writer) bool { return w.subscription != "" }):
+			// The writer is a flow or a participant, whose current shape is always known. So the event is only history.
 			c.out.History = append(c.out.History, f)
 			continue
-		case slices.ContainsFunc(writers, func(w writer) bool { return w.service == "" }): // this deploy may replace the event's writer
+		case slices.ContainsFunc(writers, func(w writer) bool { return w.service == "" }):
+			// The writer is in the checked file, so this deploy may replace the code that wrote the event.
 			f.Verdict = client.ContractCannotTell
 		}
 		c.out.Findings = append(c.out.Findings, f)

@@ -12,15 +12,17 @@ import (
 )
 
 const (
-	// A reader gets the newest maxNewest payloads of each table, and a fifth as many of the oldest. Many readers share
-	// sharedNewest, but each gets minNewest.
+	// For each reader, the sample takes the newest payloads of each table, and a fifth as many of the oldest. The
+	// number of newest payloads is sharedNewest divided by the number of readers, but at least minNewest and at most
+	// maxNewest.
 	maxNewest, minNewest, sharedNewest = 100, 10, 5000
-	// sharedBytes bounds the payloads of all readers together, except for each reader's newest.
+	// sharedBytes bounds the size of all readers' samples together. Each reader gets its newest payload in any case.
 	sharedBytes = 64 << 20
 )
 
-// selectSample reads both ends of the log and of the index outbox_kind, for up to 20 aggregate types. A copy has the
-// id of its published event, so that they count once. The arrays keep the planner from choosing outbox_created.
+// selectSample reads the newest and the oldest events of each type from the topic log and, for up to 20 aggregate
+// types, from the index outbox_kind. A subscriber's copy takes the id of its published event, so that the two count
+// once. The any(array[...]) conditions keep the planner from choosing the index outbox_created.
 const selectSample = `
 select w.n, p.id, p.kind, p.skipped, p.created_at, now() - p.created_at < interval '1 day', p.content_type, p.payload
 from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n), lateral (
@@ -53,26 +55,27 @@ from unnest($1::text[], $2::text[]) with ordinality w (consumer, event_type, n),
 ) p where p.newer_bytes < $4 order by w.n, p.created_at desc, p.id desc`
 
 type sampled struct {
-	id, kind        string // the latter is its aggregate type
-	skipped, lately bool
-	createdAt       time.Time
-	found           shape.Result
+	id, aggregateType  string
+	skipped, inLastDay bool
+	createdAt          time.Time
+	found              shape.Result
 }
 
 // trySample tries the readers on handled events.
-func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w wanted, services []service) error {
+func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w readerColumns, services []service) error {
 	var (
 		n           int
 		s           sampled
 		contentType string
 		payload     []byte
 	)
-	samples, share := make([][]sampled, len(ts.all)), max(len(ts.all), 1)
+	samples := make([][]sampled, len(ts.all))
+	share := max(len(ts.all), 1)
 	newest := min(max(sharedNewest/share, minNewest), maxNewest)
 	rows, _ := tx.Query(ctx, h.Schema.SQL(selectSample), w.consumers, w.types, newest, sharedBytes/share) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&n, &s.id, &s.kind, &s.skipped, &s.createdAt, &s.lately, &contentType, &payload}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&n, &s.id, &s.aggregateType, &s.skipped, &s.createdAt, &s.inLastDay, &contentType, &payload}, func() error {
 		t := ts.all[n-1]
-		if s.lately && t.WrittenAt.IsZero() {
+		if s.inLastDay && t.WrittenAt.IsZero() {
 			t.WrittenAt = s.createdAt.UTC()
 		}
 		s.found = nil
@@ -96,19 +99,23 @@ func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w wante
 	return err
 }
 
-// judgeSample tells a writer's present from its history. The newest event of an aggregate type shows what is written today,
-// unless a writer has pushed a new shape since. So may a recent one that follows a good one: there may be two writers.
-// changedAt is by aggregate type, and "" stands for any.
+// judgeSample decides whether each failing event shows what is written today, or is only history.
+//
+// The newest event of an aggregate type shows what is written today, unless a writer has pushed a new shape since. A
+// failing event of the last day that follows a good one gives "cannot tell", because there may be two writers.
+//
+// changedAt holds when a writer last pushed a new shape, by aggregate type. The key "" stands for any aggregate type.
 func (t *trial) judgeSample(newestFirst []sampled, changedAt map[string]time.Time) {
 	newer := map[string]bool{}
 	for i, s := range newestFirst {
-		current, newest := !s.skipped && s.createdAt.After(changedAt[s.kind]) && s.createdAt.After(changedAt[""]), !newer[s.kind]
-		newer[s.kind] = newer[s.kind] || !s.skipped
+		current := !s.skipped && s.createdAt.After(changedAt[s.aggregateType]) && s.createdAt.After(changedAt[""])
+		newest := !newer[s.aggregateType]
+		newer[s.aggregateType] = newer[s.aggregateType] || !s.skipped
 		switch {
 		case len(s.found) == 0:
 		case current && newest:
 			t.findings.add(t.reader, s.id, s.found, true)
-		case current && s.lately && slices.ContainsFunc(newestFirst[i:], func(o sampled) bool { return o.kind == s.kind && len(o.found) == 0 }):
+		case current && s.inLastDay && slices.ContainsFunc(newestFirst[i:], func(o sampled) bool { return o.aggregateType == s.aggregateType && len(o.found) == 0 }):
 			for j := range s.found {
 				s.found[j].Verdict = shape.CannotTell
 			}

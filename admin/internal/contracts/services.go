@@ -23,7 +23,7 @@ import (
 
 const (
 	maxRetired = 1000
-	// maxPushedBytes bounds the files of an outbox, which each check reads.
+	// maxPushedBytes bounds the total size of an outbox's pushed files, because every check reads them all.
 	maxPushedBytes = 32 << 20
 )
 
@@ -32,8 +32,8 @@ type service struct {
 	shape.File
 	outbox   string
 	pushedAt time.Time
-	retired  []shape.Writer
-	since    map[string]time.Time // by the hash of a writer, retired or not
+	retired  []shape.Writer       // the writers that earlier files had, and this one lacks
+	since    map[string]time.Time // when each writer was first pushed or was retired, by its hash
 }
 
 func serviceOf(s client.ContractService, outbox string) (pushed service, err error) {
@@ -75,7 +75,8 @@ func (h *Handlers) PushContracts(ctx context.Context, r handler.In[client.PushCo
 		if err := tx.QueryRow(ctx, `select now()`).Scan(&pushed.PushedAt); err != nil {
 			return err
 		}
-		retired, since := retiredBy(file, append(old.retired, old.Writers...)), map[string]time.Time{}
+		retired := retiredBy(file, append(old.retired, old.Writers...))
+		since := map[string]time.Time{}
 		for _, w := range slices.Concat(file.Writers, retired) {
 			since[w.Hash()] = cmp.Or(old.since[w.Hash()], pushed.PushedAt)
 		}
@@ -107,7 +108,8 @@ func sameRoute(a, b shape.Writer) bool {
 
 // RemoveContracts removes the file of a service.
 func (h *Handlers) RemoveContracts(ctx context.Context, r handler.In[client.RemoveContractsParams, handler.None]) (handler.Out, error) {
-	removed, err := client.ContractService{Name: r.Id}, pgx.ErrNoRows
+	removed := client.ContractService{Name: r.Id}
+	err := pgx.ErrNoRows
 	if !bounds.HasControl(r.Id) {
 		err = h.DB.QueryRow(ctx, h.Schema.SQL(`delete from {{schema}}.contract where service = $1 returning pushed_at`), r.Id).Scan(&removed.PushedAt)
 	}
@@ -133,7 +135,8 @@ func (h *Handlers) services(ctx context.Context, db querier) ([]client.ContractS
 	})
 }
 
-// ownServices returns none if the schema is older than their table.
+// ownServices returns the files that were pushed to this outbox. It returns none if the schema does not have the table
+// contract yet.
 func (h *Handlers) ownServices(ctx context.Context) ([]client.ContractService, error) {
 	all, err := h.services(ctx, h.DB)
 	if anydriver.SQLState(err) == undefinedTable {
@@ -149,7 +152,8 @@ where status = 'dispatched' and locked_by is not null and started_at is not null
 	selectFirstPublished = `select min(published_at) from (select published_at from {{schema}}.outbox order by seq limit 1000) o`
 )
 
-// GetContractEvidence returns what this outbox knows for a check.
+// GetContractEvidence returns this outbox's input to a check: its pushed files, the processes that have recently
+// handled its events, and when its oldest events were published.
 func (h *Handlers) GetContractEvidence(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
 	var e client.ContractEvidence
 	var first *time.Time

@@ -22,8 +22,8 @@ import (
 
 var errHiddenUnknown = errors.New("it is unknown which fields their outbox hides")
 
-// tryStreams tries the waiting payloads that no outbox row stands for: a tap's backlog and dead letters, and an owner's
-// events that were published straight to NATS. With an error it returns what it has found until then.
+// tryStreams tries the waiting payloads that are only in NATS: a tap's backlog and dead letters, and an owner's events
+// that were published without an outbox. On an error it also returns the findings so far.
 func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.ContractTrial, error) {
 	ts, err := c.newTrials(ctx, file, base)
 	if err != nil || len(ts.all) == 0 {
@@ -32,7 +32,8 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 	ctx, cancel := context.WithTimeout(ctx, handler.TimeLeft(ctx)*3/4)
 	defer cancel()
 	dead, err := c.Mesh.DeadLetterDepths(ctx)
-	names, hidden := c.Mesh.Names, sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
+	names := c.Mesh.Names
+	hidden := sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
 	var leftOut error
 	for _, t := range ts.all {
 		r, own := t.reader, t.hidden
@@ -43,7 +44,7 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 			err = streamread.Source{JS: c.Mesh.JetStream(), Stream: stream, Subject: subject}.Between(ctx, from, 0, func(m *streamread.Message) bool {
 				e, invalid := event.ParseMessage(m.Header, m.Data)
 				if hasRow := uuid.Validate(e.Source) == nil; invalid != nil || e.ContentType == mesh.ErasedContentType || hasRow && !r.Tap {
-					return ts.count(m.Data)
+					return ts.admit(m.Data)
 				}
 				switch fields, named := hidden().Of(e.Source).Fields(); {
 				case stream == names.DeadStream() && !access.ActorOf(ctx).May(access.ViewDeadLetters):
@@ -54,7 +55,7 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 					t.hidden = slices.Concat(own, fields)
 					return ts.tryWaiting(t, e.ID, e.ContentType, e.Payload)
 				}
-				return ts.count(m.Data)
+				return ts.admit(m.Data)
 			})
 		}
 		switch sub := c.state.subscriptions[r.Subscription]; {

@@ -17,19 +17,20 @@ import (
 
 const (
 	maxEventIDs = 3
-	// maxTrialFindings bounds a reader's findings, because a payload's keys can be data.
+	// maxTrialFindings bounds a reader's findings. A payload's keys can be data, so each payload could add new
+	// findings.
 	maxTrialFindings = 50
 	// maxWaiting and maxWaitingBytes bound the waiting payloads that one server tries for one check.
 	maxWaiting, maxWaitingBytes = 200_000, 256 << 20
 )
 
-// A trial collects what one reader makes of payloads.
+// A trial collects the results of trying one reader on payloads.
 type trial struct {
 	client.ContractReaderTrial
 	reader         shape.Reader
-	added, removed []shape.Field //, against the deployed versions
+	added, removed []shape.Field // the fields that the reader adds and removes, compared with its deployed versions
 	hidden         []string
-	waited         map[string]bool // by id
+	waited         map[string]bool // the ids of the waiting events that were tried
 	findings       findings
 	history        findings
 }
@@ -41,7 +42,8 @@ type trials struct {
 }
 
 func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trials, error) {
-	actor, ts := access.ActorOf(ctx), new(trials)
+	actor := access.ActorOf(ctx)
+	ts := new(trials)
 	for _, r := range file.Readers {
 		if needs := actor.MissingPermission(access.ViewEvents, r.Consumer); needs != "" {
 			return nil, access.Denied(needs)
@@ -59,7 +61,8 @@ func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trial
 	return ts, nil
 }
 
-// addedFields returns the reader's fields that some deployed version lacks, or has with another type. Without one, that is all.
+// addedFields returns the reader's fields that some deployed version lacks, or has with another type. If no version is
+// deployed, it returns all fields.
 func addedFields(r shape.Reader, deployed []shape.Reader) []shape.Field {
 	var had [][]shape.Field
 	for _, old := range deployed {
@@ -72,7 +75,7 @@ func addedFields(r shape.Reader, deployed []shape.Reader) []shape.Field {
 	})
 }
 
-// within reports whether a field is another one, or a part of it.
+// within reports whether field is outer itself, or is nested in outer.
 func within(field, outer string) bool {
 	rest, ok := strings.CutPrefix(field, outer)
 	return ok && (rest == "" || rest[0] == '.' || rest[0] == '[')
@@ -82,7 +85,7 @@ func quote(field string) string { return fmt.Sprintf("%.200q", field) }
 
 // tryWaiting tries a payload that is still to be delivered, and reports whether there is room for more.
 func (ts *trials) tryWaiting(t *trial, id, contentType string, payload []byte) (more bool) {
-	if !ts.count(payload) {
+	if !ts.admit(payload) {
 		return false
 	}
 	if !t.waited[id] {
@@ -93,8 +96,8 @@ func (ts *trials) tryWaiting(t *trial, id, contentType string, payload []byte) (
 	return true
 }
 
-// count notes that a payload was read, and reports whether there was room for it.
-func (ts *trials) count(payload []byte) bool {
+// admit counts a payload against the limits of the check. It returns false if the limits were already reached.
+func (ts *trials) admit(payload []byte) bool {
 	if ts.full() {
 		return false
 	}
@@ -123,10 +126,11 @@ func (ts *trials) result() client.ContractTrial {
 	return out
 }
 
-// try gives the reader null in place of each hidden value, so that no choice of shapes can reveal anything about it.
+// try tries the reader on one payload. Hidden values are replaced with null first, so that a caller cannot learn
+// anything about them by choosing shapes.
 func (t *trial) try(contentType string, payload []byte) shape.Result {
 	t.Payloads++
-	if t.reader.ContentType != "" && !t.reader.Ignores { // only its codec knows more
+	if t.reader.ContentType != "" && !t.reader.Ignores { // the reader uses a codec, so only the content type can be compared
 		found := shape.Compare(shape.Writer{ContentType: cmp.Or(contentType, mesh.DefaultContentType)}, t.reader)
 		return slices.DeleteFunc(found, func(f shape.Finding) bool { return f.Verdict != shape.Breaks })
 	}
@@ -149,8 +153,9 @@ func (t *trial) try(contentType string, payload []byte) shape.Result {
 	return found
 }
 
-// compareFields notes the new fields that a payload has. It returns a finding if the payload has a field that the reader
-// drops, and lacks an optional one that may have taken its place. That value would silently be lost.
+// compareFields adds to t.Seen the reader's new fields that the payload has. It returns a finding if the payload has a
+// field that the reader drops, and lacks an optional field that may have replaced it. The reader would silently lose
+// that value.
 func (t *trial) compareFields(payload []byte, found shape.Result) shape.Result {
 	d := shape.DriftOf(t.reader.Shape, payload)
 	for _, f := range t.added {
@@ -177,7 +182,7 @@ func (t *trial) compareFields(payload []byte, found shape.Result) shape.Result {
 	return nil
 }
 
-// findings counts the events of each finding.
+// findings lists distinct findings, and counts the events that caused each.
 type findings struct {
 	list  []client.ContractFinding
 	index map[findingKey]int

@@ -25,20 +25,22 @@ func (c *check) checkWriters() {
 			o.Detail = "it has too many kinds of events to list them"
 		}
 		if anyConsumer && !o.Answered {
-			c.addSilent(o, "the consumers that it writes for are unknown")
+			c.addUnansweredOutbox(o, "the consumers that it writes for are unknown")
 		}
 	}
-	if len(c.file.Writers) > 0 && !c.lostAt.IsZero() {
-		c.doubt("NATS has lost its store at %s: for a day, readers that have neither started since nor pushed their file may be unknown",
-			c.lostAt.UTC().Format(time.RFC3339))
+	if len(c.file.Writers) > 0 && !c.storeLostAt.IsZero() {
+		c.addCannotTell("NATS has lost its store at %s: for a day, readers that have neither started since nor pushed their file may be unknown",
+			c.storeLostAt.UTC().Format(time.RFC3339))
 	}
 	c.checkDroppedTypes(c.base, true)
-	// A written type cannot lose its handler while it is written, so its writer must be able to stop first.
+	// Dropping a type of the pushed file is a break only if the new file also adds a type, which suggests a rename.
+	// Otherwise the verdict is "cannot tell". Removing a handler is a break while its type is still written, so if
+	// stopping the writer were a break too, neither side could go first.
 	c.checkDroppedTypes(c.pushed, slices.ContainsFunc(c.file.Writers, func(w shape.Writer) bool {
 		return !slices.ContainsFunc(c.pushed.Writers, func(old shape.Writer) bool { return sameRoute(old, w) })
 	}))
 	if c.base.Version+c.pushed.Version == 0 {
-		c.leaveOut("the types and subscriptions that the service drops, because its deployed file is not pushed")
+		c.noteLeftOut("the types and subscriptions that the service drops, because its deployed file is not pushed")
 		c.suspectRenames()
 	}
 }
@@ -48,12 +50,12 @@ func (c *check) checkWriter(w shape.Writer) {
 	for _, r := range c.state.readersOf(w.Type) {
 		if w.Reaches(r.Reader) {
 			reached = append(reached, r.Reader)
-			c.addUnlessOld(w, r.Reader, func(w shape.Writer) shape.Result { return shape.CompareChange(shape.Writer{}, w, r.Reader) })
+			c.addUnlessExisting(w, r.Reader, func(w shape.Writer) shape.Result { return shape.CompareChange(shape.Writer{}, w, r.Reader) })
 		}
 	}
 	c.out.Readers += len(reached)
 	if w.Reply {
-		for subscription, reason := range c.state.blindFlows {
+		for subscription, reason := range c.state.flowsWithoutShapes {
 			r := shape.Reader{Type: w.Type, Consumer: w.Consumer, Reply: true, Subscription: subscription, Unknown: reason}
 			c.add(r, shape.Compare(w, r), "")
 		}
@@ -66,17 +68,18 @@ func (c *check) checkWriter(w shape.Writer) {
 	switch owner := c.state.owners[w.Consumer]; {
 	case owner != nil && !slices.ContainsFunc(reached, func(r shape.Reader) bool { return !r.Tap }):
 		nobody.Subscription = owner.Name
-		c.addUnlessOld(w, nobody, func(shape.Writer) shape.Result {
+		c.addUnlessExisting(w, nobody, func(shape.Writer) shape.Result {
 			return shape.Result{{Verdict: shape.Breaks, Reason: "has no handler for this type, which would be written for its consumer " + w.Consumer}}
 		})
 	case len(reached) == 0:
-		c.say(nobody, shape.CannotTell, "has no subscription that handles this type")
+		c.addFinding(nobody, shape.CannotTell, "has no subscription that handles this type")
 	}
 }
 
-// addUnlessOld adds what judge finds for a writer. A break that the base causes too is reported apart. The pushed file
-// can contradict the base, but not replace it: a pipeline may push before it checks.
-func (c *check) addUnlessOld(w shape.Writer, r shape.Reader, judge func(shape.Writer) shape.Result) {
+// addUnlessExisting adds the findings that judge returns for a writer. If the base file causes the same break, the
+// break goes to Existing instead, and does not fail the check. If there is a pushed file, it must cause the break too.
+// The pushed file alone is not enough, because a pipeline may push the new file before it checks it.
+func (c *check) addUnlessExisting(w shape.Writer, r shape.Reader, judge func(shape.Writer) shape.Result) {
 	for _, f := range judge(w) {
 		causes := func(deployed shape.File) bool {
 			return slices.ContainsFunc(deployed.Writers, func(old shape.Writer) bool { return sameRoute(old, w) && slices.Contains(judge(old), f) })
@@ -96,13 +99,13 @@ func (c *check) checkDroppedTypes(deployed shape.File, breaks bool) {
 			same := func(o shape.Reader) bool { return sameHandler(o, r.Reader) }
 			switch {
 			case !old.Reaches(r.Reader) || slices.ContainsFunc(c.file.Writers, func(w shape.Writer) bool { return w.Reaches(r.Reader) }):
-			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // it leaves with its writer
+			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // the deploy removes the reader together with its writer
 			case r.Unknown != "":
-				c.say(r.Reader, shape.CannotTell, "%s", r.Unknown)
+				c.addFinding(r.Reader, shape.CannotTell, "%s", r.Unknown)
 			case breaks:
-				c.say(r.Reader, shape.Breaks, "handles this type, which would no longer be written")
+				c.addFinding(r.Reader, shape.Breaks, "handles this type, which would no longer be written")
 			default:
-				c.say(r.Reader, shape.CannotTell, "handles this type, which would no longer be written: make sure that it can do without")
+				c.addFinding(r.Reader, shape.CannotTell, "handles this type, which would no longer be written: make sure that it can do without")
 			}
 		}
 	}
@@ -112,13 +115,14 @@ func sameHandler(a, b shape.Reader) bool {
 	return a.Subscription == b.Subscription && a.Type == b.Type && a.Consumer == b.Consumer && a.Reply == b.Reply
 }
 
-// suspectRenames looks for the old name of each type that no outbox has events of. That is a type without a known writer.
-// If the new type has readers, it must also have a reader that the writer suits.
+// suspectRenames adds "cannot tell" for each written type that may be the new name of another type. A type counts as
+// new if no outbox has events of it. A candidate for its old name is a type that has a reader but no known writer. If
+// the new type has readers of its own, the candidate's reader must also be able to read the new payload.
 func (c *check) suspectRenames() {
 	var orphans []shape.Reader
 	for _, eventType := range slices.Sorted(maps.Keys(c.state.readers)) {
 		for _, r := range c.state.readers[eventType] {
-			if !r.Reply && r.Unknown != absent && len(c.writersOf(r.Reader)) == 0 {
+			if !r.Reply && r.Unknown != reasonNoSubscription && len(c.writersOf(r.Reader)) == 0 {
 				orphans = append(orphans, r.Reader)
 			}
 		}
@@ -131,7 +135,7 @@ func (c *check) suspectRenames() {
 		if i := slices.IndexFunc(orphans, func(r shape.Reader) bool {
 			return (w.Consumer == "" || w.Consumer == r.Consumer) && (unread || len(shape.Compare(w, r)) == 0)
 		}); i >= 0 {
-			c.doubt("%s may be the new name of a type such as %s, which %s reads and no known service writes: push the deployed file, or give it as the base",
+			c.addCannotTell("%s may be the new name of a type such as %s, which %s reads and no known service writes: push the deployed file, or give it as the base",
 				w.Type, orphans[i].Type, orphans[i].Subscription)
 		}
 	}

@@ -19,8 +19,8 @@ var (
 		"Replies and awaited events that found no flow. All admin servers of an outbox report the same count.", []string{"schema", "flow", "type"}, nil)
 )
 
-// Observe keeps the flows of a new snapshot, so that a scrape queries no server. While Postgres is unreachable, there
-// are no metrics.
+// Observe stores the flow summary of a new snapshot, so that a scrape queries no server. While Postgres is unreachable,
+// there are no metrics.
 func (s *Handlers) Observe(_ context.Context, snap *snapshot.Snapshot) {
 	sum := snap.Flows
 	if _, away := snap.Unreachable[snapshot.PostgresServer]; away {

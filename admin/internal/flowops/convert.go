@@ -90,7 +90,7 @@ func causeOf(c *flowstate.Cause) string {
 // Describe returns an entry of a flow's history as a phrase.
 func Describe(e flowstate.Entry) string {
 	actor := cmp.Or(e.Actor, "an operator")
-	phrase := e.Kind // a state, or a kind of a later release
+	phrase := e.Kind // the default, for a state or for a kind that a later release adds
 	switch e.Kind {
 	case flowstate.EntryAsked:
 		phrase = e.Step + " was requested"

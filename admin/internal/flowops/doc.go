@@ -1,2 +1,3 @@
-// Package flowops has the admin API's handlers for flows, the sentences of their history, and their metrics.
+// Package flowops holds the admin API's handlers for flows. It also describes a flow's history in words, and exports
+// the flows' metrics.
 package flowops

@@ -21,11 +21,11 @@ import (
 
 const defaultLimit = 50 // flows in a page
 
-// Handlers has the operations on flows. It is also the collector of their metrics.
+// Handlers implements the admin API's operations on flows. It is also the Prometheus collector of their metrics.
 type Handlers struct {
 	*handler.Deps
 
-	latest atomic.Pointer[flowstore.Summary] // of the latest snapshot
+	latest atomic.Pointer[flowstore.Summary] // the summary from the latest snapshot
 }
 
 // ListFlows returns a page of flows, newest first.
@@ -95,7 +95,7 @@ func (s *Handlers) UndoFlow(ctx context.Context, r handler.In[client.UndoFlowPar
 	return s.act(ctx, r.Id, flowstate.ActionUndo, r.Params.IfMatch, r.Body.Reason)
 }
 
-// SkipFlowUndo passes over the undo of which a flow died, and undoes the earlier steps.
+// SkipFlowUndo skips the undo that made a flow dead, and undoes the earlier steps.
 func (s *Handlers) SkipFlowUndo(ctx context.Context, r handler.In[client.SkipFlowUndoParams, client.FlowDecision]) (handler.Out, error) {
 	return s.act(ctx, r.Id, flowstate.ActionSkip, r.Params.IfMatch, r.Body.Reason)
 }
@@ -143,7 +143,7 @@ func (s *Handlers) respond(ctx context.Context, id string, row *flowstore.Row, e
 		return handler.Out{}, err
 	}
 	d := detailOf(row)
-	// The flow is worth showing without its request, and an action has been taken by now.
+	// Ignore the error. The flow is worth showing without its request, and an action has already been committed by now.
 	if sent, _ := s.request(ctx, &row.Flow); sent != nil {
 		q := requestOf(sent)
 		if actor := access.ActorOf(ctx); !actor.May(access.ViewEvents) || !actor.May(access.ViewSagas) {

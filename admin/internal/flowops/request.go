@@ -62,14 +62,15 @@ func requestOf(r *outbox.Row) *client.FlowRequest {
 	return q
 }
 
-// replayRequest replays the flow's request or undo if it has failed, because a new one would leave it a dead letter.
+// replayRequest replays the flow's request or undo if its delivery has failed. Sending a new event instead would leave
+// the failed one behind as a dead letter.
 func (s *Handlers) replayRequest(ctx context.Context, f *flowstate.Flow, a flowstore.Action) (replayed bool, err error) {
 	sent, err := s.request(ctx, f)
 	if sent == nil || sent.Status != outbox.StatusFailed {
 		return false, err
 	}
 	_, err = s.Operator.Replay(ctx, sent.ID, outbox.Action{By: a.Actor, Reason: a.Reason})
-	if errors.As(err, new(*outbox.StateError)) { // it has been settled meanwhile, or has no owner
+	if errors.As(err, new(*outbox.StateError)) { // the event has been settled meanwhile, or its consumer has no owner
 		return false, nil
 	}
 	return err == nil, err

@@ -5,6 +5,7 @@
 // handlers, and each shape once, by its hash. A process stores its version once it has bound the durable, and names the
 // version's hash in its record in the roster.
 //
-// A version counts while a process runs it. While no process runs the subscription, the version that started last
-// counts, and any that may have run longer. Admin servers delete the others with [Tidy].
+// A version is active while a process runs it, and checks consider only active versions. While no process runs the
+// subscription, the version that started last is active, and so is any version that may have stopped after it. Admin
+// servers delete the other versions with [Tidy].
 package readers

@@ -18,19 +18,20 @@ const (
 	maxVersions = 8
 )
 
-// A Document holds the versions of one subscription. It is stored; keep its JSON.
+// A Document holds the versions of one subscription. It is stored as JSON, so its JSON names must not change.
 type Document struct {
-	Versions []Version                  `json:"versions"` // the one that started last is last
+	Versions []Version                  `json:"versions"` // the version that started last is at the end
 	Shapes   map[string]json.RawMessage `json:"shapes,omitempty"`
 }
 
 // A Version lists what one build of a subscription reads and writes.
 type Version struct {
 	Hash      string    `json:"hash"`
-	StartedAt time.Time `json:"startedAt"` // when it last followed another version
-	// EndedAt is when a process of it last stopped, unless another has run since. Release 0.3 does not set it.
+	StartedAt time.Time `json:"startedAt"` // when it last replaced another version; a restart does not change it
+	// EndedAt is when a process of this version last stopped. It is zero if another process has run the version since.
+	// Release 0.3 does not set it.
 	EndedAt time.Time `json:"endedAt,omitzero"`
-	NoRoom  bool      `json:"noRoom,omitempty"` // the readers and writers were left out
+	NoRoom  bool      `json:"noRoom,omitempty"` // Readers and Writers were left out for lack of room
 	Readers []Reader  `json:"readers,omitempty"`
 	Writers []Writer  `json:"writers,omitempty"` // a flow's requests, or a participant's replies
 }
@@ -92,11 +93,13 @@ func (d *Document) Version(hash string) *Version {
 	return nil
 }
 
-// Counting returns the versions that may handle the subscription's next event. running has an entry for each of its
-// processes, see [Running]. The latest version also counts for a few minutes after it started, because its process may
-// not be listed yet, or may be restarting. While no process runs, so does each version that may have outlived the latest,
-// as after a rollback.
-func (d *Document) Counting(running []string, now time.Time) (versions []Version) {
+// ActiveVersions returns the versions that may handle the subscription's next event. running has the version hash of
+// each of the subscription's processes; see [Running]. A version is active if:
+//
+//   - a process runs it;
+//   - it is the latest and started in the last few minutes, because its process may be restarting or not listed yet;
+//   - no process runs, and it is the latest or may have stopped after the latest, as after a rollback.
+func (d *Document) ActiveVersions(running []string, now time.Time) (versions []Version) {
 	for i, v := range d.Versions {
 		last := d.Versions[len(d.Versions)-1]
 		latest := i == len(d.Versions)-1
@@ -119,8 +122,8 @@ func Running(processes []roster.Process) map[string][]string {
 	return running
 }
 
-// put adds a version, or replaces it, and drops the oldest others until the document has at most limit bytes. If it
-// reports false, the version alone is too large.
+// put adds a version, or replaces it, and drops the oldest other versions until the document has at most limit bytes.
+// If latest is true, v becomes the latest version. If v does not fit, put returns false and changes nothing.
 func (d *Document) put(v Version, shapes map[string]json.RawMessage, latest bool, limit int) (fits bool) {
 	others := slices.DeleteFunc(slices.Clone(d.Versions), func(old Version) bool { return old.Hash == v.Hash })
 	all := map[string]json.RawMessage{}

@@ -100,7 +100,7 @@ func TestVersionWithoutRoomStillReplacesTheOlder(t *testing.T) {
 			}
 			err := next.Store(t.Context(), b.Bucket, "mail", true, time.Now())
 			d, _ := b.read("mail")
-			if got := d.Counting([]string{d.Versions[1].Hash}, time.Now()); !errors.Is(err, ErrNoRoom) || len(got) != 1 || !got[0].NoRoom {
+			if got := d.ActiveVersions([]string{d.Versions[1].Hash}, time.Now()); !errors.Is(err, ErrNoRoom) || len(got) != 1 || !got[0].NoRoom {
 				t.Errorf("got %+v and %v, want only a version without room", got, err)
 			}
 		})

@@ -19,26 +19,30 @@ const (
 	maxBytes = 768 << 10
 	// headerRoom is the part of the server's max_payload that is kept for a message's headers.
 	headerRoom = 1 << 10
-	// orphanAge is how long a document stays without a subscription, which may be between two names or two durables.
+	// orphanAge is how long a version is kept after its start if its subscription does not exist. The subscription may
+	// only be missing for a moment, while it is renamed or its durable is created again.
 	orphanAge = time.Hour
 )
 
 // ErrNoRoom means that a build's shapes were not stored.
 var ErrNoRoom = errors.New("mesh: no room for the shapes: they are too large, or the checkpoint bucket is a quarter full")
 
-// Store adds the build to its subscription's document, and writes nothing if it is there. starting makes it the latest
-// version. Without room for its shapes, the version is stored without them, so that an older one does not count in
-// its place.
+// Store adds the build to its subscription's document, unless the document already has it. If starting is true, the
+// build becomes the latest version. If there is no room for the shapes, Store returns [ErrNoRoom]. It then stores the
+// version without them, so that an older version is not taken for the active one.
 func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription string, starting bool, now time.Time) error {
 	var refused error
 	_, err := kv.Change(ctx, bucket, floors.Readers.Key(subscription), func(d *Document, found bool) bool {
 		refused = nil
-		have, v := d.Version(b.Hash), b.Version
+		have := d.Version(b.Hash)
+		v := b.Version
 		isLatest := have != nil && have == &d.Versions[len(d.Versions)-1]
 		placed := isLatest || have != nil && !starting
 		if placed && !have.NoRoom {
 			ended := have.EndedAt
-			for i := 0; starting && i < len(d.Versions); i++ { // it starts again, so no other version has taken its place
+			// If the latest version is starting again, no other version has replaced it. So treat the versions without
+			// an end time as having stopped when it did.
+			for i := 0; starting && i < len(d.Versions); i++ {
 				d.Versions[i].EndedAt = cmp.Or(d.Versions[i].EndedAt, ended)
 			}
 			have.EndedAt = time.Time{}
@@ -58,7 +62,7 @@ func (b *Build) Store(ctx context.Context, bucket *kv.Bucket, subscription strin
 	return errors.Join(err, refused)
 }
 
-// End notes that a process of the build stops.
+// End records that a process that runs this build is stopping.
 func (b *Build) End(ctx context.Context, bucket *kv.Bucket, subscription string, now time.Time) error {
 	_, err := kv.Change(ctx, bucket, floors.Readers.Key(subscription), func(d *Document, _ bool) bool {
 		v := d.Version(b.Hash)
@@ -70,7 +74,8 @@ func (b *Build) End(ctx context.Context, bucket *kv.Bucket, subscription string,
 	return err
 }
 
-// hasRoom keeps three quarters of the bucket for checkpoints and process records.
+// hasRoom reports whether the bucket is less than a quarter full. The rest is reserved for checkpoints and process
+// records.
 func hasRoom(ctx context.Context, bucket *kv.Bucket) bool {
 	s, err := bucket.JS.Stream(ctx, bucket.Stream)
 	if err != nil {
@@ -105,7 +110,8 @@ func Rename(ctx context.Context, bucket *kv.Bucket, from, to string) error {
 	return bucket.Delete(ctx, floors.Readers.Key(from))
 }
 
-// Tidy deletes the versions that no longer count, and the documents of subscriptions that a program before 0.3 has removed.
+// Tidy deletes the versions that are no longer active. It also deletes the documents of removed subscriptions, which
+// releases before 0.3 leave behind.
 func Tidy(ctx context.Context, bucket *kv.Bucket, exists func(subscription string) bool, now time.Time) error {
 	all, err := All(ctx, bucket)
 	if err != nil || len(all) == 0 {
@@ -119,7 +125,7 @@ func Tidy(ctx context.Context, bucket *kv.Bucket, exists func(subscription strin
 	for name, listed := range all {
 		keep := func(d *Document) []Version {
 			if len(running[name]) > 0 || exists(name) {
-				return d.Counting(running[name], now)
+				return d.ActiveVersions(running[name], now)
 			}
 			return slices.DeleteFunc(slices.Clone(d.Versions), func(v Version) bool { return now.Sub(v.StartedAt) > orphanAge })
 		}

@@ -42,7 +42,7 @@ func (f *Flow) Allows(action string) error {
 	return nil
 }
 
-func (t *transition) act() {
+func (t *transition) handleAction() {
 	if t.m.Action == ActionErase {
 		t.erase()
 		return
@@ -56,12 +56,13 @@ func (t *transition) act() {
 	t.reopen()
 	switch {
 	case t.m.Action == ActionUndo || t.m.Action == ActionCancel:
-		t.turnBack(t.m.Action, step, t.m.Reason)
+		t.beginUndo(t.m.Action, step, t.m.Reason)
 	case t.m.Action == ActionSkip:
 		t.Steps[i].Status = StepSkipped
 		t.advance()
-	case i >= 0 && t.Steps[i].Status == StepRefused: // past the point of no return
-		t.askAnew(&t.Steps[i])
+	// Only a flow past its point of no return stays at a refused step.
+	case i >= 0 && t.Steps[i].Status == StepRefused:
+		t.retryRefused(&t.Steps[i])
 	case i >= 0 && t.Steps[i].Status == StepWaiting:
 		t.ask(&t.Steps[i])
 	default:
@@ -69,8 +70,9 @@ func (t *transition) act() {
 	}
 }
 
-// askAnew repeats a refused step. A request needs a new key, because the participant's barrier has closed the old one.
-func (t *transition) askAnew(s *Step) {
+// retryRefused sends a refused step again. A request needs a new key, because the participant's barrier has recorded
+// the old key as refused.
+func (t *transition) retryRefused(s *Step) {
 	if number, err := strconv.Atoi(strings.TrimPrefix(s.Key, t.ID+"/")); err == nil {
 		s.Key = t.key(number + MaxSteps - 1)
 	}
@@ -79,7 +81,8 @@ func (t *transition) askAnew(s *Step) {
 	t.ask(s)
 }
 
-// resolve clears a flag, or closes a dead flow. That is then flagged for its loose ends, which nobody has been shown.
+// resolve clears the flag of a finished flow, or closes a dead flow. If the dead flow has loose ends, closing it flags
+// it, because no operator has seen them yet.
 func (t *transition) resolve() {
 	if t.State.Finished() {
 		t.LooseEnds = nil
@@ -87,7 +90,7 @@ func (t *transition) resolve() {
 		t.State = cmp.Or(t.Ended, Resolved)
 		t.log(Entry{Kind: string(t.State)})
 	}
-	t.rest()
+	t.schedulePurgeOrFlag()
 }
 
 func (t *transition) erase() {

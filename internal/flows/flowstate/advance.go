@@ -16,9 +16,11 @@ func (t *transition) advance() {
 			t.stall(CodeFailed, t.m.Failure)
 		case i >= 0 && t.Cause != nil:
 			t.askUndo(&t.Steps[i])
-		case i < 0 && t.undoAgain():
+		case i < 0 && t.requeueUndos():
 			continue
-		case t.def == nil, i < 0 && t.starting: // only the flows' handler calls Done and Undone
+		case t.def == nil, i < 0 && t.starting:
+			// The next move needs the definition, or a call of Done or Undone. Only the flow's handler can do either,
+			// so leave the move to a timer that fires at once.
 			t.Since = t.m.Now
 			t.setTimer(0)
 		case !t.readData():
@@ -31,7 +33,8 @@ func (t *transition) advance() {
 	}
 }
 
-// readData stalls the flow unless its data fits the definition's type.
+// readData converts the flow's data to the definition's type, and reports whether that worked. If not, it stalls the
+// flow.
 func (t *transition) readData() bool {
 	if t.read || t.def.Read == nil {
 		return true
@@ -76,7 +79,7 @@ func (t *transition) runStep(i int) (done bool) {
 	switch {
 	case err != nil:
 	case !needed:
-		t.passOver(i)
+		t.skipUnneeded(i)
 		return true
 	case s.Answer != nil:
 		done, err = t.apply(s, def)
@@ -91,8 +94,9 @@ func (t *transition) runStep(i int) (done bool) {
 
 func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits) }
 
-// passOver ends a step that is not needed. An event that it has kept goes to the next step that awaits it.
-func (t *transition) passOver(i int) {
+// skipUnneeded marks a step as done because its If function returned false. If the step has stored an event that
+// arrived early, the event moves to the next step that awaits its type.
+func (t *transition) skipUnneeded(i int) {
 	s := &t.Steps[i]
 	for j := i + 1; j < len(t.Steps) && s.Answer != nil; j++ {
 		if next := &t.Steps[j]; slices.Contains(next.Events(), s.answerType()) {
@@ -150,7 +154,8 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 	}
 	s.StartedAt = t.m.Now
 	s.Within = def.Within
-	if s.asks() && s.Until.Equal(t.m.Now) && !t.pastNoReturn() { // the request would only be undone again
+	// If the deadline has already passed, do not send the request: it would be undone at once.
+	if s.asks() && s.Until.Equal(t.m.Now) && !t.pastNoReturn() {
 		t.timeOut(s)
 		return nil
 	}
@@ -166,11 +171,11 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 	return nil
 }
 
-// ask waits for a step, and sends its request.
+// ask puts a step into the waiting status and sets its deadline. If the step has a request, ask also sends it.
 func (t *transition) ask(s *Step) {
 	kind, within := EntryAwaiting, s.Within
 	switch {
-	case s.Kind == KindSleep: // a retry does not change when it ends
+	case s.Kind == KindSleep: // a retry does not move the end of the sleep
 		kind = EntrySleeping
 		within = max(cmp.Or(s.Until, s.StartedAt.Add(s.Within)).Sub(t.m.Now), 0)
 	case !s.Until.Before(t.m.Now):
@@ -201,12 +206,12 @@ func (t *transition) timeOut(s *Step) {
 		reason = "no answer by " + s.Until.Format(time.RFC3339)
 	}
 	t.log(Entry{Kind: EntryTimedOut, Step: s.Name})
-	if t.pastNoReturn() { // the step still waits, so its answer revives the flow
+	if t.pastNoReturn() { // the step keeps waiting, so that a late answer can revive the flow
 		t.die(PastNoReturn, fmt.Sprintf("step %s got %s, and the flow is past its point of no return", s.Name, reason))
 		return
 	}
 	s.Status = StepUnknown
-	t.turnBack(EntryTimedOut, s.Name, reason)
+	t.beginUndo(EntryTimedOut, s.Name, reason)
 }
 
 func (t *transition) refuse(s *Step, reason, eventID string) {
@@ -216,11 +221,11 @@ func (t *transition) refuse(s *Step, reason, eventID string) {
 		t.die(PastNoReturn, fmt.Sprintf("step %s was refused after the point of no return: %s", s.Name, reason))
 		return
 	}
-	t.turnBack(EntryRefused, s.Name, reason)
+	t.beginUndo(EntryRefused, s.Name, reason)
 }
 
-// turnBack begins to undo the flow.
-func (t *transition) turnBack(kind, step, reason string) {
+// beginUndo begins to undo the flow.
+func (t *transition) beginUndo(kind, step, reason string) {
 	t.State = Undoing
 	t.Cause = &Cause{Kind: kind, Step: step, Reason: clean(reason)}
 	t.Problem = ""
@@ -231,7 +236,7 @@ func (t *transition) turnBack(kind, step, reason string) {
 		if s.Status == StepWaiting {
 			s.Status = StepUnknown
 		}
-		if s.Awaits != "" && s.Answer != nil { // it has happened, and the flow will not get to it
+		if s.Awaits != "" && s.Answer != nil { // the event arrived early, and the flow will now never reach its step
 			answer := *s.Answer
 			answer.Type = s.answerType()
 			s.Answer = nil

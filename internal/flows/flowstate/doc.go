@@ -12,15 +12,16 @@
 //	             ▼                operator's resolve              │
 //	           dead ──────────────────────────────────▶ resolved ─┘
 //
-// Every flow that is neither dead nor flagged has exactly one timer: a deadline, its next attempt, or its purge. A timer
-// carries a number, so one that fires after it was replaced changes nothing.
+// Every flow that is neither dead nor flagged has exactly one timer: a deadline, its next attempt, or its purge. Timers
+// are numbered, so a timer that fires after it was replaced changes nothing.
 //
-// A message that the flow's result does not account for, such as a parcel that leaves after the refund, is a [LooseEnd].
-// The flow deals with these when it ends, and opens again for one that comes later.
+// A message that the flow's result does not account for is a [LooseEnd], such as "parcel shipped" after the order was
+// refunded. The flow deals with its loose ends when it ends. A finished flow reopens if another loose end arrives.
 //
-// A flow stalls if the process does not know its step or its data, or if a function fails. It keeps what it has
-// received, and tries again at its timer. After MaxAttempts it is dead.
+// A flow stalls if the process does not know its step, cannot read its data, or if a function of the application fails.
+// A stalled flow keeps the answers that it has received, and tries again when its timer fires. After MaxAttempts it is
+// dead.
 //
-// A flow stores the names of all its steps when it starts, and each request with its undo when it sends it. So a deploy
-// cannot change its order, and undoing needs no definition.
+// A flow stores the names of all its steps when it starts, so a deploy cannot change their order. It stores each
+// request together with its undo when it sends the request, so undoing needs no definition.
 package flowstate

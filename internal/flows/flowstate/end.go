@@ -7,14 +7,18 @@ import (
 	"time"
 )
 
-// A LooseEnd is something that has happened, and that the flow's result does not account for. The flow undoes a success
-// if it can, gives the others and late events to the runner's Late, and is flagged for whatever is left.
+// A LooseEnd is an event or a successful request that the flow's result does not account for. The flow undoes a
+// successful request if it can. It passes the remaining replies and late events to the runner's Late function. If any
+// loose end is left after that, the flow is flagged for an operator.
 type LooseEnd struct {
 	Step   string `json:"step,omitempty"`
 	Answer Answer `json:"answer,omitzero"` // the awaited event, or the reply
 
-	Mismatch string `json:"mismatch,omitempty"` // in place of an answer: what only a person can settle
-	Key      string `json:"key,omitempty"`      // of a request that the flow has not sent so far
+	// Mismatch describes a disagreement with a participant that only an operator can settle. It is set instead of
+	// Answer.
+	Mismatch string `json:"mismatch,omitempty"`
+	// Key is set if a participant has replied to a request that the flow has no record of sending.
+	Key string `json:"key,omitempty"`
 }
 
 const maxLooseEnds = 20
@@ -32,12 +36,12 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 	}
 }
 
-// found adds a loose end. A flow that has finished deals with it at once.
-func (t *transition) found(l LooseEnd) {
+// reportLooseEnd adds a loose end. If the flow has already finished, it deals with the loose end at once.
+func (t *transition) reportLooseEnd(l LooseEnd) {
 	switch t.addLooseEnd(l); {
 	case !t.State.Finished():
 	case t.State == Resolved || t.Erased:
-		t.rest()
+		t.schedulePurgeOrFlag()
 	default:
 		t.reopen()
 		t.advance()
@@ -64,19 +68,21 @@ func (f *Flow) stepNamed(name string) *Step {
 	return &Step{}
 }
 
-// undoable reports whether the flow can undo a success that it had taken for refused or undone.
-func (s *Step) undoable() bool {
+// canUndoLateSuccess reports whether the step counts as refused or undone, and has an undo that the flow can send if
+// the request turns out to have succeeded.
+func (s *Step) canUndoLateSuccess() bool {
 	return s.Undo != Undo{} && (s.Status == StepRefused || s.Status == StepUndone)
 }
 
-// undoAgain makes a step that has its effect after all the one to undo, and reports whether there is one.
-func (t *transition) undoAgain() (found bool) {
+// requeueUndos looks for loose ends that report the success of a step with an undo, in a flow that is being undone. It
+// removes them and marks their steps as done, so that the flow undoes those steps. It reports whether it found any.
+func (t *transition) requeueUndos() (found bool) {
 	if t.Cause == nil {
 		return false
 	}
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		s := t.stepNamed(l.Step)
-		again := l.Answer.Type == TypeReplied && (s.undoable() || s.Undo != Undo{} && s.Status == StepDone)
+		again := l.Answer.Type == TypeReplied && (s.canUndoLateSuccess() || s.Undo != Undo{} && s.Status == StepDone)
 		if again {
 			s.Status = StepDone
 			found = true
@@ -100,8 +106,8 @@ func (t *transition) end() {
 		switch {
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)
-			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has caught up with the request
-		case t.agrees(l):
+			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step
+		case t.isHarmlessRefusal(l):
 			return true
 		case t.def.HasLate:
 			t.late = append(t.late, l)
@@ -109,11 +115,12 @@ func (t *transition) end() {
 		}
 		return t.def.HasLate
 	})
-	t.rest()
+	t.schedulePurgeOrFlag()
 }
 
-// agrees reports whether a late event would have refused its step, in a flow that is undone anyway.
-func (t *transition) agrees(l LooseEnd) bool {
+// isHarmlessRefusal reports whether a late event would have refused its step, in a flow that is undone anyway. Such an
+// event agrees with the flow's result.
+func (t *transition) isHarmlessRefusal(l LooseEnd) bool {
 	def := t.def.find(t.stepNamed(l.Step))
 	if def == nil || t.Cause == nil {
 		return false
@@ -126,8 +133,9 @@ func (t *transition) agrees(l LooseEnd) bool {
 	return refuses && err == nil
 }
 
-// rest leaves a finished flow to its purge, or to an operator if it has loose ends.
-func (t *transition) rest() {
+// schedulePurgeOrFlag schedules the purge of a finished flow. If the flow has loose ends, it is flagged for an operator
+// instead.
+func (t *transition) schedulePurgeOrFlag() {
 	t.Ended = ""
 	if t.wait(t.Retention); len(t.LooseEnds) == 0 {
 		t.LooseEnds = nil
@@ -150,8 +158,9 @@ func (t *transition) rest() {
 	t.log(Entry{Kind: EntryFlagged, Step: l.Step, Text: t.Error})
 }
 
-// Lost returns a flagged record for a success whose flow does not exist, because a failover has lost its start or it was
-// purged. Its aggregate id is its UUID, so that it keeps no flow from starting. The caller has set ID and TraceID.
+// Lost returns a flagged placeholder flow for a successful reply whose flow does not exist, because a failover has lost
+// the flow's start or the flow was purged. The placeholder uses its UUID as its aggregate id, so that a real flow can
+// still start with the application's id. The caller must set ID and TraceID in f.
 func Lost(def *Definition, f Flow, aggregateID string, m Message) Result {
 	f.Definition = def.Name
 	f.AggregateType = def.AggregateType
@@ -162,8 +171,8 @@ func Lost(def *Definition, f Flow, aggregateID string, m Message) Result {
 	f.Steps = []Step{}
 	f.Retention = def.Retention
 	f.BarrierRetention = def.BarrierRetention
-	t := begin(def, f, m)
+	t := newTransition(def, f, m)
 	t.ignore(EntryForeign, "")
-	t.found(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, aggregateID)})
+	t.reportLooseEnd(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, aggregateID)})
 	return t.result()
 }

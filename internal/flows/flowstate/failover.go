@@ -2,29 +2,33 @@ package flowstate
 
 import "time"
 
-// A Failover is the payload of an event of type [TypeFailover]: the commits between two times may be lost. The times are
-// by the mesh's clock.
+// A Failover is the payload of an event of type [TypeFailover]. It reports that commits between From and To may be
+// lost. Both times are by the mesh's clock.
 type Failover struct {
 	From time.Time `json:"from"`
 	To   time.Time `json:"to"`
-	// After is the last flow that the handler has checked. It writes the event again for each page of flows.
+	// After is the id of the last flow that the handler has checked. The handler checks one page of flows, then writes
+	// the event again with a new After.
 	After string `json:"after,omitempty"`
 }
 
-// Recheck sends the requests and undos of a flow again if it was open in a failover, whose times are by the clock of
-// now. A participant that has lost its work does it again. Any other repeats its answer, which the flow may have lost.
-func Recheck(f Flow, over Failover, now time.Time) Result {
-	if f.StartedAt.After(over.To) || f.State.Finished() && f.Since.Before(over.From) {
+// Recheck sends a flow's requests and undos again if the flow was open during a failover. A participant that has lost
+// its work then does it again. Any other participant repeats its answer, which the flow may have lost. The failover's
+// times must be by the same clock as now.
+func Recheck(f Flow, failover Failover, now time.Time) Result {
+	if f.StartedAt.After(failover.To) || f.State.Finished() && f.Since.Before(failover.From) {
 		return Result{Flow: f}
 	}
-	t := begin(nil, f, Message{Now: now})
+	t := newTransition(nil, f, Message{Now: now})
 	t.log(Entry{Kind: EntryFailover})
 	for i := range t.Steps {
 		switch s := &t.Steps[i]; {
 		case s.Key == "" || t.Erased || t.State == Resolved || t.tooOld(s):
 		case t.reliesOn(s):
 			t.sendFor(s, false)
-		case t.Cause != nil && s.undoable(), s.Status == StepUndoing && t.State == Undoing: // a lost refusal may bring back a hold
+		case t.Cause != nil && s.canUndoLateSuccess(), s.Status == StepUndoing && t.State == Undoing:
+			// A refused step gets an undo too. If the participant has lost its refusal, it may handle the request again
+			// and succeed.
 			s.Rechecked = true
 			t.sendFor(s, true)
 		}

@@ -23,10 +23,11 @@ const (
 // States lists all states.
 func States() []State { return []State{Running, Undoing, Done, Undone, Dead, Resolved} }
 
-// Finished reports whether only the purge is left.
+// Finished reports whether a flow in this state has ended: it is done, undone or resolved.
 func (s State) Finished() bool { return s == Done || s == Undone || s == Resolved }
 
-// Problems say why a flow is stalled, dead or flagged. A flow with one of the first three stalls before it is dead.
+// Problems say why a flow is stalled, dead or flagged. UnknownStep, CodeFailed and DataChanged first stall a flow,
+// which dies after MaxAttempts.
 const (
 	UnknownStep  = "unknown_step"   // no process knows the step
 	CodeFailed   = "code_failed"    // a function of the definition or its runner fails
@@ -38,13 +39,13 @@ const (
 	Erased       = "erased"       // the data of an unfinished flow was erased
 
 	LateAnswer = "late_answer" // an event or a success came after the flow had given up on it
-	Mismatch   = "mismatch"    // a participant's books differ from the flow's
+	Mismatch   = "mismatch"    // a participant's records disagree with the flow's
 )
 
 // A Flow is one row of the table flow.
 type Flow struct {
-	// Format is 1 once the flow needs a release after 0.3. It must be the first stored field: a trigger looks for it, and
-	// refuses the changes of programs that drop it.
+	// Format is 1 once the flow uses a feature that release 0.3 lacks. It must be the first stored field: a database
+	// trigger looks for it there, and refuses updates from older programs, which would drop it.
 	Format int `json:"format,omitempty"`
 
 	ID          string          `json:"-"` // a UUID
@@ -62,16 +63,20 @@ type Flow struct {
 	Problem       string `json:"problem,omitempty"`
 	Error         string `json:"error,omitempty"`    // explains Problem
 	Attempts      int    `json:"attempts,omitempty"` // failed attempts of a stalled flow
-	Omitted       int    `json:"omitted,omitempty"`  // entries that History lacks
+	Omitted       int    `json:"omitted,omitempty"`  // the number of entries left out of History
 	Erased        bool   `json:"erased,omitempty"`
 
-	// Blank lists the fields that Data lacks because they were empty. It is nil if release 0.3 stored the flow last.
-	Blank     []string   `json:"blank,omitzero"`
-	Seen      []string   `json:"seen,omitempty"` // the published events that have counted, which a rebuild sends again
+	// Blank lists the fields that are missing from Data only because they were empty. It is nil if release 0.3 was the
+	// last to store the flow.
+	Blank []string `json:"blank,omitzero"`
+	// Seen holds the ids of the latest published events that the flow has handled. It detects the duplicates that a
+	// rebuild sends.
+	Seen      []string   `json:"seen,omitempty"`
 	LooseEnds []LooseEnd `json:"looseEnds,omitempty"`
-	Ended     State      `json:"ended,omitempty"` // set while a finished flow is open again: how it had ended
+	// Ended is the state in which the flow had finished. It is set only while the flow is reopened for a loose end.
+	Ended State `json:"ended,omitempty"`
 
-	Timer     int       `json:"timer"`          // the number of the timer that counts
+	Timer     int       `json:"timer"`          // the number of the current timer; older timers are ignored
 	DueAt     time.Time `json:"dueAt,omitzero"` // when that timer fires; zero for a dead flow
 	StartedAt time.Time `json:"startedAt"`
 	BeganAt   time.Time `json:"beganAt,omitzero"` // when the transaction of Start began
@@ -109,21 +114,21 @@ type Step struct {
 	Name   string   `json:"name"`
 	Kind   string   `json:"kind,omitempty"`   // KindSleep or KindNoReturn; empty for a request or an awaited event
 	Awaits string   `json:"awaits,omitempty"` // the awaited event type
-	Or     []string `json:"or,omitempty"`     // further types, of which any will do
-	Of     []string `json:"of,omitempty"`     // the aggregate type for each of these types; "" for any
+	Or     []string `json:"or,omitempty"`     // further event types; any one of them ends the step
+	Of     []string `json:"of,omitempty"`     // the aggregate type required for Awaits and each of Or; "" for any
 	Status Status   `json:"status"`
 	Answer *Answer  `json:"answer,omitempty"` // kept until it is applied
 
 	StartedAt time.Time       `json:"startedAt,omitzero"`
 	NotNeeded bool            `json:"notNeeded,omitempty"` // its condition was false, so it is done without an effect
 	Within    time.Duration   `json:"within,omitempty"`
-	Until     time.Time       `json:"until,omitzero"` // the first deadline, if it came from the data
+	Until     time.Time       `json:"until,omitzero"` // the deadline from the flow's data, if any; a retry after it uses Within
 	Key       string          `json:"key,omitempty"`  // a saga.Key
 	To        Address         `json:"to,omitzero"`
 	Request   json.RawMessage `json:"request,omitempty"` // the payload of the request and of its undo
 	Undo      Undo            `json:"undo,omitzero"`
 	Rechecked bool            `json:"rechecked,omitempty"` // its undo was sent again after a failover
-	Had       []string        `json:"had,omitempty"`       // the types of the messages that have counted for it, late ones too
+	Had       []string        `json:"had,omitempty"`       // the message types seen for this step, including late ones
 }
 
 // The kinds of steps that neither ask nor await.
@@ -161,7 +166,7 @@ type Undo struct {
 	Within time.Duration `json:"within"`
 }
 
-// Current returns the index of the step that the flow is at, or -1 if only Done or Undone is left, or nothing.
+// Current returns the index of the step that the flow is running or undoing. It returns -1 if no step is left.
 func (f *Flow) Current() int {
 	if f.Cause == nil {
 		for i, s := range f.Steps {

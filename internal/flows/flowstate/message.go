@@ -15,16 +15,16 @@ const (
 	// TypeUndoRefused differs from TypeRefused, because a late refusal of the request has the same key.
 	TypeUndoRefused = "flow.undo-refused"
 	TypeTimer       = "flow.timer"
-	TypeKept        = "flow.kept"     // an awaited event that found no flow, on its second and last try
+	TypeKept        = "flow.kept"     // an awaited event that found no flow, rescheduled for one more try
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
 
 	HeaderKey     = "flow-key" // also in replies
 	HeaderOp      = "flow-op"
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"
-	HeaderRepeat  = "flow-repeat" // marks an answer that tells of no new effect
+	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect
 
-	// The headers in which an event of type TypeKept remembers its original.
+	// The headers in which an event of type TypeKept carries the type, id and commit time of the original event.
 	HeaderKeptType = "flow-event-type"
 	HeaderKeptID   = "flow-event-id"
 	HeaderKeptTime = "flow-event-time"
@@ -33,21 +33,22 @@ const (
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
 func Consumer(definition string) string { return "flow-" + definition }
 
-// MaxSteps is the most steps of a definition.
+// MaxSteps is the maximum number of steps in a definition.
 const MaxSteps = 100
 
-// A Definition is what the transitions need of a flow.Definition. Its functions must be pure.
+// A Definition holds the parts of a flow.Definition that the transitions need. Its functions must be pure.
 type Definition struct {
 	Name, AggregateType         string
 	Steps                       []StepDefinition
 	MaxAttempts                 int
 	Retention, BarrierRetention time.Duration
-	// Read returns the data in the form of the definition's type, and its blank fields. It fails if a field may have
-	// been renamed. It is optional.
-	Read     func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)
-	Blank    func(data json.RawMessage, known []string) []string // adds the fields that the type has left out; optional
-	Converts bool                                                // Read can convert old data
-	HasLate  bool                                                // the runner has a function for loose ends
+	// Read converts stored data to the form of the definition's type, and returns it with the new value of
+	// [Flow.Blank]. It fails if a field may have been renamed. It is optional.
+	Read func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)
+	// Blank returns known plus the fields of the type that are missing from data. It is optional.
+	Blank    func(data json.RawMessage, known []string) []string
+	Converts bool // Read can convert old data
+	HasLate  bool // the runner has a function for loose ends
 }
 
 // A StepDefinition has either Events, or To and Request, or a Kind. All other functions are optional.
@@ -61,17 +62,17 @@ type StepDefinition struct {
 	If      func(data json.RawMessage) (bool, error)
 	Until   func(data json.RawMessage) (time.Time, error) // replaces Within, unless it is zero
 	Request func(data json.RawMessage) (json.RawMessage, error)
-	Apply   func(data json.RawMessage, a Answer) (json.RawMessage, error) // of the reply
+	Apply   func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
 }
 
 // An EventDefinition is one of the events that a step awaits.
 type EventDefinition struct {
-	Type, AggregateType string // the latter is optional
+	Type, AggregateType string // AggregateType is optional
 	Refuses             func(data json.RawMessage, a Answer) (refuses bool, reason string, err error)
 	Apply               func(data json.RawMessage, a Answer) (json.RawMessage, error)
 }
 
-// stored returns the step as a new flow keeps it.
+// stored returns the step in the form in which a new flow stores it.
 func (d *StepDefinition) stored() Step {
 	s := Step{Name: d.Name, Kind: d.Kind, Status: StepPending}
 	for i, e := range d.Events {
@@ -111,7 +112,7 @@ func (d *Definition) Concerns(eventType, aggregateType string) bool {
 			}
 		}
 	}
-	return !known // another version may await it
+	return !known // no step awaits this type, but another version of the definition may
 }
 
 // find returns the definition of a stored step, or nil.
@@ -129,9 +130,9 @@ func (d *Definition) find(s *Step) *StepDefinition {
 const (
 	ActionRetry   = "retry"   // send the request or undo again with a new deadline, or repeat what failed
 	ActionUndo    = "undo"    // undo all steps, the current one included
-	ActionSkip    = "skip"    // pass over the undo of which the flow died, and undo the earlier steps
+	ActionSkip    = "skip"    // skip the undo that made the flow dead, and undo the earlier steps
 	ActionResolve = "resolve" // close a dead flow, or clear a flag; nothing more is sent or called
-	ActionCancel  = "cancel"  // ActionUndo, by the service
+	ActionCancel  = "cancel"  // like ActionUndo, but requested by the service
 	// ActionErase deletes the data, payloads and texts. An unfinished flow becomes dead, and can only be resolved.
 	ActionErase = "erase"
 )
@@ -141,27 +142,28 @@ type Message struct {
 	Now     time.Time // by the database's clock
 	Type    string    // a Type constant or an awaited event type; empty for an action
 	EventID string
-	Key     string // of a reply
+	Key     string // the request's key, if the message is an answer
 	Answer  Answer
 	Timer   int
 	Repeat  bool // see HeaderRepeat
 
-	// Of an awaited event. CommittedBy is the latest time at which it can have committed, by the clock of Now.
+	// These fields are set for an awaited event. CommittedBy is the latest time at which the event can have committed,
+	// by the same clock as Now.
 	AggregateType, PublishedID string
 	CommittedBy                time.Time
 
 	Action string
 	Actor  string
-	Reason string // of an action or a refusal
-	Resent bool   // of a retry: the caller sends the request or undo again itself
+	Reason string // the reason given for an action or a refusal
+	Resent bool   // for ActionRetry: the caller resends the request or undo, so the flow must not
 
-	// Failure is why the result of this same message could not be committed. The flow then takes the message, but
-	// stalls before it sends or calls anything.
+	// Failure is set when a message is handled a second time because the first result could not be committed, and holds
+	// that error. The flow then records the message, but stalls before it sends or calls anything.
 	Failure string
 }
 
-// A Result is what one transaction must do. If Flow.Timer has changed, it also cancels the old timer, and schedules the
-// new one for Flow.DueAt unless that is zero.
+// A Result lists the work that one transaction must do. If Flow.Timer has changed, the transaction must also cancel the
+// old timer, and schedule the new one for Flow.DueAt unless that is zero.
 type Result struct {
 	Flow    Flow
 	Changed bool       // store Flow

@@ -13,12 +13,12 @@ import (
 const (
 	maxText    = 1000
 	maxHistory = 500
-	maxIgnored = 50 // entries of messages that changed nothing
+	maxIgnored = 50 // the maximum number of history entries for ignored messages
 	maxPause   = 5 * time.Minute
 )
 
-// Start begins a flow, of which the caller has set ID, AggregateID, TraceID, BeganAt and Data. It fails if the first step
-// cannot begin.
+// Start begins a flow. The caller must set ID, AggregateID, TraceID, BeganAt and Data in f. Start fails if the first
+// step cannot begin.
 func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.Definition = def.Name
 	f.AggregateType = def.AggregateType
@@ -41,8 +41,9 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	return t.result(), nil
 }
 
-// Next applies a message to a flow, and does not modify its arguments. def is nil for an operator's process, which then
-// leaves to a timer whatever needs the definition. An action that the flow does not allow changes nothing.
+// Next applies a message to a flow, and does not modify its arguments. An action that the flow does not allow changes
+// nothing. def is nil if the caller has no definition, as in an admin server. Next then sets a timer, so that the
+// flow's handler does any work that needs the definition.
 func Next(def *Definition, f Flow, m Message) Result {
 	switch {
 	case m.Type == TypeTimer && (m.Timer != f.Timer || f.DueAt.IsZero()), m.Action != "" && f.Allows(m.Action) != nil:
@@ -50,25 +51,25 @@ func Next(def *Definition, f Flow, m Message) Result {
 	case m.Type == TypeTimer && f.State.Finished():
 		return Result{Flow: f, Purge: true}
 	}
-	t := begin(def, f, m)
+	t := newTransition(def, f, m)
 	switch m.Type {
 	case "":
-		t.act()
+		t.handleAction()
 	case TypeTimer:
-		t.timer()
+		t.handleTimer()
 	case TypeReplied:
-		t.reply()
+		t.handleReply()
 	case TypeRefused:
-		t.refusal()
+		t.handleRefusal()
 	case TypeUndone, TypeUndoRefused:
-		t.undoReply()
+		t.handleUndoReply()
 	default:
-		t.event()
+		t.handleEvent()
 	}
 	return t.result()
 }
 
-// A transition is the work of one call of Start or Next.
+// A transition holds the state of one call of Start or Next.
 type transition struct {
 	Flow
 	def      *Definition
@@ -80,7 +81,7 @@ type transition struct {
 	send     []Send
 }
 
-func begin(def *Definition, f Flow, m Message) *transition {
+func newTransition(def *Definition, f Flow, m Message) *transition {
 	f.Steps = slices.Clone(f.Steps)
 	f.History = slices.Clone(f.History)
 	f.LooseEnds = slices.Clone(f.LooseEnds)
@@ -95,7 +96,7 @@ func (t *transition) result() Result {
 	return Result{Flow: t.Flow, Changed: true, Call: t.call, Late: t.late, Send: t.send}
 }
 
-func (t *transition) timer() {
+func (t *transition) handleTimer() {
 	switch i := t.Current(); {
 	case i >= 0 && t.Steps[i].Status == StepWaiting && t.Steps[i].Kind == KindSleep:
 		t.Steps[i].Status = StepDone
@@ -148,7 +149,8 @@ func (t *transition) setTimer(d time.Duration) {
 	t.DueAt = t.m.Now.Add(d)
 }
 
-// ignore records a message that changes nothing. It keeps none of the sender's text, which could follow an erasure.
+// ignore records in the history a message that changes nothing. It stores none of the sender's text, because the
+// message may arrive after the flow's data was erased.
 func (t *transition) ignore(kind, step string) {
 	ignored := 0
 	for _, e := range t.History {

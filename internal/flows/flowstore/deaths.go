@@ -17,8 +17,8 @@ select died_at, ` + flowColumns + ` from {{schema}}.flow f
 where state = 'dead' and (died_at, id) > ($1::timestamptz, $2::uuid)
 order by died_at, f.id limit $3`
 
-// Deaths calls do for each dead flow that died at or after a time, rounded down to the second. It stops at the first
-// error. s must be readable.
+// Deaths calls do for each dead flow that died at or after from, which is rounded down to the second. It stops at the
+// first error. The caller must first check [Store.Readable].
 func (s Store) Deaths(ctx context.Context, from time.Time, do func(*flowstate.Flow) error) error {
 	since, id := from.Truncate(time.Second), uuid.Nil.String()
 	for {

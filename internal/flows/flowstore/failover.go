@@ -14,11 +14,12 @@ import (
 )
 
 const (
-	recheckPage = 100    // flows that one transaction locks
-	recheckScan = 20_000 // rows that it reads at most
+	recheckPage = 100    // the maximum number of flows that one transaction locks
+	recheckScan = 20_000 // the maximum number of rows that one transaction scans
 )
 
-// selectRecheck returns the flows that may have been open since $3, and the last id that it has looked at.
+// selectRecheck returns the ids of the flows that may have been open since $3, each with true. If the scan reached its
+// limit, a further row has the last scanned id with false.
 const selectRecheck = `
 with scanned as (select id, definition, state, due_at, since from {{schema}}.flow where id > $2::uuid order by id limit $5)
 (select id::text, true from scanned where definition = $1
@@ -26,12 +27,13 @@ with scanned as (select id, definition, state, due_at, since from {{schema}}.flo
 union all
 (select id::text, false from scanned order by scanned.id offset $5 - 1)`
 
-// Recheck applies [flowstate.Recheck] to the next page of a definition's flows, and marks those that it concerns. The
-// failover's times are by the database's clock. next is the After of the following page, or "".
-func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, over flowstate.Failover) (next string, err error) {
+// Recheck applies [flowstate.Recheck] to the next page of a definition's flows, and sets failover_at in those that were
+// open during the failover. The failover's times must be by the database's clock. next is the value of After for the
+// following page, or "" after the last page.
+func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, failover flowstate.Failover) (next string, err error) {
 	text := func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 	var ids []string
-	args := []any{def.Name, cmp.Or(over.After, uuid.Nil.String()), text(over.From), text(over.From.Add(def.Retention)), recheckScan, recheckPage}
+	args := []any{def.Name, cmp.Or(failover.After, uuid.Nil.String()), text(failover.From), text(failover.From.Add(def.Retention)), recheckScan, recheckPage}
 	err = tx.Query(ctx, tx.Schema.SQL(selectRecheck), args, func(scan anydriver.Scanner) error {
 		var id string
 		var open bool
@@ -57,11 +59,11 @@ func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, over flowst
 		if err != nil {
 			return "", err
 		}
-		if result := flowstate.Recheck(row.Flow, over, row.Now); result.Changed {
+		if result := flowstate.Recheck(row.Flow, failover, row.Now); result.Changed {
 			if err := tx.Save(ctx, row, result); err != nil {
 				return "", err
 			}
-			if _, err := tx.Exec(ctx, tx.Schema.SQL(`update {{schema}}.flow set failover_at = $2::text::timestamptz where id = $1::uuid`), id, text(over.To)); err != nil {
+			if _, err := tx.Exec(ctx, tx.Schema.SQL(`update {{schema}}.flow set failover_at = $2::text::timestamptz where id = $1::uuid`), id, text(failover.To)); err != nil {
 				return "", Explain("mark a flow", err)
 			}
 		}
@@ -72,7 +74,7 @@ func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, over flowst
 // A Failover counts the flows of a definition that were open in a failover, and are not purged yet.
 type Failover struct {
 	Definition string
-	Flows      int64 // of at most MaxCount in all
+	Flows      int64 // the counts of all definitions add up to at most MaxCount
 	LastAt     time.Time
 }
 

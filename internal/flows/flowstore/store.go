@@ -53,7 +53,7 @@ type Filter struct {
 	OverdueBy                        time.Duration     // running or undoing, with a timer that should have fired this long ago
 }
 
-// where returns the filter's conditions, whose arguments follow the given ones.
+// where returns the filter as an SQL condition, and args with the condition's arguments appended.
 func (f Filter) where(args ...any) (string, []any) {
 	where := "true"
 	and := func(condition string, arg any) {
@@ -115,7 +115,8 @@ func (s Store) List(ctx context.Context, f Filter, limit int, cursor string) (pa
 	// "offset 0" keeps the planner from walking the primary key in search of a few rows.
 	ids := `select id from (select id from {{schema}}.flow where state = any($3) and ` + where + ` offset 0) few order by id desc limit $1`
 	if f.AggregateID == "" && f.TraceID == "" && !f.HasProblem && f.OverdueBy <= 0 && !f.InFailover {
-		// Only the index flow_state has this order, and the range on state keeps the planner from reducing it to id.
+		// Only the index flow_state has this order. State is compared as a range, because with = the planner would drop
+		// it from the order and sort by id alone.
 		ids = definitions + ` select id from definitions, (select distinct unnest($3::text[])) s (wanted), lateral (
 			select id from {{schema}}.flow where definition = name and state >= wanted and state <= wanted and ` + where + `
 			order by state desc, id desc limit $1) f order by id desc limit $1`
@@ -147,7 +148,7 @@ func stateNames(states []flowstate.State) (names []string) {
 // Dropped counts the events of one type that found no flow.
 type Dropped struct {
 	Definition, EventType string
-	Events                int64 // never falls
+	Events                int64 // never decreases
 	LastAt                time.Time
 }
 
@@ -169,7 +170,7 @@ type Action struct {
 	Name          string // an Action constant of flowstate
 	Actor, Reason string
 	IfVersion     int  // if not 0, the flow must have this Version
-	Resent        bool // of a retry: the caller sends the request or undo again itself
+	Resent        bool // for a retry: the caller resends the request or undo, so the flow must not
 }
 
 // ErrChanged is returned if a flow does not have the version that an action names.

@@ -16,7 +16,7 @@ import (
 const (
 	// OverdueAfter is how long a flow's timer may be late. It allows for a deploy of the service.
 	OverdueAfter = 5 * time.Minute
-	// MaxCount is where counting stops.
+	// MaxCount caps every count of flows.
 	MaxCount = 10_000
 )
 
@@ -25,7 +25,7 @@ const (
 	Dead    = "dead"
 	Stalled = "stalled" // no process knows its step or its data, or a function of its definition fails
 	Overdue = "overdue" // its timer has not fired
-	Flagged = "flagged" // it has finished, and something has happened that its result does not account for
+	Flagged = "flagged" // it has finished with a loose end: see flowstate.LooseEnd
 )
 
 // InFailover selects the flows that were open in a failover. They need no operator unless they are flagged.
@@ -35,7 +35,7 @@ const InFailover = "failover"
 type Group struct {
 	Condition string
 	Count     int            // at most MaxCount
-	Sample    flowstate.Flow // the one that started first, without its data and history
+	Sample    flowstate.Flow // the group's oldest flow, without its data and history
 }
 
 // Since returns when the sample got into its condition. For a stalled flow, that is when it began its last wait.
@@ -71,8 +71,8 @@ func (g Group) Command() string {
 	return "sagas flows --state " + g.Condition + " --name " + g.Sample.Definition
 }
 
-// Brief reports whether the group may be the passing effect of a deploy: its sample has stalled for about half a minute
-// or less.
+// Brief reports whether the group may be only a temporary effect of a deploy: its sample has been stalled for about
+// half a minute or less.
 func (g Group) Brief() bool { return g.Condition == Stalled && g.Sample.Attempts < 6 }
 
 // A Summary is the state of an outbox's flows.
@@ -104,7 +104,7 @@ join {{schema}}.flow f on f.id = g.sample order by g.condition, f.definition`
 
 const flowColumns = `f.id::text, f.definition, f.aggregate_id, f.trace_id, f.progress::text`
 
-// scanFlow scans the given values, and then flowColumns.
+// scanFlow scans a row's first columns into before, and the remaining flowColumns into the flow.
 func scanFlow(row pgx.CollectableRow, before ...any) (f flowstate.Flow, err error) {
 	var progress string
 	if err := row.Scan(append(before, &f.ID, &f.Definition, &f.AggregateID, &f.TraceID, &progress)...); err != nil {

@@ -24,7 +24,7 @@ type Tx struct {
 	anydriver.Conn
 	Schema outbox.Schema
 	Write  func(context.Context, ...mesh.Event) error
-	// Traced gives a context without a trace id the one that the transaction's events share.
+	// Traced adds the trace id that the transaction's events share to a context that has none.
 	Traced func(context.Context) context.Context
 }
 
@@ -41,7 +41,7 @@ func Open[T any](box outbox.Client[T], tx T) (Tx, error) {
 type Row struct {
 	flowstate.Flow
 	Now     time.Time // the database's time at the read
-	TimerID string    // the scheduled event, or ""
+	TimerID string    // the id of the timer's scheduled event, or ""
 }
 
 const (
@@ -130,8 +130,9 @@ func (tx Tx) Insert(ctx context.Context, r flowstate.Result) (inserted bool, err
 		return false, Explain("store a flow", err)
 	}
 	if err = tx.Write(ctx, events...); err != nil {
-		// A refused event leaves the transaction usable, and the caller might commit a flow without a deadline. After
-		// any other error the transaction is aborted, and this statement fails.
+		// If the outbox rejects an event, the transaction stays usable, and the caller might commit a flow without a
+		// deadline. So delete the flow again. After any other error the transaction is aborted, and the delete just
+		// fails.
 		_, _ = tx.Exec(context.WithoutCancel(ctx), tx.Schema.SQL(deleteFlow), r.Flow.ID)
 	}
 	return err == nil, err
@@ -208,13 +209,14 @@ const countDropped = `
 insert into {{schema}}.flow_dropped as d (definition, event_type, slot, events, last_at) values ($1, $2, pg_backend_pid() % 16, 1, now())
 on conflict (definition, event_type, slot) do update set events = d.events + 1, last_at = now()`
 
-// Drop counts an event that found no flow.
-func (tx Tx) Drop(ctx context.Context, definition, eventType string) error {
+// CountDropped counts an event that was dropped because it found no flow.
+func (tx Tx) CountDropped(ctx context.Context, definition, eventType string) error {
 	_, err := tx.Exec(ctx, tx.Schema.SQL(countDropped), definition, eventType)
 	return Explain("count an event without a flow", err)
 }
 
-// Keep schedules an awaited event that found no flow. It is due at once when the flow starts.
+// Keep schedules an awaited event that found no flow for a second try. If the flow starts earlier, the event becomes
+// due at once.
 func (tx Tx) Keep(ctx context.Context, definition string, kept mesh.Event) error {
 	if err := tx.Write(ctx, kept); err != nil {
 		return err

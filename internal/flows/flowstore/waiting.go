@@ -17,12 +17,13 @@ import (
 	"jetmesh/mesh"
 )
 
-// MaxWaiting is how many of the flows that have waited longest [Store.StepCounts] looks at.
+// MaxWaiting is the maximum number of flows that [Store.StepCounts] counts. It takes those that have waited longest.
 const MaxWaiting = 100_000
 
 const whereWaiting = `state in ('running', 'undoing', 'dead') and since <= now() - $1::interval and `
 
-// Waiting is [Store.List] for the unfinished flows that have waited at least so long, the longest first.
+// Waiting is like [Store.List], but lists the unfinished flows that have waited for atLeast or longer, the longest wait
+// first.
 func (s Store) Waiting(ctx context.Context, f Filter, atLeast time.Duration, limit int, cursor string) (page []Row, next string, err error) {
 	if err := checkLimit(limit); err != nil {
 		return nil, "", err
@@ -59,7 +60,7 @@ type StepCount struct {
 	State      flowstate.State
 	Step       string
 	Flows      int64
-	Since      time.Time // of the one that has waited longest
+	Since      time.Time // when the longest of these waits began
 }
 
 // StepCounts counts the flows of [Store.Waiting] by step, the longest wait first.
@@ -70,9 +71,9 @@ func (s Store) StepCounts(ctx context.Context, f Filter, atLeast time.Duration) 
 		group by 1, 2, 3 order by 5, 1, 2, 3 limit 1000`, args...)
 }
 
-// OpenData calls do for up to limit unfinished flows of a definition that are not erased, the longest wait first. They
-// have no History.
-func (s Store) OpenData(ctx context.Context, definition string, limit int, do func(*flowstate.Flow)) error {
+// EachOpenFlow calls do for up to limit unfinished flows of a definition, the longest wait first. It skips erased
+// flows. The flows have their Data, but no History.
+func (s Store) EachOpenFlow(ctx context.Context, definition string, limit int, do func(*flowstate.Flow)) error {
 	where, args := Filter{Definition: cmp.Or(definition, " ")}.where(-time.Hour, limit)
 	statement := `select ` + listColumns + `data::text, 'null' from {{schema}}.flow where ` + whereWaiting + where + ` order by since limit $2`
 	return Explain("read the data of open flows", s.db().Query(ctx, s.schema().SQL(statement), args, func(scan anydriver.Scanner) error {
@@ -84,9 +85,9 @@ func (s Store) OpenData(ctx context.Context, definition string, limit int, do fu
 	}))
 }
 
-// OpenWith calls do for up to limit unfinished flows that are not erased, and whose steps may use one of the event types.
-// They have no Data or History.
-func (s Store) OpenWith(ctx context.Context, eventTypes []string, limit int, do func(*flowstate.Flow)) error {
+// EachOpenFlowUsing calls do for up to limit unfinished flows whose steps may use one of the event types. It skips
+// erased flows. The flows have no Data or History.
+func (s Store) EachOpenFlowUsing(ctx context.Context, eventTypes []string, limit int, do func(*flowstate.Flow)) error {
 	var patterns []string
 	for _, t := range eventTypes {
 		patterns = append(patterns, regexp.QuoteMeta(t))

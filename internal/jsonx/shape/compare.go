@@ -7,11 +7,12 @@ import (
 	"strings"
 )
 
-// Compare returns everything that keeps r from reading what w writes.
+// Compare returns every reason why r may fail to read the payloads that w writes.
 func Compare(w Writer, r Reader) Result { return compare(w, r, "is not written").found }
 
-// CompareChange is [Compare] for a writer that changes. It leaves out the breaks that r has with before too, such as a
-// field that r reads ahead of its writer. If before is not known, pass the zero value.
+// CompareChange is [Compare] for a writer that changes from before to after. It leaves out the breaks that before
+// already causes, such as a field that r reads although no writer has added it yet. If before is not known, pass the
+// zero value.
 func CompareChange(before, after Writer, r Reader) Result {
 	const absent = "would no longer be written"
 	old := compare(before, r, absent).found
@@ -61,7 +62,7 @@ func encodingOf(contentType string, shaped bool) string {
 	switch {
 	case shaped || media == "application/json" || strings.HasSuffix(media, "+json"):
 		return "JSON"
-	case media == "application/octet-stream": // of mesh.Raw, whose events may say otherwise
+	case media == "application/octet-stream": // the content type of mesh.Raw, whose events may each have another one
 		return ""
 	}
 	return media
@@ -78,7 +79,7 @@ func (c *comparison) value(w, r *node, path string, optional bool) {
 		return
 	}
 	c.seen[[2]*node{w, r}] = true
-	// A text marshaler has a type, and so can be known to break.
+	// A text marshaler is opaque, but is known to be a string. So a mismatch with another JSON type is a certain break.
 	unclear := w.Type.name == "" || r.Type.name == "" || w.Type.name == text && (r.Type.name == text || r.isJSONNumber())
 	switch {
 	case r.Opaque != "" && unclear:
@@ -185,7 +186,8 @@ const (
 	unknownField = "refuses unknown fields, and does not know %s"
 )
 
-// refusesNull reports whether RequireFields misses a field when null stands for the resolved node n.
+// refusesNull reports whether RequireFields would refuse null as the value of the resolved node n, because n has
+// required fields.
 func (r Reader) refusesNull(n *node) bool {
 	for range 8 { // arrays of arrays
 		if n.Length == nil || *n.Length == 0 {
@@ -203,7 +205,8 @@ func (r Reader) refusesNull(n *node) bool {
 // isJSONNumber reports whether n is a json.Number, which also decodes from a string that holds a number.
 func (n *node) isJSONNumber() bool { return n.Type.name == number && n.Format == "" }
 
-// scalarFault returns "" if r decodes every value of w unchanged.
+// scalarFault returns the kind of finding that arises when r decodes the values of w. It returns "" if r decodes every
+// value unchanged.
 func scalarFault(w, r *node) Kind {
 	wType, rType := w.Type.name, r.Type.name
 	if w.Quoted != "" && (r.Quoted != "" || r.isJSONNumber()) {

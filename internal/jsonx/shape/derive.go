@@ -24,7 +24,7 @@ func OfReader(t reflect.Type) Shape { return derive(t, false) }
 type deriver struct {
 	writes bool
 	open   map[reflect.Type]bool   // the types that are being derived
-	names  map[reflect.Type]string // of recursive types; numbered, so that renaming a Go type changes nothing
+	names  map[reflect.Type]string // the names of recursive types; numbered, so that renaming a Go type changes nothing
 	defs   map[string]*node
 	nodes  int
 }
@@ -101,7 +101,8 @@ func (d *deriver) inline(t reflect.Type) *node {
 	return opaque(t)
 }
 
-// special returns the node of a type that does not follow its kind, or nil.
+// special returns the node of a type whose JSON form does not follow from its reflect.Kind, such as time.Time or a type
+// with a marshaler. It returns nil for other types.
 func (d *deriver) special(t reflect.Type) *node {
 	own, asText := jsonfields.Unmarshals, jsonfields.UnmarshalsText
 	if d.writes {
@@ -143,7 +144,8 @@ func nullable(n *node) *node {
 	return n
 }
 
-// integerFormat returns "" for other kinds. An int counts as 64 bits, so that a shape is the same on every machine.
+// integerFormat returns the format of an integer kind, and "" for other kinds. An int counts as 64 bits, so that a
+// shape is the same on every machine.
 func integerFormat(kind reflect.Kind) string {
 	switch {
 	case kind == reflect.Int:
@@ -177,7 +179,8 @@ func (d *deriver) object(t reflect.Type) *node {
 	}
 	slices.SortFunc(fields, func(a, b jsonfields.Field) int { return strings.Compare(a.Name, b.Name) })
 	for _, f := range fields {
-		field, optional := d.node(f.Type), f.OmitEmpty || f.OmitZero || f.Unsettable
+		field := d.node(f.Type)
+		optional := f.OmitEmpty || f.OmitZero || f.Unsettable
 		if f.Quoted {
 			quote(field)
 		}

@@ -8,7 +8,8 @@ import (
 	"slices"
 )
 
-// Values for the field Unknown of a [Reader] or a [Writer]. Each continues a sentence that begins with its name.
+// Values for the field Unknown of a [Reader] or a [Writer]. Each continues a sentence that begins with the name of the
+// reader or writer.
 const (
 	Raw    = "has a raw handler"
 	Upcast = "converts payloads with Upcast"
@@ -20,18 +21,18 @@ const (
 // AnyType is the type of a reader that handles all events of its consumer, as mesh.AnyType.
 const AnyType = "*"
 
-// A Writer is what a service writes for one event type.
+// A Writer describes the payloads that a service writes for one event type.
 type Writer struct {
 	Type          string `json:"type"`
 	Consumer      string `json:"consumer,omitempty"` // empty for a topic, which may reach any consumer
 	AggregateType string `json:"aggregateType,omitempty"`
-	ContentType   string `json:"contentType,omitempty"` // of a codec
+	ContentType   string `json:"contentType,omitempty"` // set if a codec encodes the payload
 	Reply         bool   `json:"reply,omitempty"`       // the payload is the reply to a flow's request of this type
 	Unknown       string `json:"unknown,omitempty"`     // why the shape is unknown
 	Shape         Shape  `json:"schema,omitzero"`
 }
 
-// A Reader is what one handler reads.
+// A Reader describes the payloads that one handler reads.
 type Reader struct {
 	Type          string `json:"type"`
 	Consumer      string `json:"consumer"` // for a reply, the consumer of the request
@@ -41,15 +42,15 @@ type Reader struct {
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
 	RequireFields bool   `json:"requireFields,omitempty"`
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
-	ContentType   string `json:"contentType,omitempty"`    // of a codec that reads only this
+	ContentType   string `json:"contentType,omitempty"`    // set if a codec reads only this content type
 	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
-	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or does not decide
+	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or not enough for a verdict
 	Shape         Shape  `json:"schema,omitzero"`
 }
 
-// Where a new reader starts.
+// The values of Reader.From, which says where a new reader starts.
 const (
-	FromWritten = "written" // it is neither a subscriber nor a tap
+	FromWritten = "written" // it gets only the events written for its consumer: it is neither a subscriber nor a tap
 	FromNow     = "now"
 	FromOldest  = "oldest"
 	FromTime    = "time" // the time is left out, because a program may compute it
@@ -61,8 +62,8 @@ func (w Writer) Hash() string { return hash(w) }
 // Hash returns 32 hex digits that identify the reader with its shape and settings.
 func (r Reader) Hash() string { return hash(r) }
 
-// Reaches reports whether r handles the events of w. For a reader of [AnyType] it knows only the events that are
-// written for its consumer, not the topics to which that consumer subscribes.
+// Reaches reports whether r handles the events of w. For a reader of [AnyType], it considers only the events that are
+// written for the reader's consumer, because it does not know the topics to which that consumer subscribes.
 func (w Writer) Reaches(r Reader) bool {
 	if r.Type == AnyType {
 		return w.Consumer == r.Consumer && !w.Reply
@@ -86,7 +87,9 @@ type File struct {
 	Service string   `json:"service"`
 	Writers []Writer `json:"writers"`
 	Readers []Reader `json:"readers"`
-	Flows   []Reader `json:"flows,omitempty"` // of the type FlowData; Unknown is Upcast if the definition converts old data
+	// Flows has a reader of the type FlowData for each flow definition. Its Unknown is Upcast if the definition
+	// converts old data.
+	Flows []Reader `json:"flows,omitempty"`
 }
 
 // Encode returns the file as indented JSON, in the current version. The order of its entries, and duplicates, do not
@@ -102,8 +105,8 @@ func (f File) Encode() []byte {
 	return append(data, '\n')
 }
 
-// AsOfThirdRelease returns the file without what release 0.3 did not write.
-func (f File) AsOfThirdRelease() File {
+// AsOfRelease03 returns the file as release 0.3 would have written it, without the fields that were added later.
+func (f File) AsOfRelease03() File {
 	f.Flows = nil
 	f.Readers = slices.Clone(f.Readers)
 	for i := range f.Readers {

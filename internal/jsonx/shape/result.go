@@ -24,7 +24,7 @@ const (
 	Mismatch Kind = "mismatch" // it does not decode
 	Altered  Kind = "altered"  // it decodes, but to another value
 	Refused  Kind = "refused"  // RefuseUnknown or RequireFields refuses the payload
-	Opaque   Kind = "opaque"   // code decides
+	Opaque   Kind = "opaque"   // custom code decides its JSON form
 )
 
 // A Finding is one reason why a reader is not safe. It contains no value of a payload.

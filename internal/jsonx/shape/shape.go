@@ -108,8 +108,8 @@ func (s *Shape) UnmarshalJSON(data []byte) error {
 
 var unreadable = &node{Opaque: "a schema that this program cannot read"}
 
-// resolve follows references, and reports whether the value may be null. It tolerates any damage, because shapes come
-// from files and from other releases.
+// resolve follows references, and reports whether the value may be null. For a malformed schema it returns the node
+// unreadable, because shapes come from files and from other releases.
 func (s Shape) resolve(n *node) (_ *node, null bool) {
 	for range 8 {
 		switch {
@@ -132,8 +132,9 @@ func (s Shape) resolve(n *node) (_ *node, null bool) {
 func (n *node) names() []string           { return slices.Sorted(maps.Keys(n.Properties)) }
 func (n *node) requires(name string) bool { return slices.Contains(n.Required, name) }
 
-// fieldsFor returns the fields that a key may set: the one of that name, or else all that differ only in letter case.
-// Of several, encoding/json takes the first declared, which a shape does not record.
+// fieldsFor returns the fields that a JSON key may set: the field of that exact name, or else all fields that differ
+// from the key only in letter case. If there are several, encoding/json takes the first declared, but a shape does not
+// record that order.
 func (n *node) fieldsFor(key string) (names []string) {
 	if _, exact := n.Properties[key]; exact {
 		return []string{key}
@@ -170,7 +171,8 @@ type Field struct {
 	Optional bool   `json:"optional,omitempty"`
 }
 
-// Fields lists the fields by name, each before its own fields. It lists those of a recursive type once.
+// Fields lists the fields at all depths, sorted by name, with each field before its nested fields. It lists the fields
+// of a recursive type once.
 func (s Shape) Fields() (fields []Field) {
 	seen := map[*node]bool{}
 	var walk func(n *node, path string)

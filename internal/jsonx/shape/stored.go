@@ -16,7 +16,7 @@ type Drift struct {
 	Missing []string // in the type, but not stored
 	Present []string // in the type, and stored with a value other than null
 	Surplus bool     // an empty field is stored, but not in the type
-	// optional has the missing fields that the type itself leaves out when they are empty.
+	// optional lists the missing fields that are tagged omitempty or omitzero.
 	optional []string
 }
 
@@ -86,7 +86,8 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 	}
 }
 
-const maxDrift = 1000 // a recursive type has as many paths as its values have nodes
+// maxDrift bounds each list of a Drift. A recursive type can have as many paths as its value has nodes.
+const maxDrift = 1000
 
 func isEmpty(v any) bool {
 	switch v := v.(type) {
@@ -106,8 +107,8 @@ func isEmpty(v any) bool {
 	return v == nil || v == "" || v == false || v == "0001-01-01T00:00:00Z"
 }
 
-// Added returns the missing fields that the value's writers did not have. blank lists those that they left out because they
-// were empty. If it is nil, any optional field may be such.
+// Added returns the missing fields that were added to the type after the value was stored. blank lists the fields that
+// are missing only because they were empty. If blank is nil, Added assumes that of every optional field.
 func (d Drift) Added(blank []string) []string {
 	if blank == nil {
 		blank = d.optional
@@ -117,8 +118,8 @@ func (d Drift) Added(blank []string) []string {
 	})
 }
 
-// Renamed describes the drift if a field may have been renamed: one is unknown, and another is [Drift.Added]. Otherwise it
-// returns "".
+// Renamed describes the drift if a field may have been renamed: a stored field is unknown, and [Drift.Added] returns
+// another field. Otherwise it returns "".
 func (d Drift) Renamed(blank []string) string {
 	missing := d.Added(blank)
 	if len(d.Unknown) == 0 || len(missing) == 0 {
@@ -134,8 +135,8 @@ func fieldList(paths []string) string {
 	return fmt.Sprintf("%q", paths[0])
 }
 
-// CompareStored returns what keeps a type from reading the values that its earlier version has stored. Only adding
-// fields is safe, and so is only removing them.
+// CompareStored returns every reason why a type may fail to read the values that its earlier version has stored. A
+// change may add fields or remove fields. A change that does both looks like a rename, and is a break.
 func CompareStored(before, after Shape) Result {
 	found := slices.DeleteFunc(Compare(Writer{Shape: before}, Reader{Shape: after}), func(f Finding) bool {
 		return f.Kind == Missing || slices.Contains(Compare(Writer{Shape: before}, Reader{Shape: before}), f)

@@ -14,8 +14,8 @@ import (
 	"github.com/google/uuid"
 )
 
-// Try returns everything that keeps r from reading a payload. An absent field is a finding unless its tag has omitempty
-// or omitzero. Findings name fields, but no value and no key of the reader's maps.
+// Try returns every reason why r may fail to read a payload. An absent field is a finding unless its tag has omitempty
+// or omitzero. Findings name fields, but never contain a value, or a key of one of the reader's maps.
 func Try(r Reader, payload []byte) Result {
 	t := trial{reader: r}
 	if r.Ignores {
@@ -99,8 +99,8 @@ func (t *trial) array(items []any, r *node, path string) {
 	}
 }
 
-// fieldName matches what a program would name a field. Another key may be data, such as an address or an id in an object
-// that its writer uses as a map.
+// fieldName matches the keys that look like field names. Any other key may be data, such as an address or an id in an
+// object that its writer uses as a map, and so must not appear in a finding.
 var fieldName = regexp.MustCompile(`^[A-Za-z_$][A-Za-z_-]{0,39}[0-9]{0,2}$`)
 
 func (t *trial) object(v map[string]any, r *node, path string) {
