@@ -273,7 +273,8 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.awaitToken(token.ID); works(text) != 200 {
+	s.awaitToken(token.ID)
+	if works(text) != 200 {
 		t.Fatalf("got %+v; want the new token to be accepted", token)
 	}
 	parts := strings.Split(text, "_")
@@ -294,7 +295,8 @@ func TestRevokedAndExpiredTokensAreRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if s.awaitToken(other.ID); works(kept) != 200 {
+	s.awaitToken(other.ID)
+	if works(kept) != 200 {
 		t.Fatalf("got %+v; want the new token to be accepted", other)
 	}
 	if _, err := tokens.Revoke(t.Context(), other.ID); err != nil {

@@ -78,7 +78,8 @@ func TestAClientCannotAddToTheProxysHeaders(t *testing.T) {
 		{[]string{"ann"}, []string{"dev"}, 200}, {[]string{"ann"}, []string{"sre", "dev"}, 401}, {[]string{"boss", "ann"}, []string{"dev"}, 401},
 	} {
 		w := httptest.NewRecorder()
-		if handler.ServeHTTP(w, request(c.users, c.groups)); w.Code != c.want {
+		handler.ServeHTTP(w, request(c.users, c.groups))
+		if w.Code != c.want {
 			t.Errorf("the users %v and groups %v give %d, want %d", c.users, c.groups, w.Code, c.want)
 		}
 	}

@@ -119,8 +119,11 @@ func (s *server) raw(method, path, body string, headers []string) reply {
 		name, value, _ := strings.Cut(h, ": ")
 		if name == "Host" {
 			req.Host = value
-		} else if req.Header.Set(name, value); value == "" {
-			req.Header.Del(name)
+		} else {
+			req.Header.Set(name, value)
+			if value == "" {
+				req.Header.Del(name)
+			}
 		}
 	}
 	answer, err := asker.Do(req)

@@ -53,7 +53,8 @@ func TestRetireTakesOnlyOutboxesThatAreGone(t *testing.T) {
 	for _, name := range []string{"unused", "hung"} { // neither ever had a relay
 		other := shop.beside(outboxNamed(name))
 		source := shop.awaitOutbox(name, adminIs(client.OutboxAdminRunning)).Source
-		if other.stop(); name == "hung" {
+		other.stop()
+		if name == "hung" {
 			if _, err := shop.env.NC.SubscribeSync("mesh.admin.ask." + source); err != nil {
 				t.Fatal(err)
 			}

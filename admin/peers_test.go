@@ -220,7 +220,8 @@ func TestOutboxesThatDoNotAnswerAreNamed(t *testing.T) {
 	for _, name := range []string{"stopped", "hung"} {
 		other := shop.beside(outboxNamed(name))
 		source := shop.awaitOutbox(name, adminIs(client.OutboxAdminRunning)).Source
-		if other.stop(); name == "hung" {
+		other.stop()
+		if name == "hung" {
 			if _, err := shop.env.NC.SubscribeSync("mesh.admin.ask." + source); err != nil {
 				t.Fatal(err)
 			}

@@ -187,7 +187,8 @@ func TestEraseOfAHeldAggregateReleasesNoneOfItsEvents(t *testing.T) {
 			if d.Data == 1 {
 				return mesh.Permanent(errors.New("broken"))
 			}
-			if last.Store(d.Data); d.Data <= 20 {
+			last.Store(d.Data)
+			if d.Data <= 20 {
 				overtook.Add(1)
 			}
 			return nil

@@ -260,7 +260,8 @@ func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {
 			rec, _, _ := m.Record(t.Context(), own.Subscription, failed)
 			return rec != nil && rec.Closed() && as[client.Job](s, token, "GET", "/jobs/"+job.Id, "", 200).State == client.JobStateSucceeded
 		})
-		if acme.await(t, i+1, first, failed); job.Total != i+1 {
+		acme.await(t, i+1, first, failed)
+		if job.Total != i+1 {
 			t.Errorf("%s: got %+v; want Total %d", body, job, i+1)
 		}
 	}

@@ -254,7 +254,8 @@ func TestFailedAttemptThatALaterOneOvertookIsTold(t *testing.T) {
 			t.Errorf("got outcome %+v, want success at attempt 2 only", o)
 		}
 	}
-	if slices.Sort(attempts); !slices.Equal(attempts, []int{1, 2}) {
+	slices.Sort(attempts)
+	if !slices.Equal(attempts, []int{1, 2}) {
 		t.Errorf("attempts %v were told", attempts)
 	}
 }

@@ -61,7 +61,8 @@ func TestTraceIDIsTheEventsElseTheContextsElseTheSpansElseNew(t *testing.T) {
 				t.Errorf("%s: %q, want 32 hexadecimal digits", name, e.TraceID)
 			}
 			again := valid()
-			if again.Trace(c.ctx); again.TraceID == e.TraceID {
+			again.Trace(c.ctx)
+			if again.TraceID == e.TraceID {
 				t.Errorf("%s: the same id twice", name)
 			}
 		} else if e.TraceID != c.want {
@@ -86,7 +87,8 @@ func TestSpanGoesAlongUnlessTheEventHasOne(t *testing.T) {
 		t.Errorf("traceparent %q, tracestate %q", e.TraceParent, e.TraceState)
 	}
 	e = valid()
-	if e.Trace(context.Background()); e.TraceParent != "" || e.TraceState != "" {
+	e.Trace(context.Background())
+	if e.TraceParent != "" || e.TraceState != "" {
 		t.Errorf("traceparent %q, tracestate %q without a span", e.TraceParent, e.TraceState)
 	}
 }

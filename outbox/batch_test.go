@@ -183,7 +183,8 @@ func TestSingleEventsOfABatchFailWithoutASecondCall(t *testing.T) {
 			env.Relay(outbox.RelayConfig{})
 			events := countedEvents(3)
 			events[1].Payload = []byte(payload)
-			if awaitOnlyFailure(t, env, env.Write(events...), 1, want); calls.Load() != 1 {
+			awaitOnlyFailure(t, env, env.Write(events...), 1, want)
+			if calls.Load() != 1 {
 				t.Errorf("%d calls, want 1", calls.Load())
 			}
 		})

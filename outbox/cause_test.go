@@ -97,7 +97,8 @@ func TestTheCauseIsNeitherSentNorInherited(t *testing.T) {
 		t.Errorf("received tracestate %q (%v), want vendor=1", got.TraceState, err)
 	}
 	var next mesh.Event
-	if next.Trace(e.TraceContext(lineage.Handling(t.Context(), lineage.Cause{ID: "b"}))); next.TraceState != "jetmesh=b,vendor=1" {
+	next.Trace(e.TraceContext(lineage.Handling(t.Context(), lineage.Cause{ID: "b"})))
+	if next.TraceState != "jetmesh=b,vendor=1" {
 		t.Errorf("the next event has tracestate %q, want jetmesh=b,vendor=1", next.TraceState)
 	}
 }
@@ -117,7 +118,8 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 		written, published := fourEvents("request")
 		all = append(must(outbox.WriteMany(ctx, tx, written)), must(outbox.PublishEvents(ctx, tx, published...))...)
 		e, err := command.Write(ctx, outbox.New(nil), tx, command.Command{Consumer: "mall", Type: "refund", AggregateType: "order", AggregateID: "1", Payload: []byte("1")})
-		if must(nil, err); e.Command.TraceID != all[0].Row.TraceID {
+		must(nil, err)
+		if e.Command.TraceID != all[0].Row.TraceID {
 			t.Errorf("the command has trace id %s, want %s", e.Command.TraceID, all[0].Row.TraceID)
 		}
 		return all

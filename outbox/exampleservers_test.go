@@ -51,7 +51,8 @@ func exampleOutbox() (db *pgxpool.Pool, stop func()) {
 func awaitRow(db *pgxpool.Pool, id, status string) outbox.Row {
 	for deadline := time.Now().Add(meshtest.Patience); ; time.Sleep(5 * time.Millisecond) {
 		row, _, err := outbox.Get(context.Background(), db, id)
-		if check(err); row.Status == status {
+		check(err)
+		if row.Status == status {
 			return row
 		}
 		if time.Now().After(deadline) {
@@ -63,7 +64,8 @@ func awaitRow(db *pgxpool.Pool, id, status string) outbox.Row {
 func awaitFailed(db *pgxpool.Pool, n int64) {
 	for deadline := time.Now().Add(meshtest.Patience); ; time.Sleep(5 * time.Millisecond) {
 		_, exhausted, err := outbox.DefaultSchema.Failed(context.Background(), db)
-		if check(err); exhausted == n {
+		check(err)
+		if exhausted == n {
 			return
 		}
 		if time.Now().After(deadline) {

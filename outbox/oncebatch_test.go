@@ -122,7 +122,8 @@ func TestFailedEventOfABatchLeavesNoEffect(t *testing.T) {
 				exec(t, env, `create table checked_late (n int unique deferrable initially deferred)`)
 				env.Handle(inFullBatches(6, once(func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
 					for i, d := range b {
-						if d.Fail(insertEffects(ctx, tx, b[i:i+1])); d.Data == 2 {
+						d.Fail(insertEffects(ctx, tx, b[i:i+1]))
+						if d.Data == 2 {
 							if err := fail(ctx, tx, d); err != nil {
 								return err
 							}
@@ -132,7 +133,8 @@ func TestFailedEventOfABatchLeavesNoEffect(t *testing.T) {
 				})))
 				env.Relay(outbox.RelayConfig{})
 				awaitOnlyFailure(t, env, env.Write(countedEvents(6)...), 2, want)
-				if requireEffects(t, env, "0 1 3 4 5"); notes(t, env) != 5 {
+				requireEffects(t, env, "0 1 3 4 5")
+				if notes(t, env) != 5 {
 					t.Errorf("%d notes, want 5", notes(t, env))
 				}
 			})
@@ -241,7 +243,8 @@ func TestBatchWithoutADatabaseIsNotSplit(t *testing.T) {
 	env.Handle(inFullBatches(4, pgxBatches(db)(insertEffects)))
 	env.Relay(outbox.RelayConfig{})
 	env.Write(countedEvents(4)...)
-	if env.AwaitCount(outbox.StatusFailed, 4); db.begins.Load() != 1 {
+	env.AwaitCount(outbox.StatusFailed, 4)
+	if db.begins.Load() != 1 {
 		t.Errorf("%d transactions were tried, want 1", db.begins.Load())
 	}
 }

@@ -92,7 +92,8 @@ func TestConnectionThatBreaksBeforeTheHandlerCostsNoAttempt(t *testing.T) {
 			row, _ = env.Row(id)
 			return row.Status == outbox.StatusDispatched || row.RetryCount > 0
 		})
-		if requireEffects(t, env, "0"); row.RetryCount != 0 || row.Attempt != 1 {
+		requireEffects(t, env, "0")
+		if row.RetryCount != 0 || row.Attempt != 1 {
 			t.Errorf("attempt %d ended the event after %d failures (%s), want 1 after 0", row.Attempt, row.RetryCount, row.ErrorMessage)
 		}
 	})

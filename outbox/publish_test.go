@@ -154,7 +154,8 @@ func TestPublishIsDurableAndWakesTheRelay(t *testing.T) {
 		requireNoError(t, commit())
 		waiting, cancel := context.WithTimeout(ctx, meshtest.Patience)
 		n, err := listener.WaitForNotification(waiting)
-		if cancel(); err != nil || n.Payload != "published" {
+		cancel()
+		if err != nil || n.Payload != "published" {
 			t.Fatalf("%s: got %v, %v; want a notification about a published event", name, n, err)
 		}
 	}

@@ -71,7 +71,8 @@ func TestEachOccurrenceMakesOneEvent(t *testing.T) {
 				t.Errorf("%s: %+v", name, d.Event)
 			}
 		}
-		if slices.Sort(seconds); len(slices.Compact(seconds)) != 3 {
+		slices.Sort(seconds)
+		if len(slices.Compact(seconds)) != 3 {
 			t.Errorf("%s has come twice for one second: %v", name, seconds)
 		}
 	}

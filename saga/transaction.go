@@ -68,7 +68,8 @@ func (r *run) transactionContext(ctx context.Context) (_ context.Context, detach
 	detached, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
 	detach = func() error {
-		if stop(); ctx.Err() != nil {
+		stop()
+		if ctx.Err() != nil {
 			return fmt.Errorf("%w: %w", lazytx.ErrCommitNotSent, ctx.Err())
 		}
 		stop = time.AfterFunc(commitTimeout, cancel).Stop
@@ -181,7 +182,8 @@ func (r *run) retryQuery(ctx context.Context, ask func(context.Context) error) e
 		if err == nil || notMigrated(err) {
 			return err
 		}
-		if b.Wait(ctx); ctx.Err() != nil {
+		b.Wait(ctx)
+		if ctx.Err() != nil {
 			return err
 		}
 	}

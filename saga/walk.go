@@ -118,7 +118,8 @@ func (w *compensator) compensate(ctx context.Context, c caller, s loggedStep) er
 		if err == nil || !w.retry || try >= c.act.retry.Tries || errors.Is(err, ErrGivenUp) {
 			return err
 		}
-		if retry.Sleep(ctx, c.act.retry.Pause); ctx.Err() != nil {
+		retry.Sleep(ctx, c.act.retry.Pause)
+		if ctx.Err() != nil {
 			return err
 		}
 	}

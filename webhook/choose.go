@@ -69,7 +69,8 @@ func (h *handler) resolveDelivery(e *mesh.Event) (*delivery, *lane, error) {
 	if text := own[headerEndpoint]; text != "" {
 		d.URL = text
 		u, err := parseURL(text)
-		if f.addRefusal(headerEndpoint, err); err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
+		f.addRefusal(headerEndpoint, err)
+		if err == nil && (base.url == nil || originOf(u) != originOf(base.url)) {
 			f.check(d.TLS == nil && d.OAuth == nil, headerEndpoint, "names another host than the one that the endpoint's credentials are for")
 			d.Headers = nil // configured headers may hold credentials, which must not go to another host
 			l = h.adHocLane(u, &d.Endpoint)

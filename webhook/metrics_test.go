@@ -71,7 +71,8 @@ func TestMetricsCoverEachEndpoint(t *testing.T) {
 	for endpoint, disabled := range map[string]float64{"default": 0, "bad": 0, "gone": 1, "off": 1} {
 		add("endpoint_disabled", endpoint, "", disabled)
 	}
-	if promtest.Check(t, got, want); len(got) != len(want) {
+	promtest.Check(t, got, want)
+	if len(got) != len(want) {
 		t.Errorf("got series %v, want only %v", got, want)
 	}
 	stop()

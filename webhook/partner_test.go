@@ -260,7 +260,8 @@ func TestTokenServersAnswerIsReported(t *testing.T) {
 			}
 			var status int
 			fmt.Sscan(answer, &status)
-			if w.Header().Set("Content-Type", "application/json"); status == http.StatusTooManyRequests {
+			w.Header().Set("Content-Type", "application/json")
+			if status == http.StatusTooManyRequests {
 				w.Header().Set("Retry-After", "90")
 			}
 			w.WriteHeader(status)

@@ -85,7 +85,8 @@ func TestProxyGetsWhatMayBeSent(t *testing.T) {
 	}
 	mu.Lock()
 	defer mu.Unlock()
-	if slices.Sort(asked); !slices.Equal(asked, []string{"CONNECT example.com:443", "POST hooks.example"}) {
+	slices.Sort(asked)
+	if !slices.Equal(asked, []string{"CONNECT example.com:443", "POST hooks.example"}) {
 		t.Errorf("the proxy was asked for %q, want one CONNECT to example.com:443 and one POST to hooks.example", asked)
 	}
 	if got := plain.all(); len(got) != 1 || got[0].Header.Get("Proxy-Authorization") != "" {

@@ -52,7 +52,8 @@ func (c *Client) Wait(ctx context.Context, id string, progress func(Job)) (Job, 
 		if !job.FinishedAt.IsZero() { // a cancelled job may still be replaying its last events
 			return job, nil
 		}
-		if b.Wait(ctx); ctx.Err() != nil {
+		b.Wait(ctx)
+		if ctx.Err() != nil {
 			return job, newError(CodeInterrupted, "Interrupted", "interrupted; the job goes on", ctx.Err())
 		}
 	}

@@ -34,7 +34,8 @@ func (c *Client) request(ctx context.Context, method string, body, params any, p
 	if outbox := c.outboxOf(ctx); outbox != "" {
 		query.Set("outbox", outbox)
 	}
-	if encodeParams(params, query, r.header); len(query) > 0 {
+	encodeParams(params, query, r.header)
+	if len(query) > 0 {
 		r.url += "?" + query.Encode()
 	}
 	r.header.Set("Accept", "application/json, application/problem+json")

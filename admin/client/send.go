@@ -33,7 +33,8 @@ func (c *Client) send(ctx context.Context, r request) (Response, error) {
 			if s, err := strconv.Atoi(answer.Header.Get("Retry-After")); err == nil && s > 0 {
 				b.Pause = time.Duration(s) * time.Second
 			}
-			if b.Wait(callCtx); callCtx.Err() == nil {
+			b.Wait(callCtx)
+			if callCtx.Err() == nil {
 				continue
 			}
 			err = callCtx.Err()

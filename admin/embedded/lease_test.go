@@ -168,7 +168,8 @@ func TestOustedInstanceWaitsAndKeepsItsHandlersResources(t *testing.T) {
 	setLease(`revision = 0`)
 	s.AwaitStatus(s.write(), "dispatched")
 	early := ends.Load()
-	if first.stop(); early != 0 || ends.Load() != 1 {
+	first.stop()
+	if early != 0 || ends.Load() != 1 {
 		t.Errorf("AtEnd ran %d times before the stop and %d in all, want 0 and 1", early, ends.Load())
 	}
 }

@@ -44,7 +44,8 @@ func teamsMessage(a *Alert) jsonObject {
 	}
 	write(a.Title, "Bolder")
 	for _, c := range a.Causes {
-		if write(c.describe(), "Default"); c.hasURL() {
+		write(c.describe(), "Default")
+		if c.hasURL() {
 			body = append(body, jsonObject{"type": "ActionSet", "actions": []jsonObject{{"type": "Action.OpenUrl", "title": "Open in the console", "url": c.Link}}})
 		}
 	}

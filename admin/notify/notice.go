@@ -111,7 +111,8 @@ func (n *notice) planRetry(f invoke.Failure, attempts int, now time.Time) bool {
 	}
 	f.Delay = -1 // Retry-After pauses the receiver's queue, and must not shorten the backoff
 	rec := mesh.Record{RetryCount: n.Attempts - 1, MaxRetries: cmp.Or(attempts, math.MaxInt), UpdatedAt: now}
-	if rec.FailWith(&f, backoff); rec.Exhausted {
+	rec.FailWith(&f, backoff)
+	if rec.Exhausted {
 		return false
 	}
 	n.State = stateWaiting

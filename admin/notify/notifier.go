@@ -238,7 +238,8 @@ func (n *Notifier) createNotice(ctx context.Context, r *Rule, to Receiver, about
 	about.ID = fmt.Sprintf("%s-%x", id, now.Unix())
 	it.Notification = &about
 	if known, _ := n.view.isDuplicate(it.key, now); !known && n.view.isFull(it.lane(), it.GivenUp != "") {
-		if n.meter.count(to.Kind, outcomeDropped); n.shouldWarn("full") {
+		n.meter.count(to.Kind, outcomeDropped)
+		if n.shouldWarn("full") {
 			n.log.Warn().Str("rule", r.Name).Str("sink", to.Kind).Msg("dropping notifications: too many are waiting or were sent recently")
 		}
 		return nil

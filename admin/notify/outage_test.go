@@ -68,7 +68,8 @@ func maybeAdminMain() {
 		}
 		c.ahead.Store(ahead)
 		for tries := 0; a.Service.Notifier.Survey(ctx) != nil; tries++ {
-			if time.Sleep(100 * time.Millisecond); tries == 600 {
+			time.Sleep(100 * time.Millisecond)
+			if tries == 600 {
 				os.Exit(1)
 			}
 		}
@@ -124,7 +125,8 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 			written = append(written, outbox.Target{ID: w.Row.ID})
 		}
 		env.AwaitCount(outbox.StatusFailed, len(written))
-		if pass(6 * time.Minute); step == 5 {
+		pass(6 * time.Minute)
+		if step == 5 {
 			kill()
 		}
 	}

@@ -63,7 +63,8 @@ func TestDelivery(t *testing.T) {
 		if held := age(t, 23*time.Hour); held < 29*time.Minute {
 			t.Errorf("held for %s, want at least 29m", held)
 		}
-		if calm(t, m, n); requests.Load() != 2 {
+		calm(t, m, n)
+		if requests.Load() != 2 {
 			t.Errorf("got %d requests, want 2", requests.Load())
 		}
 	})
@@ -116,7 +117,8 @@ func TestDelivery(t *testing.T) {
 		box := newMailbox(t)
 		r := rule(t, "mailed", mail("ops@example.com"))
 		err := n.Test(t.Context(), r)[0].Err
-		if calm(t, m, n); err == nil || counted(t, n, notify.KindEmail, "failed") != 0 {
+		calm(t, m, n)
+		if err == nil || counted(t, n, notify.KindEmail, "failed") != 0 {
 			t.Errorf("a test that nobody can send must fail without raising the alarm metric: %v", err)
 		}
 		for _, id := range []string{"c3", "c4", "c5"} {
@@ -125,7 +127,8 @@ func TestDelivery(t *testing.T) {
 		age(t, time.Hour)
 		meshtest.Await(t, "the mail to count as overdue", func() bool { return counted(t, n, notify.KindEmail, "overdue") > 0 })
 		other, _ := start(t, notify.Config{Mesh: m, SMTP: notify.SMTP{Address: box.address, TLS: notify.TLSNone, From: "mesh@example.com"}, Logger: meshtest.Logger(t)}, c.drive)
-		if calm(t, m, n, other); len(box.about("")) != 3 {
+		calm(t, m, n, other)
+		if len(box.about("")) != 3 {
 			t.Errorf("%d mails, want 3", len(box.about("")))
 		}
 		again(t, func(ctx context.Context) error { return n.Test(ctx, r)[0].Err })

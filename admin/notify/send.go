@@ -112,7 +112,8 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		n.log.Warn().Err(err).Str("rule", r.Name).Str("sink", to.Kind).Str("receiver", to.Shown().Target).Int("attempt", it.Attempts).
 			Msg("a notification was not sent, and is retried")
 	}
-	if n.meter.count(to.Kind, outcomeRetried); it.Attempts >= overdueAttempts {
+	n.meter.count(to.Kind, outcomeRetried)
+	if it.Attempts >= overdueAttempts {
 		n.meter.count(to.Kind, outcomeOverdue)
 	}
 	// If this write fails, the notice is retried when its lease expires.

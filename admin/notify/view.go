@@ -151,7 +151,8 @@ func (c *bucketContents) drop(key string) {
 		return
 	}
 	if t.lane != "" {
-		if delete(c.waiting[t.lane], key); len(c.waiting[t.lane]) == 0 {
+		delete(c.waiting[t.lane], key)
+		if len(c.waiting[t.lane]) == 0 {
 			delete(c.waiting, t.lane)
 		}
 	}

@@ -65,7 +65,8 @@ func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
 		d.stop(p)
 	}
 	events, effects, failed := d.count("mesh.outbox"), d.count("handled"), d.count("mesh.outbox where retry_count > 0")
-	if t.Logf("%d events, %d effects, %d failed", events, effects, failed); effects != events || failed > 0 {
+	t.Logf("%d events, %d effects, %d failed", events, effects, failed)
+	if effects != events || failed > 0 {
 		t.Fail()
 	}
 }
@@ -125,7 +126,8 @@ func TestSoakChangeIsInterruptedAtEachWrite(t *testing.T) {
 					return cut
 				})
 			}
-			if t.Logf("%d interruptions", len(cuts)); len(cuts) < 20 {
+			t.Logf("%d interruptions", len(cuts))
+			if len(cuts) < 20 {
 				t.Error("the pattern misses writes")
 			}
 			s, err := c.admin.Subscription(t.Context(), mv.To)

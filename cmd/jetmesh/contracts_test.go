@@ -56,7 +56,8 @@ func TestContractsCheckFailsOnABreak(t *testing.T) {
 	id := o.Write(stored)[0].Row.ID
 	readers, _ := meshaccess.Private.Shapes(mesh.On("bonus", "order.placed", func(context.Context, mesh.Delivery[order]) error { return nil }))
 	out := o.expect(exitFailure, id, "", "contracts check", contractsFile(t, shape.File{Readers: readers}))
-	if t.Log(out); strings.Contains(out, "s3cret") {
+	t.Log(out)
+	if strings.Contains(out, "s3cret") {
 		t.Errorf("got %s, want no value", out)
 	}
 

@@ -53,7 +53,8 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	}
 	must(m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{QueueBytes: 1 << 20, FailureBytes: 1 << 20}))
 	handle := func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		switch d.Note(string(d.Data)); d.Type {
+		d.Note(string(d.Data))
+		switch d.Type {
 		case "dies":
 			return mesh.Permanent(errors.New(strings.Repeat("!", len(d.AggregateID)) + string(d.Data))) // a failure group for each customer
 		case "waits":

@@ -75,7 +75,8 @@ func TestSettingsAreReadAsMeantOrWarnedOf(t *testing.T) {
 		t.Errorf("the log is %q; want warnings of lines 3 and 4, without their values", log)
 	}
 	stderr.Reset()
-	if runHere(t.Context(), t, []string{"topology", "permissions", "--nats-url", "$(NATS_URL)"}, &stdout, &stderr); !strings.Contains(stderr.String(), "--nats-url") {
+	runHere(t.Context(), t, []string{"topology", "permissions", "--nats-url", "$(NATS_URL)"}, &stdout, &stderr)
+	if !strings.Contains(stderr.String(), "--nats-url") {
 		t.Errorf("the log is %q; want a warning of --nats-url", &stderr)
 	}
 }

@@ -146,7 +146,8 @@ func TestEventTooLargeForALeafNodeFails(t *testing.T) {
 				t.Fatalf("got %d dead letters and %v, want 2", len(letters), err)
 			}
 			must(operator.ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ann", Reason: "moved to the hub"}))(t)
-			if l.await(last, outbox.StatusDispatched); l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
+			l.await(last, outbox.StatusDispatched)
+			if l.handledBytes(last) != 2<<20 || l.handledBytes(large) != 0 {
 				t.Errorf("the handler got %d bytes of the replayed event and %d of the other, want all and none", l.handledBytes(last), l.handledBytes(large))
 			}
 		})

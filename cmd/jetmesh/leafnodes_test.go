@@ -318,7 +318,8 @@ func TestDoctorReadsTheRightsOfALeafNodesUser(t *testing.T) {
 func TestDomainIsOneToken(t *testing.T) {
 	t.Parallel()
 	var out output
-	if runHere(t.Context(), t, []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out); !out.Has("--nats-domain must be one word") {
+	runHere(t.Context(), t, []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out)
+	if !out.Has("--nats-domain must be one word") {
 		t.Errorf("got %s, want the flag to be refused", &out)
 	}
 }

@@ -194,7 +194,8 @@ func TestGrantsSufficeForTopics(t *testing.T) {
 					const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ' ') t, string_to_table($3, ', ') p
 						where case when t ~ '^(topic|flow|read_model)' then not has_table_privilege($1::text, 'mesh.' || t, p) end`
 					var lacks string
-					if must(owner.QueryRow(ctx, lacking, user+"_"+database, g.On, g.Privileges).Scan(&lacks)); lacks != "" {
+					must(owner.QueryRow(ctx, lacking, user+"_"+database, g.On, g.Privileges).Scan(&lacks))
+					if lacks != "" {
 						t.Errorf("the %s lacks %s", kind, lacks)
 					}
 				}

@@ -52,7 +52,8 @@ func TestStandbyServeSurvivesALostStore(t *testing.T) {
 	})
 	await := func(what string, holds func() bool) {
 		t.Helper()
-		if meshtest.Await(t, what, func() bool { return t.Failed() || holds() }); t.Failed() {
+		meshtest.Await(t, what, func() bool { return t.Failed() || holds() })
+		if t.Failed() {
 			t.FailNow()
 		}
 	}

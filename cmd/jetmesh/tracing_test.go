@@ -64,7 +64,8 @@ func TestDevTakesPortsPrintsAddressesAndExportsSpans(t *testing.T) {
 	await("/v1/traces blue", "create order-booking", "send order-booking", "process order-booking")
 
 	second := launchDev(t, nil, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--postgres-port", pg, "--admin-listen", "none")
-	if second.wait(exitFailure); !second.stderr.Has("--postgres-port") {
+	second.wait(exitFailure)
+	if !second.stderr.Has("--postgres-port") {
 		t.Errorf("of a port in use it says %s", second.stderr.String())
 	}
 	dev.interrupt()

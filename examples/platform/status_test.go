@@ -171,7 +171,8 @@ func TestContentGetsItsWindow(t *testing.T) {
 		var got string
 		err := a.Pool.QueryRow(t.Context(), `select concat_ws(' ', status, coalesce(extract(epoch from visible_at)::bigint::text, 'none'),
 			coalesce(extract(epoch from expired_at)::bigint::text, 'none')) from cms.content`).Scan(&got)
-		if a.must(err); got != want {
+		a.must(err)
+		if got != want {
 			t.Errorf("%s: %s, want %s; %s", payload, got, want, c.ErrorMessage)
 		}
 	}

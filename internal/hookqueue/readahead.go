@@ -130,7 +130,8 @@ func (a *readAhead) take(from uint64) *eventCopy {
 	if e == nil || e.pending() {
 		return nil
 	}
-	if a.drop(from); e.stale() {
+	a.drop(from)
+	if e.stale() {
 		return nil
 	}
 	return e.copy

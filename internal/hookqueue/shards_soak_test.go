@@ -34,7 +34,8 @@ func TestSoakSixProcessesOnASlowNATSHoldAllShards(t *testing.T) {
 				unheld += bits.OnesCount32(^held)
 				time.Sleep(100 * time.Millisecond)
 			}
-			if t.Logf("shards had no holder for %.1f %% of the time", 100*float64(unheld)/looks/32); unheld > 0 {
+			t.Logf("shards had no holder for %.1f %% of the time", 100*float64(unheld)/looks/32)
+			if unheld > 0 {
 				t.Fail()
 			}
 		})

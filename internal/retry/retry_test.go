@@ -46,7 +46,8 @@ func TestLoopsKeepTheirScheduleAndEndWithTheContext(t *testing.T) {
 			began := time.Now()
 			note := func() { got = append(got, int(time.Since(began).Seconds())) }
 			c.loop(ctx, note)
-			if note(); !slices.Equal(got, c.want) {
+			note()
+			if !slices.Equal(got, c.want) {
 				t.Errorf("%s: got %v, want %v", name, got, c.want)
 			}
 		})

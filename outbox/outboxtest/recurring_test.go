@@ -19,7 +19,8 @@ func TestAdvanceMakesEachOccurrence(t *testing.T) {
 	env.Handle(
 		env.Outbox.Recur(outbox.Recurring{Name: "nightly", Cron: "0 3 * * *", Event: due.New("sales", struct{}{})}),
 		mesh.Handle(due.Subscriber("reports", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[struct{}]) error {
-			if reports.Add(1); d.Time.UTC().Hour() != 3 {
+			reports.Add(1)
+			if d.Time.UTC().Hour() != 3 {
 				t.Errorf("an event stands for %s", d.Time)
 			}
 			return nil
@@ -27,7 +28,8 @@ func TestAdvanceMakesEachOccurrence(t *testing.T) {
 	)
 	for _, step := range [][2]int64{{3, 3}, {1, 4}} {
 		env.Advance(time.Duration(step[0]) * 24 * time.Hour)
-		if env.Settle(); reports.Load() != step[1] {
+		env.Settle()
+		if reports.Load() != step[1] {
 			t.Errorf("%d reports, want %d", reports.Load(), step[1])
 		}
 	}

@@ -151,7 +151,8 @@ func TestHandlersGoOnAfterTheirConnectionIsClosed(t *testing.T) {
 	<-meshes
 	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, "dispatched")
 	early := ends.Load()
-	if stop(); early != 0 || ends.Load() != 1 {
+	stop()
+	if early != 0 || ends.Load() != 1 {
 		t.Errorf("AtEnd ran %d times before the stop and %d in all, want 0 and 1", early, ends.Load())
 	}
 }

@@ -67,7 +67,8 @@ func TestCopyKeepsItsPositionInEditsAndRebuilds(t *testing.T) {
 	e.AwaitStatus(last.ID, outbox.StatusFailed)
 	e.awaitPublished(1)
 	done, err := e.rebuild(topics.RebuildOptions{})
-	if e.check(err); len(done.Warnings) != 1 || !strings.Contains(done.Warnings[0], "edited") {
+	e.check(err)
+	if len(done.Warnings) != 1 || !strings.Contains(done.Warnings[0], "edited") {
 		t.Errorf("got the warnings %q, want one of the edit", done.Warnings)
 	}
 	e.resume()

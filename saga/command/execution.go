@@ -220,7 +220,8 @@ func (e *execution) settle(handling context.Context, meters *typeMeters, f *invo
 		if b.Pause >= time.Second {
 			bus.LogFault(e.log, err).Msg("cannot store the command's result, retrying")
 		}
-		if b.Wait(handling); handling.Err() == nil {
+		b.Wait(handling)
+		if handling.Err() == nil {
 			e.runner.logAckError(e.msg.InProgress())
 		}
 	}

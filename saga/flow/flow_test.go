@@ -63,7 +63,8 @@ func TestFlowStartsOnceAndOnlyWithItsTransaction(t *testing.T) {
 			}
 		})
 	}
-	if wg.Wait(); started.Load() != 1 {
+	wg.Wait()
+	if started.Load() != 1 {
 		t.Errorf("%d calls started the flow, want 1", started.Load())
 	}
 	for _, table := range tables {

@@ -99,7 +99,8 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	flows.Start("O-1", order{})
 	flows.Require("O-1", flow.Dead)
 	flows.Undo("O-1")
-	if flows.Require("O-1", flow.Undone); calls.Load() != 8 || refunds.Load() != 1 {
+	flows.Require("O-1", flow.Undone)
+	if calls.Load() != 8 || refunds.Load() != 1 {
 		t.Errorf("got %d calls of Done and %d refunds, want 8 and 1", calls.Load(), refunds.Load())
 	}
 }

@@ -41,7 +41,8 @@ func TestParticipantIsAskedWithoutAFlow(t *testing.T) {
 	}
 	failing.Fails("want a refusal for payment.collect O-1; the participant's answers:\n  flow.replied", func() { paid.RequireRefusal() })
 	paid.Undo(refund)
-	if paid.Repeat(); balance.Load() != 0 {
+	paid.Repeat()
+	if balance.Load() != 0 {
 		t.Errorf("after the undo and a late request the balance is %d, want 0", balance.Load())
 	}
 

@@ -58,7 +58,8 @@ func (s *Sagas) Settle() {
 	defer cancel()
 	for {
 		if s.countUnfinished() == 0 {
-			if s.env.Settle(); s.countUnfinished() == 0 {
+			s.env.Settle()
+			if s.countUnfinished() == 0 {
 				return
 			}
 		}
@@ -68,7 +69,8 @@ func (s *Sagas) Settle() {
 		if ctx.Err() != nil {
 			s.tb.Fatalf("sagatest: after %s, not all sagas have ended\n%s", s.env.Timeout, s.listing())
 		}
-		if s.check(err); stats.Claimed == 0 {
+		s.check(err)
+		if stats.Claimed == 0 {
 			time.Sleep(10 * time.Millisecond) // another goroutine is running the saga
 		}
 	}

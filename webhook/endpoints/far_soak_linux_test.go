@@ -147,7 +147,8 @@ func TestSoakFortyHangingDurablesFitTheMemoryLimit(t *testing.T) {
 			status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", child.Pid))
 			_, peak, _ := strings.Cut(string(status), "VmHWM:")
 			kib, _ := strconv.Atoi(strings.Fields(peak)[0])
-			if t.Logf("%d requests, peak memory %d MiB", hanging.Load(), kib>>10); kib>>10 > 350 {
+			t.Logf("%d requests, peak memory %d MiB", hanging.Load(), kib>>10)
+			if kib>>10 > 350 {
 				t.Error("want at most 350 MiB")
 			}
 		})

@@ -141,7 +141,8 @@ func TestQueuesSendEachEndpointItsEventsOnce(t *testing.T) {
 			batched = append(batched, item.Data)
 		}
 	}
-	if slices.Sort(batched); !slices.Equal(batched, []int{1, 2, 3, 4}) {
+	slices.Sort(batched)
+	if !slices.Equal(batched, []int{1, 2, 3, 4}) {
 		t.Errorf("got batches %s, want events 1 to 4 once each", p.bodies("batch"))
 	}
 	if durables, err := f.m.Durables(t.Context()); err != nil || len(durables) != 1 || len(f.roles.Denied()) > 0 {

@@ -118,7 +118,8 @@ func fetchPages[T any](ctx context.Context, s *Handlers, r peers.Request, at cur
 		one.Query = url.Values{}
 		maps.Copy(one.Query, r.Query)
 		one.Query.Set("limit", strconv.Itoa(limit))
-		if one.Query.Del("cursor"); at[cursorKey(o)] != "" {
+		one.Query.Del("cursor")
+		if at[cursorKey(o)] != "" {
 			one.Query.Set("cursor", at[cursorKey(o)])
 		}
 		calls.Go(func() {

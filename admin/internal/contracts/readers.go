@@ -105,7 +105,8 @@ func (c *check) compareReaders() (try []*change) {
 		switch {
 		case r.Ignores:
 		case r.Unknown != "" || r.Shape.IsZero():
-			if c.add(r, shape.Try(r, nil), ""); r.ContentType != "" {
+			c.add(r, shape.Try(r, nil), "")
+			if r.ContentType != "" {
 				try = append(try, ch)
 			}
 		case r.Type == mesh.AnyType:
@@ -224,7 +225,8 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete 
 		c.addTrial(changes, trial, a.Outbox.Name)
 	}
 	trial, err := c.tryStreams(ctx, file, base)
-	if c.addTrial(changes, trial, ""); err != nil {
+	c.addTrial(changes, trial, "")
+	if err != nil {
 		c.addCannotTell("not all payloads in NATS were tried: %s", problem.Message(err))
 	}
 	return complete, nil

@@ -245,7 +245,8 @@ func (t *trial) hide(payload []byte) (_ []byte, hid map[string]bool) {
 			}
 		}
 	}
-	if visit(root); len(hid) > 0 {
+	visit(root)
+	if len(hid) > 0 {
 		payload, _ = json.Marshal(root) // root was decoded from JSON
 	}
 	return payload, hid

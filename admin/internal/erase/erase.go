@@ -315,7 +315,8 @@ func (x *erasure) findRows(ctx context.Context, query string, erase func(id stri
 		if err := rows.Scan(&id, &consumer, &unfinished, &content); err != nil {
 			return nil, err
 		}
-		if x.addEvent(id, consumer, unfinished); content || unfinished {
+		x.addEvent(id, consumer, unfinished)
+		if content || unfinished {
 			steps = append(steps, func() error { return erase(id, unfinished) })
 		}
 	}

@@ -28,7 +28,8 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				}
 				continue
 			}
-			if x.addEvent(f.ID, "", !f.Erased && !f.State.Finished()); !f.Erased {
+			x.addEvent(f.ID, "", !f.Erased && !f.State.Finished())
+			if !f.Erased {
 				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })
 			}
 		}

@@ -138,7 +138,8 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 		}
 		id := c.ID
 		x.recipients["data that executor "+c.Consumer+" has stored or sent on"] = true
-		if x.addEvent(id, "", c.SettledAt.IsZero()); c.ContentType == mesh.ErasedContentType || c.Digest != "" {
+		x.addEvent(id, "", c.SettledAt.IsZero())
+		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}
 		return func() error { return command.Commands{Mesh: x.Mesh}.Erase(ctx, id, x.By) }
@@ -151,7 +152,8 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil
 		}
-		if x.addEvent(r.EventID, r.Consumer, !r.Closed()); !eraseTexts(&r) && r.Closed() {
+		x.addEvent(r.EventID, r.Consumer, !r.Closed())
+		if !eraseTexts(&r) && r.Closed() {
 			return nil
 		}
 		return func() error { return x.eraseRecord(ctx, r.Subscription, r.EventID) }
@@ -177,7 +179,8 @@ func (x *erasure) eraseRecord(ctx context.Context, subscription, id string) erro
 		if r == nil {
 			return err
 		}
-		if eraseTexts(r); r.Closed() {
+		eraseTexts(r)
+		if r.Closed() {
 			data, _ := json.Marshal(r) // cannot fail: r was just decoded from JSON
 			_, err = mesh.Documents{Mesh: x.Mesh, Bucket: x.Mesh.Names.FailuresBucket()}.Put(ctx, subscription+"."+id, data, revision, 0)
 		} else {

@@ -134,7 +134,8 @@ func TestAnAddressKeepsItsOwnVerification(t *testing.T) {
 		{claims{"email": "boss"}, claims{"email_verified": true}, ""},
 		{claims{"email": "boss"}, claims{"email": "eve", "email_verified": true}, "eve"},
 	} {
-		if c.token.merge(c.userinfo); c.token.name() != c.want {
+		c.token.merge(c.userinfo)
+		if c.token.name() != c.want {
 			t.Errorf("with userinfo %v the name is %q, want %q", c.userinfo, c.token.name(), c.want)
 		}
 	}

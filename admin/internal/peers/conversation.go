@@ -164,7 +164,8 @@ func fill(chunk *bytes.Buffer, from io.Reader, size int) error {
 		room := chunk.AvailableBuffer()
 		room = room[:min(cap(room), size-chunk.Len())]
 		n, err := from.Read(room)
-		if chunk.Write(room[:n]); err != nil {
+		chunk.Write(room[:n])
+		if err != nil {
 			return err
 		}
 	}

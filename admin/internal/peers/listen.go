@@ -65,7 +65,8 @@ func (l *listener) open(ctx context.Context) (err error) {
 	if l.replies == nil && time.Since(l.triedAt) > permissionsRetry {
 		// Asking first keeps violations out of the log of a NATS server with permissions from before 0.3.
 		allowed := p.js.Rights(ctx, zerolog.Nop()).AllowsAll(p.cfg.Mesh.Names.AdminSubject(">"))
-		if p.denied.Store(!allowed); allowed {
+		p.denied.Store(!allowed)
+		if allowed {
 			if l.replies, err = p.cfg.Mesh.Conn().Subscribe(p.ownSubject("*"), p.deliver); err != nil {
 				return err
 			}

@@ -119,7 +119,8 @@ func (s *Server) peerHandler() peers.Handler {
 		c := newRequestContext(h, r.Method, "localhost", caller.Address, r.Header)
 		c.URI().SetPath(peers.BasePath + r.Path)
 		c.URI().SetQueryString(r.Query.Encode())
-		if c.Request.SetBodyRaw(bytes.Clone(r.Body)); len(r.Body) > 0 && r.Header.Get(fiber.HeaderContentType) == "" {
+		c.Request.SetBodyRaw(bytes.Clone(r.Body))
+		if len(r.Body) > 0 && r.Header.Get(fiber.HeaderContentType) == "" {
 			c.Request.Header.SetContentType(fiber.MIMEApplicationJSON)
 		}
 		m.handle(c)

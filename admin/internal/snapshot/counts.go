@@ -129,7 +129,8 @@ func (t *Tally) Totals(snap *Snapshot) client.MeshCounts {
 	}
 	for name, b := range backlogs {
 		c := t.Counts(name, b.Undelivered, b.Unacked)
-		if addCounts(&sums.All, c); !b.listed && strings.HasPrefix(name, hookstream.QueuePrefix) {
+		addCounts(&sums.All, c)
+		if !b.listed && strings.HasPrefix(name, hookstream.QueuePrefix) {
 			addCounts(&sums.Queues, c)
 		}
 	}

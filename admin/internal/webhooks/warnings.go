@@ -46,7 +46,8 @@ func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (w
 			reset = append(reset, field)
 		}
 	}
-	if slices.Sort(reset); len(reset) > 0 {
+	slices.Sort(reset)
+	if len(reset) > 0 {
 		warnings = append(warnings, "PUT has reset the omitted fields to their defaults: "+strings.Join(reset, ", "))
 	}
 	return warnings

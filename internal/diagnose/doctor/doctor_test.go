@@ -657,7 +657,8 @@ func TestPermissionsThatAreMissing(t *testing.T) {
 	}
 	r, by = examineRights(t, as("relay"))
 	expect(t, by, "nats.permissions", doctor.OK, "for relay")
-	if expect(t, by, "subscription", doctor.OK, ""); r.Errors != 0 {
+	expect(t, by, "subscription", doctor.OK, "")
+	if r.Errors != 0 {
 		t.Errorf("got %+v, want no errors for the relay user", r)
 	}
 	_, by = examineRights(t, as("mute"))

@@ -59,7 +59,8 @@ func (e *examination) passedOverFindings(tap string, t taptypes.Types) (findings
 			unhandled = append(unhandled, typeName(s.Type)+" of "+s.Consumer)
 		}
 	}
-	if slices.Sort(unhandled); len(unhandled) > 0 {
+	slices.Sort(unhandled)
+	if len(unhandled) > 0 {
 		unhandled = slices.Compact(unhandled)
 		f := ok("has no handler for, and passes over: %s", joinFirstFew(unhandled, ", ")).fact("types", unhandled)
 		f.Subject = tap

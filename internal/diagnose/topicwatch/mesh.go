@@ -223,7 +223,8 @@ func (s subscriber) holdsLog() (p Problem) {
 			}
 		}
 	}
-	if slices.Sort(types); len(types) > 0 {
+	slices.Sort(types)
+	if len(types) > 0 {
 		p.Reason = HoldsLog
 		p.Text = fmt.Sprintf("it holds the log of %s past its retention: %s not copied, the oldest from %s",
 			joinFirstFew(slices.Compact(types)), formatCount(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
@@ -245,7 +246,8 @@ func (s subscriber) unsubscribed() Problem {
 			types = append(types, eventType)
 		}
 	}
-	if slices.Sort(types); len(types) == 0 {
+	slices.Sort(types)
+	if len(types) == 0 {
 		return Problem{}
 	}
 	return Problem{

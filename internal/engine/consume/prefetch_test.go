@@ -37,7 +37,8 @@ func TestPrefetchFollowsPaceAndDistance(t *testing.T) {
 func TestSlowHandlersThatEndTogetherDoNotLookFast(t *testing.T) {
 	now := time.Now()
 	a := prefetch{resized: now, handled: 16}
-	if a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond)); a.extra != 0 {
+	a.resize(&Subscription{Concurrency: 16}, now.Add(time.Microsecond))
+	if a.extra != 0 {
 		t.Errorf("%d more messages", a.extra)
 	}
 }

@@ -177,7 +177,8 @@ func Holds(cfg jetstream.ConsumerConfig) bool {
 
 // SetHold sets or clears HoldOnFailure in a durable's configuration.
 func SetHold(cfg *jetstream.ConsumerConfig, hold bool) {
-	if delete(cfg.Metadata, metaHold); hold {
+	delete(cfg.Metadata, metaHold)
+	if hold {
 		cfg.Metadata[metaHold] = "true"
 	}
 }

@@ -68,7 +68,8 @@ func (reg *Registry) SetSubscription(ctx context.Context, name string, to meshty
 		cfg := info.Config
 		SetHold(&cfg, hold)
 		cfg.AckWait = cmp.Or(to.AckWait, cfg.AckWait)
-		if delete(cfg.Metadata, MetaOrdered); ordered {
+		delete(cfg.Metadata, MetaOrdered)
+		if ordered {
 			cfg.Metadata[MetaOrdered] = "true"
 		}
 		if _, err := reg.bus.JS.UpdateConsumer(ctx, reg.bus.Names.EventsStream(), cfg); err != nil {

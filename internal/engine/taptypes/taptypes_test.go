@@ -17,7 +17,8 @@ func TestDocumentStaysSmallAndForgetsNoType(t *testing.T) {
 	var types Types
 	for i := range 10_000 {
 		e := span(fmt.Sprint("type", i), fmt.Sprint("outbox", i%500))
-		if types.Pass(e, now); !types.Covers(e) {
+		types.Pass(e, now)
+		if !types.Covers(e) {
 			t.Fatalf("Covers(%+v) = false after Pass, want true", e)
 		}
 	}
@@ -50,7 +51,8 @@ func TestSpanEndsWhenItsHandlerAppears(t *testing.T) {
 func TestOldSpansAreDropped(t *testing.T) {
 	var types Types
 	types.Pass(span("paid", "a"), now)
-	if types.Pass(span("sent", "a"), now.Add(2*spanRetention)); len(types.Passed) != 1 {
+	types.Pass(span("sent", "a"), now.Add(2*spanRetention))
+	if len(types.Passed) != 1 {
 		t.Errorf("got spans %v, want only the new one", types.Passed)
 	}
 }

@@ -59,7 +59,8 @@ func (v *View) SearchGroupsBeside(f meshtype.RecordFilter, by ErrorFilter, own [
 		if r.Status != meshtype.RecordFailed && r.Status != meshtype.RecordSkipped || !wanted[subscriptionOutbox{r.Subscription, r.Source}] || !recordMatches(f, &r.Record) {
 			continue
 		}
-		if r.group(causes); !matches(r) {
+		r.group(causes)
+		if !matches(r) {
 			continue
 		}
 		k := key{r.Subscription, r.Source, r.fingerprint, r.Status}
@@ -116,7 +117,8 @@ func (v *View) failureOf(d *meshtype.DeadLetter) *cachedRecord {
 		return r
 	}
 	r = &cachedRecord{Record: meshtype.Record{Source: d.Source, Consumer: d.Consumer, EventType: d.Type, AggregateType: d.AggregateType, ErrorCode: d.ErrorCode, ErrorMessage: d.ErrorMessage}}
-	if r.group(map[string]errorSignature{}); len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
+	r.group(map[string]errorSignature{})
+	if len(d.ErrorMessage) >= deadletter.MaxErrorBytes {
 		r.variant = "" // the truncated error may lack a status code, so assign no variant
 	}
 	return r

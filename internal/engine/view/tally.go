@@ -59,7 +59,8 @@ func (t *Tally) Remove(c Counted) {
 	if g == nil || !c.counts() {
 		return
 	}
-	if g.count(&c, -1); g.total == 0 {
+	g.count(&c, -1)
+	if g.total == 0 {
 		delete(t.groups, c.TallyKey)
 	}
 	g.stale = g.stale || !c.UpdatedAt.Before(g.last)

@@ -52,7 +52,8 @@ func (t *transition) handleReply() {
 		// Ignore a repeated reply, because it reports no new effect. The exception is a step that has an unknown
 		// outcome and no undo: there the repeat may be the only evidence that the request took effect.
 	case s == nil:
-		if t.ignore(EntryForeign, ""); t.m.Key != "" {
+		t.ignore(EntryForeign, "")
+		if t.m.Key != "" {
 			t.reportLooseEnd(LooseEnd{Key: clean(t.m.Key), Mismatch: "a participant has carried out request " + clean(t.m.Key) + ", of which the flow has no record"})
 		}
 	case s.Status == StepAnswered || s.Status == StepDone:
@@ -104,7 +105,8 @@ func (t *transition) handleWithdrawal(s *Step) {
 		t.beginUndo(EntryRefused, s.Name, text) // this undoes the step itself too, in case the report is out of date
 		return
 	}
-	if t.ignore(EntryLate, s.Name); t.noteFirstOfType(s) {
+	t.ignore(EntryLate, s.Name)
+	if t.noteFirstOfType(s) {
 		t.reportLooseEnd(LooseEnd{Step: s.Name, Mismatch: text})
 	}
 }
@@ -116,7 +118,8 @@ func (t *transition) handleUndoReply() {
 	case t.m.Type == TypeUndone && t.reliesOn(s):
 		t.handleWithdrawal(s)
 	case t.m.Type == TypeUndoRefused && s.canUndoLateSuccess() && s.Rechecked:
-		if t.ignore(EntryLate, s.Name); t.noteFirstOfType(s) {
+		t.ignore(EntryLate, s.Name)
+		if t.noteFirstOfType(s) {
 			t.reportLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("consumer %s has lost the undo of step %s, and now refuses it", s.To.Consumer, s.Name)})
 		}
 	case s.Status != StepUndoing || t.State != Undoing:

@@ -38,7 +38,8 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 
 // reportLooseEnd adds a loose end. If the flow has already finished, it deals with the loose end at once.
 func (t *transition) reportLooseEnd(l LooseEnd) {
-	switch t.addLooseEnd(l); {
+	t.addLooseEnd(l)
+	switch {
 	case !t.State.Finished():
 	case t.State == Resolved || t.Erased:
 		t.schedulePurgeOrFlag()
@@ -137,7 +138,8 @@ func (t *transition) isHarmlessRefusal(l LooseEnd) bool {
 // instead.
 func (t *transition) schedulePurgeOrFlag() {
 	t.Ended = ""
-	if t.wait(t.Retention); len(t.LooseEnds) == 0 {
+	t.wait(t.Retention)
+	if len(t.LooseEnds) == 0 {
 		t.LooseEnds = nil
 		return
 	}

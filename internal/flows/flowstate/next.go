@@ -35,7 +35,8 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	t := transition{Flow: f, def: def, m: Message{Now: now}, starting: true, read: true}
 	t.noteBlank()
 	t.log(Entry{Kind: EntryStarted})
-	if t.advance(); t.Problem != "" {
+	t.advance()
+	if t.Problem != "" {
 		return Result{}, errors.New(t.Error)
 	}
 	return t.result(), nil

@@ -79,7 +79,8 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 	}
 	for name := range n.Properties {
 		if !present[name] {
-			if add(&d.Missing, name); !n.requires(name) {
+			add(&d.Missing, name)
+			if !n.requires(name) {
 				add(&d.optional, name)
 			}
 		}

@@ -26,7 +26,8 @@ func TestRateHoldsOnlyWithSteadySizesAndNoBacklog(t *testing.T) {
 		}
 		r.Steady = stoppedGrowing(r.samples)
 		s := newSchedule(r.Rate, 0, 10*time.Second, len(r.samples))
-		if r.sumUp(newStopwatch(s.total()), s); r.Steady != c.steady || r.Held != c.held {
+		r.sumUp(newStopwatch(s.total()), s)
+		if r.Steady != c.steady || r.Held != c.held {
 			t.Errorf("%s: steady %t and held %t, want %t and %t", name, r.Steady, r.Held, c.steady, c.held)
 		}
 	}

@@ -26,7 +26,8 @@ func (p *phase) takeover(ctx context.Context, beforeStop func(active *process)) 
 	next := p.event("next", 0)
 	var handled, nextHandled atomic.Int64
 	err := p.startHandlers(ctx, func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		if handled.Add(1); d.IdempotencyKey == next.IdempotencyKey {
+		handled.Add(1)
+		if d.IdempotencyKey == next.IdempotencyKey {
 			nextHandled.Store(1)
 		}
 		return nil

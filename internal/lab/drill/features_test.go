@@ -39,7 +39,8 @@ func TestOracleFindsHandlersThatBeginInAPause(t *testing.T) {
 			Pauses:  []pause{{workload.Plain, period{100 * time.Second, 110 * time.Second}}},
 			Faults:  test.faults,
 		})
-		if o.checkPauses(); len(o.findings) > 0 != test.wrong {
+		o.checkPauses()
+		if len(o.findings) > 0 != test.wrong {
 			t.Errorf("%s: found %v", test.name, o.findings)
 		}
 	}

@@ -84,7 +84,8 @@ func TestOracleExcusesOnlyASwapThatAFailoverCaused(t *testing.T) {
 			}
 		}
 		o := newOracle(e)
-		if o.checkLedger(); len(o.findings) > 0 != test.wrong {
+		o.checkLedger()
+		if len(o.findings) > 0 != test.wrong {
 			t.Errorf("%s: found %v, want a finding: %t", test.name, o.findings, test.wrong)
 		}
 	}
@@ -94,7 +95,8 @@ func TestOracleFindsALostPublication(t *testing.T) {
 	e := ledgerEvidence(workload.Oldest, "abcd")
 	e.Publications = e.Publications[:4]
 	o := newOracle(e)
-	if o.checkLedger(); len(o.findings) != 1 || o.findings[0].Rule != "kept" {
+	o.checkLedger()
+	if len(o.findings) != 1 || o.findings[0].Rule != "kept" {
 		t.Errorf("found %v, want one of rule kept", o.findings)
 	}
 }

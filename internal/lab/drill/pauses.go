@@ -43,7 +43,8 @@ func (d *drill) pause(ctx context.Context, f Fault) error {
 	for ; ctx.Err() == nil; retry.Sleep(ctx, 250*time.Millisecond) {
 		request, cancel := context.WithTimeout(ctx, 30*time.Second)
 		_, err = m.ResumeSubscription(request, f.Target)
-		if cancel(); err == nil {
+		cancel()
+		if err == nil {
 			return nil
 		}
 		if d.cfg.Verbose {

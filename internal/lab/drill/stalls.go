@@ -154,7 +154,8 @@ func (d *drill) causeStalls(ctx context.Context) error {
 		if err == nil {
 			break
 		}
-		if retry.Sleep(ctx, 250*time.Millisecond); ctx.Err() != nil {
+		retry.Sleep(ctx, 250*time.Millisecond)
+		if ctx.Err() != nil {
 			return err
 		}
 	}

@@ -37,7 +37,8 @@ func handOver(w *world, l line) bool {
 	if w.history.has("script") || w.settings["limit"] != "none" || w.settings["owner"] == "absent" || r.stopped != "" || w.history.has("give-up") {
 		return false
 	}
-	if time.Sleep(aftermath); !w.calmSince(time.Now()) || !w.wiresAreClear() {
+	time.Sleep(aftermath)
+	if !w.calmSince(time.Now()) || !w.wiresAreClear() {
 		return false
 	}
 	for _, i := range w.instances("handler") {
@@ -45,7 +46,8 @@ func handOver(w *world, l line) bool {
 		w.start(w.process(i.name))
 	}
 	w.write(line{"write", l.target(), "agg=9"}, "orders")
-	if time.Sleep(3 * time.Second); len(w.observe().runsOf("orders", l.target())) == 0 {
+	time.Sleep(3 * time.Second)
+	if len(w.observe().runsOf("orders", l.target())) == 0 {
 		w.fail("handover", "orders", "%s has waited 3 s after a clean restart", l.target())
 	}
 	return true

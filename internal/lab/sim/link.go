@@ -122,7 +122,8 @@ func (l *link) receive() {
 		l.in.Write(buf[:n])
 		l.ended = err != nil
 		l.wire.mu.Unlock()
-		if signal(l.readable); err != nil {
+		signal(l.readable)
+		if err != nil {
 			return
 		}
 	}

@@ -175,7 +175,8 @@ func endRecurrence(w *world) {
 		var late string
 		for deadline := time.Now().Add(restWithin); !w.lacksRelay(db); time.Sleep(5 * time.Second) {
 			const selectLate = `select coalesce(min(name), '') from mesh.recurring where not paused and (next_at > now() - interval '2 s') is not true`
-			if check(db.pool.QueryRow(call(), selectLate).Scan(&late)); late == "" {
+			check(db.pool.QueryRow(call(), selectLate).Scan(&late))
+			if late == "" {
 				break
 			}
 			if time.Now().After(deadline) {

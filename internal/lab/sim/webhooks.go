@@ -202,7 +202,8 @@ func suspendHook(w *world, l line) bool {
 	stopped := w.stop(p)
 	time.Sleep(duration(l.arg("for")))
 	defer func() {
-		if time.Sleep(31 * time.Second); stopped {
+		time.Sleep(31 * time.Second)
+		if stopped {
 			w.start(p)
 		}
 	}()

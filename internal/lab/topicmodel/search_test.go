@@ -36,7 +36,8 @@ func (d design) search() (rule string, path []string, states int) {
 		s, idle := nodes[i].state, true
 		for j, step := range steps {
 			*next = s
-			if step.do(next); *next == s {
+			step.do(next)
+			if *next == s {
 				continue
 			}
 			idle = idle && !step.work

@@ -52,7 +52,8 @@ func (s *Set) Add(ctx context.Context, key string, admit func() ([]byte, error))
 		if revision, err = s.put(ctx, key, data, last); !errors.Is(err, ErrConflict) {
 			return revision, err
 		}
-		if retry.Sleep(ctx, rand.N(20*time.Millisecond)); ctx.Err() != nil {
+		retry.Sleep(ctx, rand.N(20*time.Millisecond))
+		if ctx.Err() != nil {
 			return 0, err
 		}
 	}

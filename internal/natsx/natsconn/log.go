@@ -77,7 +77,8 @@ func (c *connLog) swapLostAt(t time.Time) time.Time {
 
 func runBefore(next nats.ConnHandler, first func()) nats.ConnHandler {
 	return func(nc *nats.Conn) {
-		if first(); next != nil {
+		first()
+		if next != nil {
 			next(nc)
 		}
 	}

@@ -51,7 +51,8 @@ func TestFloodOfDifferentErrorsIsBounded(t *testing.T) {
 			t.Fatalf("kind %d: First = %v, want true only for the first %d kinds", i, first, maxKinds)
 		}
 	}
-	if flood.Flush(); !log.Has("too many different errors", `"failures":7`) {
+	flood.Flush()
+	if !log.Has("too many different errors", `"failures":7`) {
 		t.Errorf("got %s, want a summary of 7 failures with too many different errors", &log)
 	}
 }

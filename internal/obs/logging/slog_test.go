@@ -41,7 +41,8 @@ func TestSlogGetsEachEntrysContext(t *testing.T) {
 	if len(lines) != 50 || slices.ContainsFunc(lines, func(m []string) bool { return m[1] != m[2] }) {
 		t.Errorf("got %s, want 50 lines whose request is their n, without other fields", out.String())
 	}
-	if log.Info().Msg("idle"); !out.Has("msg=idle request=<nil>") {
+	log.Info().Msg("idle")
+	if !out.Has("msg=idle request=<nil>") {
 		t.Errorf("got %s, want the last line without a request", out.String())
 	}
 }

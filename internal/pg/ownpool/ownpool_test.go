@@ -28,15 +28,18 @@ func TestUsersOfOnePoolShareOneOwnPoolUntilTheLastHasLeft(t *testing.T) {
 	if first == app || second != first || first.Stat().MaxConns() != 7 {
 		t.Error("want one own pool with the application's limit")
 	}
-	if releaseFirst(); borrowed() != first {
+	releaseFirst()
+	if borrowed() != first {
 		t.Error("the own pool is gone while it has a user")
 	}
-	if releaseSecond(); borrowed() != app {
+	releaseSecond()
+	if borrowed() != app {
 		t.Error("the own pool outlives its users")
 	}
 	defer ownpool.Declare(app)()
 	same, release, _ := ownpool.Open(app)
-	if release(); same != app {
+	release()
+	if same != app {
 		t.Error("a declared pool got a second one")
 	}
 }

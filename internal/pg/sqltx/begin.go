@@ -24,7 +24,8 @@ func OnPool(ctx context.Context, db *sql.DB) (*Tx[*sql.Tx], error) {
 			t.held = conn
 			return t, nil
 		}
-		if anydriver.Discard(conn); spare == 0 || ctx.Err() != nil {
+		anydriver.Discard(conn)
+		if spare == 0 || ctx.Err() != nil {
 			return nil, err
 		}
 	}

@@ -56,7 +56,8 @@ func ForAPIRequest(console string, asked *url.URL) string {
 	case page == "":
 		return Page(console, chosen)
 	case list == "recurring-events":
-		if chosen.Set("tab", "recurring"); one {
+		chosen.Set("tab", "recurring")
+		if one {
 			return Page(console, chosen, page, id)
 		}
 		return Page(console, chosen, page)

@@ -106,7 +106,8 @@ func TestSessionOnACluster(t *testing.T) {
 			c.before(&began)
 		}
 		watches[i] = failover.New(t.Context(), js, nc.Stats().Reconnects, &began)
-		if watches[i].SetMaxOutage(time.Hour); c.during != nil {
+		watches[i].SetMaxOutage(time.Hour)
+		if c.during != nil {
 			c.during(watches[i])
 		}
 	}

@@ -193,7 +193,8 @@ func TestGiveUpSkipsTheHeadLast(t *testing.T) {
 	}
 	e.must(errors.Join(lock.Commit(t.Context()), <-result))
 	e.awaitRows(`status = 'skipped'`, 4)
-	if e.expectBooked("a"); done.Published+done.Unpublished != 4 {
+	e.expectBooked("a")
+	if done.Published+done.Unpublished != 4 {
 		t.Errorf("got %+v, want 4 skipped events", done)
 	}
 }

@@ -65,7 +65,8 @@ func Wait(ctx context.Context, key any, look Lookup, id, consumer string) (e Eve
 	mu.Lock()
 	defer mu.Unlock()
 	ended = !p.waiters[w]
-	if delete(p.waiters, w); len(p.waiters) == 0 {
+	delete(p.waiters, w)
+	if len(p.waiters) == 0 {
 		p.wake()
 	}
 	return w.event, ended, w.err

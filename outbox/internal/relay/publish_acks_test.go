@@ -123,10 +123,12 @@ func TestPublishesThatQueueInASlowServerAreNotRepeated(t *testing.T) {
 	}
 	a.onReply(&nats.Msg{Subject: "2", Data: []byte(`{"stream":"EVENTS","seq":1}`)})
 	a.onReply(&nats.Msg{Subject: "4", Data: []byte(`{"error":{"code":429,"err_code":10167},"stream":"EVENTS"}`)})
-	if a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost"}) {
+	a.fail(time.Now().Add(-time.Minute), jetstream.ErrAsyncPublishTimeout)
+	if !slices.Equal(failed, []string{"refused", "lost"}) {
 		t.Errorf("while the server answers, %v failed", failed)
 	}
-	if a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout); !slices.Equal(failed, []string{"refused", "lost", "queued", "last"}) {
+	a.fail(time.Now().Add(time.Minute), jetstream.ErrAsyncPublishTimeout)
+	if !slices.Equal(failed, []string{"refused", "lost", "queued", "last"}) {
 		t.Errorf("after its silence, %v failed", failed)
 	}
 }

@@ -87,7 +87,8 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 		t.Errorf("tried again: %d went singly, %d flips, %+v", r.singly, r.flips, r.modeChooser)
 	}
 	fast := newModeRun(60_000, 1)
-	if fast.publish(1500); fast.modes[0].rate > 0 {
+	fast.publish(1500)
+	if fast.modes[0].rate > 0 {
 		t.Errorf("a trial of %s is over, %+v", fast.now.Sub(time.Unix(1_000_000, 0)), fast.modeChooser)
 	}
 	if w := fast.window(4096, 0); w < 1000 {
@@ -97,16 +98,19 @@ func TestTrialOfSingleMessagesIsShort(t *testing.T) {
 
 func TestSlowStartDoesNotKeepTheRelayOnBatches(t *testing.T) {
 	r := newModeRun(9000, 20_000)
-	if r.publish(1500); !r.batches {
+	r.publish(1500)
+	if !r.batches {
 		t.Fatalf("batches are not tried: %+v", r.modeChooser)
 	}
 	r.single = 30_000
-	if r.publish(15_000); r.batches {
+	r.publish(15_000)
+	if r.batches {
 		t.Errorf("still batches: %+v; want single messages", r.modeChooser)
 	}
 
 	r = newModeRun(6000, 13_000) // batches really are faster
-	if r.publish(13_000 * 120); !r.batches || r.flips > 6 {
+	r.publish(13_000 * 120)
+	if !r.batches || r.flips > 6 {
 		t.Errorf("%d flips in two minutes, %+v", r.flips, r.modeChooser)
 	}
 }
@@ -139,7 +143,8 @@ func TestOneStallDoesNotChangeTheWay(t *testing.T) {
 			t.Errorf("%d flips by a stall after %d, %+v", r.flips, before, r.modeChooser)
 		}
 		r.batch = 1000
-		if r.publish(20_000); r.batches {
+		r.publish(20_000)
+		if r.batches {
 			t.Errorf("batches had become slow, %+v", r.modeChooser)
 		}
 	}
@@ -152,7 +157,8 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 	for i := range 8 {
 		from := r.now
 		for !r.batches {
-			if r.publish(1); r.now.Sub(from) > 2*trialInterval {
+			r.publish(1)
+			if r.now.Sub(from) > 2*trialInterval {
 				t.Fatalf("never tried again: %+v; want another trial within two intervals", r.modeChooser)
 			}
 		}
@@ -173,12 +179,14 @@ func TestRefusedBatchesAreTriedAgainAtGrowingPauses(t *testing.T) {
 	}
 	r.idle()
 	r.now = r.now.Add(2 * trialInterval)
-	if r.publish(20_000); !r.batches || r.pause != 0 {
+	r.publish(20_000)
+	if !r.batches || r.pause != 0 {
 		t.Errorf("batches were taken again, %+v", r.modeChooser)
 	}
 	r.refused(&jetstream.APIError{ErrorCode: codeAtomicDisabled}, r.now)
 	r.now = r.now.Add(9 * trialInterval)
-	if r.publish(20_000); r.batches {
+	r.publish(20_000)
+	if r.batches {
 		t.Error("tried where the stream takes none")
 	}
 }

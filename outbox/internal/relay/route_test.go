@@ -83,7 +83,8 @@ func TestOrderedTapOrdersItsConsumers(t *testing.T) {
 	if again := routes.takeConsumersToRead(); !routes.inOrder("orders") || !routes.inOrder("mail") || len(again) != 2 {
 		t.Errorf("ordered: %v, read again: %v; want mail and orders in both", routes.ordered, again)
 	}
-	if routes.applyListing([]mesh.Durable{owner}, 0, nil); routes.inOrder("orders") {
+	routes.applyListing([]mesh.Durable{owner}, 0, nil)
+	if routes.inOrder("orders") {
 		t.Error("orders is ordered after its tap has gone, want unordered")
 	}
 }

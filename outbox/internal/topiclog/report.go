@@ -41,8 +41,11 @@ func (l *Log) report(ctx context.Context) error {
 	s, err := l.readStatus(ctx)
 	if err == nil {
 		l.Metrics.status.Store(s)
-	} else if l.Metrics.status.Store(nil); !missing || s.report.Name == "" {
-		return err
+	} else {
+		l.Metrics.status.Store(nil)
+		if !missing || s.report.Name == "" {
+			return err
+		}
 	}
 	// Store no report in a mesh that does not use topics, because programs before 0.3 would list it as a subscription.
 	if unused && len(s.report.Types) == 0 {

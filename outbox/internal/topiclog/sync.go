@@ -42,7 +42,8 @@ func (l *Log) syncLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		l.logFailure(ctx, "report", l.report(ctx))
 		more, err := purger.step(ctx)
-		if l.logFailure(ctx, "purge", err); !more {
+		l.logFailure(ctx, "purge", err)
+		if !more {
 			l.wakeSync.wait(ctx, interval)
 		}
 		l.logFailure(ctx, "sync subscribers", l.sync(ctx))
@@ -166,7 +167,8 @@ func (l *Log) holdTapsOnly(ctx context.Context) error {
 	unused := len(l.all) == 0
 	l.mu.Unlock()
 	r := &l.registrations
-	if slices.Sort(consumers); unused || r.tapsOnly != nil && slices.Equal(consumers, r.tapsOnly) {
+	slices.Sort(consumers)
+	if unused || r.tapsOnly != nil && slices.Equal(consumers, r.tapsOnly) {
 		return nil
 	}
 	l.steps.Lock()

@@ -69,7 +69,8 @@ func TestPollsFollowTheRate(t *testing.T) {
 func TestOneSlowRenewalDoesNotChangeTheCommitTime(t *testing.T) {
 	var d Recent
 	for i, step := range [][2]time.Duration{{2, 2}, {900, 2}, {2, 2}, {2, 2}, {2, 2}, {20, 2}, {20, 2}, {20, 20}} {
-		if d.Add(step[0]); d.Median() != step[1] {
+		d.Add(step[0])
+		if d.Median() != step[1] {
 			t.Errorf("after renewal %d: %d, want %d", i, d.Median(), step[1])
 		}
 	}

@@ -83,7 +83,8 @@ func newKnownState(t *testing.T) knownState {
 		e, err := api.CreateWebhookEndpoint(t.Context(), client.WebhookEndpointInput{
 			Name: name, Url: partner.URL, Consumers: []string{"orders"}, Secret: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw", RetryClientErrors: new(false),
 		}, client.CreateWebhookEndpointParams{})
-		if must(nil, err); name == "acme" {
+		must(nil, err)
+		if name == "acme" {
 			must(api.DisableWebhookEndpoint(t.Context(), e.Id, client.Action{Reason: "maintenance"}, client.DisableWebhookEndpointParams{}))
 		}
 	}

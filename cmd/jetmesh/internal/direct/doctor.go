@@ -91,7 +91,8 @@ func printReport(w io.Writer, r doctor.Report) error {
 		if f.Subject != "" && f.Facts[doctor.EndpointFact] == nil {
 			f.Found = f.Subject + ": " + f.Found
 		}
-		if add(f.Level, f.Check, f.Found); f.Advice != "" {
+		add(f.Level, f.Check, f.Found)
+		if f.Advice != "" {
 			add("", "", "-> "+f.Advice)
 		}
 		if f.Runbook != "" {

@@ -63,7 +63,8 @@ hosts, users, consumers and event types: read it before you send it.
 			c.Settings = *s // copy the settings first: ListEffective overwrites them
 			c.file = supportFile{CreatedAt: now, Version: version.Read().String(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 				NotCollected: []string{}, LastErrors: []lastError{}, Metrics: map[string][]string{}}
-			if c.collect(cmd); cmd.Context().Err() != nil {
+			c.collect(cmd)
+			if cmd.Context().Err() != nil {
 				return cmd.Context().Err()
 			}
 			for _, part := range c.file.NotCollected {

@@ -88,7 +88,8 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 			if i == 0 {
 				line("", title)
 			}
-			if line("  ", f.Detail); f.Events > 0 {
+			line("  ", f.Detail)
+			if f.Events > 0 {
 				events, place := operate.Count(f.Events, "waiting event", "waiting events"), "in NATS"
 				if f.Handled {
 					events = operate.Count(f.Events, "handled event", "handled events")

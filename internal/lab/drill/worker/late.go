@@ -25,7 +25,8 @@ func (h *handler) tap() mesh.Subscription {
 // runLateOwner waits until the drill creates ownerFile, then runs the owner of the tapped consumer.
 func (h *handler) runLateOwner(ctx context.Context, nc *nats.Conn) error {
 	for _, err := os.Stat(h.ownerFile); err != nil; _, err = os.Stat(h.ownerFile) {
-		if retry.Sleep(ctx, 200*time.Millisecond); ctx.Err() != nil {
+		retry.Sleep(ctx, 200*time.Millisecond)
+		if ctx.Err() != nil {
 			return nil
 		}
 	}
