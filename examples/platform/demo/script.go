@@ -42,7 +42,7 @@ var States = []State{
 	state("a command waits for a service that is not running", "commands ls --status pending", `warehouse`),
 	state("a command is running", "commands ls --status running", `rebuild`),
 	state("commands succeed", "commands ls --status succeeded", `release-expired`),
-	state("a command is retrying", "commands ls --status failed", `cashier-payment .* \d/5 +20`),
+	state("a command is retrying", "commands ls --status failed", `cashier-payment .* \d+/100 +20`),
 	state("a command is exhausted", "commands ls --status failed --type blog.article.update-status", `blog-article/`),
 	state("an operator skipped a command", "commands ls --status skipped", `warehouse`),
 	state("a saga is running", "sagas ls --outcome running", `place-order`),
@@ -90,8 +90,7 @@ func (d *Demo) script() []scene {
 	}
 	return []scene{
 		{0, "Partners receive order events as webhooks. One of them has closed.", "webhooks ls", d.partners},
-		{1, "The partner Tea Times is down for a while. Its webhooks wait.", "webhooks ls", set(&w.partnerAway, true)},
-		{1, "A customer cancels an order. The mailbox no longer exists, so the mail event is exhausted.", "dead ls", d.deserted},
+		{2, "A customer cancels an order. The mailbox no longer exists, so the mail event is exhausted.", "dead ls", d.deserted},
 		{0, "A paid order goes through billing and logistics. The carrier refuses its parcel.", "events ls --outbox logistics --status failed", d.movedAway},
 		{1, "The mail server is down. Mail is retried.", "events ls --consumer mail --status failed", set(&w.mailAway, true)},
 		{1, "", "", d.operate("subs", "pause", "search-index", "--until", "30s", "--reason", "the index moves to a larger machine")},
@@ -99,7 +98,8 @@ func (d *Demo) script() []scene {
 		{1, "Accounting has closed its books. Bookings of an account wait behind the first one that fails.", "subs show bookkeeping", set(&w.ledgerClosed, true)},
 		{1, "A parcel cannot be sent, and the card that paid for it is frozen: the saga cannot be undone.", "sagas ls --outcome aborting", d.stuck},
 		{1, "The warehouse has no service yet to run its commands.", "commands ls --status pending", d.warehouse},
-		{10, "The payment providers do not answer. The cashier's command is retried.", "commands ls --status failed", d.unanswered},
+		{5, "The partner Tea Times is down for a while. Its webhooks wait.", "webhooks ls", set(&w.partnerAway, true)},
+		{5, "The payment providers do not answer. The cashier's command is retried.", "commands ls --status failed", d.unanswered},
 		{7, "The mail server is back.", "", set(&w.mailAway, false)},
 		{0, "", "", d.operate("events", "replay", "--consumer", "mail", "--status", "failed", "--per-second", "1", "--yes", "--detach", "--reason", "the mail server is back")},
 		{1, "", "", d.mistake},

@@ -96,12 +96,13 @@ func (d *Demo) latePayment(ctx context.Context, r *rand.Rand) error {
 }
 
 // enqueue writes a command. A repeat within the same second returns the same command.
+// Its attempts outlast an outage of the script, however short its random backoffs are.
 func (d *Demo) enqueue(ctx context.Context, consumer, commandType string, payload any) error {
 	body, err := json.Marshal(payload)
 	if err != nil {
 		return err
 	}
 	_, err = d.commands.Enqueue(ctx, command.Command{Consumer: consumer, Type: commandType, AggregateType: "timetable", AggregateID: commandType,
-		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxAttempts: 5})
+		IdempotencyKey: fmt.Sprintf("%s:timetable:run:%d", consumer, time.Now().Unix()), Payload: body, MaxAttempts: 100})
 	return err
 }
