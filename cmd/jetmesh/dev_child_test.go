@@ -32,7 +32,8 @@ type devChild struct {
 func launchDev(t *testing.T, env []string, args ...string) *devChild {
 	t.Helper()
 	c := &devChild{t: t, cmd: exec.Command(program(t), append([]string{"dev"}, args...)...), ended: make(chan struct{})}
-	c.cmd.Env = append(cleanEnv(), env...)
+	c.cmd.Env = append(cleanEnv(), "XDG_STATE_HOME="+t.TempDir()) // so that the commands of other tests do not find it
+	c.cmd.Env = append(c.cmd.Env, env...)
 	c.cmd.Stdout, c.cmd.Stderr = &c.stdout, &c.stderr
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -45,6 +46,7 @@ func launchDev(t *testing.T, env []string, args ...string) *devChild {
 	return c
 }
 
+// cleanEnv is this process's environment without settings. TestMain has given it a state folder of its own.
 func cleanEnv() []string {
 	return slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "JETMESH_") || strings.HasPrefix(v, "DATABASE_URL=")

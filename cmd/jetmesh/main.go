@@ -66,8 +66,8 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	s.Register(root.PersistentFlags())
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return s.Complete(cmd) }
 	root.AddCommand(serve.Command(&s), dev.Command(&s), newConfig(&s), newVersion(), newMan())
-	root.AddCommand(remote.Commands(&s)...)
-	root.AddCommand(direct.Commands(&s)...)
+	root.AddCommand(settings.AllowDev(remote.Commands(&s))...)
+	root.AddCommand(settings.AllowDev(direct.Commands(&s))...)
 	root.AddCommand(bench.Commands(&s)...)
 	settings.ReadAsTyped(root)
 	layOutHelp(root)

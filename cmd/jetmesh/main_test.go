@@ -21,10 +21,16 @@ var programs = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
 	maybeDrillMain()
-	code := leaktest.Run(func() int { return pgtest.Run(m) })
-	if dir, err := programs(); err == nil {
-		_ = os.RemoveAll(dir)
+	maybeTypedMain()
+	dir, err := programs()
+	if err == nil {
+		err = os.Setenv("XDG_STATE_HOME", dir) // child processes must not find the user's own jetmesh dev
 	}
+	if err != nil {
+		panic(err)
+	}
+	code := leaktest.Run(func() int { return pgtest.Run(m) })
+	_ = os.RemoveAll(dir)
 	os.Exit(code)
 }
 

@@ -57,6 +57,7 @@ func take(jetmesh, folder string) error {
 	defer stop()
 	natsPort := strconv.Itoa(freeport.Take()) // 0 would mean the default port
 	demo := exec.CommandContext(ctx, jetmesh, "dev", "--demo", "--data", data, "--nats-port", natsPort, "--admin-listen", "127.0.0.1:0")
+	demo.Env = append(os.Environ(), "XDG_STATE_HOME="+data) // the user's commands must not find this dev
 	demo.Cancel = func() error { return demo.Process.Signal(os.Interrupt) }
 	said, err := demo.StdoutPipe()
 	if err != nil {

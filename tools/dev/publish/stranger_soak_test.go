@@ -164,6 +164,7 @@ func newStranger(t *testing.T, repository string) *stranger {
 	// go tool ignores -trimpath and -gcflags. The other commands do without them too, so that the release is compiled only once.
 	// The go command caches the file list of each module version (goindex), but here the version stays while its files change.
 	s.env = append(s.env, "GIT_CONFIG_GLOBAL="+filepath.Join(home, "gitconfig"), "GOPRIVATE="+strangerModule, "GOWORK=off", "GODEBUG=goindex=0",
+		"XDG_STATE_HOME="+s.t.TempDir(), // jetmesh dev announces itself there
 		"GOFLAGS="+s.flags+" -trimpath=false", "GOBIN="+bin, "PATH="+bin+string(os.PathListSeparator)+os.Getenv("PATH"))
 	s.borrowModuleCache()
 	return s

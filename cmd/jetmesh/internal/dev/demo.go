@@ -111,6 +111,22 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 	return report.Err()
 }
 
+// demoTour names five things that stay visible once the demo has shown them.
+var demoTour = []struct{ what, command string }{
+	{"the worst problems", "overview"},
+	{"mail that failed", "dead ls"},
+	{"a service that lags", "subs ls"},
+	{"a saga left half done", "sagas ls --outcome dead"},
+	{"a partner that closed", "webhooks ls"},
+}
+
+func printDemoTour(w io.Writer, jetmesh func(args string) string) {
+	fmt.Fprintf(w, "Next: watch a shop and a community platform in the console. Within two minutes you can also see:\n\n")
+	for _, stop := range demoTour {
+		fmt.Fprintf(w, "  %-21s  %s\n", stop.what, jetmesh(stop.command))
+	}
+}
+
 // printDemo lists the demo's states, and the command that shows each.
 func printDemo(w io.Writer, jetmesh func(args string) string) {
 	fmt.Fprintf(w, "A shop and a community platform run on this mesh. Billing and logistics have outboxes of their own.\n"+

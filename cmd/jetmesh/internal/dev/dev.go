@@ -33,10 +33,13 @@ func Command(s *settings.Settings) *cobra.Command {
 		Long: `Run a whole mesh on this machine, without configuration, until interrupted: a NATS server, a Postgres, the
 relay, and an example service that places orders and books them.
 
-It prints the addresses and variables that your program needs to connect. Postgres is a private one, made from the
-binaries that are installed, unless --database-url or JETMESH_DATABASE_URL names another (DATABASE_URL is ignored). Data is
-kept for the next start. With --databases, each of your services gets a database with a relay, and a file with its
-variables. Interrupt to drain and stop everything that was started; interrupt again to kill it.
+It prints the console's address, and the variables that your program needs. Commands that you type on a terminal use it
+if they lack a server, and say so. Scripts do not: when the output is no terminal, it prints their variables too.
+
+Postgres is a private one, made from the binaries that are installed, unless --database-url or JETMESH_DATABASE_URL
+names another (DATABASE_URL is ignored). Data is kept for the next start. With --databases, each of your services gets
+a database with a relay, and a file with its variables. Interrupt to drain and stop everything that was started;
+interrupt again to kill it.
 
 It logs plain text, and only warnings and errors unless you set --log-level.`,
 		Args: settings.CheckArgs(cobra.NoArgs),

@@ -58,13 +58,19 @@ func (d *dev) runComponents(ctx context.Context) error {
 	}
 	ready := err == nil
 	if ready {
-		d.printReady(d.screen)
+		withdraw, announced := d.announce()
+		if announced && d.screen.terminal {
+			d.printGreeting(d.screen)
+		} else {
+			d.printReady(d.screen)
+		}
 		if d.demo && d.adminListener != nil { // the demo's story would scroll the address away
 			d.screen.keep("Open the console at " + d.consoleURL())
 		}
 		part(&placers, placing, d.example.generateLoad)
 		part(&placers, placing, d.updateStatus)
 		<-ctx.Done()
+		err = withdraw()
 		d.screen.endLine()
 		d.log.Info().Msg("draining")
 	} else if ctx.Err() != nil {

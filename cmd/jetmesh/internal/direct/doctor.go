@@ -41,6 +41,8 @@ or a setting is wrong.`,
 			if cmd.Flags().Changed("outbox") {
 				return doctorInOutbox(cmd.Context(), cmd.OutOrStdout(), s, strict)
 			}
+			s.UseDev(settings.NeedPostgres)
+			s.UseDev(settings.NeedNATS)
 			if s.DatabaseURL == "" && s.NATSURL == "" {
 				return settings.NewUsageError(errors.New("which mesh? Give --database-url and --nats-url, or set JETMESH_DATABASE_URL and JETMESH_NATS_URL"))
 			}
@@ -56,6 +58,9 @@ or a setting is wrong.`,
 				err = settings.PrintJSON(cmd.OutOrStdout(), report)
 			} else if err = printReport(cmd.OutOrStdout(), report); err == nil {
 				printOtherOutboxes(cmd.Context(), cmd.OutOrStdout(), s, report)
+			}
+			if advice := s.AdviceForProgramURL(); advice != "" {
+				fmt.Fprintf(cmd.ErrOrStderr(), "\n%s\n", advice)
 			}
 			return errors.Join(err, findingsError(report, strict))
 		},

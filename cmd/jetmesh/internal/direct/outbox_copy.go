@@ -46,12 +46,13 @@ Give the clone its own NATS server or --prefix.`,
 // adoptSagas adopts a copied database whose original never ran an event relay, which needs no NATS. It reports whether
 // this case applied.
 func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, err error) {
-	ctx, schema := cmd.Context(), outbox.Schema(s.Schema)
+	ctx := cmd.Context()
 	pool, err := s.Pool(ctx, 1)
 	if err != nil {
 		return false, err
 	}
 	defer pool.Close()
+	schema := outbox.Schema(s.Schema)
 	if ids, err := schema.Sources(ctx, pool); err != nil || len(ids.Original) > 0 || !errors.Is(schema.RefuseCopy(ctx, pool), outbox.ErrCopy) {
 		return false, nil // the normal adoption that follows reports any error
 	}

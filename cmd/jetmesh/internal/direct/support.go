@@ -60,6 +60,7 @@ hosts, users, consumers and event types: read it before you send it.
 			}
 			now := time.Now().UTC().Truncate(time.Second)
 			path = cmp.Or(path, now.Format("jetmesh-support-20060102-150405.json"))
+			s.UseDev(settings.NeedAll)
 			c.Settings = *s // copy the settings first: ListEffective overwrites them
 			c.file = supportFile{CreatedAt: now, Version: version.Read().String(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 				NotCollected: []string{}, LastErrors: []lastError{}, Metrics: map[string][]string{}}

@@ -90,7 +90,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Cont
 	if err != nil {
 		return err
 	}
-	return adviseAdminUser(withBackedUpTokens(s, cmd, m, fn))
+	return adviseAdminUser(s, withBackedUpTokens(s, cmd, m, fn))
 }
 
 func newTokenCreate(s *settings.Settings) *cobra.Command {

@@ -95,6 +95,7 @@ func completeOutput(cmd *cobra.Command) { completeValues(cmd, "output", "table",
 
 // NewClient returns an admin API client for the settings. transport may be nil.
 func NewClient(s *settings.Settings, transport http.RoundTripper) (*client.Client, error) {
+	s.UseDev(settings.NeedAdminAPI)
 	token, err := adminToken(s)
 	if err != nil {
 		return nil, err

@@ -119,6 +119,7 @@ func (s *Settings) ConnectNATS(ctx context.Context, log zerolog.Logger) (*nats.C
 
 // OpenNATS starts connecting to NATS and returns at once. await blocks until the connection is established.
 func (s *Settings) OpenNATS(log zerolog.Logger) (nc *nats.Conn, await func(context.Context) error, err error) {
+	s.UseDev(NeedNATS)
 	if s.NATSURL == "" {
 		return nil, nil, errNoNATS
 	}

@@ -75,6 +75,7 @@ func openPool(ctx context.Context, cfg *pgxpool.Config, minSize int32) (*pgxpool
 
 // poolConfig parses the database URL. The URL may have pool parameters even if the command opens only one connection.
 func (s *Settings) poolConfig() (*pgxpool.Config, error) {
+	s.UseDev(NeedPostgres)
 	if s.DatabaseURL == "" {
 		return nil, errNoDatabase
 	}

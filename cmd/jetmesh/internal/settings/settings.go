@@ -32,9 +32,10 @@ type Settings struct {
 	Environ []string             // the environment's variables, as in [os.Environ]
 	Tune    func(*tuning.Values) // changes the relay's tuning; only benchmarks set it
 
-	command string // the running command, such as "jetmesh serve"
+	command string        // the running command, such as "jetmesh serve"
+	typed   *typedCommand // nil unless the command may turn to a running dev
 	level   zerolog.Level
-	Origins map[string]string // the origin of each non-default setting: "--name", a variable, or file:line
+	Origins map[string]string // the origin of each non-default setting: "--name", a variable, file:line, or "jetmesh dev"
 }
 
 // Register adds the flags that all commands inherit.
@@ -53,11 +54,13 @@ func (s *Settings) Register(flags *pflag.FlagSet) {
 func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
 	var errs []error
+	var typed *typedCommand
 	if takesSettings(cmd) && cmd.HasParent() { // the root command only prints its help
 		src, err := readSources(cmd.Root(), s.Environ)
 		errs = append(errs, err)
 		s.Origins, err = src.apply(cmd)
 		errs = append(errs, err, s.NATS.check())
+		typed = asTyped(cmd, src)
 	}
 	fieldErr := (*mesh.FieldError)(nil)
 	if names, err := mesh.NewNames(s.Prefix); err == nil {
@@ -79,6 +82,7 @@ func (s *Settings) Complete(cmd *cobra.Command) error {
 	if err := errors.Join(errs...); err != nil {
 		return NewUsageError(err)
 	}
+	s.typed = typed
 	warnOfVariables(s.Logger(cmd.ErrOrStderr()), s.Origins, cmd)
 	return nil
 }

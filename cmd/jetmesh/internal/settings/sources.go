@@ -97,12 +97,7 @@ type sources struct {
 // readSources reads the file, if one is named, and checks the names of variables and keys. The partial result is usable
 // after an error.
 func readSources(root *cobra.Command, environ []string) (sources, error) {
-	src := sources{env: map[string]string{}}
-	for _, v := range environ {
-		if name, value, _ := strings.Cut(v, "="); value != "" {
-			src.env[name] = value
-		}
-	}
+	src := sources{env: variablesIn(environ)}
 	known := knownSettings(root)
 	errs := []error{checkVariables(src.env, known)}
 	if path := configPath(root, src.env); path != "" {
@@ -111,6 +106,17 @@ func readSources(root *cobra.Command, environ []string) (sources, error) {
 		errs = append(errs, err, src.file.checkKeys(known))
 	}
 	return src, errors.Join(errs...)
+}
+
+// variablesIn returns the variables that are not empty, by name.
+func variablesIn(environ []string) map[string]string {
+	env := map[string]string{}
+	for _, v := range environ {
+		if name, value, _ := strings.Cut(v, "="); value != "" {
+			env[name] = value
+		}
+	}
+	return env
 }
 
 const configFlag = "config"
