@@ -38,7 +38,7 @@ var States = []State{
 	state("an event of another outbox is exhausted", "events ls --outbox logistics --status failed", `knows no address`),
 	state("an operator skipped an event", "events ls --status skipped", `mail`),
 	state("a subscription is paused", "subs ls", `paused`),
-	state("an ordered subscription is blocked by a retrying event", "subs show bookkeeping", `blocked`),
+	state("an ordered subscription is blocked by a retrying event", "subs show bookkeeping", `^blocked `),
 	state("a command waits for a service that is not running", "commands ls --status pending", `warehouse`),
 	state("a command is running", "commands ls --status running", `rebuild`),
 	state("commands succeed", "commands ls --status succeeded", `release-expired`),
