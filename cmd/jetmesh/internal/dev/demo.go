@@ -115,7 +115,7 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 var demoTour = []struct{ what, command string }{
 	{"the worst problems", "overview"},
 	{"mail that failed", "dead ls"},
-	{"a service that lags", "subs ls"},
+	{"events nobody takes", "events ls --status pending"},
 	{"a saga left half done", "sagas ls --outcome dead"},
 	{"a partner that closed", "webhooks ls"},
 }
