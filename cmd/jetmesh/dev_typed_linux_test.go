@@ -64,7 +64,8 @@ type usersDev struct {
 
 func (u *user) startDev(args ...string) usersDev {
 	u.t.Helper()
-	data, admin := preparedDir(u.t), freeAddress()
+	data := preparedDir(u.t)
+	admin := freeAddress()
 	own := []string{"--data", data, "--rate", "0", "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin}
 	return usersDev{startDev(u.t, u.env(), append(own, args...)...), data, "http://" + admin}
 }
@@ -86,7 +87,8 @@ func startOnTerminal(t *testing.T, cmd *exec.Cmd) (screen *output, closed <-chan
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	screen, done := &output{}, make(chan struct{})
+	screen = &output{}
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		_, _ = io.Copy(screen, ours) // an error is the terminal's end
@@ -104,7 +106,8 @@ func (u *user) types(line string, code int, want ...string) string {
 	screen, closed := startOnTerminal(u.t, cmd)
 	_ = cmd.Wait() // the exit code is checked below
 	<-closed
-	shown, notices := screen.String(), 0
+	shown := screen.String()
+	notices := 0
 	if slices.ContainsFunc(want, func(text string) bool { return strings.HasPrefix(text, "Using") }) {
 		notices = 1
 	}
@@ -316,7 +319,8 @@ func TestDevGreetsATerminalBriefly(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			u, admin := newUser(t), freeAddress()
+			u := newUser(t)
+			admin := freeAddress()
 			u.types(fmt.Sprintf("mkdir -p -m %o %s", cmp.Or(test.folderMode, 0o700), u.devFolder()), exitOK)
 			cmd := exec.Command(program(t), "dev", test.flag, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
 			cmd.Env = append(cleanEnv(), u.env()...)

@@ -130,7 +130,7 @@ func (c *typedCommand) ellipsis() string {
 }
 
 // probeTimeout bounds each step of noAdminServerAt.
-const probeTimeout = 2 * time.Second
+const probeTimeout = 5 * time.Second
 
 // noAdminServerAt reports whether nothing, or another program, listens at the URL. A slow server, and a proxy whose
 // server is down, count as admin servers. It sends no credentials.

@@ -61,7 +61,8 @@ func (d Dev) Announce(environ []string) (withdraw func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	path, lock := draft.Name()+".json", flock.New(draft.Name())
+	path := draft.Name() + ".json"
+	lock := flock.New(draft.Name())
 	if err := errors.Join(json.NewEncoder(draft).Encode(d), draft.Close(), lock.Lock(), os.Rename(draft.Name(), path)); err != nil {
 		return nil, errors.Join(err, removeIfExists(draft.Name()), lock.Unlock())
 	}
@@ -149,8 +150,11 @@ func readDev(folder *os.Root, name string) (dev Dev, runs bool, err error) {
 	if err != nil {
 		return dev, false, err
 	}
-	if host, _ := os.Hostname(); json.Unmarshal(text, &dev) != nil || dev.Host != host {
-		return dev, false, nil
+	if err := json.Unmarshal(text, &dev); err != nil {
+		return dev, false, fmt.Errorf("%s: %w", filepath.Join(folder.Name(), name), err)
+	}
+	if host, err := os.Hostname(); err != nil || dev.Host != host {
+		return dev, false, err
 	}
 	lock := flock.New(filepath.Join(folder.Name(), name), flock.SetFlag(os.O_RDONLY))
 	dead, err := lock.TryRLock() // shared, so that two commands do not take each other for dev
