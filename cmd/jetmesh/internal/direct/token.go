@@ -46,6 +46,7 @@ const tokenBackupTimeout = 3 * time.Second
 // changeTokens is like withTokens, but also backs changes up to Postgres if a database is configured and reachable.
 // Otherwise an admin server backs them up later.
 func changeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	s.UseDev(settings.NeedNATS)
 	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
 	}
@@ -72,6 +73,7 @@ func withBackedUpTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, 
 // revokeTokens is like changeTokens, but continues while NATS is down, because tokens are still accepted during an
 // outage.
 func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+	s.UseDev(settings.NeedNATS)
 	if s.DatabaseURL == "" {
 		return withTokens(s, cmd, fn)
 	}

@@ -29,7 +29,10 @@ const (
 	NeedAll // the command uses every server that it can reach, and fails for none
 )
 
-const allowDevAnnotation = "jetmesh_allow_dev"
+const (
+	allowDevAnnotation = "jetmesh_allow_dev"
+	devOrigin          = "jetmesh dev"
+)
 
 // AllowDev lets commands and their subcommands use a running `jetmesh dev`, and returns them. See [Settings.UseDev].
 func AllowDev(commands []*cobra.Command) []*cobra.Command {
@@ -84,7 +87,7 @@ func (s *Settings) UseDev(need Need) {
 	fill := func(name string, setting *string, value string) {
 		if s.Origins[name] == "" && value != "" {
 			*setting = value
-			s.Origins[name] = "jetmesh dev"
+			s.Origins[name] = devOrigin
 		}
 	}
 	fill("database-url", &s.DatabaseURL, dev.DatabaseURL)
@@ -103,7 +106,7 @@ func (s *Settings) lacks(need Need, dev Dev) bool {
 	case NeedNATS:
 		return s.Origins["nats-url"] == ""
 	case NeedAdminAPI:
-		return s.Origins[AdminURLFlag] == "" && s.Admin.URL != dev.AdminURL && noAdminServerAt(s.Admin.URL)
+		return s.Origins[AdminURLFlag] == "" && s.Admin.URL != dev.AdminURL && noAdminServerAt(s.typed.Context(), s.Admin.URL)
 	}
 	return s.lacks(NeedNATS, dev) && (s.Admin.URL == dev.AdminURL || s.lacks(NeedAdminAPI, dev))
 }
@@ -129,16 +132,18 @@ func (c *typedCommand) ellipsis() string {
 	return " …"
 }
 
-// probeTimeout bounds each step of noAdminServerAt.
+// probeTimeout bounds noAdminServerAt.
 const probeTimeout = 5 * time.Second
 
 // noAdminServerAt reports whether nothing, or another program, listens at the URL. A slow server, and a proxy whose
 // server is down, count as admin servers. It sends no credentials.
-func noAdminServerAt(address string) bool {
-	conn, err := net.DialTimeout("tcp", hostOf(address), probeTimeout)
+func noAdminServerAt(ctx context.Context, address string) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	conn, err := new(net.Dialer).DialContext(ctx, "tcp", hostOf(address))
 	if err != nil {
 		failure, ok := errors.AsType[net.Error](err)
-		return !ok || !failure.Timeout()
+		return ctx.Err() == nil && (!ok || !failure.Timeout())
 	}
 	conn.Close()
 	api, err := client.New(client.Config{URL: address, Timeout: probeTimeout})
@@ -146,7 +151,7 @@ func noAdminServerAt(address string) bool {
 		return false
 	}
 	defer api.Close()
-	_, err = api.GetMe(context.Background())
+	_, err = api.GetMe(ctx)
 	answer, _ := errors.AsType[*client.Error](err)
 	return errors.Is(err, client.ErrForeign) && answer.Code == ""
 }

@@ -50,7 +50,8 @@ func (d Dev) Announce(environ []string) (withdraw func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := runningDevs(environ); err != nil { // checks the folder, and removes the files of killed devs
+	// This checks the folder, and removes the files of killed devs.
+	if _, err := runningDevs(environ); err != nil && !errors.Is(err, errOtherHost) {
 		return nil, err
 	}
 	if d.Host, err = os.Hostname(); err != nil {
@@ -141,27 +142,33 @@ func runningDevs(environ []string) (running []Dev, err error) {
 	return running, err
 }
 
+var errOtherHost = errors.New("it was started on the host")
+
 // readDev reads one file, and removes it if its dev has died.
 func readDev(folder *os.Root, name string) (dev Dev, runs bool, err error) {
 	if err := checkPrivate(folder, name); err != nil {
 		return dev, false, err
+	}
+	path := filepath.Join(folder.Name(), name)
+	lock := flock.New(path, flock.SetFlag(os.O_RDONLY))
+	dead, err := lock.TryRLock() // shared, so that two commands do not take each other for dev
+	if err != nil {
+		return dev, false, err
+	}
+	if dead {
+		return dev, false, errors.Join(folder.Remove(name), lock.Unlock())
 	}
 	text, err := folder.ReadFile(name)
 	if err != nil {
 		return dev, false, err
 	}
 	if err := json.Unmarshal(text, &dev); err != nil {
-		return dev, false, fmt.Errorf("%s: %w", filepath.Join(folder.Name(), name), err)
+		return dev, false, fmt.Errorf("%s: %w", path, err)
 	}
-	if host, err := os.Hostname(); err != nil || dev.Host != host {
-		return dev, false, err
+	if host, _ := os.Hostname(); dev.Host != host {
+		return dev, false, fmt.Errorf("%w %s; if this machine has been renamed, restart dev", errOtherHost, dev.Host)
 	}
-	lock := flock.New(filepath.Join(folder.Name(), name), flock.SetFlag(os.O_RDONLY))
-	dead, err := lock.TryRLock() // shared, so that two commands do not take each other for dev
-	if dead {
-		err = errors.Join(folder.Remove(name), lock.Unlock())
-	}
-	return dev, !dead && err == nil, err
+	return dev, true, nil
 }
 
 // checkPrivate fails unless only this user has access to a file or folder.

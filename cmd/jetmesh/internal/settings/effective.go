@@ -44,6 +44,9 @@ func (s *Settings) ListEffective(cmd *cobra.Command) (list []*Effective, unknown
 			st := byName[name]
 			if st == nil {
 				st = &Effective{Name: name, Value: EffectiveValue(f), From: cmp.Or(from[name], "default"), Variable: VariableOf(name), Commands: []string{}}
+				if s.Origins[name] == devOrigin {
+					st.From = devOrigin
+				}
 				byName[name] = st
 			}
 			if root.PersistentFlags().Lookup(name) == nil && c.InheritedFlags().Lookup(name) == nil { // list an inherited flag only under its parent command

@@ -20,14 +20,24 @@ func startedAtPrompt(env map[string]string) bool {
 		return false
 	}
 	parent := os.Getppid()
+	typed := filepath.Base(env["_"])
 	switch {
 	case own == os.Getpid():
-		return true
-	case own == parent: // for `go run` and `go tool`: the shell names the typed program in $_
-		return filepath.Base(env["_"]) == "go"
+		// A script that ends in `exec jetmesh` leads its group too. Bash and zsh then name the script in $_, or nothing.
+		shell := filepath.Base(env["SHELL"])
+		return typed == filepath.Base(os.Args[0]) || shell != "bash" && shell != "zsh"
+	case own == parent:
+		return typed == "go" // for `go run` and `go tool`
 	}
+	// A later command of a pipeline is a child of the shell. An orphan of a script has a parent in another session.
 	parents, err := unix.Getpgid(parent)
-	return err == nil && parent > 1 && parents != own // later in a pipeline, but not orphaned by a script
+	return err == nil && parents != own && parent > 1 && inOwnSession(parent)
+}
+
+func inOwnSession(pid int) bool {
+	theirs, err := unix.Getsid(pid)
+	own, _ := unix.Getsid(0) // it cannot fail for this process
+	return err == nil && theirs == own
 }
 
 func checkOwner(path string, info fs.FileInfo) error {
