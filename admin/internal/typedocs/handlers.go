@@ -54,7 +54,7 @@ func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.Non
 		}
 		addWriters(&m, types, file)
 	}
-	if service != "" && m.Complete && !slices.ContainsFunc(m.Services, func(s client.MapService) bool { return s.Name == service }) {
+	if service != "" && m.Complete && !hasService(m, types, service) {
 		return handler.Out{}, problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("the map has no service named %q: see `jetmesh map`", service))
 	}
 	listed, err := catalog.New(s.Mesh).List(ctx)
@@ -62,6 +62,17 @@ func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.Non
 		return handler.Out{}, err
 	}
 	return handler.Out{Body: asyncAPI(s.Mesh.Names, m, types, listed, service)}, nil
+}
+
+// hasService reports whether the map or a stored reader names the service. The map is some seconds old, so it may
+// lack a service that has just started.
+func hasService(m client.MeshMap, types usages, service string) bool {
+	for _, t := range withReaders(m.Types, types) {
+		if slices.ContainsFunc(t.Handlers, func(h client.MapHandler) bool { return h.Service == service }) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(m.Services, func(s client.MapService) bool { return s.Name == service })
 }
 
 // addWriters adds the writers of a contracts file to the usages, and to the map where it has no writer of their type.
