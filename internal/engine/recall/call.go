@@ -186,11 +186,12 @@ func (m *Member) conduct(ctx context.Context, revision uint64, durable *jetstrea
 	}
 	closing, stop := context.WithTimeout(context.WithoutCancel(ctx), 2*requestTimeout)
 	defer stop()
+	// If closing the call fails, it expires.
 	_ = m.change(closing, c.ID, func(c *call) {
 		c.Closed = true
 		c.Recalled = err == nil
 		c.Answers = nil
-	}) // otherwise it expires
+	})
 	return err
 }
 

@@ -33,8 +33,8 @@ func (f *firstResult) finish(err error) error {
 func (f *firstResult) query() (pgx.Rows, error) {
 	rows, err := f.results.Query()
 	if err != nil {
-		// In the extended protocol pgx reports a failed execution only through Rows.Err.
 		err = f.finish(err)
+		// In the extended protocol pgx reports a failed execution only through Rows.Err.
 		if !f.simpleProtocol && !f.notExecuted {
 			err = nil
 		}

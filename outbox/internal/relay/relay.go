@@ -109,8 +109,8 @@ func (r *Relay) Stats() Stats {
 	}
 }
 
-// Position reports the reader's progress. Rows below low are settled or have a tracked_status. Rows at or above unread
-// have not been read. active is false unless this relay has a running session.
+// Position reports the reader's progress. Rows below low are settled, have a tracked_status, or are awaited in a gap of
+// the sequence. Rows at or above unread have not been read. active is false unless this relay has a running session.
 func (r *Relay) Position() (low, unread int64, active bool) {
 	s := r.activeLoops.Load()
 	if s == nil {
