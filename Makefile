@@ -1,47 +1,40 @@
-# Development targets. They need Go; the tests need Node as well.
+# Development targets. Those with two hash signs are the everyday ones, which `make` lists.
+# They add no compiler flags, so all of them and plain `go` commands share one build cache.
 
-.PHONY: dev demo build console reference recipes pictures publish check test race unmarked newer-go soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: help dev demo build test check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
-# build keeps the caller's flags, so that a plain `go run` after `make dev` finds its packages in the build cache.
-build: export GOFLAGS := $(GOFLAGS)
+help:
+	@awk -F ':.* \043\043 ' 'NF == 2 { printf "make %-6s %s\n", $$1, $$2 }' Makefile
+	@echo "docs/developers/development.md has the other targets."
 
-# Elsewhere, -trimpath lets all clones share the build cache.
-export GOFLAGS := $(strip $(GOFLAGS) -trimpath)
-
-dev: postgres build ## everything on this machine: NATS, Postgres, relay, an example service
+dev: postgres build ## run Postgres, NATS, the relay, the console and an example shop
 	bin/jetmesh dev
 
-demo: postgres build ## the same with a shop and a community platform, which show every state within two minutes
+demo: postgres build ## the same with a larger example, and failures to look at
 	bin/jetmesh dev --demo
 
-build: # with its commit, whatever GOFLAGS says
+# The binary knows its commit, whatever GOFLAGS says.
+build: ## build bin/jetmesh
 	go build -buildvcs=auto -o bin/jetmesh ./cmd/jetmesh
 
-console: ## the bundle of the web console, from its source
+console: # the bundle of the web console, from its source
 	scripts/console.sh
 
-reference: postgres ## docs/reference/settings.md and docs/reference/metrics.md, from the help of flags and metrics
-	UPDATE_REFERENCE=1 go test -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
+reference: postgres # docs/reference/settings.md and docs/reference/metrics.md, from the help of flags and metrics
+	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
 
-recipes: ## the code in examples/recipes that ent, sqlc and protobuf generate
+recipes: # the code in examples/recipes that ent, sqlc and protobuf generate
 	go -C examples/recipes generate ./...
 
-pictures: postgres build ## those of the console in docs/pictures, of a demo that runs for some minutes
+pictures: postgres build # those of the console in docs/pictures, of a demo that runs for some minutes
 	@scripts/chromium.sh
 	mkdir -p docs/pictures
 	go -C tools/dev run ./pictures ../../bin/jetmesh ../../docs/pictures
 
-publish: ## a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.4.0 TO=URL|folder; with the whole test suite: FULL=1
+publish: # a release for others to import: make publish MODULE=github.com/acme/jetmesh VERSION=v0.4.0 TO=URL|folder; with the whole test suite: FULL=1
 	@go -C tools/dev build -o ../../bin/publish ./publish
 	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
-
-# Whatever has to pass before a change lands: lint, and every test once. The race detector slows the tests' NATS servers:
-# beside the other tests, they would miss the product's timeouts.
-check:
-	@$(MAKE) --no-print-directory -j 3 lint setup
-	@$(MAKE) --no-print-directory unmarked
-	@$(MAKE) --no-print-directory -j 2 race tools newer-go release-changes
 
 # tools/dev and examples/recipes are modules of their own, so that users of jetmesh do not depend on chromedp or GORM. A workspace lets
 # one go command run on all three modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
@@ -50,59 +43,72 @@ WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
 WORKSPACE_TEST := go test -exec 'env -u GOWORK JETMESH_TEST_NO_SKIP=1'
 ALL := ./... ./tools/dev/... ./examples/recipes/...
 
-PKG ?= $(ALL)
-
 LINTS := lint-code lint-modules lint-tools lint-console
 
-# Without inlining and debug information this module compiles in 60 % of the time. GOGC trades memory for processor time.
-test race unmarked $(LINTS) sim sim-gate saga-gate: export GOFLAGS += '-gcflags=work=-l -dwarf=false'
-test race unmarked $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
+# GOGC trades memory for processor time.
+race unmarked $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
-# Tests often wait for servers, so four of a package run at once. Lint has vetted them. Their binaries have no symbols, which
-# saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
-GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
+# GOTEST runs tests of both tiers. They often wait for servers, so four of a package run at once. Lint has vetted them. Their binaries
+# have no symbols, which saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
+GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
 
 # The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
-tested = $(or $(shell $(WORKSPACE) go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1)),$(error no tests in $(1)))
+tested = $(or $(shell $(WORKSPACE) go list -tags full -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1)),$(error no tests in $(1)))
 
-test: setup ## all tests, against real servers of their own: make test PKG=./outbox RUN=Replay
-	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(call tested,$(PKG))
+ifeq ($(PKG)$(RUN),)
+test: postgres ## run the quick tests; any other with PKG=./outbox RUN=Replay
+	go test $(strip $(FLAGS) ./...)
+else
+test: setup
+	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(call tested,$(or $(PKG),$(ALL)))
+endif
+
+check: test ## run the quick tests, lint and all other tests; needs Node 20
+	@$(MAKE) --no-print-directory check-rest
+
+# The race detector slows the tests' NATS servers. Beside the other tests, they would miss the product's timeouts.
+check-rest:
+	@$(MAKE) --no-print-directory -j 3 lint setup
+	@$(MAKE) --no-print-directory unmarked
+	@$(MAKE) --no-print-directory -j 2 race tools newer-go release-changes
 
 # Tests in which goroutines share most are marked with //test:race.
 MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
 
-race: setup ## the marked tests, with the race detector
-	@$(GOTEST) -o .cache/race/ -p 2 -race -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
+# The race detector needs a build of its own. Without inlining and debug information, that takes 60 % of the time.
+race: setup # the marked tests, with the race detector
+	@$(GOTEST) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
 
 # Packages start in this order, so that no long one is left to run alone.
 SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
-unmarked: setup ## all other tests
+unmarked: setup # all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
-tools: ## the tests of the program that builds releases, and of the manifests
+tools: # the tests of the program that builds releases, and of the manifests
 	go -C tools test -vet=off -count 1 ./...
 
 DURATION ?= 20m
 SEED ?= 1
 CLUSTER ?= 1
 
-soak: setup ## faults against a whole mesh, then a count: make soak DURATION=20m SEED=1; with three NATS servers: CLUSTER=3
+soak: setup ## run the drill, which kills real processes: DURATION=20m SEED=1 CLUSTER=3
 	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
-soak-tests: setup ## the tests that take long
-	$(WORKSPACE) $(WORKSPACE_TEST) -tags soak -run Soak -timeout 30m -count 1 -v $(ALL)
+soak-tests: setup # the tests that take long
+	$(WORKSPACE) $(WORKSPACE_TEST) -tags full,soak -run Soak -timeout 30m -count 1 -v $(ALL)
 
-SIM := scripts/scratch.sh go -C internal/lab/sim test -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
+SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
 
-sim: postgres ## random histories on fake time: make sim DURATION=10m WITH=flows,kills; one history with its logs: HISTORY=file
+# HISTORY=file runs one history, with its logs.
+sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kills
 	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run 'TestKnown|TestSearch' -known -duration $(DURATION) -with '$(WITH)') $(FLAGS)
 
-sim-gate: postgres ## puts old faults back, one at a time, and searches for each: make sim-gate DURATION=3m
+sim-gate: postgres # puts old faults back, one at a time, and searches for each: make sim-gate DURATION=3m
 	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)
 
-saga-gate: setup ## removes one element of the saga protocol at a time; the tests must find each out
+saga-gate: setup # removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/lab/sagagate
 
 RUNS ?= 5
@@ -111,25 +117,26 @@ EVENTS ?= 100000
 # A module of its own, so that jetmesh does not depend on the other libraries.
 PEERS := internal/lab/bench/peers
 
-peers: postgres ## what others reach on this machine, for docs/reference/benchmarks.md: make peers RUNS=5 EVENTS=100000
+peers: postgres # what others reach on this machine, for docs/reference/benchmarks.md: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
 
-life: postgres ## what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
+life: postgres # what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
 	go -C $(PEERS) run ./life $(FLAGS)
 
-failover: postgres ## how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
+failover: postgres # how long events wait while NATS servers restart or die, in about 3 minutes: make failover FLAGS='-faults kill'
 	go run ./internal/lab/bench/outage $(FLAGS)
 
 # The modules that jetmesh and its tests are built from, with their versions.
-VERSIONS := go list -deps -test -tags soak -f '{{.Module}}' ./... | sort -u
+VERSIONS := go list -deps -test -tags full,soak -f '{{.Module}}' ./... | sort -u
 
-lint: $(LINTS)
+lint: $(LINTS) ## check the Go code and the console; needs Node 20
 
 lint-code:
 	@test -z "$$(gofmt -l . | tee /dev/stderr)" || { echo "run gofmt -w on these files" >&2; exit 1; }
-	$(WORKSPACE) go vet -tags soak $(ALL)
-	$(WORKSPACE) go tool staticcheck -tags soak $(ALL)
+	$(WORKSPACE) go vet -tags full,soak $(ALL)
+	$(WORKSPACE) go tool staticcheck -tags full,soak $(ALL)
 	go -C $(PEERS) vet ./...
+	@$(WORKSPACE) go run ./tools/dev/lint $$(find . -name '*.go' ! -path '*/.*' ! -path '*/node_modules/*')
 
 lint-modules:
 	for module in . tools tools/dev examples/recipes $(PEERS); do go -C $$module mod tidy -diff || exit 1; done
@@ -145,7 +152,7 @@ lint-console: setup
 postgres:
 	@scripts/postgres.sh
 
-setup: postgres ## what the tests run
+setup: postgres # what the tests run
 	@scripts/pgbouncer.sh
 	@scripts/prometheus.sh
 	@scripts/chromium.sh
@@ -156,22 +163,24 @@ setup: postgres ## what the tests run
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.
 DIST_GO ?= go1.27.3
 
-dist: release-test ## archives, packages and images of the committed state in dist/: make dist VERSION=v0.4.0
+dist: release-test # archives, packages and images of the committed state in dist/: make dist VERSION=v0.4.0
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -version "$(VERSION)" $(FLAGS)
 
-release-test: setup ## builds this machine's archive, image and deb, installs and runs them
+release-test: setup # builds this machine's archive, image and deb, installs and runs them
 	rm -rf .cache/dist
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -snapshot -version v0.0.1 -only archive,deb,image -platforms $(shell go env GOOS)/$(shell go env GOARCH) -out ../.cache/dist
 	JETMESH_TEST_DIST=$(CURDIR)/.cache/dist $(GOTEST) ./deploy
 
-# A release takes minutes to build, with a second toolchain. So check tests it only if its inputs differ from the last that passed.
+# A release takes minutes to build, with a second toolchain. So check skips it if it has passed with the same inputs, either in this
+# clone or as recorded in tools/release.sum.
 release-changes:
-	@inputs=$$(scripts/release-inputs.sh $(DIST_GO)) && test "$$inputs" = "$$(cat tools/release.sum)" || \
-		{ $(MAKE) --no-print-directory release-test && echo "$$inputs" >tools/release.sum && echo "Commit tools/release.sum."; }
+	@inputs=$$(scripts/release-inputs.sh $(DIST_GO)) && grep -qsx "$$inputs" tools/release.sum .cache/release.sum || \
+		{ $(MAKE) --no-print-directory release-test && echo "$$inputs" >.cache/release.sum && \
+		echo "To spare others the release's test, copy .cache/release.sum to tools/ and commit it."; }
 
 # Shapes follow encoding/json, which differs between the oldest Go that users may have and the one that builds releases.
 newer-go:
-	GOTOOLCHAIN=$(DIST_GO) CGO_ENABLED=0 go test -trimpath -vet=off -count 1 ./internal/jsonx/...
+	GOTOOLCHAIN=$(DIST_GO) CGO_ENABLED=0 go test -tags full -vet=off -count 1 ./internal/jsonx/...
 
-dist-test: setup ## the same with what is in dist/
+dist-test: setup # the same with what is in dist/
 	JETMESH_TEST_DIST=$(CURDIR)/dist $(GOTEST) -v ./deploy

@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -82,8 +84,6 @@ func TestRepeatedRequestGetsTheFirstAnswer(t *testing.T) {
 		t.Errorf("in flight: got %s; want 409 idempotency_key_in_use", r)
 	}
 }
-
-func (s *server) rootID() string { return strings.Split(s.token, "_")[1] }
 
 func TestActionOnAnotherVersionIsRefused(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -16,19 +18,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-// as asks with a token, and decodes the answer if it has a status.
-func as[T any](s *server, token, method, path, body string, status int) (v T) {
-	s.t.Helper()
-	r := s.ask(method, base+path, body, "Authorization: Bearer "+token)
-	if r.status != status {
-		s.t.Fatalf("%s %s: got %s; want status %v", method, path, r, status)
-	}
-	if err := json.Unmarshal(r.body, &v); err != nil {
-		s.t.Fatal(err)
-	}
-	return v
-}
 
 func (s *server) awaitJob(token, id string, holds func(client.Job) bool) (j client.Job) {
 	s.t.Helper()

@@ -1,8 +1,9 @@
+//go:build full
+
 package admin_test
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -16,14 +17,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-func answer[T any](t *testing.T, r reply) (value T) {
-	t.Helper()
-	if r.status != 200 || json.Unmarshal(r.body, &value) != nil {
-		t.Fatalf("got %s; want status 200, a JSON body", r)
-	}
-	return value
-}
 
 // A browser logs in once. Its cookie is of no use to scripts, to pages of other sites, or after the token's end.
 func TestBrowserHasASession(t *testing.T) {

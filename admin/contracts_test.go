@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -25,64 +27,12 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-type (
-	inCents struct {
-		Cents int `json:"cents"`
-	}
-	inAmount struct {
-		Amount int `json:"amount"`
-	}
-)
-
 func readerOf[T any](consumer, eventType string) mesh.Subscription {
 	return mesh.Subscribe(consumer, mesh.Topic[T]{Type: eventType}, mesh.FromNow, func(context.Context, mesh.Delivery[T]) error { return nil })
 }
 
-func writerOf[T any](eventType string) shape.Writer {
-	w, _ := meshaccess.Private.TopicShape(mesh.Topic[T]{Type: eventType})
-	return w
-}
-
 func writing(writers ...shape.Writer) client.ContractCheckRequest {
 	return client.ContractCheckRequest{File: shape.File{Writers: writers}.Encode()}
-}
-
-func reading(subs ...mesh.Subscription) client.ContractCheckRequest {
-	var f shape.File
-	for _, sub := range subs {
-		r, _ := meshaccess.Private.Shapes(sub)
-		f.Readers = append(f.Readers, r...)
-	}
-	return client.ContractCheckRequest{File: f.Encode()}
-}
-
-// awaitCheck waits until a viewer's check has the verdict and the findings in want, and returns it.
-func (s *server) awaitCheck(r client.ContractCheckRequest, want ...string) (check client.ContractCheck) {
-	s.t.Helper()
-	body, _ := json.Marshal(r)
-	bearer := "Authorization: Bearer " + s.newToken(fmt.Sprint("ci-", time.Now().UnixNano()), "outbox:subscription:view", "outbox:event:view")
-	var got []string
-	defer func() {
-		if !slices.Equal(got, want) {
-			s.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
-		}
-	}()
-	meshtest.Await(s.t, "the check", func() bool {
-		check = client.ContractCheck{}
-		reply := s.ask("POST", base+"/contracts/check", string(body), bearer)
-		got = []string{reply.String()}
-		if reply.status == 200 && json.Unmarshal(reply.body, &check) == nil {
-			got = []string{string(check.Verdict)}
-		}
-		for _, f := range check.Findings {
-			if f.Events > 0 {
-				f.Detail += fmt.Sprintf(" [%d in %s]", f.Events, f.Outbox)
-			}
-			got = append(got, f.Detail)
-		}
-		return slices.Equal(got, want)
-	})
-	return check
 }
 
 func TestReadersCountUntilReplacedOrRemoved(t *testing.T) {
@@ -311,12 +261,4 @@ func TestCheckSeesDroppedTypesOwnReadersAndEndpointsWithoutEvents(t *testing.T) 
 	}
 	s.awaitCheck(writing(writerOf[inCents]("parcel.lost"), writerOf[inCents]("order.placed")), "cannot_tell",
 		"parcel.lost: webhook endpoints pass payloads on to receivers with unknown shapes")
-}
-
-func operatorMesh(t *testing.T, env *meshtest.Env) *mesh.Mesh {
-	m, err := mesh.New(env.NC, env.Mesh)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return m
 }

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,8 +19,12 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
+	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
+	"jetmesh/webhook"
 )
 
 const base = "/api/v1/admin/outbox"
@@ -262,4 +268,199 @@ func samePath(template, path string) bool {
 // example is a path of an operation with something in the place of its parameters.
 func (o specOperation) example() string {
 	return strings.NewReplacer("{id}", "0198f0a0-0000-7000-8000-000000000000", "{seq}", "7", "{name}", "nobody").Replace(o.path)
+}
+
+func (s *server) rootID() string { return strings.Split(s.token, "_")[1] }
+
+// as asks with a token, and decodes the answer if it has a status.
+func as[T any](s *server, token, method, path, body string, status int) (v T) {
+	s.t.Helper()
+	r := s.ask(method, base+path, body, "Authorization: Bearer "+token)
+	if r.status != status {
+		s.t.Fatalf("%s %s: got %s; want status %v", method, path, r, status)
+	}
+	if err := json.Unmarshal(r.body, &v); err != nil {
+		s.t.Fatal(err)
+	}
+	return v
+}
+
+func answer[T any](t *testing.T, r reply) (value T) {
+	t.Helper()
+	if r.status != 200 || json.Unmarshal(r.body, &value) != nil {
+		t.Fatalf("got %s; want status 200, a JSON body", r)
+	}
+	return value
+}
+
+type (
+	inCents struct {
+		Cents int `json:"cents"`
+	}
+	inAmount struct {
+		Amount int `json:"amount"`
+	}
+)
+
+func writerOf[T any](eventType string) shape.Writer {
+	w, _ := meshaccess.Private.TopicShape(mesh.Topic[T]{Type: eventType})
+	return w
+}
+
+func reading(subs ...mesh.Subscription) client.ContractCheckRequest {
+	var f shape.File
+	for _, sub := range subs {
+		r, _ := meshaccess.Private.Shapes(sub)
+		f.Readers = append(f.Readers, r...)
+	}
+	return client.ContractCheckRequest{File: f.Encode()}
+}
+
+// awaitCheck waits until a viewer's check has the verdict and the findings in want, and returns it.
+func (s *server) awaitCheck(r client.ContractCheckRequest, want ...string) (check client.ContractCheck) {
+	s.t.Helper()
+	body, _ := json.Marshal(r)
+	bearer := "Authorization: Bearer " + s.newToken(fmt.Sprint("ci-", time.Now().UnixNano()), "outbox:subscription:view", "outbox:event:view")
+	var got []string
+	defer func() {
+		if !slices.Equal(got, want) {
+			s.t.Errorf("got\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
+		}
+	}()
+	meshtest.Await(s.t, "the check", func() bool {
+		check = client.ContractCheck{}
+		reply := s.ask("POST", base+"/contracts/check", string(body), bearer)
+		got = []string{reply.String()}
+		if reply.status == 200 && json.Unmarshal(reply.body, &check) == nil {
+			got = []string{string(check.Verdict)}
+		}
+		for _, f := range check.Findings {
+			if f.Events > 0 {
+				f.Detail += fmt.Sprintf(" [%d in %s]", f.Events, f.Outbox)
+			}
+			got = append(got, f.Detail)
+		}
+		return slices.Equal(got, want)
+	})
+	return check
+}
+
+func operatorMesh(t *testing.T, env *meshtest.Env) *mesh.Mesh {
+	m, err := mesh.New(env.NC, env.Mesh)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+func decode[T any](t *testing.T, data []byte) (v T) {
+	t.Helper()
+	if err := json.Unmarshal(data, &v); err != nil {
+		t.Fatalf("%s: got %v; want valid JSON for a %T", data, err, v)
+	}
+	return v
+}
+
+// twoOutboxes are the admin servers of two databases on one NATS. Both accept the first one's token.
+func twoOutboxes(t *testing.T) (one, other *server) {
+	env := meshtest.New(t)
+	one = serve(t, env)
+	other = serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC))
+	other.awaitToken(one.rootID())
+	other.token = one.token
+	return one, other
+}
+
+const (
+	publishedID = "0198f0a0-0000-7000-8000-000000000001"
+
+	// logOneEvent leaves one numbered event, which subscriber loyalty has yet to get.
+	logOneEvent = `
+	insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, position, numbered_at)
+	values ('` + publishedID + `', 'order.placed', 'order', 'O-1', 'placed-1', '{"card":"4111"}', 'application/json', '{"a":"b"}', 'trace-1', 1, now());
+	insert into mesh.topic (event_type, last_position) values ('order.placed', 1);
+	insert into mesh.topic_subscriber (consumer, event_type) values ('loyalty', 'order.placed')`
+
+	// copyForLoyalty does what the relay does.
+	copyForLoyalty = `
+	with moved as (update mesh.topic_subscriber set place = 1 where consumer = 'loyalty')
+	insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id)
+	select mesh.topic_copy_id(id, 'loyalty', 0), 'loyalty', event_type, aggregate_type, aggregate_id, payload, content_type,
+		jsonb_build_object('` + mesh.PublishedIDHeader + `', id), trace_id from mesh.topic_event`
+)
+
+func runStatements(t *testing.T, env *meshtest.Env, statements ...string) {
+	t.Helper()
+	if _, err := env.Pool.Exec(t.Context(), strings.Join(statements, ";")); err != nil {
+		t.Fatal(err)
+	}
+}
+
+const publicEndpoint = `{"name":"n","url":"https://hooks.invalid/in","secret":"0123456789"}`
+
+// tenantToken returns a token of the tenant acme that all servers know.
+func tenantToken(t *testing.T, servers ...*server) string {
+	t.Helper()
+	stored, token, err := servers[0].admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range servers {
+		s.awaitToken(stored.ID)
+	}
+	return token
+}
+
+// postAtOnce spreads n requests over the servers, and counts the answers by status.
+func postAtOnce(servers []*server, n int, token, path, body string) map[int]int {
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	statuses := map[int]int{}
+	for i := range n {
+		wg.Go(func() {
+			r := servers[i%len(servers)].ask("POST", base+path, body, "Authorization: Bearer "+token)
+			mu.Lock()
+			defer mu.Unlock()
+			statuses[r.status]++
+		})
+	}
+	wg.Wait()
+	return statuses
+}
+
+const hookSecret = "s3cr3t of the tests"
+
+// A customer receives webhooks with a right signature.
+type customer struct {
+	*httptest.Server
+	mu      sync.Mutex
+	secrets []string
+	got     []string // ids of events
+}
+
+func newCustomer(t *testing.T) *customer {
+	c := &customer{secrets: []string{hookSecret}}
+	c.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if _, err := webhook.Verify(r, c.secrets...); err != nil {
+			http.Error(w, err.Error(), webhook.Status(err))
+			return
+		}
+		c.got = append(c.got, r.Header.Get(webhook.HeaderEventID))
+		w.Write([]byte("thanks for " + r.URL.Query().Get("token")))
+	}))
+	t.Cleanup(c.Close)
+	return c
+}
+
+func (c *customer) count(id string) (n int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, got := range c.got {
+		if got == id {
+			n++
+		}
+	}
+	return n
 }

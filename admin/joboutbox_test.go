@@ -1,3 +1,5 @@
+//go:build full
+
 package admin
 
 import (
@@ -13,27 +15,9 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/internal/upkeep"
 	"jetmesh/outbox"
 )
-
-// A jobsOutbox is a database with an admin server that claims jobs only when the test says so.
-type jobsOutbox struct {
-	*meshtest.Env
-	*bulk.Handlers
-	t         *testing.T
-	stopRelay func()
-}
-
-func newJobsOutbox(t *testing.T, env *meshtest.Env) *jobsOutbox {
-	return &jobsOutbox{Env: env, Handlers: jobsService(t, env).bulk(), t: t}
-}
-
-// besideIt is another database on the same NATS.
-func (o *jobsOutbox) besideIt() *jobsOutbox {
-	return newJobsOutbox(o.t, meshtest.On(o.t, pgtest.Pool(o.t, meshtest.Migrate), o.NC))
-}
 
 // relayed runs a relay until it has handled an event, so that the mesh knows the outbox.
 func (o *jobsOutbox) relayed(consumer string) *jobsOutbox {

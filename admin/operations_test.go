@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -56,14 +58,6 @@ func (d *desk) ask(method, path, body string, headers ...string) (status int, ta
 		d.t.Error(err)
 	}
 	return r.StatusCode, r.Header.Get("ETag"), answer
-}
-
-func decode[T any](t *testing.T, data []byte) (v T) {
-	t.Helper()
-	if err := json.Unmarshal(data, &v); err != nil {
-		t.Fatalf("%s: got %v; want valid JSON for a %T", data, err, v)
-	}
-	return v
 }
 
 func (d *desk) event(id string) (client.EventDetail, string) {

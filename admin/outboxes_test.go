@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -7,18 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 )
-
-// twoOutboxes are the admin servers of two databases on one NATS. Both accept the first one's token.
-func twoOutboxes(t *testing.T) (one, other *server) {
-	env := meshtest.New(t)
-	one = serve(t, env)
-	other = serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC))
-	other.awaitToken(one.rootID())
-	other.token = one.token
-	return one, other
-}
 
 func TestIdempotencyKeyCountsForEachOutbox(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -17,31 +19,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-const (
-	publishedID = "0198f0a0-0000-7000-8000-000000000001"
-
-	// logOneEvent leaves one numbered event, which subscriber loyalty has yet to get.
-	logOneEvent = `
-	insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id, position, numbered_at)
-	values ('` + publishedID + `', 'order.placed', 'order', 'O-1', 'placed-1', '{"card":"4111"}', 'application/json', '{"a":"b"}', 'trace-1', 1, now());
-	insert into mesh.topic (event_type, last_position) values ('order.placed', 1);
-	insert into mesh.topic_subscriber (consumer, event_type) values ('loyalty', 'order.placed')`
-
-	// copyForLoyalty does what the relay does.
-	copyForLoyalty = `
-	with moved as (update mesh.topic_subscriber set place = 1 where consumer = 'loyalty')
-	insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id)
-	select mesh.topic_copy_id(id, 'loyalty', 0), 'loyalty', event_type, aggregate_type, aggregate_id, payload, content_type,
-		jsonb_build_object('` + mesh.PublishedIDHeader + `', id), trace_id from mesh.topic_event`
-)
-
-func runStatements(t *testing.T, env *meshtest.Env, statements ...string) {
-	t.Helper()
-	if _, err := env.Pool.Exec(t.Context(), strings.Join(statements, ";")); err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestPublishedEventIsShownWithItsSubscribers(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -6,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -15,38 +16,6 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
-
-const publicEndpoint = `{"name":"n","url":"https://hooks.invalid/in","secret":"0123456789"}`
-
-// tenantToken returns a token of the tenant acme that all servers know.
-func tenantToken(t *testing.T, servers ...*server) string {
-	t.Helper()
-	stored, token, err := servers[0].admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, s := range servers {
-		s.awaitToken(stored.ID)
-	}
-	return token
-}
-
-// postAtOnce spreads n requests over the servers, and counts the answers by status.
-func postAtOnce(servers []*server, n int, token, path, body string) map[int]int {
-	var mu sync.Mutex
-	var wg sync.WaitGroup
-	statuses := map[int]int{}
-	for i := range n {
-		wg.Go(func() {
-			r := servers[i%len(servers)].ask("POST", base+path, body, "Authorization: Bearer "+token)
-			mu.Lock()
-			defer mu.Unlock()
-			statuses[r.status]++
-		})
-	}
-	wg.Wait()
-	return statuses
-}
 
 func TestLimitsHoldForConcurrentRequestsToTwoServers(t *testing.T) {
 	t.Parallel()

@@ -3,7 +3,6 @@ package admin_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -14,7 +13,6 @@ import (
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -162,40 +160,6 @@ func (s *server) mesh(t *testing.T) *mesh.Mesh {
 	return m
 }
 
-func TestTreeTakesTheCauseFromAWriterInSQL(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	s := serve(t, env)
-	first := env.Write(stepEvent("python", "order.placed", "O-1"))[0].Row
-	for i, cause := range []string{first.ID, "no id", "019b7c9e-0000-7000-8000-000000000001"} {
-		const write = `select mesh.write('mail', $1, 'thing', 'T-1', '1'::text, trace_id => $2, tracestate => 'jetmesh=' || $3)`
-		if _, err := env.Pool.Exec(t.Context(), write, fmt.Sprint("step", i), first.TraceID, cause); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s.awaitTree("/trace/O-1/tree", "request pending", ".missing", "..step2", "...mail pending",
-		".order.placed", "..python pending", "...step0", "....mail pending", ".step1", "..mail pending")
-}
-
-func TestTreeNamesWhatItLeavesOut(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	s := serve(t, env)
-	for range 11 {
-		env.Write(stepEvent("mail", "order.changed", "O-1"))
-	}
-	tree := as[client.TraceTree](s, s.token, "GET", "/trace/O-1/tree", "", 200)
-	if len(tree.Nodes) != 10*3 || !slices.Contains(tree.Incomplete, "requests beyond the latest 10") {
-		t.Errorf("got %d steps, incomplete %q; want 10 requests of 3 steps, and a note", len(tree.Nodes), tree.Incomplete)
-	}
-	oldest := env.Write(slices.Repeat([]mesh.Event{stepEvent("mail", "order.imported", "O-2")}, 250)...)[0].Row.ID
-	tree = as[client.TraceTree](s, s.token, "GET", "/trace/"+oldest+"/tree", "", 200)
-	if !slices.ContainsFunc(tree.Nodes, func(n client.TraceNode) bool { return n.Matches && n.RecordId == oldest }) ||
-		!slices.Contains(tree.Incomplete, "events beyond 200 of one request") {
-		t.Errorf("got %d steps, incomplete %q; want the event that was asked for, and a note", len(tree.Nodes), tree.Incomplete)
-	}
-}
-
 func TestTreeKeepsTheCausesOfTooManyEvents(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)
@@ -214,60 +178,5 @@ func TestTreeKeepsTheCausesOfTooManyEvents(t *testing.T) {
 	tree := shop.awaitTree("/trace/"+first.TraceID+"/tree?outbox=*", want...)
 	if note := "events beyond 200 of one request (in " + tree.Nodes[1].Outbox + ")"; !slices.Contains(tree.Incomplete, note) || tree.Nodes[1].Matches {
 		t.Errorf("got incomplete %q and the first step %+v; want %q, and a step that is not marked as asked for", tree.Incomplete, tree.Nodes[1], note)
-	}
-}
-
-func TestTreeShowsAFlowsDeadlineButNotItsPurge(t *testing.T) {
-	t.Parallel()
-	env, shop := openFlowShop(t)
-	s := serve(t, env)
-	for id, wantTimer := range map[string]bool{shop.Done("O-1"): false, shop.Waiting("O-2"): true} {
-		tree := as[client.TraceTree](s, s.token, "GET", "/trace/"+id+"/tree", "", 200)
-		if got := slices.ContainsFunc(tree.Nodes, func(n client.TraceNode) bool { return n.Name == "flow.timer" }); got != wantTimer {
-			t.Errorf("got %+v; want a timer: %v", tree.Nodes, wantTimer)
-		}
-	}
-	all, others := as[client.EventPage](s, s.token, "GET", "/scheduled-events", "", 200), as[client.EventPage](s, s.token, "GET", "/scheduled-events?withoutFlows=true", "", 200)
-	if len(all.Items) == 0 || len(others.Items) > 0 {
-		t.Errorf("%d events are scheduled, %d without those of flows; want some and none", len(all.Items), len(others.Items))
-	}
-}
-
-// The outboxes share no aggregate id, so only the trace id leads from one to the next.
-func TestTreeCrossesOutboxes(t *testing.T) {
-	t.Parallel()
-	shop, billing := twoOutboxes(t)
-	mail := serve(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC))
-	mail.awaitToken(shop.rootID())
-	mail.token = shop.token
-	billing.env.Handle(outbox.Handle(outbox.New(billing.env.Pool), mesh.Topic[[]byte]{Type: "order.placed", Codec: mesh.Raw}.Subscriber("billing", mesh.FromOldest), writes(stepEvent("mail", "invoice.issued", "I-1"))))
-	mail.env.Handle(outbox.Handle(outbox.New(mail.env.Pool), mesh.RawRoute("mail", mesh.AnyType), writes(stepEvent("", "mail.sent", "M-1"))))
-	for _, s := range []*server{shop, billing, mail} {
-		s.env.Relay(outbox.RelayConfig{})
-	}
-	err := outbox.InTx(t.Context(), shop.env.Pool, func(tx pgx.Tx) error {
-		return writes(stepEvent("", "order.placed", "O-1"), stepEvent("", "cart.emptied", "C-1"))(t.Context(), tx, mesh.Delivery[[]byte]{})
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	whole := []string{"request handled", ".cart.emptied no subscribers", ".order.placed", "..billing handled", "...invoice.issued", "....mail handled",
-		".....mail.sent no subscribers"}
-	shop.awaitTree("/trace/M-1/tree?outbox=*", whole...)
-	outboxes := map[string]bool{}
-	for _, n := range mail.awaitTree("/trace/O-1/tree?outbox=*", whole...).Nodes[1:] {
-		outboxes[n.Outbox] = true
-	}
-	if len(outboxes) != 3 || outboxes[""] {
-		t.Errorf("the steps are in the outboxes %v, want three names", outboxes)
-	}
-	billing.awaitTree("/trace/I-1/tree", "request handled", ".missing", "..invoice.issued", "...mail handled")
-
-	billing.stop()
-	partial := shop.awaitTree("/trace/O-1/tree?outbox=*",
-		"request handled", ".cart.emptied no subscribers", ".missing", "..mail.sent no subscribers", ".order.placed", "..billing handled")
-	silent := slices.IndexFunc(partial.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
-	if silent < 0 || !slices.Contains(partial.Incomplete, "outbox "+partial.Asked[silent].Name) {
-		t.Errorf("got asked %+v, incomplete %q; want both to name the stopped outbox", partial.Asked, partial.Incomplete)
 	}
 }

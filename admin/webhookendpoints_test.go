@@ -1,3 +1,5 @@
+//go:build full
+
 package admin_test
 
 import (
@@ -7,7 +9,6 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -21,43 +22,6 @@ import (
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
-
-const hookSecret = "s3cr3t of the tests"
-
-// A customer receives webhooks with a right signature.
-type customer struct {
-	*httptest.Server
-	mu      sync.Mutex
-	secrets []string
-	got     []string // ids of events
-}
-
-func newCustomer(t *testing.T) *customer {
-	c := &customer{secrets: []string{hookSecret}}
-	c.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if _, err := webhook.Verify(r, c.secrets...); err != nil {
-			http.Error(w, err.Error(), webhook.Status(err))
-			return
-		}
-		c.got = append(c.got, r.Header.Get(webhook.HeaderEventID))
-		w.Write([]byte("thanks for " + r.URL.Query().Get("token")))
-	}))
-	t.Cleanup(c.Close)
-	return c
-}
-
-func (c *customer) count(id string) (n int) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, got := range c.got {
-		if got == id {
-			n++
-		}
-	}
-	return n
-}
 
 // Endpoints are made, read, changed at the version that was seen, tried, disabled, enabled, given a new secret, sent one event again, and
 // removed with their tap; all of it is in the audit log, and nobody sees a secret.

@@ -1,8 +1,6 @@
 package admin_test
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -12,7 +10,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -56,94 +53,6 @@ func writeFor(env *meshtest.Env, tenant string) string {
 	e := meshtest.Event("orders")
 	e.Headers = map[string]string{"tenant": tenant}
 	return env.Write(e)[0].Row.ID
-}
-
-func TestFullQueueHoldsUpNobodyAndIsRefilled(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	s := serve(t, env)
-	env.Relay(outbox.RelayConfig{})
-	away, well, m := newCustomer(t), newCustomer(t), s.admin.Service.Mesh
-	runQueues(t, env, m, 4)
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", away.endpoint(`,"tenant":"acme"`), 201)
-	path := "/webhook-endpoints/" + e.Id
-	as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
-	other := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", well.endpoint(""), 201)
-	var ids []string
-	for i := range 7 {
-		ids = append(ids, writeFor(env, "acme"))
-		well.await(t, 1, ids[i])
-	}
-	foreign := writeFor(env, "globex")
-	well.await(t, 1, foreign)
-	meshtest.Await(t, "the events beyond the queue to count as waiting", func() bool {
-		return as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200).Waiting >= len(ids)
-	})
-	if got := promtest.Gather(t, s.admin.Collector())[`jetmesh_webhook_queue_waiting_events{subscription="`+e.Subscription+`"}`]; int(got) < len(ids) {
-		t.Errorf("the metric counts %v events; want at least %d", got, len(ids))
-	}
-	if r := s.ask("POST", base+path+"/redeliver", `{"eventId":"`+ids[0]+`"}`); r.status != 503 {
-		t.Errorf("redelivery to a full queue: got %s; want status 503", r)
-	}
-	if _, err := m.ApplyWebhookStreams(t.Context(), mesh.WebhookStreams{QueueDepth: 2}); err == nil {
-		t.Error("the stream was shrunk below what waits")
-	}
-	as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
-	away.await(t, 1, ids...)
-	meshtest.Await(t, "the gap to close", func() bool { gaps, err := hookqueue.Of(m).Gaps(t.Context()); return err == nil && len(gaps) == 0 })
-	if away.count(foreign) > 0 {
-		t.Error("the refill sent another tenant's event")
-	}
-	for _, id := range []string{e.Id, other.Id} {
-		as[client.WebhookEndpoint](s, s.token, "DELETE", "/webhook-endpoints/"+id, "", 200)
-	}
-	meshtest.Await(t, "queues and router to go", func() bool {
-		s.admin.LookAtEndpoints(t.Context())
-		queues, err := hookqueue.Of(m).List(t.Context())
-		subs, err2 := m.Subscriptions(t.Context())
-		return err == nil && err2 == nil && len(queues)+len(subs) == 0
-	})
-}
-
-func TestStoredEndpointMovesToAQueueWithItsPlace(t *testing.T) {
-	t.Parallel()
-	env := meshtest.New(t)
-	s := serve(t, env)
-	env.Relay(outbox.RelayConfig{})
-	c, m := newCustomer(t), s.admin.Service.Mesh
-	e := as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(`,"maxRetries":1`), 201)
-	stop := runEndpoints(t, env)
-	ids := []string{writeFor(env, "acme")}
-	c.await(t, 1, ids...)
-	c.knows("another secret")
-	ids = append(ids, writeFor(env, "acme"))
-	var dead []mesh.DeadLetter
-	meshtest.Await(t, "a dead letter of the tap", func() bool {
-		dead, _, _ = m.DeadLetters(t.Context(), mesh.DeadFilter{Subscription: e.Subscription}, 10, "")
-		return len(dead) == 1
-	})
-	stop()
-	c.knows(hookSecret)
-	ids = append(ids, writeFor(env, "acme")) // waits in the durable
-
-	runQueues(t, env, m, 0)
-	pace := time.Tick(200 * time.Millisecond)
-	meshtest.Await(t, "the durable to go while events flow", func() bool {
-		<-pace
-		ids = append(ids, writeFor(env, "acme"))
-		s.admin.LookAtEndpoints(t.Context())
-		_, err := m.Subscription(t.Context(), e.Subscription)
-		return errors.Is(err, mesh.ErrNoSubscription)
-	})
-	if _, err := m.EndSubscription(t.Context(), e.Subscription, mesh.RemoveOptions{Forget: true}); err == nil || !strings.Contains(err.Error(), "jetmesh webhooks") {
-		t.Errorf("ending a queue as a subscription: got %v; want an error that points to jetmesh webhooks", err)
-	}
-	as[client.Replayed](s, s.token, "POST", fmt.Sprintf("/dead-letters/%d/replay", dead[0].Seq), "", 200)
-	ids = append(ids, writeFor(env, "acme"))
-	c.await(t, 1, ids...)
-	if i := slices.IndexFunc(ids, func(id string) bool { return c.count(id) > 1 }); e.Queued || i >= 0 {
-		t.Errorf("queued from the start: %t; sent twice: event %d of %d", e.Queued, i, len(ids))
-	}
 }
 
 func TestTenantManagesItsOwnEndpointsAndNothingElse(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build full
+
 // Package deploy_test starts what a release consists of, as far as a machine without Docker and systemd can.
 // `make release-test` builds one for it, `make dist-test` takes that in dist/; otherwise the tests that need one are skipped.
 package deploy_test

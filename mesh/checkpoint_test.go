@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -13,27 +15,6 @@ import (
 
 	"jetmesh/mesh"
 )
-
-// often makes checkpoints as fast as a test wants to wait for them.
-var often = mesh.Config{CheckpointInterval: soon}
-
-// floor is the checkpoint of a durable.
-func (e *env) checkpoint(durable string) mesh.Checkpoint {
-	e.t.Helper()
-	var f mesh.Checkpoint
-	s, err := e.js.Stream(e.t.Context(), "KV_"+e.FloorsBucket())
-	if err != nil {
-		return f
-	}
-	msg, err := s.GetLastMsgForSubject(e.t.Context(), "$KV."+e.FloorsBucket()+"."+durable)
-	if err != nil || len(msg.Data) == 0 {
-		return f
-	}
-	if err := json.Unmarshal(msg.Data, &f); err != nil {
-		e.t.Fatal(err)
-	}
-	return f
-}
 
 func (e *env) putCheckpoint(durable string, f mesh.Checkpoint) {
 	e.t.Helper()
@@ -63,15 +44,6 @@ func (e *env) makeDurable(cfg jetstream.ConsumerConfig, change func(*jetstream.C
 	if _, err := e.js.CreateConsumer(e.t.Context(), e.EventsStream(), cfg); err != nil {
 		e.t.Fatal(err)
 	}
-}
-
-func (e *env) stream() jetstream.Stream {
-	e.t.Helper()
-	s, err := e.js.Stream(e.t.Context(), e.EventsStream())
-	if err != nil {
-		e.t.Fatal(err)
-	}
-	return s
 }
 
 // What a process answered is in its checkpoint while it runs, and when it has ended.

@@ -1,38 +1,14 @@
+//go:build full
+
 package mesh_test
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"jetmesh/mesh"
 )
-
-// gate is a handler whose calls wait until the test lets them through.
-type gate struct {
-	running, most atomic.Int64
-	started       chan mesh.Delivery[[]byte]
-	open          chan struct{} // close it, or send to let one through
-}
-
-func newGate() *gate {
-	return &gate{started: make(chan mesh.Delivery[[]byte], 10_000), open: make(chan struct{})}
-}
-
-func (g *gate) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
-	n := g.running.Add(1)
-	defer g.running.Add(-1)
-	for most := g.most.Load(); n > most && !g.most.CompareAndSwap(most, n); most = g.most.Load() {
-	}
-	g.started <- d
-	select {
-	case <-g.open:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
 
 func TestConcurrencyBoundsWhatRunsAndWhatIsFetchedAhead(t *testing.T) {
 	t.Parallel()

@@ -9,12 +9,12 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/mesh"
 )
 
 func ExampleOn() {
-	m, stop := meshtest.MeshForExample() // a service calls mesh.Connect and mesh.New
+	m, stop := exampletest.Mesh() // a service calls mesh.Connect and mesh.New
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
@@ -34,7 +34,7 @@ func ExampleOn() {
 
 // A subscriber without a database. The example of outbox.Client.Publish shows the publisher's side.
 func ExampleHandle() {
-	m, stop := meshtest.MeshForExample()
+	m, stop := exampletest.Mesh()
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
@@ -55,7 +55,7 @@ func ExampleHandle() {
 
 // A tap listens to a consumer's events without owning them.
 func ExampleTap() {
-	m, stop := meshtest.MeshForExample()
+	m, stop := exampletest.Mesh()
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
@@ -78,7 +78,7 @@ func ExampleTap() {
 
 // An error that no retry can mend makes a dead letter at the first attempt.
 func ExamplePermanent() {
-	m, stop := meshtest.MeshForExample()
+	m, stop := exampletest.Mesh()
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()
@@ -97,7 +97,7 @@ func ExamplePermanent() {
 
 // The handler chooses the time of the next attempt, as from a Retry-After header.
 func ExampleRetryAfter() {
-	m, stop := meshtest.MeshForExample()
+	m, stop := exampletest.Mesh()
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	defer done()

@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh
 
 import "jetmesh/internal/engine/consume"

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -23,13 +24,13 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 )
 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
-	maybeServiceMain()
-	maybeOrderMain()
+	tier.MaybeChildMain()
 	// A server that was given a stream with sources waits for them some time after its shutdown.
 	os.Exit(leaktest.Run(m.Run, goleak.IgnoreTopFunction("github.com/nats-io/nats-server/v2/server.(*stream).trySetupSourceConsumer.func3")))
 }
@@ -582,4 +583,80 @@ func problems(t testing.TB, err error) []string {
 	walk(err)
 	slices.SortFunc(names, cmp.Compare[string])
 	return names
+}
+
+// often makes checkpoints as fast as a test wants to wait for them.
+var often = mesh.Config{CheckpointInterval: soon}
+
+// floor is the checkpoint of a durable.
+func (e *env) checkpoint(durable string) mesh.Checkpoint {
+	e.t.Helper()
+	var f mesh.Checkpoint
+	s, err := e.js.Stream(e.t.Context(), "KV_"+e.FloorsBucket())
+	if err != nil {
+		return f
+	}
+	msg, err := s.GetLastMsgForSubject(e.t.Context(), "$KV."+e.FloorsBucket()+"."+durable)
+	if err != nil || len(msg.Data) == 0 {
+		return f
+	}
+	if err := json.Unmarshal(msg.Data, &f); err != nil {
+		e.t.Fatal(err)
+	}
+	return f
+}
+
+func (e *env) stream() jetstream.Stream {
+	e.t.Helper()
+	s, err := e.js.Stream(e.t.Context(), e.EventsStream())
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	return s
+}
+
+// gate is a handler whose calls wait until the test lets them through.
+type gate struct {
+	running, most atomic.Int64
+	started       chan mesh.Delivery[[]byte]
+	open          chan struct{} // close it, or send to let one through
+}
+
+func newGate() *gate {
+	return &gate{started: make(chan mesh.Delivery[[]byte], 10_000), open: make(chan struct{})}
+}
+
+func (g *gate) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
+	n := g.running.Add(1)
+	defer g.running.Add(-1)
+	for most := g.most.Load(); n > most && !g.most.CompareAndSwap(most, n); most = g.most.Load() {
+	}
+	g.started <- d
+	select {
+	case <-g.open:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// of makes an event of an aggregate.
+func (e *env) eventOf(aggregate string) mesh.Event {
+	ev := e.event("orders")
+	ev.AggregateID = aggregate
+	return ev
+}
+
+func nothing(context.Context, mesh.Delivery[[]byte]) error { return nil }
+
+func with(s mesh.Subscription, change func(*mesh.Subscription)) mesh.Subscription {
+	change(&s)
+	return s
+}
+
+// listen is the tap of most tests: it retries at once.
+func listen(name, consumer string, fn mesh.Handler) mesh.Subscription {
+	return with(mesh.Tap(name, mesh.OnRaw(consumer, mesh.AnyType, fn)), func(s *mesh.Subscription) {
+		s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 10 * time.Millisecond}
+	})
 }

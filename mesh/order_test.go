@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -23,13 +25,6 @@ func inOrder(fn mesh.Handler) mesh.Subscription {
 	s.Ordered = true
 	s.AckWait = ackWait
 	return s
-}
-
-// of makes an event of an aggregate.
-func (e *env) eventOf(aggregate string) mesh.Event {
-	ev := e.event("orders")
-	ev.AggregateID = aggregate
-	return ev
 }
 
 // runs notes the starts and ends of handlers by aggregate.

@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 )
 
@@ -33,6 +36,8 @@ type orderProcess struct {
 
 // A numbered event is the nth of its aggregate.
 type numbered struct{ N int }
+
+func init() { tier.RegisterChildMain(maybeOrderMain) }
 
 func maybeOrderMain() {
 	text := os.Getenv(orderVariable)

@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 )
 
@@ -38,6 +41,8 @@ type settings struct {
 	Point       string        // where the process kills itself,
 	Hit         int           // the nth time it gets there, from 1
 }
+
+func init() { tier.RegisterChildMain(maybeServiceMain) }
 
 func maybeServiceMain() {
 	text := os.Getenv(serviceVariable)

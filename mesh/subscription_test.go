@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -12,13 +14,6 @@ import (
 
 	"jetmesh/mesh"
 )
-
-func nothing(context.Context, mesh.Delivery[[]byte]) error { return nil }
-
-func with(s mesh.Subscription, change func(*mesh.Subscription)) mesh.Subscription {
-	change(&s)
-	return s
-}
 
 func TestWrongSubscriptionsAreRefusedByTheFieldsName(t *testing.T) {
 	t.Parallel()

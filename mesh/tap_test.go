@@ -1,3 +1,5 @@
+//go:build full
+
 package mesh_test
 
 import (
@@ -12,13 +14,6 @@ import (
 
 	"jetmesh/mesh"
 )
-
-// listen is the tap of most tests: it retries at once.
-func listen(name, consumer string, fn mesh.Handler) mesh.Subscription {
-	return with(mesh.Tap(name, mesh.OnRaw(consumer, mesh.AnyType, fn)), func(s *mesh.Subscription) {
-		s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: 10 * time.Millisecond}
-	})
-}
 
 // Several taps on one consumer, one tap on several consumers, with and without an owner: each gets
 // everything once, and only the owner tells the outbox.

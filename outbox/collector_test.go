@@ -1,3 +1,5 @@
+//go:build full
+
 package outbox_test
 
 import (
@@ -20,8 +22,6 @@ import (
 	"jetmesh/outbox"
 )
 
-// metric names one of the outbox in the schema of tests, labels in their order.
-func metric(name string) string { return "jetmesh_outbox_" + name + `{schema="mesh"}` }
 func labelled(name, label, value string) string {
 	first := label + `="` + value + `"`
 	if label < "schema" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -137,7 +138,7 @@ func ExampleSubscribe() {
 func ExampleNewRelay() {
 	db, drop := exampleOutbox()
 	defer drop()
-	m, stop := meshtest.MeshForExample() // on a connection to NATS as the relay's user
+	m, stop := exampletest.Mesh() // on a connection to NATS as the relay's user
 	defer stop()
 	relay, err := outbox.NewRelay(db, m, outbox.RelayConfig{})
 	if err != nil {

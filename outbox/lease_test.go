@@ -1,3 +1,5 @@
+//go:build full
+
 package outbox_test
 
 import (
@@ -50,16 +52,6 @@ func takeOver(t *testing.T, env *meshtest.Env) (giveBack func()) {
 		<-done
 		exec(t, env, `update mesh.meta set lease_holder = null, lease_until = null`)
 	}
-}
-
-// gaveBack reports whether a relay that has ended gave its lease back. It tries for a second only; if it has not, that is done here.
-func gaveBack(t *testing.T, env *meshtest.Env) bool {
-	t.Helper()
-	tag, err := env.Pool.Exec(t.Context(), `update mesh.meta set lease_holder = null, lease_until = null, relay_asleep = false where lease_holder is not null`)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return tag.RowsAffected() == 0
 }
 
 // A relay that was overtaken while it stood still changes no row, whatever it still has in its hands.

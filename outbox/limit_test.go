@@ -1,3 +1,5 @@
+//go:build full
+
 package outbox_test
 
 import (
@@ -16,6 +18,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -82,6 +85,8 @@ func TestLimitOfRateOutlivesItsProcess(t *testing.T) {
 		t.Errorf("%d calls within the hour", n)
 	}
 }
+
+func init() { tier.RegisterChildMain(limitChildMain) }
 
 // limitChildMain takes the only slot and keeps it until it is killed, or its parent is.
 func limitChildMain() {

@@ -1,7 +1,8 @@
+//go:build full
+
 package outbox_test
 
 import (
-	"context"
 	"strings"
 	"sync"
 	"testing"
@@ -12,16 +13,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
-
-func connect(t *testing.T, url string) *pgx.Conn {
-	t.Helper()
-	conn, err := pgx.Connect(t.Context(), url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { conn.Close(context.Background()) })
-	return conn
-}
 
 // shape describes every column, index and setting of the schema.
 func shape(t *testing.T, conn *pgx.Conn) string {

@@ -1,3 +1,5 @@
+//go:build full
+
 package outbox_test
 
 import (
@@ -85,11 +87,13 @@ func TestEachOccurrenceMakesOneEvent(t *testing.T) {
 func TestLostOccurrenceIsMadeAgainAsTheSameEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	exec(t, env, `select mesh.recur('daily', 'orders', 'clock.ticked', 'clock', '1', '7', cron => '@daily')`)
+	// The next occurrence is half a day away, so none becomes due during the test.
+	last := time.Now().UTC().Add(-12 * time.Hour).Truncate(time.Hour)
+	exec(t, env, `select mesh.recur('daily', 'orders', 'clock.ticked', 'clock', '1', '7', cron => $1)`, fmt.Sprintf("0 %d * * *", last.Hour()))
 	env.Relay(outbox.RelayConfig{})
 	var ids []string
 	for range 2 {
-		exec(t, env, `with lost as (delete from mesh.outbox) update mesh.recurring set next_at = date_trunc('day', now(), 'UTC') - interval '48 h', check_at = now()`)
+		exec(t, env, `with lost as (delete from mesh.outbox) update mesh.recurring set next_at = $1, check_at = now()`, last.Add(-48*time.Hour))
 		env.AwaitCount(outbox.StatusPending, 1)
 		ids = append(ids, scan[string](t, env, `select id || ' ' || (headers ->> 'jetmesh-missed') from mesh.outbox`))
 	}

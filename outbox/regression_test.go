@@ -1,8 +1,9 @@
+//go:build full
+
 package outbox_test
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,21 +21,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-func exec(t *testing.T, env *meshtest.Env, sql string, args ...any) {
-	t.Helper()
-	if _, err := env.Pool.Exec(t.Context(), sql, args...); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func scan[T any](t *testing.T, env *meshtest.Env, sql string, args ...any) (v T) {
-	t.Helper()
-	if err := env.Pool.QueryRow(t.Context(), sql, args...).Scan(&v); err != nil {
-		t.Fatal(err)
-	}
-	return v
-}
 
 // lock holds an event's row as a stranger would, until its transaction ends.
 func lock(t *testing.T, env *meshtest.Env, id string) pgx.Tx {
@@ -60,48 +46,6 @@ func awaitBlocked(t *testing.T, env *meshtest.Env, statement string) {
 		return scan[bool](t, env, `select exists (select from pg_stat_activity
 			where wait_event_type = 'Lock' and datname = current_database() and position($1 in query) > 0 and pid <> pg_backend_pid())`, statement)
 	})
-}
-
-// own leaves a consumer with a durable and without a handler.
-func own(t *testing.T, env *meshtest.Env, consumer string) {
-	t.Helper()
-	js := relayJetStream(t, env.NC)
-	_, stop := env.Handle((&sink{}).on(consumer))
-	meshtest.Await(t, "the durable of "+consumer, func() bool {
-		_, err := js.ConsumerInfo("MESH_EVENTS", "own_"+consumer)
-		return err == nil
-	})
-	stop()
-}
-
-// bulk commits rows that were made by the server alone.
-const bulkRows = `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
-	select gen_random_uuid(), $1, 'order.created', 'order', 'O-1', convert_to('"' || repeat('x', $2) || '"', 'utf8'), 'application/json', 'trace' from generate_series(1, $3)`
-
-func bulk(t *testing.T, env *meshtest.Env, consumer string, bytes, n int) {
-	t.Helper()
-	exec(t, env, bulkRows, consumer, bytes, n)
-}
-
-// settle sends outcomes as a handler's process would.
-func settle(t *testing.T, env *meshtest.Env, instance string, outcomes ...wire.Outcome) {
-	t.Helper()
-	for i := range outcomes {
-		outcomes[i].StartedAt = time.Now()
-		outcomes[i].PublishedAt = cmp.Or(outcomes[i].PublishedAt, time.Now())
-	}
-	data, err := wire.OutcomeBatch{Instance: instance, Outcomes: outcomes}.Encode()
-	if err != nil {
-		t.Fatal(err)
-	}
-	var source string
-	meshtest.Await(t, "the relay to take a source id for this database", func() bool {
-		source = scan[string](t, env, `select case when home = mesh.home() then source_id::text else '' end from mesh.meta`)
-		return source != ""
-	})
-	if _, err := relayJetStream(t, env.NC).Publish("mesh.outcomes."+source, data); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // While a sweep waits for a locked row, a late one comes where the sweep has already passed: left

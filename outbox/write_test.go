@@ -1,3 +1,5 @@
+//go:build full
+
 package outbox_test
 
 import (
@@ -28,12 +30,6 @@ func begin(t *testing.T, pool *pgxpool.Pool) pgx.Tx {
 	}
 	t.Cleanup(func() { tx.Rollback(context.Background()) })
 	return tx
-}
-
-func keyed(key string) mesh.Event {
-	e := meshtest.Event("orders")
-	e.IdempotencyKey = key
-	return e
 }
 
 func TestRefusedEventWritesNothingAndLeavesTheTransactionUsable(t *testing.T) {

@@ -1,3 +1,5 @@
+//go:build full
+
 package saga_test
 
 import (
@@ -13,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/saga"
 )
 
@@ -28,6 +31,8 @@ type childSpec struct {
 	Point            string // only points of this name count; "": all
 	Stop             bool   // stops itself there instead
 }
+
+func init() { tier.RegisterChildMain(maybeChildMain) }
 
 func maybeChildMain() {
 	text := os.Getenv(childVariable)
@@ -93,7 +98,7 @@ type child struct {
 	killed bool
 }
 
-func (w *world) command(s childSpec) (*exec.Cmd, *bytes.Buffer) {
+func (w *world) childProcess(s childSpec) (*exec.Cmd, *bytes.Buffer) {
 	w.t.Helper()
 	s.URL = w.url
 	s.Participant = w.server.URL
@@ -115,7 +120,7 @@ func (w *world) command(s childSpec) (*exec.Cmd, *bytes.Buffer) {
 
 func (w *world) child(s childSpec) (c child) {
 	w.t.Helper()
-	cmd, out := w.command(s)
+	cmd, out := w.childProcess(s)
 	err := cmd.Run()
 	c.parse(out)
 	if err != nil {

@@ -1,3 +1,5 @@
+//go:build full
+
 package saga_test
 
 import (
@@ -26,8 +28,6 @@ type shop struct {
 	hang           chan struct{} // closed by release, at the latest when the test ends
 	release        func()
 }
-
-var errAway = errors.New("the participant is away")
 
 func newShop(t *testing.T) *shop {
 	t.Helper()
@@ -89,13 +89,6 @@ func (s *shop) detail(o *order) saga.Detail {
 		s.t.Fatal(err)
 	}
 	return d
-}
-
-func expectError(t *testing.T, what string, err error, says string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), says) {
-		t.Errorf("%s: the error is %v, want %q", what, err, says)
-	}
 }
 
 //test:race

@@ -1,3 +1,5 @@
+//go:build full
+
 package saga
 
 // SetFaultPoint is for processes that a test kills in the middle of their work.

@@ -1,3 +1,5 @@
+//go:build full
+
 package saga_test
 
 import (
@@ -11,16 +13,6 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
-
-// fail makes a saga that nobody can undo.
-func (w *world) fail(modes ...string) *order {
-	w.t.Helper()
-	o := w.order("rule", modes...)
-	if _, err := execute(w.t.Context(), w.executor(), o); told(err) != toldLeft {
-		w.t.Fatal(err)
-	}
-	return o
-}
 
 // A saga is dead after exactly the fifth failed pass, an event says so, it never runs by itself again, and a replay starts it anew.
 func TestSagaIsDeadAfterTheFifthFailedPass(t *testing.T) {

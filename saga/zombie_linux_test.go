@@ -1,4 +1,4 @@
-//go:build linux
+//go:build full && linux
 
 package saga_test
 
@@ -24,7 +24,7 @@ func TestProcessThatWasStoppedOverItsLeaseChangesNothing(t *testing.T) {
 		s.Point = point
 		s.At = 1
 		s.Stop = true
-		cmd, out := w.command(s)
+		cmd, out := w.childProcess(s)
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
 		}

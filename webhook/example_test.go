@@ -7,7 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
@@ -26,7 +26,7 @@ func Example() {
 	}))
 	defer partner.Close()
 
-	m, stop := meshtest.MeshForExample() // on a connection to NATS
+	m, stop := exampletest.Mesh() // on a connection to NATS
 	defer stop()
 	ctx, done := context.WithCancel(context.Background())
 	m.Handle(webhook.Subscription(webhook.Config{

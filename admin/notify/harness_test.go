@@ -7,8 +7,10 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -278,8 +280,10 @@ func (s *mailSession) Auth(string) (sasl.Server, error) {
 	}), nil
 }
 
-func (s *mailSession) Reset()        {}
+func (s *mailSession) Reset() {}
+
 func (s *mailSession) Logout() error { return nil }
+
 func (s *mailSession) Mail(from string, _ *smtp.MailOptions) error {
 	if s.box.password != "" && s.mail.user == "" {
 		return smtp.ErrAuthRequired
@@ -327,3 +331,38 @@ func counted(t *testing.T, n *notify.Notifier, sink, outcome string) float64 {
 	}
 	return 0
 }
+
+const console = "https://mesh.example.com"
+
+var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}`)
+
+// A clock runs ahead of the real one.
+type clock struct{ ahead atomic.Int64 }
+
+func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.ahead.Load())) }
+
+func (c *clock) drive(n *notify.Notifier) { n.SurveyByHand(c.now) }
+
+func (c *clock) skip(d time.Duration) int64 { return c.ahead.Add(int64(d)) }
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func contains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, part := range parts {
+		if !strings.Contains(text, part) {
+			t.Errorf("%q is missing in:\n%s", part, text)
+		}
+	}
+}
+
+type bankClosed struct{}
+
+func (bankClosed) Error() string { return "closed" }
+
+func (bankClosed) ErrorCode() string { return "bank_closed" }

@@ -1,3 +1,5 @@
+//go:build full
+
 package notify_test
 
 import (
@@ -10,7 +12,6 @@ import (
 	netmail "net/mail"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,27 +24,10 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
-
-const console = "https://mesh.example.com"
-
-var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}`)
-
-// A clock runs ahead of the real one.
-type clock struct{ ahead atomic.Int64 }
-
-func (c *clock) now() time.Time             { return time.Now().Add(time.Duration(c.ahead.Load())) }
-func (c *clock) drive(n *notify.Notifier)   { n.SurveyByHand(c.now) }
-func (c *clock) skip(d time.Duration) int64 { return c.ahead.Add(int64(d)) }
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 func adminServer(db *pgxpool.Pool, m *mesh.Mesh, smtp string, c *clock) *admin.Admin {
 	a := must(admin.New(admin.Config{DB: db, Mesh: m, ConsoleURL: console, Logger: *m.Logger(),
@@ -51,6 +35,8 @@ func adminServer(db *pgxpool.Pool, m *mesh.Mesh, smtp string, c *clock) *admin.A
 	c.drive(a.Service.Notifier)
 	return a
 }
+
+func init() { tier.RegisterChildMain(maybeAdminMain) }
 
 // maybeAdminMain makes the test binary an admin server. Each line of stdin sets its clock and starts a survey.
 func maybeAdminMain() {
@@ -160,14 +146,5 @@ func TestOutageOfAnHourMakesFourMails(t *testing.T) {
 	contains(t, bodies[1], "i/o timeout")
 	if id := anyUUID.FindString(strings.Join(bodies, "")); id != "" {
 		t.Errorf("a mail holds the id %s", id)
-	}
-}
-
-func contains(t *testing.T, text string, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("%q is missing in:\n%s", part, text)
-		}
 	}
 }

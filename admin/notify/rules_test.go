@@ -1,3 +1,5 @@
+//go:build full
+
 package notify_test
 
 import (
@@ -108,11 +110,6 @@ func TestRuleIsChangedByCompareAndSet(t *testing.T) {
 		}
 	}
 }
-
-type bankClosed struct{}
-
-func (bankClosed) Error() string     { return "closed" }
-func (bankClosed) ErrorCode() string { return "bank_closed" }
 
 // Only enabled rules that match tell of anything, and a source that is told of by a call is told of once, too.
 func TestOnlyMatchingRulesTell(t *testing.T) {

@@ -3,17 +3,12 @@ package notify_test
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -125,59 +120,4 @@ func exhausted(id string) mesh.Record {
 	r.Exhausted = true
 	r.CreatedAt = time.Now()
 	return r
-}
-
-func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
-	t.Parallel()
-	first := meshtest.New(t)
-	second := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), first.NC)
-	m, hook, c := meshOn(t, first.NC), newReceiver(t, nil), new(clock)
-	first.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		return mesh.Permanent(errors.New("no mailbox for " + d.AggregateID))
-	}))
-	var notifiers []*notify.Notifier
-	var stopSecond func()
-	for i, env := range []*meshtest.Env{first, second} {
-		env.Relay(outbox.RelayConfig{})
-		events := make([]mesh.Event, []int{310, 1}[i]) // more different errors than a survey lists
-		for j := range events {
-			events[j] = meshtest.Event("mail")
-			events[j].AggregateID = fmt.Sprintf("%c%c", 'a'+j/26, 'a'+j%26)
-		}
-		env.Write(events...)
-		env.AwaitCount(outbox.StatusFailed, len(events))
-		ids, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
-		if err != nil {
-			t.Fatal(err)
-		}
-		names := map[string]string{ids.Source: []string{"shop", "billing"}[i], "other": "logistics"}
-		n, stop := start(t, notify.Config{Mesh: m, DB: env.Pool, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
-			notifyaccess.Private.NameOutboxes(n, func() map[string]string { return names })
-		})
-		notifiers = append(notifiers, n)
-		stopSecond = stop
-	}
-	shop := second.Shop()
-	shop.Sell(t.Context(), "checkout")
-	meshtest.Await(t, "a dead saga", func() bool { return shop.Pass(t.Context()).Dead > 0 })
-	n := notifiers[0]
-	rule := notify.Rule{Source: notify.SourceAll, Consumer: "nobody", Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}}
-	create(t, n, rule) // makes both share their findings
-	again(t, notifiers[1].Survey)
-	again(t, n.Survey)
-	rule.Consumer = ""
-	create(t, n, rule)
-	again(t, notifiers[1].Survey)
-	contains(t, awaitAlert(t, n, c, hook, "311 events exhausted in mail"), "310 events of type order.created (outbox shop)", "no mailbox for",
-		"outbox=shop", "--consumer mail --outbox ")
-	calm(t, m, notifiers...)
-
-	stopSecond()
-	contains(t, awaitAlert(t, n, c, hook, "are not being sent"), "No admin server can read")
-	c.skip(3 * time.Hour)
-	again(t, n.Survey)
-	calm(t, m, n)
-	if got := hook.alerts(); len(got) != 3 || slices.ContainsFunc(got, func(a notify.Alert) bool { return a.State != notify.AlertBegan }) {
-		t.Errorf("want the beginnings of events, saga and outbox, got %+v", got)
-	}
 }

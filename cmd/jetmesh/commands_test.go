@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -12,22 +14,6 @@ import (
 )
 
 // A command is written, failed, replayed, done by hand and refused what its state forbids, and each exit code says which.
-// What show prints as JSON: what the API answered, and the ETag beside it.
-type (
-	commandDocument struct {
-		client.CommandDetail
-		ETag string `json:"etag"`
-	}
-	ruleDocument struct {
-		client.NotificationRule
-		ETag string `json:"etag"`
-	}
-	eventDocument struct {
-		client.EventDetail
-		ETag string `json:"etag"`
-	}
-)
-
 func TestCommandsAreOperated(t *testing.T) {
 	t.Parallel()
 	o := operated(t)

@@ -12,9 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 )
 
 func settingsFile(t *testing.T, lines ...string) string {
@@ -78,20 +75,6 @@ func TestFlagsGoBeforeVariablesBeforeTheFile(t *testing.T) {
 	other := settingsFile(t, "max-lag: 8")
 	if all, _, _ := config(t, exitOK, "--config", other); all["max-lag"].Value != "8" || all["log-level"].From != "default" {
 		t.Errorf("--config: got %+v, want max-lag 8 and the default log level", all)
-	}
-}
-
-// What config shows is what a command works with.
-func TestACommandTakesTheFileAndItsVariables(t *testing.T) {
-	t.Parallel()
-	url := pgtest.URL(t, nil)
-	setVariable(t, "JETMESH_SCHEMA", "billing")
-	path := settingsFile(t, "database-url: "+url, "max-lag: 5 # of serve")
-	if code, out, errs := runCommand(t, "migrate", "up", "--config", path); code != exitOK {
-		t.Fatalf("want exit code 0, got exit code %d, %s%s", code, out, errs)
-	}
-	if code, out, errs := runCommand(t, "migrate", "validate", "--schema", "billing", "--config", path); code != exitOK || !strings.Contains(out, "schema billing is at") {
-		t.Errorf("want exit code 0 for the schema billing, got exit code %d, %s%s", code, out, errs)
 	}
 }
 
@@ -243,24 +226,5 @@ func TestSecretsAreMasked(t *testing.T) {
 	setVariable(t, "JETMESH_NATS_URL", "nats://u:s3cret@h")
 	if _, out, errs := config(t, exitOK, "--database-url", "postgres://u:s3cret@h/db"); strings.Contains(out+errs, "s3cret") || strings.Count(out, "u:xxxxx@h") != 2 {
 		t.Errorf("want both passwords masked, got %s%s", out, errs)
-	}
-}
-
-// A value that is of the right kind and out of its range is named by what has set it, too.
-func TestServeNamesTheSourceOfAValueThatIsOutOfRange(t *testing.T) {
-	t.Parallel()
-	server, _ := natstest.Start(t)
-	path := settingsFile(t, "max-lag: -1", "outbox-poll-interval: 1h", "nats-url: "+server.URL(), "database-url: "+pgtest.URL(t, meshtest.Migrate))
-	setVariable(t, "JETMESH_CLAIM_TIMEOUT", "1ms")
-	setVariable(t, "JETMESH_OUTBOX_GRACE", "1ms")
-	code, _, errs := runCommand(t, "serve", "--config", path, "--log-level", "error", "--max-bytes", "16777216", "--retention", "1s", "--outbox-batch-size", "-1", "--outbox-max-attempts", "101")
-	for _, want := range []string{path + ":1: max-lag must be", "JETMESH_CLAIM_TIMEOUT must be", "--retention must be",
-		path + ":2: outbox-poll-interval must be", "JETMESH_OUTBOX_GRACE must be", "--outbox-batch-size must be", "--outbox-max-attempts must be"} {
-		if !strings.Contains(errs, want) {
-			t.Errorf("the errors lack %q", want)
-		}
-	}
-	if code != exitUsage || t.Failed() {
-		t.Errorf("want exit code 2 with every error and no secret, got exit code %d: %s", code, errs)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -94,6 +96,20 @@ func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	if err != nil || !strings.HasPrefix(string(out), strings.Repeat("accepted\n", 4)) || !strings.HasSuffix(string(out), "refused\n") {
 		t.Errorf("the parser said %s with the error %v; want four documents accepted, and the empty one refused", out, err)
 	}
+}
+
+// The map is some seconds old, so it lacks a service that has only just started.
+func TestExportKnowsAServiceThatTheMapLacks(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	meshtest.Await(t, "a map without the service", func() bool {
+		code, _, _ := runCommand(t, "map")
+		return code == exitOK
+	})
+	route := mesh.Topic[exportedCents]{Type: "order.placed"}.For("billing")
+	o.Handle(mesh.Handle(route, func(context.Context, mesh.Delivery[exportedCents]) error { return nil }))
+	o.await("billing.receive.order.placed", "contracts export")
+	o.expect(exitOK, "billing.receive.order.placed", "", "contracts export --service billing")
 }
 
 func TestWebhookCatalogUsesShapesOfListedTypesOnly(t *testing.T) {

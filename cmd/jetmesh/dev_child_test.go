@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -14,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 )
 
@@ -129,9 +130,6 @@ func (c *devChild) ask(query string) (n int64) {
 	}
 	return n
 }
-
-// output is what a process wrote so far.
-type output = logtest.Log
 
 // dataDir is a folder that the user of Postgres may enter, unlike testing's own.
 func dataDir(t *testing.T) string {

@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -102,7 +104,7 @@ func (u *user) types(line string, code int, want ...string) string {
 	u.t.Helper()
 	cmd := exec.CommandContext(u.t.Context(), "bash", "--norc", "-o", "pipefail", "-ic", line+"; exit $? 2>/dev/null")
 	cmd.Dir = u.home
-	cmd.Env = slices.Concat(cleanEnv(), u.env(), []string{"PATH=" + u.home + ":" + os.Getenv("PATH"), defaultAdminVariable + "=" + u.defaultAdmin})
+	cmd.Env = slices.Concat(cleanEnv(), u.env(), []string{"SHELL=/bin/bash", "PATH=" + u.home + ":" + os.Getenv("PATH"), defaultAdminVariable + "=" + u.defaultAdmin})
 	screen, closed := startOnTerminal(u.t, cmd)
 	_ = cmd.Wait() // the exit code is checked below
 	<-closed
@@ -145,7 +147,7 @@ func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 		shown += u.types("jetmesh token ls", exitOK, dev.notice())
 		shown += u.types("jetmesh doctor", exitOK, dev.notice(), "1 other outbox")
 		shown += u.types("jetmesh erase order O-1 --dry-run", exitOK, dev.notice())
-		shown += u.types("jetmesh support --file -", exitOK, dev.notice(), `"notCollected": []`)
+		shown += u.types("jetmesh support --file -", exitOK, dev.notice(), `"notCollected": []`, `"from": "jetmesh dev"`)
 		for _, printed := range []string{dev.databaseURL, dev.operatorURL} {
 			parsed, _ := url.Parse(printed)
 			if password, _ := parsed.User.Password(); strings.Contains(shown, password) {
@@ -166,6 +168,10 @@ func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 		u.writes("script", "#!/bin/sh\njetmesh \"$@\"\nexit\n")
 		u.types("./script migrate status", exitUsage, "which Postgres?")
 		u.types("./script overview"+noServer, operate.ExitUnreachable)
+		for _, shell := range []string{"sh", "bash"} {
+			u.writes("wrapper", "#!/usr/bin/env "+shell+"\nexec jetmesh \"$@\"\n")
+			u.types("./wrapper migrate status", exitUsage, "which Postgres?")
+		}
 		u.types("jetmesh token ls </dev/null 2>&1 | cat", exitUsage, "which NATS?")
 	})
 	run("nor in serve, nor without need", func(u *user) {
@@ -283,6 +289,7 @@ func TestTypedCommandsFollowTwoDevsAndForgetAKilledOne(t *testing.T) {
 		t.Error("a command connected to the port of the killed dev")
 	}
 
+	u.writes(".local/state/jetmesh-dev/0-cut-by-a-power-loss.json", "")
 	second.interrupt()
 	u.types("jetmesh doctor", exitUsage, "which mesh?")
 	if files := u.devFiles(); len(files) > 0 {

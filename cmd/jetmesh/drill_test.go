@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -19,6 +21,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -29,6 +32,8 @@ const (
 	drillVariable = "JETMESH_TEST_DRILL_NATS_URL"
 	drillDown     = "JETMESH_TEST_DRILL_DOWN"
 )
+
+func init() { tier.RegisterChildMain(maybeDrillMain) }
 
 func maybeDrillMain() {
 	url := os.Getenv(drillVariable)

@@ -1,8 +1,9 @@
+//go:build full
+
 package main
 
 import (
 	"context"
-	"net/url"
 	"strings"
 	"testing"
 
@@ -10,7 +11,6 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -25,52 +25,6 @@ grant select, insert, update on mesh.saga, mesh.saga_step to app;
 grant select, insert on mesh.barrier to app;
 grant delete on mesh.saga, mesh.saga_step, mesh.barrier to app;
 grant usage on schema mesh to watcher; grant select on all tables in schema mesh to watcher; grant pg_monitor to watcher;`
-
-// A securedDatabase has users with the least rights: relay will own the schema, app is a service's, watcher is doctor's.
-type securedDatabase struct {
-	t     *testing.T
-	pool  *pgxpool.Pool     // of a superuser
-	users *strings.Replacer // a server knows a role's name once
-}
-
-func newSecuredDatabase(t *testing.T) *securedDatabase {
-	t.Helper()
-	pool := pgtest.Pool(t, nil)
-	name := pool.Config().ConnConfig.Database
-	d := &securedDatabase{t, pool, strings.NewReplacer("to relay", "to relay_"+name, "to app", "to app_"+name, "to watcher", "to watcher_"+name, "from watcher", "from watcher_"+name, "for role relay", "for role relay_"+name)}
-	for _, user := range []string{"relay", "app", "watcher"} {
-		role := user + "_" + name
-		d.exec(`create role ` + role + ` login password 'x'`)
-		t.Cleanup(func() {
-			if _, err := pool.Exec(context.Background(), `drop owned by `+role+` cascade`); err != nil {
-				t.Error(err)
-			}
-			if _, err := pool.Exec(context.Background(), `drop role `+role); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	d.exec(`grant create on database ` + name + ` to relay`)
-	return d
-}
-
-func (d *securedDatabase) exec(sql string) {
-	d.t.Helper()
-	if _, err := d.pool.Exec(d.t.Context(), d.users.Replace(sql), pgx.QueryExecModeSimpleProtocol); err != nil {
-		d.t.Fatalf("%s: %v", sql, err)
-	}
-}
-
-// url is the database's address for a user.
-func (d *securedDatabase) url(user string) string {
-	d.t.Helper()
-	u, err := url.Parse(d.pool.Config().ConnString())
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	u.User = url.UserPassword(user+"_"+d.pool.Config().ConnConfig.Database, "x")
-	return u.String()
-}
 
 // A mesh that release 0.1 installed, with its users of NATS and Postgres as they were, does its whole work by this
 // program; also when a later release has migrated the schema already.

@@ -1,9 +1,8 @@
+//go:build full
+
 package main
 
 import (
-	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"os/exec"
 	"strconv"
@@ -16,13 +15,6 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 )
 
-// A monitored is a `jetmesh serve` that listens.
-type monitored struct {
-	t    *testing.T
-	cmd  *exec.Cmd
-	base string
-}
-
 func serveMonitored(t *testing.T, databaseURL, natsURL string, args ...string) *monitored {
 	t.Helper()
 	cmd, out := startServe(t, databaseURL, natsURL, append(args, "--log-level", "error", "--listen", "127.0.0.1:0")...)
@@ -32,41 +24,6 @@ func serveMonitored(t *testing.T, databaseURL, natsURL string, args ...string) *
 		t.Fatalf("it says %q, %v", line, err)
 	}
 	return &monitored{t, cmd, strings.TrimSuffix(base, "/metrics")}
-}
-
-func (m *monitored) get(path string) (int, string) {
-	m.t.Helper()
-	client := http.Client{Timeout: meshtest.Patience, Transport: &http.Transport{DisableKeepAlives: true}}
-	answer, err := client.Get(m.base + path)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	defer answer.Body.Close()
-	body, err := io.ReadAll(answer.Body)
-	if err != nil {
-		m.t.Fatal(err)
-	}
-	return answer.StatusCode, string(body)
-}
-
-func (m *monitored) await(path string, status int, parts ...string) {
-	m.t.Helper()
-	var code int
-	var body string
-	defer func() {
-		if m.t.Failed() {
-			m.t.Logf("it answers %d: %s", code, body)
-		}
-	}()
-	meshtest.Await(m.t, fmt.Sprintf("GET %s to be %d with %q", path, status, parts), func() bool {
-		code, body = m.get(path)
-		for _, part := range parts {
-			if !strings.Contains(body, part) {
-				return false
-			}
-		}
-		return code == status
-	})
 }
 
 // A relay that works and one that stands by are ready; without NATS neither is, and metrics are answered all the same.

@@ -4,22 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 
-	"jetmesh"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/natsroles"
-	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -66,162 +59,6 @@ func TestEachRoleOfServeTakesItsOwnKey(t *testing.T) {
 	write(t, filepath.Join(dir, "ca.pem"), nil)
 	if code := runHere(t.Context(), t, append(servers, "topology", "apply", "--prefix", "shop", "--nats-keys", dir), &out, &out); code != exitUsage || !strings.Contains(out.String(), "shop-admin.nk") {
 		t.Errorf("the key of another mesh's admin: exit code %d: %s", code, out.String())
-	}
-}
-
-func TestPermissionsOfTwoMeshesAndAReceiverOfNotifications(t *testing.T) {
-	t.Parallel()
-	var block, stderr output
-	if code := runHere(t.Context(), t, strings.Fields("topology permissions --prefix shop --with mesh --receiver"), &block, &stderr); code != exitOK {
-		t.Fatalf("want exit code 0, got exit code %d: %s", code, stderr.String())
-	}
-	first, _ := mesh.NewNames("")
-	shop, _ := mesh.NewNames("shop")
-	passwords := map[string]string{}
-	for _, names := range []mesh.Names{first, shop} {
-		maps.Copy(passwords, natsroles.NewPasswords(names))
-		passwords[natsroles.PasswordVariable(names, mesh.RoleReceiver)] = "secret"
-	}
-	server := natstest.Run(t, natsd.Config{ConfigText: natsd.Define([]byte(string(jetmesh.NATSConf)+block.String()), passwords)})
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, names := range []mesh.Names{first, shop} {
-		as := func(role mesh.Role) *mesh.Mesh {
-			url, err := natsroles.URL(server.URL(), names, role, passwords)
-			check(err)
-			nc, err := mesh.Connect(url, nats.RetryOnFailedConnect(false))
-			check(err)
-			t.Cleanup(nc.Close)
-			m, err := mesh.New(nc, mesh.Config{Prefix: names.Prefix(), Logger: meshtest.Logger(t)})
-			check(err)
-			return m
-		}
-		admin, receiver := as(mesh.RoleAdmin), as(mesh.RoleReceiver)
-		check(admin.ApplyTopology(t.Context(), meshtest.Topology))
-		live, err := receiver.Conn().SubscribeSync(names.NotificationSubject(">"))
-		check(err)
-		durable, err := receiver.JetStream().CreateOrUpdateConsumer(t.Context(), names.NotificationsStream(), jetstream.ConsumerConfig{Durable: "pager"})
-		check(err)
-		_, err = admin.JetStream().Publish(t.Context(), names.NotificationSubject("outbox"), []byte("{}"))
-		check(err)
-		_, err = live.NextMsg(meshtest.Patience)
-		check(err)
-		msg, err := durable.Next()
-		check(err)
-		check(msg.DoubleAck(t.Context()))
-		if _, err := receiver.Events(t.Context()); !errors.Is(err, nats.ErrPermissionViolation) {
-			t.Errorf("a receiver looks up the events stream: %v", err)
-		}
-	}
-}
-
-func TestServiceThatConnectsAsAdminDoesNotStart(t *testing.T) {
-	t.Parallel()
-	in := newInstallation(t)
-	m, err := mesh.New(in.NC, mesh.Config{Logger: in.Log})
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
-	defer cancel()
-	if err := m.Run(ctx); !errors.Is(err, nats.ErrPermissionViolation) || !strings.Contains(err.Error(), "permissions of the user handler") {
-		t.Errorf("Run returned %v", err)
-	}
-}
-
-func TestReadyzNamesWhatIsDenied(t *testing.T) {
-	t.Parallel()
-	d, roles := newSecuredDatabase(t), meshtest.StartRoles(t)
-	if err := meshtest.Migrate(t.Context(), d.pool.Config().ConnString()); err != nil {
-		t.Fatal(err)
-	}
-	env := meshtest.On(t, d.pool, roles.Connect(mesh.RoleAdmin))
-	serveHere(t, env, "--roles", "relay", "--nats-url", roles.URL(mesh.RoleHandler), "--database-url", d.url("app")).
-		await("/readyz", 503, "may not publish to mesh.events.>", "lacks a grant: permission denied for schema mesh")
-
-	d.exec(`grant usage on schema mesh to relay; grant select on all tables in schema mesh to relay; revoke all on function mesh.home from public`)
-	relay := serveHere(t, env, "--nats-url", roles.URL(mesh.RoleRelay), "--database-url", d.url("relay"))
-	relay.await("/readyz", 503, "update on mesh.meta", "select on mesh.outbox_seq_seq")
-	d.exec(`grant all on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
-	relay.await("/readyz", 503, "permission denied for function home")
-	d.exec(`grant all on function mesh.home to relay`)
-	relay.await("/readyz", 200, "ready")
-}
-
-// Each user has either the command's grants, or only those from before topics and what the migration adds.
-func TestGrantsSufficeForTopics(t *testing.T) {
-	t.Parallel()
-	users := map[string]string{pgrights.Service: "app", pgrights.Operator: "watcher"}
-	for name, upgraded := range map[string]bool{"current": false, "upgraded": true} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			d, ctx := newSecuredDatabase(t), t.Context()
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
-			database := d.pool.Config().ConnConfig.Database
-			owner, err := pgx.ConnectConfig(ctx, d.pool.Config().ConnConfig)
-			must(err)
-			defer owner.Close(ctx)
-			must(outbox.DefaultSchema.Migrate(ctx, owner))
-			if upgraded {
-				must(outbox.DefaultSchema.MigrateDown(ctx, owner, 21, true))
-			}
-			d.exec(`grant usage on schema mesh to relay; grant select, insert, update, delete on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
-			later := regexp.MustCompile(`topic|flow|read_model|recurring|contract`)
-			for kind, user := range users {
-				for _, g := range pgrights.Grants(kind) {
-					if upgraded && g.On != "schema" && !strings.HasPrefix(g.On, "all ") {
-						g.On = strings.Join(slices.DeleteFunc(strings.Fields(g.On), later.MatchString), " ")
-					}
-					if g.On != "" {
-						d.exec(g.SQL("mesh", user+"_"+database))
-					}
-				}
-			}
-			must(outbox.DefaultSchema.Migrate(ctx, owner))
-
-			for kind, user := range users {
-				for _, g := range pgrights.Grants(kind) {
-					const lacking = `select coalesce(string_agg(p || ' on ' || t, ', '), '') from string_to_table($2, ' ') t, string_to_table($3, ', ') p
-						where case when t ~ '^(topic|flow|read_model)' then not has_table_privilege($1::text, 'mesh.' || t, p) end`
-					var lacks string
-					must(owner.QueryRow(ctx, lacking, user+"_"+database, g.On, g.Privileges).Scan(&lacks))
-					if lacks != "" {
-						t.Errorf("the %s lacks %s", kind, lacks)
-					}
-				}
-			}
-			_, nc := natstest.Start(t)
-			as := func(user string) *meshtest.Env {
-				return meshtest.On(t, pgtest.Reopen(t, d.pool, func(c *pgx.ConnConfig) {
-					c.User = user + "_" + database
-					c.Password = "x"
-				}), nc)
-			}
-			app, topic := as("app"), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
-			as("relay").Relay(outbox.RelayConfig{})
-			app.Handle(outbox.Subscribe(app.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
-			now := topic.New("O-1", 1)
-			due := now
-			now.IdempotencyKey = "repeated"
-			due.NotBefore = time.Now()
-			for _, events := range [][]mesh.Event{{now, due}, {now}} {
-				must(pgx.BeginFunc(ctx, app.Pool, func(tx pgx.Tx) error {
-					_, err := outbox.New(nil).Publish(ctx, tx, events...)
-					return err
-				}))
-			}
-			app.AwaitCount(outbox.StatusDispatched, 2)
-		})
 	}
 }
 

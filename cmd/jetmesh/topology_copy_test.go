@@ -1,3 +1,5 @@
+//go:build full
+
 package main
 
 import (
@@ -25,42 +27,6 @@ import (
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
-
-func expectCopy(t *testing.T, code int, want, from, to string, args ...string) {
-	t.Helper()
-	got, out, errs := runCommand(t, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", to}, args...)...)
-	if got != code || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), want) {
-		t.Fatalf("exit code %d, want %d and %q:\n%s%s", got, code, want, out, errs)
-	}
-}
-
-func must[T any](value T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return value
-	}
-}
-
-func connectTo(t *testing.T, url string) *nats.Conn {
-	t.Helper()
-	nc, err := mesh.Connect(url)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	meshtest.Await(t, "a connection to NATS", nc.IsConnected)
-	return nc
-}
-
-// meshAt creates the streams of a mesh.
-func meshAt(t *testing.T, url string) *mesh.Mesh {
-	t.Helper()
-	env := meshtest.On(t, nil, connectTo(t, url))
-	return must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
-}
 
 func TestCopyFromAClusterRefusesToRepeatAckedMessages(t *testing.T) {
 	t.Parallel()
@@ -261,6 +227,3 @@ func TestCopyIsNotTakenForALostStore(t *testing.T) {
 		return !errors.Is(err, jetstream.ErrConsumerNotFound)
 	})
 }
-
-// copyRights are the subjects that `jetmesh topology copy` asks the operator to allow.
-const copyRights = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API.STREAM.RESTORE.*"`

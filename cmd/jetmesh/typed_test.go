@@ -1,14 +1,19 @@
+//go:build full
+
 package main
 
 import (
 	"os"
 
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/testkit/tier"
 )
 
 // defaultAdminVariable makes the test binary act as jetmesh, with this URL in place of the default of --admin-url.
 // Whatever listens on port 8080 of this machine does not belong to the tests.
 const defaultAdminVariable = "JETMESH_TEST_DEFAULT_ADMIN_URL"
+
+func init() { tier.RegisterChildMain(maybeTypedMain) }
 
 func maybeTypedMain() {
 	url := os.Getenv(defaultAdminVariable)

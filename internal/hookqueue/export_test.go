@@ -1,3 +1,5 @@
+//go:build full
+
 package hookqueue
 
 // Announce tells the runner of a message, as a replica of the stream does.

@@ -35,7 +35,7 @@ var banned = []struct{ from, imports []string }{
 // importsByPackage lists the module's packages with their imports. Paths within the module are relative to its root.
 func importsByPackage(t *testing.T) map[string][]string {
 	t.Helper()
-	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}`, version.Module+"/...").Output()
+	out, err := exec.Command("go", "list", "-tags", "full", "-f", `{{.ImportPath}}{{range .Imports}} {{.}}{{end}}`, version.Module+"/...").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -16,7 +16,7 @@ func TestMain(m *testing.M) { os.Exit(leaktest.Watch(func() int { return pgtest.
 
 // Without the watch, a hanging test holds the whole check until the timeout of go test.
 func TestPackagesWithServersWatchForHangs(t *testing.T) {
-	out, err := exec.Command("go", "list", "-f", `{{.ImportPath}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} {{.}}{{end}}`, version.Module+"/...").Output()
+	out, err := exec.Command("go", "list", "-tags", "full", "-f", `{{.ImportPath}}{{range .TestImports}} {{.}}{{end}}{{range .XTestImports}} {{.}}{{end}}`, version.Module+"/...").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -154,6 +154,7 @@ var packages = []string{
 	// Test kits
 	"internal/testkit/doctest",
 	"internal/testkit/fataltest",
+	"internal/testkit/tier",
 	"internal/testkit/leaktest",
 	"internal/testkit/logtest",
 	"internal/testkit/tooltest",
@@ -162,6 +163,7 @@ var packages = []string{
 	"internal/testkit/pgtest",
 	"internal/testkit/faketime",
 	"internal/testkit/promtest",
+	"internal/testkit/exampletest",
 	"internal/testkit/meshtest",
 	"mesh/contracttest",
 	"outbox/outboxtest",

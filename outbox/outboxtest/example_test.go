@@ -13,15 +13,6 @@ import (
 // t stands for a test's argument in the examples, which have none.
 var t *testing.T
 
-func TestExamples(test *testing.T) {
-	for name, example := range map[string]func(){"New": ExampleNew, "Publish": ExamplePublish, "Advance": ExampleEnv_Advance} {
-		test.Run(name, func(test *testing.T) {
-			t = test
-			example()
-		})
-	}
-}
-
 // An event is exhausted while the mail server is down, and handled after a replay. The package's TestMain calls [Main].
 func ExampleNew() {
 	env := outboxtest.New(t, outboxtest.Config{})

@@ -6,14 +6,14 @@ import (
 	"fmt"
 	"log"
 
-	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
 
 // A refund that fails is looked at by a person, replayed, and done.
 func Example() {
-	m, stop := meshtest.MeshForExample() // on a connection to NATS
+	m, stop := exampletest.Mesh() // on a connection to NATS
 	defer stop()
 	ctx, end := context.WithCancel(context.Background())
 	defer end()

@@ -1,3 +1,5 @@
+//go:build full
+
 package command_test
 
 import (
@@ -347,21 +349,4 @@ func TestWrongExecutorIsReported(t *testing.T) {
 			t.Errorf("invalid fields are %v (%v), want %v", got, err, c.fields)
 		}
 	}
-}
-
-// fields are those that an error is about, in their order.
-func fields(err error) (list []string) {
-	switch e := err.(type) {
-	case *mesh.FieldError:
-		list = append(list, e.Field)
-	case *mesh.KeyError:
-		list = append(list, "idempotencyKey")
-	case interface{ Unwrap() []error }:
-		for _, part := range e.Unwrap() {
-			list = append(list, fields(part)...)
-		}
-	case interface{ Unwrap() error }:
-		return fields(e.Unwrap())
-	}
-	return list
 }

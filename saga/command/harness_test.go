@@ -156,3 +156,38 @@ func (e *env) awaitStatus(id, status string) command.Command {
 	e.t.Helper()
 	return e.await(id, status, func(c *command.Command) bool { return c.Status == status })
 }
+
+// fields are those that an error is about, in their order.
+func fields(err error) (list []string) {
+	switch e := err.(type) {
+	case *mesh.FieldError:
+		list = append(list, e.Field)
+	case *mesh.KeyError:
+		list = append(list, "idempotencyKey")
+	case interface{ Unwrap() []error }:
+		for _, part := range e.Unwrap() {
+			list = append(list, fields(part)...)
+		}
+	case interface{ Unwrap() error }:
+		return fields(e.Unwrap())
+	}
+	return list
+}
+
+// all reads a list page by page.
+func all(t *testing.T, v *command.View, f command.Filter, limit int) (ids []string) {
+	t.Helper()
+	for cursor := ""; ; {
+		page, next, _, err := v.List(f, limit, cursor)
+		if err != nil || len(page) > limit || next != "" && len(page) != limit {
+			t.Fatalf("got %d commands, cursor %q, %v; want at most %d, and a cursor only on a full page", len(page), next, err, limit)
+		}
+		for _, c := range page {
+			ids = append(ids, c.ID)
+		}
+		if next == "" {
+			return ids
+		}
+		cursor = next
+	}
+}

@@ -1,3 +1,5 @@
+//go:build full
+
 package command_test
 
 import (
@@ -17,6 +19,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -35,6 +38,8 @@ type childSpec struct {
 }
 
 const childVariable = "JETMESH_TEST_EXECUTOR"
+
+func init() { tier.RegisterChildMain(maybeExecutorMain) }
 
 func maybeExecutorMain() {
 	text := os.Getenv(childVariable)

@@ -1,3 +1,5 @@
+//go:build full
+
 package command_test
 
 import (
@@ -10,24 +12,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
-
-// all reads a list page by page.
-func all(t *testing.T, v *command.View, f command.Filter, limit int) (ids []string) {
-	t.Helper()
-	for cursor := ""; ; {
-		page, next, _, err := v.List(f, limit, cursor)
-		if err != nil || len(page) > limit || next != "" && len(page) != limit {
-			t.Fatalf("got %d commands, cursor %q, %v; want at most %d, and a cursor only on a full page", len(page), next, err, limit)
-		}
-		for _, c := range page {
-			ids = append(ids, c.ID)
-		}
-		if next == "" {
-			return ids
-		}
-		cursor = next
-	}
-}
 
 func TestViewListsAndSummarizes(t *testing.T) {
 	t.Parallel()

@@ -1,3 +1,5 @@
+//go:build full
+
 package endpoints_test
 
 import (
@@ -8,12 +10,15 @@ import (
 	"os/exec"
 
 	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
 const childNATS = "JETMESH_TEST_RUNNER_NATS_URL"
+
+func init() { tier.RegisterChildMain(runAsChild) }
 
 // runAsChild turns the test binary into a process with a runner, which ends when its input does.
 func runAsChild() {

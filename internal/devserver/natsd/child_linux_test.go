@@ -1,3 +1,5 @@
+//go:build full
+
 package natsd_test
 
 import (
@@ -15,7 +17,29 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/tier"
 )
+
+// parentOf makes the test binary the parent of a child server, whose store is in the folder that the variable names.
+const parentOf = "JETMESH_NATSD_PARENT"
+
+func init() { tier.RegisterChildMain(maybeParentMain) }
+
+func maybeParentMain() {
+	store := os.Getenv(parentOf)
+	if store == "" || os.Getenv(natsd.ChildVariable) != "" {
+		return
+	}
+	c, err := natsd.StartChild(context.Background(), os.Args[0],
+		[]string{"-store", store, "-port", "-1"}, []string{natsd.ChildVariable + "=1"})
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+	fmt.Println(c.Pid())
+	<-c.Done()
+	os.Exit(2)
+}
 
 func TestKilledChildKeepsWhatItAcknowledged(t *testing.T) {
 	c := natstest.Child(t, "-sync-always")

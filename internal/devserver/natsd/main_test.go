@@ -1,8 +1,6 @@
 package natsd_test
 
 import (
-	"context"
-	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -12,23 +10,11 @@ import (
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/leaktest"
+	"jetmesh/internal/testkit/tier"
 )
 
-// parentOf makes the test binary the parent of a child with these two arguments.
-const parentOf = "JETMESH_NATSD_PARENT"
-
 func TestMain(m *testing.M) {
-	if store := os.Getenv(parentOf); store != "" && os.Getenv(natsd.ChildVariable) == "" {
-		c, err := natsd.StartChild(context.Background(), os.Args[0],
-			[]string{"-store", store, "-port", "-1"}, []string{natsd.ChildVariable + "=1"})
-		if err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
-		fmt.Println(c.Pid())
-		<-c.Done()
-		os.Exit(2)
-	}
+	tier.MaybeChildMain()
 	natsd.MaybeChildMain()
 	os.Exit(leaktest.Run(m.Run))
 }

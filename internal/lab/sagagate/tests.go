@@ -45,7 +45,7 @@ func (t testBinary) program() string { return filepath.Join(t.dir, "saga.test") 
 
 func (t testBinary) build(ctx context.Context, flags ...string) error {
 	// Building is most of the gate's time, so it leaves out optimization and symbols.
-	args := append([]string{"test", "-c", "-vet", "off", "-gcflags", "-N -l -dwarf=false", "-ldflags", "-s -w", "-o", t.program()}, flags...)
+	args := append([]string{"test", "-c", "-tags", "full", "-vet", "off", "-gcflags", "-N -l -dwarf=false", "-ldflags", "-s -w", "-o", t.program()}, flags...)
 	if out, err := exec.CommandContext(ctx, "go", append(args, "./saga")...).CombinedOutput(); err != nil {
 		return fmt.Errorf("it does not compile: %s", bytes.TrimSpace(out))
 	}

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/devserver/child"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tier"
 )
 
 // These variables tell the child process what to do.
@@ -74,6 +75,7 @@ func mustBeActive(tb testing.TB) {
 
 func runChild(t *testing.T, template func(context.Context, string) error) {
 	t.Helper()
+	tier.RequireFull(t, "fake time")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatalf("faketime: %v", err)

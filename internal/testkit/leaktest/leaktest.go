@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"jetmesh/internal/testkit/tier"
 )
 
 // exitTimeout is how long goroutines may take to exit after the tests. It is generous for busy machines, and only a run
@@ -25,8 +27,10 @@ var ignored = []goleak.Option{
 // Run is like [Watch], and also fails the run if goroutines remain after the tests.
 func Run(tests func() int, options ...goleak.Option) int { return check(Watch(tests), options...) }
 
-// Watch runs tests. A hanging test ends the process within two minutes, with its name and a goroutine dump.
+// Watch runs tests within the limits of their [tier].
+// A hanging test ends the process within two minutes, with its name and a goroutine dump.
 func Watch(tests func() int) int {
+	tier.Start()
 	ended, watched := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(watched)

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/testkit/natscluster"
+	"jetmesh/internal/testkit/tier"
 )
 
 // Nodes is a test's cluster of three servers, each in its own process.
@@ -25,6 +26,7 @@ type Node = natscluster.Node
 // test ends. TestMain must call natsd.MaybeChildMain first.
 func Cluster(tb testing.TB) *Nodes {
 	tb.Helper()
+	tier.RequireFull(tb, "a NATS cluster")
 	dir := tb.TempDir()
 	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/tier"
 )
 
 const startTimeout = 2 * time.Minute
@@ -49,6 +50,8 @@ func Run(tb testing.TB, cfg natsd.Config) *natsd.Server {
 
 // WithDefaults fills the zero fields of a configuration as [Run] does.
 func WithDefaults(tb testing.TB, cfg natsd.Config) natsd.Config {
+	tb.Helper()
+	tier.UseServer(tb)
 	if cfg.ConfigText == nil {
 		cfg.ConfigText = []byte(defaultConfig)
 	}
@@ -66,6 +69,7 @@ func WithDefaults(tb testing.TB, cfg natsd.Config) natsd.Config {
 // natsd.MaybeChildMain first.
 func Child(tb testing.TB, args ...string) *natsd.Child {
 	tb.Helper()
+	tier.RequireFull(tb, "a NATS process to kill")
 	for tries := 0; ; tries++ {
 		c, err := startChild(append([]string{"-store", tb.TempDir(), "-port", strconv.Itoa(freeport.Take())}, args...)...)
 		if err == nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/testkit/tier"
 )
 
 var (
@@ -31,6 +33,7 @@ type templateDB struct {
 // the same template.
 func URL(tb testing.TB, template func(ctx context.Context, url string) error) string {
 	tb.Helper()
+	tier.UseServer(tb)
 	mustBeRunning(tb)
 	url, drop, err := shared.clone(template)
 	if err != nil {

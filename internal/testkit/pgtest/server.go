@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/testkit/tier"
 )
 
 // Server starts a server for this test alone, which the test may kill or restart. The server is stopped and removed
@@ -30,6 +31,7 @@ func Standby(tb testing.TB, of *postgres.Server) *postgres.Server {
 
 func start(tb testing.TB, server func(ctx context.Context, dir string) (*postgres.Server, error)) *postgres.Server {
 	tb.Helper()
+	tier.RequireFull(tb, "a Postgres server of its own")
 	dir, err := os.MkdirTemp("", "jetmesh-pgtest-")
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)

@@ -5,17 +5,15 @@ import (
 	"path/filepath"
 	"testing"
 
+	"jetmesh/internal/testkit/tier"
 	"jetmesh/internal/testkit/tooltest"
 )
 
 // Program returns the path of prometheus or promtool, from PATH or from where scripts/prometheus.sh unpacks them. root
-// is the module's folder. With -short it skips the test, because `make publish` runs the short tests on machines that
-// have only Go and git.
+// is the module's folder.
 func Program(tb testing.TB, root, name string) string {
 	tb.Helper()
-	if testing.Short() {
-		tb.Skipf("needs %s", name)
-	}
+	tier.RequireFull(tb, name)
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}

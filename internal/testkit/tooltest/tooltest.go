@@ -4,6 +4,8 @@ import (
 	"os"
 	"os/exec"
 	"testing"
+
+	"jetmesh/internal/testkit/tier"
 )
 
 const noSkipVariable = "JETMESH_TEST_NO_SKIP"
@@ -12,6 +14,7 @@ const noSkipVariable = "JETMESH_TEST_NO_SKIP"
 // managers put stubs there.
 func Need(tb testing.TB, what string, command ...string) {
 	tb.Helper()
+	tier.RequireFull(tb, what)
 	if err := exec.CommandContext(tb.Context(), command[0], command[1:]...).Run(); err != nil {
 		Missing(tb, what, err)
 	}
@@ -21,6 +24,7 @@ func Need(tb testing.TB, what string, command ...string) {
 // JETMESH_TEST_NO_SKIP is set.
 func Missing(tb testing.TB, what string, err error) {
 	tb.Helper()
+	tier.RequireFull(tb, what)
 	const format = "needs %s, which `make setup` installs: %v"
 	if os.Getenv(noSkipVariable) != "" {
 		tb.Fatalf(format, what, err)

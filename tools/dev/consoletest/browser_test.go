@@ -1,3 +1,5 @@
+//go:build full
+
 package consoletest
 
 import (
@@ -7,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -175,6 +178,9 @@ func (b *tab) open(path string) {
 	b.run(chromedp.Navigate(b.base + path))
 }
 
+// documentIsGone matches the errors of a script whose document was replaced, because a click led to another one.
+var documentIsGone = regexp.MustCompile(`target navigated|context was destroyed|Cannot find (default execution )?context`)
+
 // eval runs a script in the page and returns its value.
 func eval[T any](b *tab, script string, args ...any) (value T) {
 	b.t.Helper()
@@ -191,7 +197,7 @@ func eval[T any](b *tab, script string, args ...any) (value T) {
 		script = fmt.Sprintf(script, args...)
 	}
 	value, err := chromedp.Run(ctx, chromedp.Evaluate[T](script, chromedp.EvalAwaitPromise))
-	for err != nil && strings.Contains(err.Error(), "target navigated") && ctx.Err() == nil { // a click has led to another document
+	for err != nil && documentIsGone.MatchString(err.Error()) && ctx.Err() == nil {
 		value, err = chromedp.Run(ctx, chromedp.Evaluate[T](script, chromedp.EvalAwaitPromise))
 	}
 	if err != nil {
@@ -253,13 +259,16 @@ const where = `(() => {
 // confirm presses a button of the dialog that opens.
 func (b *tab) confirm(text string) {
 	b.t.Helper()
-	b.run(chromedp.WaitVisible(chromedp.CSS("dialog[open]")))
+	b.await("a dialog", func() bool { return eval[bool](b, `!!document.querySelector('dialog[open]')?.checkVisibility()`) })
 	b.press(text)
 }
 
 // listen notes whether the next click meets what was wanted, and cancels a click that meets something else: it might open another
 // dialog. In another document, to which the click may lead, nothing is noted.
+//
+// It returns false if an earlier click has meanwhile arrived. Listening again would forget that click, or block the next document.
 const listen = `(() => {
+  if (%s && window.met !== false) return false
   const said = (e) => [e.innerText, e.getAttribute('aria-label'), e.title].map((s) => (s || '').replace(/\s+/g, ' ').trim())
   window.met = false
   removeEventListener('click', window.listener, true)
@@ -286,7 +295,9 @@ func (b *tab) press(text string) {
 		if at == nil || !slices.Equal(at, before) {
 			return false
 		}
-		eval[bool](b, listen, text)
+		if !eval[bool](b, listen, clicked, text) {
+			return true
+		}
 		b.run(chromedp.MouseClickXY(at[0], at[1]))
 		clicked = true
 		return met()

@@ -1,3 +1,5 @@
+//go:build full
+
 package consoletest
 
 import (
@@ -32,7 +34,7 @@ func TestDialogsByKeyboard(t *testing.T) {
 		b.await(c.opener, func() bool { return eval[[]float64](b, where, c.opener) != nil })
 		b.tabTo(c.opener)
 		b.await(c.opener+" to be enabled", func() bool {
-			eval[bool](b, listen, c.opener)
+			eval[bool](b, listen, false, c.opener)
 			b.keys(kb.Enter)
 			return eval[bool](b, `window.met || `+inside)
 		})

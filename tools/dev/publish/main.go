@@ -19,7 +19,7 @@ var quickChecks = []string{
 	"go vet ./...",
 	"go vet -C tools/dev ./...",
 	"go vet -C examples/recipes ./...",
-	"go test -short ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
+	"go test ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
 	"go test -C tools/dev -short ./publish",
 	"go test -run Version ./cmd/jetmesh",
 }

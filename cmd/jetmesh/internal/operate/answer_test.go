@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/internal/devserver/freeport"
 )
 
 // ask asks a server for its relays.
@@ -53,34 +52,6 @@ func TestRefusalsHaveAnExitCode(t *testing.T) {
 		if _, err := ask(t, t.Context(), url, 0); err == nil || err.Exit != want.exit || err.Code != code || !strings.Contains(err.Error(), "because") {
 			t.Errorf("%s: got %+v, want exit code %d and the server's detail", code, err, want.exit)
 		}
-	}
-}
-
-func TestNoAnswerOfTheAPIHasAdvice(t *testing.T) {
-	t.Parallel()
-	dead := fmt.Sprint("http://127.0.0.1:", freeport.Take()) // a closed server's port could go to the next one
-	answers := func(status int) string {
-		return serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) })
-	}
-	hangs := serve(t, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	for name, tc := range map[string]struct {
-		url, code, advice string
-		exit              int
-		timeout           time.Duration
-	}{
-		"another server": {answers(http.StatusOK), codeFailed, "--admin-url", ExitFailed, 0},
-		"a proxy":        {answers(http.StatusBadGateway), client.CodeUnavailable, "proxy", ExitUnreachable, 0},
-		"nothing":        {dead, client.CodeUnavailable, "JETMESH_ADMIN_URL", ExitUnreachable, 0},
-		"silence":        {hangs, client.CodeTimeout, "--admin-timeout", ExitUnreachable, 300 * time.Millisecond},
-	} {
-		if _, err := ask(t, t.Context(), tc.url, tc.timeout); err == nil || err.Code != tc.code || err.Exit != tc.exit || !strings.Contains(err.Error(), tc.url) || !strings.Contains(err.Advice, tc.advice) {
-			t.Errorf("%s: got %v, want code %s, exit code %d, the URL and the advice %q", name, err, tc.code, tc.exit, tc.advice)
-		}
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if _, err := ask(t, ctx, hangs, 0); err == nil || err.Exit != ExitInterrupted {
-		t.Errorf("got %v, want exit code %d", err, ExitInterrupted)
 	}
 }
 

@@ -1,4 +1,4 @@
-package meshtest
+package exampletest
 
 import (
 	"context"
@@ -8,8 +8,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// MeshForExample starts a server and returns a mesh with its streams created, for an example, which has no testing.TB.
-func MeshForExample() (m *mesh.Mesh, stop func()) {
+// Mesh starts a server and returns a mesh with its streams created.
+func Mesh() (m *mesh.Mesh, stop func()) {
 	url, stopServer := natstest.ForExample()
 	nc, err := mesh.Connect(url)
 	if err == nil {
