@@ -348,6 +348,12 @@ func TestDevGreetsATerminalBriefly(t *testing.T) {
 			for _, line := range commands {
 				u.types(line, exitOK)
 			}
+			if test.flag == "--demo" {
+				meshtest.Await(t, "the demo's first failures", func() bool { return strings.Contains(screen.String(), "The stock service is slow") })
+				if shown := screen.String(); strings.Contains(shown, "handler failed") || strings.Contains(shown, "pool_max_conns") {
+					t.Errorf("logs bury the greeting:\n%s", shown)
+				}
+			}
 			if files := u.devFiles(); test.folderMode != 0 && len(files) > 0 {
 				t.Errorf("it wrote %v into a folder that is open to others", files)
 			}

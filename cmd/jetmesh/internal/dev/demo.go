@@ -33,7 +33,7 @@ func newPlatformDemo(ctx context.Context, d *dev) (example, error) {
 		}
 		io.WriteString(d.screen, text)
 	}
-	world, err := demo.New(ctx, demo.Config{DB: d.pool, Mesh: d.exampleMesh, Rate: d.rate, Seed: d.seed, Say: say, Operate: d.runCommand, Logger: d.log})
+	world, err := demo.New(ctx, demo.Config{DB: d.pool, Mesh: d.exampleMesh, Rate: d.rate, Seed: d.seed, Say: say, Operate: d.runCommand, Logger: d.exampleLog})
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (d *dev) addDemoBranch(ctx context.Context, name string, handlers func(back
 	if err != nil {
 		return err
 	}
-	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
 		return err
 	}
 	for _, sub := range handlers(backoffice.Store{DB: b.pool, Schema: b.schema}) {

@@ -41,7 +41,8 @@ names another (DATABASE_URL is ignored). Data is kept for the next start. With -
 a database with a relay, and a file with its variables. Interrupt to drain and stop everything that was started;
 interrupt again to kill it.
 
-It logs plain text, and only warnings and errors unless you set --log-level.`,
+It logs plain text, and only warnings and errors unless you set --log-level. On a terminal, --demo logs its
+planned failures only with --log-level.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			flags := cmd.Flags()
@@ -77,6 +78,10 @@ It logs plain text, and only warnings and errors unless you set --log-level.`,
 			}
 			d.screen = newScreen(cmd.OutOrStdout())
 			d.log = d.screen.logger(s, cmd.ErrOrStderr())
+			d.exampleLog = d.log
+			if d.demo && d.screen.terminal && s.Origins["log-level"] == "" {
+				d.exampleLog = zerolog.Nop() // the demo tells of its planned failures, whose logs would bury the greeting
+			}
 			settings.LogVersion(d.log)
 			defer settings.StartTracing(cmd.Context(), d.log)()
 			d.adminAddressGiven = s.Origins["admin-listen"] != "" // another program may hold the default port
@@ -109,6 +114,7 @@ type dev struct {
 	metricsAddress    string // the value of --listen
 	screen            *screen
 	log               zerolog.Logger
+	exampleLog        zerolog.Logger // for the example's handlers, sagas and webhooks
 
 	postgresPort int
 	postgres     *postgres.Server // nil if the user gave a database URL

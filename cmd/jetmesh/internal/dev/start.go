@@ -175,17 +175,17 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 	if d.relay, d.relayMesh, err = serve.NewRelay(ctx, &d.Settings, d.pool, d.relayConn, mesh.Topology{}, outbox.RelayConfig{}, d.log); err != nil {
 		return err
 	}
-	if d.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.log}); err != nil {
+	if d.sagaRelay, err = saga.NewRelay(saga.RelayConfig{Pool: d.pool, Schema: outbox.Schema(d.Schema), OrphanAfter: serve.DefaultOrphanAfter, Logger: d.exampleLog}); err != nil {
 		return d.Explain(err)
 	}
 	if d.bridgeMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
 		return err
 	}
-	if d.webhooks, err = serve.NewWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	if d.webhooks, err = serve.NewWebhooks(&d.Settings, &d.webhookSettings, d.webhookConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
 		return err
 	}
 	d.bridgeMesh.Handle(command.Bridge(command.Commands{Mesh: d.bridgeMesh}))
-	if d.exampleMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.log}); err != nil {
+	if d.exampleMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
 		return err
 	}
 	newExample := newOrdersExample
