@@ -1,13 +1,22 @@
+//go:build full
+
 package outbox_test
 
 import (
+	"context"
+	"runtime"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -123,4 +132,304 @@ func TestOverloadedServerParksNoEvent(t *testing.T) {
 	if n := env.Count(outbox.StatusDispatching); n != written || stats.Parked > 0 || stats.Retried == 0 {
 		t.Errorf("%d published, %+v; want all published, none parked, some repeated", n, stats)
 	}
+}
+
+func TestAccountAtItsLimitParksNoEvent(t *testing.T) {
+	t.Parallel()
+	env := on(t, server+`accounts { A { jetstream: { max_file: 80MB, max_mem: 0 }, users: [ {user: a, password: a} ] } }
+		no_auth_user: a`, mesh.Topology{MaxBytes: 20 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 5 << 20})
+	var s sink
+	env.Handle(s.on("orders"))
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	js := relayJetStream(t, env.NC)
+	if _, err := js.AddStream(&nats.StreamConfig{Name: "OTHER", Subjects: []string{"other"}}); err != nil {
+		t.Fatal(err)
+	}
+	for _, size := range []int{500_000, 5000, 100} {
+		for {
+			if _, err := js.Publish("other", make([]byte, size)); err != nil {
+				break
+			}
+		}
+	}
+	env.Write(events("orders", 20)...)
+	meshtest.Await(t, "the publishes to be refused", func() bool { return relay.Stats().Retried >= 60 })
+	if parked, failed := relay.Stats().Parked, env.Count(outbox.StatusFailed); parked+int64(failed) > 0 {
+		t.Errorf("%d parked, %d failed", parked, failed)
+	}
+	if err := js.DeleteStream("OTHER"); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitCount(outbox.StatusDispatched, 21)
+	if s.count() != 21 || len(s.twice()) > 0 {
+		t.Errorf("handled %d, twice %v", s.count(), s.twice())
+	}
+}
+
+// A publish is repeated as soon as its pause is over, however long the relay may poll.
+func TestFullStreamParksNoEventAndIsNoticedToHaveRoom(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var s sink
+	env.Handle(s.on("orders"))
+	relay := sleeper(t, env)
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	empty := fill(t, env)
+	env.Write(events("orders", 20)...)
+	meshtest.Await(t, "the publishes to be refused", func() bool { return relay.Stats().Retried >= 60 })
+	if parked, failed := relay.Stats().Parked, env.Count(outbox.StatusFailed); parked+int64(failed) > 0 {
+		t.Errorf("%d parked, %d failed", parked, failed)
+	}
+	empty()
+	env.AwaitCount(outbox.StatusDispatched, 21)
+	if s.count() != 21 || len(s.twice()) > 0 {
+		t.Errorf("handled %d, twice %v", s.count(), s.twice())
+	}
+}
+
+func TestEventThatIsSettledUnackedIsNotPublishedAgain(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var s sink
+	env.Handle(s.on("orders"))
+	relay, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	empty := fill(t, env)
+	// As if the ack had been lost, and the outcome not.
+	row := env.Write(meshtest.Event("orders"))[0].Row
+	id := row.ID
+	meshtest.Await(t, "the publish to be refused", func() bool { return relay.Stats().Retried > 0 })
+	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1})
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	settle(t, env, "x", wire.Outcome{EventID: id, Attempt: 1}) // after which the first has been dealt with
+	meshtest.Await(t, "the outcome to be ignored", func() bool { return relay.Stats().Ignored > 0 })
+	// A repetition that began before the outcome may still be on its way. The sweep passes the row when the relay has dropped it.
+	meshtest.Await(t, "the relay to drop the event", func() bool { return scan[bool](t, env, `select relay_low > $1 from mesh.meta`, row.Seq) })
+	empty()
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	meshtest.Await(t, "the ack, which its outcome may overtake", func() bool { return relay.Stats().Published >= 2 })
+	if s.has(id) || relay.Stats().Published != 2 {
+		t.Errorf("published again: %+v; want 2 publishes and no delivery of the event", relay.Stats())
+	}
+}
+
+func TestStopDoesNotWaitForNATSThatHangs(t *testing.T) {
+	t.Parallel()
+	env, server := onChild(t)
+	own(t, env, "orders")
+	_, stop := env.Relay(outbox.RelayConfig{})
+	bulk(t, env, "orders", 1000, 1000)
+	env.AwaitCount(outbox.StatusDispatching, 1000)
+	stop()
+	for tries := 1; ; tries++ {
+		exec(t, env, `update mesh.outbox set status = 'pending', tracked_status = null`)
+		exec(t, env, `update mesh.meta set relay_low = 0`)
+		relay, stop := env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "duplicates", func() bool { return relay.Stats().Duplicates > 0 })
+		if err := server.Pause(); err != nil {
+			t.Fatal(err)
+		}
+		stopped := make(chan struct{})
+		go func() { stop(); close(stopped) }()
+		meshtest.Await(t, "the relay to end while NATS hangs", func() bool {
+			select {
+			case <-stopped:
+				return true
+			default:
+				return false
+			}
+		})
+		left := env.Count(outbox.StatusPending)
+		if err := server.Resume(); err != nil {
+			t.Fatal(err)
+		}
+		if left > 0 {
+			break
+		}
+		if tries == 20 {
+			t.Fatal("everything had been verified before NATS hung, each time")
+		}
+	}
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitCount(outbox.StatusDispatching, 1000)
+}
+
+// acked counts a relay's publishes. One that was acked too late is repeated, and is a duplicate then.
+func acked(relay *outbox.Relay) int64 {
+	s := relay.Stats()
+	return s.Published + s.Duplicates
+}
+
+//test:race
+func TestCleanStopLeavesNothingUnmarked(t *testing.T) {
+	t.Parallel()
+	t.Run("under outcomes", func(t *testing.T) {
+		t.Parallel()
+		env := meshtest.New(t)
+		sub := (&sink{}).on("orders")
+		sub.Concurrency = 64
+		env.Handle(sub)
+		relay, stop := env.Relay(outbox.RelayConfig{})
+		bulk(t, env, "orders", 10, 30_000)
+		meshtest.Await(t, "outcomes", func() bool { return relay.Stats().Settled > 1000 })
+		stop()
+		// Each acked publish is marked. A stalled server adds rows whose ack came too late: the relay may have learned of
+		// them from an outcome or a duplicate.
+		marked, s := 30_000-int64(env.Count(outbox.StatusPending)), relay.Stats()
+		if stored := int64(eventsInfo(t, env.NC).State.LastSeq); marked < s.Published || marked > stored {
+			t.Errorf("%d marked, %d stored, %+v; want published <= marked <= stored", marked, stored, s)
+		}
+	})
+	t.Run("with a row that somebody locks", func(t *testing.T) {
+		t.Parallel()
+		env := meshtest.New(t)
+		own(t, env, "orders")
+		stranger := lock(t, env, env.Write(events("orders", 300)...)[0].Row.ID)
+		relay, stop := env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the publishes", func() bool { return acked(relay) >= 300 })
+		stop()
+		rollback(t, stranger)
+		if n := env.Count(outbox.StatusDispatching); n != 299 {
+			t.Errorf("%d of the 299 others are marked", n)
+		}
+	})
+}
+
+// A backlog that never ends starves neither a row that commits late nor a consumer that comes back.
+//
+//test:race
+func TestBacklogStarvesNobody(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	own(t, env, "backlog")
+	var late, back sink
+	env.Handle(late.on("late"))
+	relay, _ := env.Relay(outbox.RelayConfig{BatchSize: 100})
+	env.AwaitStatus(env.Write(meshtest.Event("late"))[0].Row.ID, outbox.StatusDispatched)
+	waiting := env.Write(events("back", 10)...)
+	slow := begin(t, env.Pool)
+	lateRow, err := outbox.Write(t.Context(), slow, meshtest.Event("late"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	written := 0
+	ahead := func() { // of the relay, always
+		for int64(written)-relay.Stats().Published < 10_000 {
+			bulk(t, env, "backlog", 2, 5000)
+			written += 5000
+		}
+	}
+	ahead()
+	meshtest.Await(t, "the backlog to be read", func() bool { return relay.Stats().Published > 1000 })
+	if err := slow.Commit(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	env.Handle(back.on("back"))
+	meshtest.Await(t, "the others to be served", func() bool {
+		ahead()
+		return late.has(lateRow.Row.ID) && back.count() == len(waiting)
+	})
+}
+
+// Nothing of a session that could not be opened stays: see TestMain.
+func TestSessionThatCannotBeOpenedLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	// Nobody answers who is asked for the durables.
+	env := on(t, server+`accounts { A { jetstream: enabled, mappings: { "$JS.API.CONSUMER.LIST.>": "nowhere.>" }, users: [ {user: a, password: a} ] } }
+		no_auth_user: a`, mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 1 << 20, MaxLedger: 5 << 20})
+	var again atomic.Int32
+	env.Log = zerolog.New(nil).Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, msg string) {
+		if msg == "relay restarting" {
+			again.Add(1)
+		}
+	}))
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "a session to fail", func() bool { return again.Load() > 1 })
+	if relay.Stats().Active {
+		t.Error("the relay works")
+	}
+}
+
+// watchHeap returns by how much the live heap grew at most, until it is called.
+func watchHeap() (growth func() int) {
+	live := func() int {
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return int(m.HeapAlloc)
+	}
+	began := live()
+	var peak int
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for ctx.Err() == nil {
+			peak = max(peak, live())
+			time.Sleep(50 * time.Millisecond)
+		}
+	})
+	return func() int {
+		cancel()
+		wg.Wait()
+		return peak - began
+	}
+}
+
+// mostGrowth is more than a portion and what is in flight, and less than all rows of a test.
+const mostGrowth = 60 << 20
+
+// onChild is a mesh whose server is a process of its own: it may be killed, and its memory is not this process's.
+func onChild(t *testing.T) (*meshtest.Env, *natsd.Child) {
+	t.Helper()
+	server := natstest.Child(t)
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	return meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc), server
+}
+
+// Not parallel to others: the heap is everyone's.
+func TestLateBulkTransactionIsReadInPortions(t *testing.T) {
+	env, _ := onChild(t)
+	limitEvents(t, env.NC, 1<<30) // a quarter of it holds them all
+	own(t, env, "orders")
+	relay, _ := env.Relay(outbox.RelayConfig{MaxInFlight: 8})
+	late := begin(t, env.Pool)
+	if _, err := late.Exec(t.Context(), bulkRows, "orders", 1_000_000, 80); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatching)
+	growth := watchHeap()
+	if err := late.Commit(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the late rows to be published", func() bool { return acked(relay) >= 81 })
+	if n := growth(); n > mostGrowth {
+		t.Errorf("the heap grew by %d MB", n>>20)
+	}
+}
+
+func TestWaitingRowsAreReadInPortionsWhileTheStreamIsFull(t *testing.T) {
+	env, _ := onChild(t)
+	limitEvents(t, env.NC, 1<<30) // a quarter of it holds them all
+	own(t, env, "orders")
+	relay, _ := env.Relay(outbox.RelayConfig{MaxInFlight: 8})
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatching)
+	bulk(t, env, "back", 1_000_000, 80)
+	meshtest.Await(t, "the rows to be set aside", func() bool {
+		return scan[int](t, env, `select count(*) from mesh.outbox where tracked_status = 'pending'`) == 80
+	})
+	empty := fill(t, env)
+	growth := watchHeap()
+	own(t, env, "back")
+	meshtest.Await(t, "the publishes to be refused", func() bool { return relay.Stats().Retried > 4 })
+	if n := growth(); n > mostGrowth {
+		t.Errorf("the heap grew by %d MB", n>>20)
+	}
+	empty()
+	env.Handle(new(sink).on("back"))
+	env.AwaitCount(outbox.StatusDispatched, 80)
 }

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"jetmesh/admin"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -27,11 +26,7 @@ func TestContractsCheckOf500Types(t *testing.T) {
 		At                           time.Time
 		Lines                        []line
 	}
-	// The default timeouts are too short for so much work on a busy machine.
-	o := operated(t, func(cfg *admin.Config) {
-		cfg.RequestTimeout = 25 * time.Second
-		cfg.OutboxTimeout = 20 * time.Second
-	})
+	o := operated(t)
 	var subs []mesh.Subscription
 	var writers, changed shape.File
 	for i := range 500 {

@@ -169,8 +169,6 @@ func TestSubscriptionsArePausedAndCompleted(t *testing.T) {
 	o.expect(exitOK, "subscription mail was resumed", "", "subs resume mail")
 	o.expect(operate.ExitNotFound, "", "subscription nobody", "subs resume nobody")
 	for _, line := range []string{"events ls --consumer", "events replay --consumer", "dead ls --subscription", "subs pause"} {
-		if out := o.expect(exitOK, "mail", "", "__complete "+line, ""); !strings.HasPrefix(out, "mail\n:4") {
-			t.Errorf("%s: completion is %q, want only mail", line, out)
-		}
+		o.awaitCompletion("mail\n:4", line)
 	}
 }

@@ -142,3 +142,12 @@ func TestCredentialsOfOtherServersDropTheByteOrderMark(t *testing.T) {
 		t.Errorf("NATS credentials: %q, %v", jwt, err)
 	}
 }
+
+func TestDomainIsOneToken(t *testing.T) {
+	t.Parallel()
+	var out output
+	runHere(t.Context(), t, []string{"topology", "permissions", "--nats-domain", "a.b"}, &out, &out)
+	if !out.Has("--nats-domain must be one word") {
+		t.Errorf("got %s, want the flag to be refused", &out)
+	}
+}

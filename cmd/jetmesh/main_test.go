@@ -2,6 +2,7 @@ package main
 
 import (
 	"os"
+	"strings"
 	"sync"
 	"testing"
 
@@ -17,6 +18,11 @@ var programs = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", 
 func TestMain(m *testing.M) {
 	natsd.MaybeChildMain()
 	tier.MaybeChildMain()
+	for _, variable := range os.Environ() {
+		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "OTEL_") {
+			os.Unsetenv(name) // the tests' spans must not reach the user's collector
+		}
+	}
 	dir, err := programs()
 	if err == nil {
 		err = os.Setenv("XDG_STATE_HOME", dir) // child processes must not find the user's own jetmesh dev

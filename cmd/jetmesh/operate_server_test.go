@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
@@ -36,6 +37,9 @@ func operatedOn(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) 
 		t.Fatal(err)
 	}
 	cfg := admin.Config{DB: o.Pool, Mesh: m, Logger: o.Log}
+	// The default timeouts are too short for a busy machine.
+	cfg.RequestTimeout = 25 * time.Second
+	cfg.OutboxTimeout = 20 * time.Second
 	cfg.Webhooks.Resolver = meshtest.NoNames{}
 	for _, c := range change {
 		c(&cfg)
@@ -92,6 +96,15 @@ func (o *operatedMesh) await(word, line string) {
 	meshtest.Await(o.t, line+" to say "+word, func() bool {
 		_, out, _ := runCommand(o.t, strings.Fields(line)...)
 		return strings.Contains(out, word)
+	})
+}
+
+// awaitCompletion waits until the shell's completions after line begin with want. Completion prints nothing if the server is slow.
+func (o *operatedMesh) awaitCompletion(want, line string) {
+	o.t.Helper()
+	meshtest.Await(o.t, line+" to be completed with "+want, func() bool {
+		code, out, _ := runCommand(o.t, append(strings.Fields("__complete "+line), "")...)
+		return code == exitOK && strings.HasPrefix(out, want)
 	})
 }
 

@@ -98,9 +98,7 @@ func TestWebhooks(t *testing.T) {
 		t.Fatalf("want one enabled endpoint for order.* of orders, got %+v", list)
 	}
 	id := list[0].Id
-	if code, out, _ := runCommand(t, "__complete", "webhooks", "show", ""); code != exitOK || !strings.HasPrefix(out, id+"\nacme\n") {
-		t.Errorf("want the endpoint's id and name as completions, got %q", out)
-	}
+	o.awaitCompletion(id+"\nacme\n", "webhooks show")
 	o.expect(exitOK, "answered 200", "", "webhooks ping "+id)
 
 	event := meshtest.Event("orders")

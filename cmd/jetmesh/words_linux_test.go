@@ -143,7 +143,7 @@ func TestEndpointsGoByTheirNames(t *testing.T) {
 	}
 	setVariable(t, "JETMESH_NATS_URL", server.URL())
 	named("subs ls", "subs show endpoint:acme")
-	if !strings.Contains(onScreen(t, "doctor"), "endpoint acme: disabled") {
+	if !strings.Contains(onScreen(t, "doctor --timeout 20s"), "endpoint acme: disabled") {
 		t.Error("doctor does not call the endpoint by its name")
 	}
 

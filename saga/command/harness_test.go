@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/devserver/natsd"
@@ -189,5 +190,26 @@ func all(t *testing.T, v *command.View, f command.Filter, limit int) (ids []stri
 			return ids
 		}
 		cursor = next
+	}
+}
+
+func (e *env) bucket() jetstream.Stream {
+	e.t.Helper()
+	stream, err := e.m.JetStream().Stream(e.t.Context(), "KV_mesh-commands")
+	if err != nil {
+		e.t.Fatal(err)
+	}
+	return stream
+}
+
+func (e *env) used() int64 { return int64(e.bucket().CachedInfo().State.Bytes) }
+
+// resize gives the bucket a size of which it uses a share.
+func (e *env) resize(share float64) {
+	e.t.Helper()
+	cfg := e.bucket().CachedInfo().Config
+	cfg.MaxBytes = int64(float64(e.used()) / share)
+	if _, err := e.m.JetStream().UpdateStream(e.t.Context(), cfg); err != nil {
+		e.t.Fatal(err)
 	}
 }

@@ -1,3 +1,5 @@
+//go:build full
+
 package command_test
 
 import (
@@ -9,8 +11,6 @@ import (
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/meshtest"
@@ -31,27 +31,6 @@ func sized(t *testing.T, bytes int64) *env {
 	}
 	e.Commands = command.Commands{Mesh: e.m}
 	return e
-}
-
-func (e *env) bucket() jetstream.Stream {
-	e.t.Helper()
-	stream, err := e.m.JetStream().Stream(e.t.Context(), "KV_mesh-commands")
-	if err != nil {
-		e.t.Fatal(err)
-	}
-	return stream
-}
-
-func (e *env) used() int64 { return int64(e.bucket().CachedInfo().State.Bytes) }
-
-// resize gives the bucket a size of which it uses a share.
-func (e *env) resize(share float64) {
-	e.t.Helper()
-	cfg := e.bucket().CachedInfo().Config
-	cfg.MaxBytes = int64(float64(e.used()) / share)
-	if _, err := e.m.JetStream().UpdateStream(e.t.Context(), cfg); err != nil {
-		e.t.Fatal(err)
-	}
 }
 
 // A bucket that fills takes no new commands, and everything in it comes to its end. What has succeeded makes room then, and is known still.
@@ -135,5 +114,29 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	})
 	if _, err := e.Enqueue(t.Context(), large(n)); err != nil {
 		t.Errorf("a new one: %v", err)
+	}
+}
+
+// docs/reference/benchmarks.md cites the sizes that this test logs. The bounds leave room for a long host name.
+func TestStoredSizeOfACommand(t *testing.T) {
+	t.Parallel()
+	e := sized(t, 1<<20)
+	c := keyed("refund-O-1234567")
+	c.AggregateID = "O-1234567"
+	c.Payload = []byte(`{"order":"O-1234567","cents":1290}`)
+	if _, err := e.Enqueue(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	e.execute(quick(), command.OnRaw("payment", "payment.refund", func(context.Context, command.Delivery[[]byte]) error { return nil }))
+	id := command.CommandID(c.IdempotencyKey)
+	e.await(id, "succeeded", func(c *command.Command) bool { return c.Status == command.StatusSucceeded })
+	whole := e.used()
+	e.resize(0.6)
+	e.run("sweeper", command.Sweeper{Mesh: e.m, Interval: 10 * time.Millisecond, Logger: e.log}.Run)
+	e.await(id, "trimmed", func(c *command.Command) bool { return c.Digest != "" })
+	reduced := e.used()
+	t.Logf("a finished command takes %d bytes, a reduced one %d", whole, reduced)
+	if whole > 1500 || reduced > 400 {
+		t.Errorf("got %d and %d bytes, want at most 1500 and 400", whole, reduced)
 	}
 }

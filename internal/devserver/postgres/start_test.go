@@ -37,7 +37,10 @@ func TestFolderThatTheServersUserMayNotEnter(t *testing.T) {
 }
 
 func TestBinaries(t *testing.T) {
-	root := t.TempDir()
+	root, err := filepath.EvalSymlinks(t.TempDir()) // on macOS it lies behind a link
+	if err != nil {
+		t.Fatal(err)
+	}
 	bin := func(name string, programs ...string) string {
 		dir := filepath.Join(root, name, "bin")
 		if err := os.MkdirAll(dir, 0o755); err != nil {

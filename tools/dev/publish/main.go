@@ -16,8 +16,8 @@ import (
 var quickChecks = []string{
 	"go build ./...",
 	"go build -C tools/dev ./...",
-	"go vet ./...",
-	"go vet -C tools/dev ./...",
+	"go vet -tags full ./...",
+	"go vet -C tools/dev -tags full ./...",
 	"go vet -C examples/recipes ./...",
 	"go test ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
 	"go test -C tools/dev -short ./publish",
@@ -29,7 +29,7 @@ func main() {
 	flag.StringVar(&r.module, "module", "", "path to publish under, such as github.com/acme/jetmesh")
 	flag.StringVar(&r.version, "version", "", "version to publish, such as v0.4.0")
 	flag.StringVar(&r.to, "to", "", "where to: the URL of a git repository, or a folder, which is made if it does not exist")
-	full := flag.Bool("full", false, "run the whole test suite on the release, not only the quick tests")
+	full := flag.Bool("full", false, "run the whole test suite on the release, not only a few checks")
 	flag.Parse()
 	if *full {
 		r.checks = []string{"make check"}
