@@ -19,7 +19,7 @@ func TestMapFlagsTypesAndHandlers(t *testing.T) {
 	paid := meshtest.Event("mail")
 	paid.Type = "order.paid"
 	o.Write(paid)
-	o.await("order.paid", "map") // there is no map until NATS has answered in time
+	o.await("1 idle", "map") // there is no map until NATS has answered in time
 	meshtest.Await(t, "the handler on the map", func() bool { return len(answers[client.MeshMap](o, exitOK, "map")[0].Types) == 2 })
 	o.expect(exitOK, "1 idle", "1 unhandled type and 1 idle handler", "map")
 	o.expect(exitOK, "no handler", "", "map order.paid")
