@@ -12,17 +12,25 @@ import (
 
 // These statements make debounced events due: those with one of the ids $1, and all that go to the consumers $2. The
 // copies of a published event share the first 21 characters of its id.
+//
+// An event that was sent, and then changed on this server, gets a new id. That is rare: the trigger debounce_written
+// keeps changes off an event that is due, so the lost commits must have brought its time forward.
 const (
+	writtenWasSent   = `id::text in (select unnest($1::text[]))`
+	publishedWasSent = `left(id::text, 21) in (select left(unnest($1::text[]), 21))`
+
 	releaseWritten = `
-update {{schema}}.scheduled set not_before = now(), debounce_key = null where id = any(array(
-	select id from {{schema}}.scheduled where debounce_key is not null and not_before > now()
-		and (id::text in (select unnest($1::text[])) or consumer = any($2::text[]))
+update {{schema}}.scheduled set not_before = least(not_before, now()), debounce_key = null,
+	id = case when debounce_server = pg_postmaster_start_time() and ` + writtenWasSent + ` then gen_random_uuid() else id end
+where id = any(array(
+	select id from {{schema}}.scheduled where debounce_key is not null and (` + writtenWasSent + ` or consumer = any($2::text[]))
 	for update skip locked))`
 	releasePublished = `
-update {{schema}}.topic_scheduled set not_before = now(), debounce_key = null where id = any(array(
-	select id from {{schema}}.topic_scheduled where debounce_key is not null and not_before > now()
-		and (left(id::text, 21) in (select left(unnest($1::text[]), 21))
-			or event_type in (select event_type from {{schema}}.topic_subscriber where consumer = any($2::text[])))
+update {{schema}}.topic_scheduled set not_before = least(not_before, now()), debounce_key = null,
+	id = case when debounce_server = pg_postmaster_start_time() and ` + publishedWasSent + ` then gen_random_uuid() else id end
+where id = any(array(
+	select id from {{schema}}.topic_scheduled where debounce_key is not null
+		and (` + publishedWasSent + ` or event_type in (select event_type from {{schema}}.topic_subscriber where consumer = any($2::text[])))
 	for update skip locked))`
 )
 
