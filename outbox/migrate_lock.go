@@ -113,6 +113,8 @@ func (w *lockWait) failed(err error) error {
 	return fmt.Errorf("outbox: wait for the migration lock, which %s holds: %w", w.holder, err)
 }
 
+const busyTableRemedy = "let that transaction end; if the table always has transactions of over half a second, pause their program for a moment"
+
 // untilTablesAreFree runs do in a transaction, and repeats that while it finds a table in use. Between two tries it
 // holds no lock and no snapshot.
 func (conn migrationConn) untilTablesAreFree(ctx context.Context, do func() error) error {
@@ -128,7 +130,7 @@ func (conn migrationConn) untilTablesAreFree(ctx context.Context, do func() erro
 		}
 		busy = err
 		if time.Now().After(reportAt) {
-			migrationLog(ctx).Warn().Err(busy).Msg("a migration waits for a table that is in use")
+			migrationLog(ctx).Warn().Err(busy).Str("remedy", busyTableRemedy).Msg("a migration waits for a table that is in use")
 			reportAt = time.Now().Add(lockReportInterval)
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

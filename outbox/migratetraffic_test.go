@@ -173,7 +173,7 @@ func TestWritersPassAMigrationThatWaitsForABackup(t *testing.T) {
 	done := u.start(interrupted, migrators["pgx"])
 	meshtest.Await(t, "the log to name the backup", func() bool {
 		exec(t, u.Env, `select mesh.write('mail', 'order.placed', 'order', '1', '{}')`)
-		return len(done) > 0 || log.Has("waits for a table", holder)
+		return len(done) > 0 || log.Has("waits for a table", holder, "pause their program")
 	})
 	interrupt()
 	if err := <-done; !errors.Is(err, context.Canceled) || !strings.Contains(err.Error(), holder) {
