@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"jetmesh/internal/natsx/natsconn"
@@ -28,7 +29,12 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", formatBytes(n)))
 	}
 	if n := l.MaxConsumers; n > 0 {
-		add("max_consumers", n, ok("%d: each subscription and each outbox takes one", n))
+		f := ok("%d: each subscription and each outbox takes one", n)
+		if l.Consumers >= n {
+			f.Found = fmt.Sprintf("%d: all are in use, so no new subscription can start", n)
+			f = f.level(Warning, natsconn.ConsumerLimitAdvice)
+		}
+		add("max_consumers", n, f)
 	}
 	if n := l.MaxAckPending; n > 0 {
 		f := ok("%d: a subscription pauses while that many of its events run or wait for a retry", n)

@@ -5,6 +5,7 @@ package doctor_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -50,4 +51,31 @@ func TestMeshWorksWithinLimitsOfNATSAndDoctorNamesThem(t *testing.T) {
 	expect(t, by, "nats.limits max_ack_pending", doctor.Warning, "100:")
 	expect(t, by, "nats.limits max_request_batch", doctor.OK, "2000")
 	expect(t, by, "nats.limits duplicate_window", doctor.Warning, "30s")
+}
+
+func TestLimitsOfConnectionsAndConsumersHaveTheirRemedies(t *testing.T) {
+	t.Parallel()
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
+		jetstream { max_file_store: 10GB }
+		accounts { APP { users: [{user: app, password: p}], limits { max_connections: 1 }, jetstream { max_consumers: 1 } } }
+		no_auth_user: app`)})
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	env := meshtest.On(t, nil, nc)
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))
+	second := env.NewMesh()
+	second.Handle(mesh.Handle(mesh.RawRoute("audit", mesh.AnyType), succeed))
+	if err := second.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "raise max_consumers") {
+		t.Errorf("the second subscription ended with %v", err)
+	}
+	_, by := examine(t, doctor.Config{Conn: nc, Timeout: meshtest.Patience})
+	expect(t, by, "nats.limits max_consumers", doctor.Warning, "all are in use")
+
+	_, by = examine(t, doctor.Config{ConnectNATS: connect(server.URL()), Timeout: meshtest.Patience})
+	if f := by["nats.connection"]; !strings.Contains(f.Advice, "raise max_connections") {
+		t.Errorf("got %+v", f)
+	}
 }

@@ -26,6 +26,8 @@ func (e *examination) connect(ctx context.Context) (nc *nats.Conn, release func(
 	case e.Conn == nil:
 		nc, err = e.ConnectNATS(ctx)
 		return nc, nc.Close, err
+	case !e.Conn.IsConnected() && natsconn.AtConnectionLimit(e.Conn.LastError()):
+		return nil, nil, fmt.Errorf("not connected to NATS: %w", e.Conn.LastError())
 	case !e.Conn.IsConnected():
 		return nil, nil, errors.New("not connected to NATS")
 	}
@@ -50,6 +52,9 @@ var checkNATS = check{"nats.connection", func(ctx context.Context, e *examinatio
 	if err != nil {
 		f := errorFinding("", err)
 		f.Advice = "is the server running, and reachable from here? Check host, port and credentials in JETMESH_NATS_URL"
+		if natsconn.AtConnectionLimit(err) {
+			f.Advice = natsconn.ConnectionLimitAdvice
+		}
 		return []Finding{f}, nil
 	}
 	m, err := newMesh(nc, e.Prefix, e.Domain)

@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // The roles of a [Report] that readers tell apart.
@@ -110,6 +111,9 @@ func (d document) dropExpired(now time.Time) {
 
 var errNotConnected = errors.New("no connection to NATS")
 
+// ErrCommitHangs is the failure of a relay that waits for Postgres without getting an error.
+var ErrCommitHangs = errors.New("Postgres does not commit the relay's lease")
+
 // Text returns an error in one line. pgx reports each attempt to connect, and the first often fails only for lack of TLS.
 func Text(err error) string {
 	var lines []string
@@ -132,6 +136,12 @@ func remedyFor(err error) string {
 	}
 	text := strings.ToLower(err.Error())
 	switch {
+	case natsconn.AtConnectionLimit(err):
+		return natsconn.ConnectionLimitAdvice
+	case natsconn.AtConsumerLimit(err):
+		return natsconn.ConsumerLimitAdvice
+	case errors.Is(err, ErrCommitHangs):
+		return "bring back the synchronous standby, or end the transaction that has locked table meta"
 	case errors.Is(err, errNotConnected) && (strings.Contains(text, "authorization") || strings.Contains(text, "authentication")):
 		return "NATS refuses its login: give the process the current password or credentials, and restart it"
 	case errors.Is(err, errNotConnected):

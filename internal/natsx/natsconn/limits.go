@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
@@ -18,6 +19,25 @@ const MaxAckPending = 100_000
 
 // codeMaxAckPendingExceeded is JetStream's error code for a consumer whose max_ack_pending exceeds a limit.
 const codeMaxAckPendingExceeded = 10121
+
+// The remedies for [AtConnectionLimit] and [AtConsumerLimit].
+const (
+	ConnectionLimitAdvice = "raise max_connections of the NATS server or account, or stop other clients"
+	ConsumerLimitAdvice   = "remove an unused subscription, or raise max_consumers of the NATS account and run `jetmesh topology apply --change`"
+)
+
+// AtConnectionLimit reports whether NATS has refused a connection because it has too many. At the first connect, the
+// client passes on only the server's text.
+func AtConnectionLimit(err error) bool {
+	text := fmt.Sprint(err)
+	return strings.Contains(text, nats.MAX_CONNECTIONS_ERR) || strings.Contains(text, nats.MAX_ACCOUNT_CONNECTIONS_ERR)
+}
+
+// AtConsumerLimit reports whether NATS has refused a consumer because it has too many.
+func AtConsumerLimit(err error) bool {
+	_, is := RefusedWith(err, jetstream.JSErrCodeMaximumConsumersLimit)
+	return is
+}
 
 // metaWantedAckPending is a metadata key of a durable whose max_ack_pending was lowered to fit a limit. It holds the
 // requested value.
@@ -38,6 +58,9 @@ func RefusedWith(err error, code jetstream.ErrorCode) (limit string, is bool) {
 func PutWithinAckLimit(ctx context.Context, cfg jetstream.ConsumerConfig, put func(context.Context, jetstream.ConsumerConfig) (jetstream.Consumer, error)) (jetstream.Consumer, error) {
 	for {
 		c, err := put(ctx, cfg)
+		if AtConsumerLimit(err) {
+			return nil, fmt.Errorf("%w; %s", err, ConsumerLimitAdvice)
+		}
 		if _, noTier := RefusedWith(err, codeNoTier); noTier && cfg.Replicas <= 1 {
 			cfg.Replicas = 3
 			continue
@@ -67,6 +90,7 @@ type Limits struct {
 	MaxBytesRequired bool          // every stream must set max_bytes
 	MaxStreamBytes   int64         // maximum size of one stream
 	MaxConsumers     int           // each subscription needs one consumer
+	Consumers        int           // of the events stream; they count towards MaxConsumers
 	MaxAckPending    int           // unacked events per subscription; set only if below the mesh's 100,000
 	MaxRequestBatch  int           // messages per pull request
 	DuplicateWindow  time.Duration // set only if below the mesh's one hour
@@ -90,6 +114,7 @@ func (g *JS) Limits(ctx context.Context, eventsStream, deadStream string) (Limit
 		l.DuplicateWindow = window
 	}
 	durables, _, err := g.Durables(ctx, eventsStream)
+	l.Consumers = len(durables)
 	for _, d := range durables {
 		LowerLimit(&l.MaxRequestBatch, d.Config.MaxRequestBatch)
 		if d.Config.MaxAckPending < WantedAckPending(d.Config) {

@@ -176,7 +176,11 @@ func gaveUpError(cause, ctxErr error) error {
 	if cause == nil {
 		cause = errors.New("no answer")
 	}
-	return &rewordedError{fmt.Sprintf("connect to NATS: %v; is it running there? Check host and port in JETMESH_NATS_URL", cause), errors.Join(ctxErr, cause)}
+	advice := "is it running there? Check host and port in JETMESH_NATS_URL"
+	if natsconn.AtConnectionLimit(cause) {
+		advice = natsconn.ConnectionLimitAdvice
+	}
+	return &rewordedError{fmt.Sprintf("connect to NATS: %v; %s", cause, advice), errors.Join(ctxErr, cause)}
 }
 
 // isRefusal distinguishes login and certificate errors from an unreachable server.
