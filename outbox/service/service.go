@@ -103,7 +103,12 @@ func (s *Service) notReady() []string {
 	case !s.cfg.Relay && s.db.Load() != nil:
 		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 		defer cancel()
-		if s.ownDB.Load().Ping(ctx) != nil {
+		own := s.ownDB.Load()
+		err := health.CheckWritable(ctx, own, own, s.db.Load())
+		if errors.Is(err, health.ErrReadOnly) {
+			return []string{err.Error()}
+		}
+		if err != nil {
 			return []string{"the database does not answer"}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
@@ -103,6 +104,29 @@ func TestDatabaseURLReplacesThePool(t *testing.T) {
 		t.Fatal(err)
 	}
 	awaitAnswer(t, s, "/readyz", 503, "migrate")
+}
+
+func TestServiceWithoutARelayIsNotReadyOnAReadOnlyDatabase(t *testing.T) {
+	t.Parallel()
+	env, cfg := withRoles(t)
+	owner, err := pgx.ConnectConfig(t.Context(), env.Pool.Config().ConnConfig)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer owner.Close(t.Context())
+	setReadOnly := func(value string) {
+		if _, err := owner.Exec(t.Context(), `alter database `+owner.Config().Database+` set default_transaction_read_only = `+value); err != nil {
+			t.Fatal(err)
+		}
+	}
+	setReadOnly("on")
+	cfg.RelayNATSURL = ""
+	cfg.Subscriptions = orders(succeed)
+	s := newService(t, cfg)
+	env.Run("service", s.Run)
+	awaitAnswer(t, s, "/readyz", 503, "read-only")
+	setReadOnly("off")
+	awaitAnswer(t, s, "/readyz", 200, "ready")
 }
 
 func TestOneURLIsEnoughOnAnEmptyServer(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
 	"github.com/prometheus/client_golang/prometheus"
@@ -162,14 +163,11 @@ func (h *Checker) checkSchema(ctx context.Context) error {
 	}
 	defer conn.Release()
 	err = h.Schema.ValidateMigrations(ctx, conn.Conn())
-	var readOnly bool
 	if err == nil {
-		err = conn.QueryRow(ctx, `select current_setting('transaction_read_only')::bool`).Scan(&readOnly)
+		err = CheckWritable(ctx, conn, h.DB, db)
 	}
-	if readOnly {
-		h.DB.Reset() // open sessions would stay read-only after the database becomes writable
-		db.Reset()
-		return errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
+	if errors.Is(err, ErrReadOnly) {
+		return err
 	}
 	var lacking string
 	if err == nil {
@@ -183,4 +181,24 @@ func (h *Checker) checkSchema(ctx context.Context) error {
 	}
 	h.Logger.Debug().Err(err).Msg("ask Postgres whether the process is ready")
 	return away(err)
+}
+
+// ErrReadOnly is the reason why a process with a read-only database is not ready.
+var ErrReadOnly = errors.New("the database is read-only: it is a standby, or default_transaction_read_only is on")
+
+// CheckWritable asks db whether it takes writes. If not, it resets the pools and returns [ErrReadOnly].
+func CheckWritable(ctx context.Context, db rowQuerier, pools ...*pgxpool.Pool) error {
+	var readOnly bool
+	err := db.QueryRow(ctx, `select current_setting('transaction_read_only')::bool`, pgx.QueryExecModeExec).Scan(&readOnly)
+	if err != nil || !readOnly {
+		return err
+	}
+	for _, pool := range pools {
+		pool.Reset() // open sessions would stay read-only after the database becomes writable
+	}
+	return ErrReadOnly
+}
+
+type rowQuerier interface {
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
 }
