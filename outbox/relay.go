@@ -164,9 +164,9 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 // it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
-// Ready is for readiness probes, and contacts no server. It returns an error if the relay has kept restarting for 20 s,
-// if NATS stores no event, as after its disk was full, or if a missing permission has restarted the relay within the last
-// 5 s. A standby is ready, and so is a relay that waits for room in a full stream.
+// Ready is for readiness probes, and contacts no server. It returns an error if some work of the relay has kept failing
+// for 20 s, if NATS stores no event, as after its disk was full, or if a missing permission has restarted the relay within
+// the last 5 s. A standby is ready, and so is a relay that waits for room in a full stream.
 func (r *Relay) Ready() error { return r.engine.Ready() }
 
 // Stats returns the relay's counters. It is safe for concurrent use.

@@ -112,7 +112,7 @@ func (d document) dropExpired(now time.Time) {
 var errNotConnected = errors.New("no connection to NATS")
 
 // ErrCommitHangs is the failure of a relay that waits for Postgres without getting an error.
-var ErrCommitHangs = errors.New("Postgres does not commit the relay's lease")
+var ErrCommitHangs = errors.New("the database does not commit the relay's lease")
 
 // Text returns an error in one line. pgx reports each attempt to connect, and the first often fails only for lack of TLS.
 func Text(err error) string {

@@ -36,6 +36,7 @@ type Reporter struct {
 	Report   Report // Instance, Role, Outbox and Subscriptions
 	Conn     *nats.Conn
 	Streaks  []*Streak        // the role's failures, besides those of Conn
+	Tasks    *Tasks           // may be nil
 	Bucket   *kv.Bucket       // mesh-floors; nil if only Database is used
 	Now      func() time.Time // the time of NATS; needed with Bucket
 	Database Database         // may be nil
@@ -82,13 +83,36 @@ func (r *Reporter) failures(ctx context.Context) *failures {
 	if r.Check != nil {
 		r.check(ctx)
 	}
-	for _, s := range append([]*Streak{&r.checks}, r.Streaks...) { // a failed check may explain the other failures
-		if wasDisconnected { // and so does an outage
+	if wasDisconnected { // the outage may explain the other failures
+		for _, s := range r.streaks() {
 			s.End()
 		}
+		if r.Tasks != nil {
+			r.Tasks.End()
+		}
+	}
+	return r.lasting()
+}
+
+// streaks lists the failed checks first, since they may explain the other failures.
+func (r *Reporter) streaks() []*Streak { return append([]*Streak{&r.checks}, r.Streaks...) }
+
+func (r *Reporter) lasting() *failures {
+	for _, s := range r.streaks() {
 		if f := s.lasting(); f != nil {
 			return f
 		}
+	}
+	if r.Tasks == nil {
+		return nil
+	}
+	return r.Tasks.lasting()
+}
+
+// Err returns the lasting error of the role's own work, or nil. It may be called while the reporter runs.
+func (r *Reporter) Err() error {
+	if f := r.lasting(); f != nil {
+		return f.err
 	}
 	return nil
 }

@@ -17,6 +17,7 @@ type Values struct {
 
 	TrackInterval     time.Duration // between sweeps over the rows that are still unsettled
 	ListInterval      time.Duration // between full listings of the durables
+	PayloadInterval   time.Duration // between checks for a new max_payload
 	ReclaimInterval   time.Duration // between checks for lost messages
 	DecisionInterval  time.Duration // between checks of operators' decisions
 	DeadSweepInterval time.Duration // between sweeps for the dead letters of settled events
@@ -56,6 +57,7 @@ func Default() Values {
 
 		TrackInterval:     15 * time.Second,
 		ListInterval:      time.Minute,
+		PayloadInterval:   time.Minute,
 		ReclaimInterval:   time.Minute,
 		DecisionInterval:  15 * time.Second,
 		DeadSweepInterval: 10 * time.Second,

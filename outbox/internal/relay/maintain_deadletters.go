@@ -59,7 +59,9 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 	sweeper := upkeep.DeadSweeper{Mesh: s.m, Owns: s.owns}
 	for {
 		began := time.Now()
-		if err := sweeper.Sweep(ctx); err != nil && ctx.Err() == nil {
+		err := sweeper.Sweep(ctx)
+		s.tasks.Note("dead letters", err)
+		if err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}
 		if retry.Sleep(ctx, s.tuning.DeadSweepInterval+time.Since(began)) != nil { // pause longer after a long sweep, to limit the load on NATS

@@ -18,7 +18,9 @@ import (
 // crashed in between. It also closes decisions that are no longer needed.
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, s.tuning.DecisionInterval) {
-		if err := s.run(ctx); err != nil && ctx.Err() == nil {
+		err := s.run(ctx)
+		s.tasks.Note("decisions", err)
+		if err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
 		}
 	}

@@ -69,10 +69,14 @@ type Relay struct {
 	formerLease    *lease                           // of the last session; it knows a later renewal than the checkpoint
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
+	offeredPayload int64 // the max_payload that NATS last gave a new connection
 
 	publishFailures failureStreak
-	restarts, sends lasterror.Streak // failed sessions, and failed publishes of any kind
-	upkeep          lasterror.Streak // failures of the loops that retry without ending the session
+	restarts, sends lasterror.Streak                   // failed sessions, and failed publishes of any kind
+	upkeep          lasterror.Streak                   // failures of the loops that retry without ending the session
+	tasks           lasterror.Tasks                    // the same for the loops that run seldom
+	reporter        atomic.Pointer[lasterror.Reporter] // set by Run
+	leaseAskedAt    atomic.Pointer[time.Time]          // nil unless the statement that takes the lease is running
 }
 
 type relayStats struct {
@@ -140,6 +144,7 @@ func (r *Relay) Run(ctx context.Context) error {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
 		r.activeLoops.Store(nil)
+		r.tasks.End()
 		if ctx.Err() != nil {
 			return nil
 		}

@@ -217,7 +217,9 @@ func (r *recovery) loadCheckpoint(ctx context.Context) (m dbCheckpoint, outcomes
 // checkpointLoop stores the database's WAL position in NATS every checkpointInterval.
 func (r *recovery) checkpointLoop(ctx context.Context) error {
 	for range retry.Every(ctx, checkpointInterval) {
-		if _, err := r.bindOutcomes(ctx, r.sourceID); err != nil && ctx.Err() == nil {
+		_, err := r.bindOutcomes(ctx, r.sourceID)
+		r.tasks.Note("checkpoint", err)
+		if err != nil && ctx.Err() == nil {
 			r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
 		}
 	}

@@ -215,6 +215,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"memory":       recovery.checkpointLoop,
 		"dead letters": s.deadSweepLoop,
 		"schedule":     s.scheduleLoop,
+		"limits":       func(ctx context.Context) error { return s.payloadLoop(ctx, maxPayload) },
 		"topics":       topics.topicsLoop,
 	}}, nil
 }

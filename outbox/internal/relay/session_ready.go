@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -18,22 +19,38 @@ import (
 // answers every request except publishes.
 var errNothingStored = errors.New("NATS stores no event: it refuses or ignores every message. If its /healthz names a write error, free the disk, then restart NATS")
 
-// errKeepsRestarting has no details, because probes are unauthenticated.
-var errKeepsRestarting = errors.New("the relay keeps failing: `jetmesh doctor` and the log have the cause")
+// errKeepsFailing has no details, because probes are unauthenticated.
+var errKeepsFailing = errors.New("the relay keeps failing: `jetmesh doctor` and the log have the cause")
 
 // steadyAfter is how long a session must work to end a streak of restarts.
 const steadyAfter = 3 * time.Second
 
-// Ready returns an error while every publish or every session fails, or if a missing permission has just restarted the
-// relay.
+// Ready returns an error while the relay has a lasting error, or if a missing permission has just restarted it. A full
+// stream is a backlog, and no fault of the relay.
 func (r *Relay) Ready() error {
 	if denied := r.recentDenial(); denied != "" {
 		return errors.New("the relay cannot work: " + denied)
 	}
-	if r.restarts.Err() != nil {
-		return errKeepsRestarting
+	if err := r.storeError(); err != nil {
+		return err
 	}
-	return r.storeError()
+	reporter := r.reporter.Load()
+	if reporter == nil {
+		return nil
+	}
+	if err := reporter.Err(); err != nil && !natsconn.IsStreamFull(err) {
+		return errKeepsFailing
+	}
+	return nil
+}
+
+// hangError returns an error while Postgres keeps the relay waiting for the lease's statement. That statement has no
+// timeout: a cancelled commit still takes effect, and would replace the lease by which a relay detects lost commits.
+func (r *Relay) hangError() error {
+	if asked := r.leaseAskedAt.Load(); asked != nil && time.Since(*asked) > time.Second {
+		return lasterror.ErrCommitHangs
+	}
+	return nil
 }
 
 func (r *Relay) storeError() error {
@@ -46,15 +63,18 @@ func (r *Relay) storeError() error {
 // reportFailures reports lasting failures to operators, until stop is called.
 func (r *Relay) reportFailures() (stop func()) {
 	db, schema := r.db, r.cfg.Schema
-	reporter := lasterror.Reporter{
+	hiddenRows := r.hiddenRowsCheck()
+	reporter := &lasterror.Reporter{
 		Report: lasterror.Report{Instance: r.m.Instance(), Role: lasterror.Relay, Outbox: db.Pool.Config().ConnConfig.Database + "." + string(schema)},
-		Conn:   r.m.Conn(), Streaks: []*lasterror.Streak{&r.restarts, &r.sends, &r.upkeep},
-		Bucket: kv.Open(r.m.JetStream(), r.m.Names.FloorsBucket()), Now: r.m.Now, Check: r.hiddenRowsCheck(),
+		Conn:   r.m.Conn(), Streaks: []*lasterror.Streak{&r.restarts, &r.sends, &r.upkeep}, Tasks: &r.tasks,
+		Bucket: kv.Open(r.m.JetStream(), r.m.Names.FloorsBucket()), Now: r.m.Now,
+		Check: func(ctx context.Context) error { return cmp.Or(r.hangError(), hiddenRows(ctx)) },
 		Database: func(ctx context.Context, statement string, args ...any) error {
 			_, err := db.Exec(ctx, schema.SQL(statement), args...)
 			return err
 		},
 	}
+	r.reporter.Store(reporter)
 	return reporter.Start()
 }
 

@@ -55,6 +55,7 @@ type Config struct {
 	Metrics       *Metrics
 	Logger        zerolog.Logger
 	Failures      *lasterror.Streak // may be nil
+	Tasks         *lasterror.Tasks  // may be nil
 }
 
 // A Log numbers, copies and purges one outbox's published events, for the duration of one session.

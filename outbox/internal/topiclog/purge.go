@@ -36,6 +36,9 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 		if !more {
 			p.types = nil
 		}
+		if p.Tasks != nil {
+			p.Tasks.Note("purge the log", err)
+		}
 	}()
 	// Subscribers may not have registered yet in a new bucket, so do not purge during NewBucketGrace. Check the
 	// bucket's age after the sync: if it is old enough now, the sync cannot have read a newly created bucket.
