@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/notify"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -230,5 +231,48 @@ func TestDurableWithAnotherFilterIsNamed(t *testing.T) {
 		}
 		o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
 		o.awaitCalm()
+	})
+}
+
+func TestHandlersWhoseDatabaseRefusesNotesTellWhyAndSpendNoAttempt(t *testing.T) {
+	for code, remedy := range map[string]string{"25006": "writable", "42501": "migrate grants", "42P01": "migrate up"} {
+		t.Run(code, func(t *testing.T) {
+			incident(t, func(t *testing.T, o *onCall) {
+				runStatements(t, o.Env, `create function refuse() returns trigger language plpgsql as 'begin raise exception ''no notes'' using errcode = ''`+code+`''; end'`,
+					`create trigger refuse before insert on mesh.inbox for each row execute function refuse()`)
+				o.Relay(outbox.RelayConfig{})
+				sub := outbox.Handle(outbox.New(o.Pool), mesh.RawRoute("mail", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil })
+				sub.MaxRetries = 1
+				o.Handle(sub)
+				o.write("mail", 2)
+				time.Sleep(45 * time.Second)
+				o.expectFirst("no notes", remedy)
+				o.expectHealth("mail", "process-failing attention")
+				runStatements(t, o.Env, `drop trigger refuse on mesh.inbox`)
+				o.awaitCalm()
+			})
+		})
+	}
+}
+
+func TestReceiverThatGetsNoAlertIsNamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		rules := notify.NewRules(o.NewMesh())
+		rule, err := rules.Create(t.Context(), notify.Rule{Name: "on call", Enabled: true, Source: notify.SourceAll, Receivers: []notify.Receiver{{Kind: notify.KindEmail, Target: "ops@example.com"}}}, "ann")
+		if err != nil {
+			t.Fatal(err)
+		}
+		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("no")) }))
+		o.write("mail", 1)
+		time.Sleep(3 * time.Minute) // the server has no mail server
+		o.expectFirst("Sending notifications", "on call", "gets nothing", "rules test")
+		o.expectFinding("error", "process.failing", "on call")
+		rule.Enabled = false
+		if _, err := rules.Update(t.Context(), rule, "ann"); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(15 * time.Second)
+		o.expectFirst("exhausted")
 	})
 }

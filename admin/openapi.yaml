@@ -4114,6 +4114,7 @@ components:
         verdict: {type: string, description: in a sentence}
         causes: {type: array, description: 'the worst first, at most 100', items: {$ref: '#/components/schemas/Cause'}}
         servers: {type: array, items: {$ref: '#/components/schemas/ServerState'}}
+        checked: {type: boolean, description: 'the causes include the outages that doctor finds; absent before 0.5, and without the permission to view relays or doctor'}
         relay: {$ref: '#/components/schemas/Relay'}
         subscriptions: {type: object, required: [total, paused, unattended], properties: {total: {type: integer}, paused: {type: integer}, unattended: {type: integer, description: 'no process runs them, and messages wait'}}}
         outboxes: {type: array, description: 'all that have an admin server in this mesh', items: {$ref: '#/components/schemas/Outbox'}}

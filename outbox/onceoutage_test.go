@@ -64,7 +64,7 @@ func TestOutageOfTheHandlersDatabaseCostsNoAttempt(t *testing.T) {
 	env.Write(meshtest.Event("single"))
 	spent := func() int { return scan[int](t, env, `select sum(retry_count) from mesh.outbox`) }
 	meshtest.Await(t, "a warning from each subscription", func() bool {
-		return strings.Count(log.String(), "transactional handlers cannot reach Postgres") >= 4 || spent() > 0
+		return strings.Count(log.String(), "transactional handlers cannot use their database") >= 4 || spent() > 0
 	})
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)

@@ -2979,6 +2979,9 @@ type Overview struct {
 	// Causes the worst first, at most 100
 	Causes []Cause `json:"causes"`
 
+	// Checked the causes include the outages that doctor finds; absent before 0.5, and without the permission to view relays or doctor
+	Checked bool `json:"checked,omitempty,omitzero"`
+
 	// Counts all: every subscription and webhook endpoint. outbox: of those, the failed and skipped rows that GET events lists. queues: of all, the webhook endpoints that GET subscriptions does not list. Requires outbox:event:view or outbox:subscription:view.
 	Counts *MeshCounts `json:"counts,omitempty"`
 
@@ -3465,7 +3468,7 @@ type SubscriptionHealth struct {
 	OldestAt time.Time `json:"oldestAt,omitempty,omitzero"`
 	Retrying int       `json:"retrying"`
 
-	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), paused, no-process, process-failing, starved (of database connections), hung, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
+	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), paused, no-process, process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
 	State string `json:"state"`
 
 	// Waiting messages that are not acked yet

@@ -75,8 +75,9 @@ type Notifier struct {
 	surveyClock    func() time.Time
 
 	mu     sync.Mutex
-	busy   map[string]bool      // the receivers whose queues are being sent, by receiver id
-	warned map[string]time.Time // time of the last logged warning of each kind
+	busy   map[string]bool           // the receivers whose queues are being sent, by receiver id
+	warned map[string]time.Time      // time of the last logged warning of each kind
+	broken map[string]brokenReceiver // by receiver id
 }
 
 const (
@@ -127,7 +128,7 @@ func New(cfg Config) (*Notifier, error) {
 	n := &Notifier{
 		Rules: NewRules(cfg.Mesh), cfg: cfg, m: cfg.Mesh, log: cfg.Logger, view: newView(mesh.Documents{Mesh: cfg.Mesh, Bucket: cfg.Mesh.Names.RulesBucket()}), busy: map[string]bool{},
 		sinks:          map[string]sink{KindSubject: subjectSink{cfg.Mesh}, KindWebhook: webhookSink{cfg.HTTP}, KindEmail: emailSink{cfg.SMTP}},
-		surveyInterval: surveyInterval, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{},
+		surveyInterval: surveyInterval, surveyClock: cfg.Mesh.Now, warned: map[string]time.Time{}, broken: map[string]brokenReceiver{},
 	}
 	if cfg.Failures == nil {
 		n.cfg.Failures = mesh.NewView(n.m)
@@ -146,6 +147,7 @@ func (n *Notifier) Collector() prometheus.Collector { return n.meter }
 
 // Run notifies until ctx ends, then finishes the sends in progress. It waits out NATS outages.
 func (n *Notifier) Run(ctx context.Context) error {
+	defer n.reportBrokenReceivers()()
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		n.view.follow(ctx, func(err error) { n.logFault(err, "cannot watch notification rules; retrying") })

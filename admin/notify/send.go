@@ -85,7 +85,11 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 		n.logGiveUp(&r, &it, errors.Join(errors.New("no attempt succeeded in time"), missing))
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	case missing != nil: // this process lacks a setting, so leave the message to another notifier
-		if now.Sub(it.CreatedAt) > unclaimedAfter && now.Sub(it.dueAt()) > unclaimedAfter && n.shouldWarn("unclaimed") {
+		if now.Sub(it.CreatedAt) <= unclaimedAfter || now.Sub(it.dueAt()) <= unclaimedAfter {
+			return false
+		}
+		n.noteResult(&it, missing, false)
+		if n.shouldWarn("unclaimed") {
 			n.meter.count(to.Kind, outcomeOverdue)
 			n.log.Warn().Err(missing).Str("rule", r.Name).Str("sink", to.Kind).Msg("a notification waits for an admin server that can send it")
 		}
@@ -101,10 +105,13 @@ func (n *Notifier) deliver(ctx context.Context, it notice) bool {
 	}
 	f, err := n.attemptSend(ctx, &r, to, it.message)
 	if f == nil {
+		n.noteResult(&it, nil, false)
 		n.recordOutcome(&it, nil)
 		return n.finish(ctx, it, stateSent, outcomeSent)
 	}
-	if !it.planRetry(*f, n.cfg.Attempts, n.m.Now().UTC()) {
+	retried := it.planRetry(*f, n.cfg.Attempts, n.m.Now().UTC())
+	n.noteResult(&it, err, !retried)
+	if !retried {
 		n.logGiveUp(&r, &it, err)
 		return n.finish(ctx, it, stateFailed, outcomeFailed)
 	}

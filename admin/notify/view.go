@@ -319,3 +319,9 @@ func (v *view) countWaiting() (n int) {
 	}
 	return n
 }
+
+func (v *view) hasWaiting(lane string) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.mirror.Data().waiting[lane]) > 0
+}

@@ -109,6 +109,11 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 			c.Command += outboxFlag(o)
 			causes = append(causes, c)
 		}
+		if mayViewRelays && !p.body.Checked {
+			causes = append(causes, client.Cause{Kind: "relay", Code: client.EventsWaiting, ErrorCode: overview.ChecksUnknown, Source: o.Source,
+				Text:   "The admin server of outbox " + o.Name + " is older than 0.5, and misses some outages.",
+				Remedy: "Upgrade it. Until then, run doctor with its database.", Command: "doctor"})
+		}
 	} else {
 		// An outbox may run without an admin server, and a deploy may last days. Neither needs the operator on call.
 		expected := o.Admin == client.OutboxAdminNone || o.Admin == client.OutboxAdminOutdated || p.Reason == client.OutboxRefused

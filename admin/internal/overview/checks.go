@@ -16,8 +16,8 @@ import (
 const (
 	// checkFailed begins the errorCode of a cause that is one of doctor's findings. The name of the check follows.
 	checkFailed = "check_"
-	// checksUnknown is the errorCode of a cause that says that the checks got no answer.
-	checksUnknown = "checks_unknown"
+	// ChecksUnknown is the errorCode of a cause that says that the checks got no answer.
+	ChecksUnknown = "checks_unknown"
 
 	calmReportAge = 30 * time.Second // how long a report without findings is reused
 	outageWait    = 1500 * time.Millisecond
@@ -26,6 +26,7 @@ const (
 // checkCauses adds what doctor finds wrong with the servers. An unreachable server has a cause already, which gets
 // doctor's error and remedy.
 func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot) {
+	o.Checked = true
 	answering := snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer)
 	report := s.outageReport(ctx, answering, slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.Kind == "relay" }))
 	unknown := time.Since(report.AsOf) > 2*calmReportAge
@@ -44,7 +45,7 @@ func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *sn
 	}
 	if unknown && answering {
 		o.Causes = append(o.Causes, client.Cause{
-			Kind: "relay", Code: client.EventsWaiting, ErrorCode: checksUnknown, Source: snap.Relay.Source, Text: "Some checks of the servers got no answer in time.", Command: "doctor",
+			Kind: "relay", Code: client.EventsWaiting, ErrorCode: ChecksUnknown, Source: snap.Relay.Source, Text: "Some checks of the servers got no answer in time.", Command: "doctor",
 		})
 	}
 }

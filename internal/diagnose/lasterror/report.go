@@ -22,6 +22,7 @@ const (
 	Relay    = "relay"
 	Handlers = "handlers"
 	Webhook  = "webhook"
+	Notifier = "notifier"
 )
 
 // A Report says that one role of a process keeps failing. It is stored, so its JSON must stay compatible.
@@ -54,6 +55,8 @@ func (r *Report) Text() string {
 		who = "the relay of " + r.Outbox
 	case Handlers:
 		who = "the work on subscriptions"
+	case Notifier:
+		who = "sending notifications"
 	}
 	where := "process " + r.Instance
 	if r.Others > 0 {

@@ -148,6 +148,9 @@ func (r *Reporter) store(ctx context.Context, f *failures) {
 	report := r.Report
 	report.Error = clip.Text(Text(f.err), maxErrorText)
 	report.Remedy = remedyFor(f.err)
+	if report.Role == Notifier {
+		report.Remedy = "fix the receiver or correct the rule, then try it with `jetmesh rules test`"
+	}
 	report.Since = f.first.UTC()
 	if len(f.subscriptions) > 0 {
 		report.Subscriptions = slices.Sorted(maps.Keys(f.subscriptions))

@@ -195,7 +195,7 @@ func (s *subject) retries() {
 }
 
 // HandlerRemedy is the remedy for events whose type has no handler.
-const HandlerRemedy = "deploy a handler for the type, or skip the events"
+const HandlerRemedy = "deploy a handler for the type, or skip the events; if it is a topic that is no longer wanted, run `jetmesh topics unsubscribe` first"
 
 // LacksHandler reports whether events have waited for a handler of their type for longer than a deploy takes.
 func LacksHandler(since, now time.Time) bool {

@@ -47,7 +47,7 @@ func (r *runner) warnOfOutage(text string) {
 	now := int64(time.Since(r.began))
 	next := r.starvation.warnOfOutageAt.Load()
 	if now >= next && r.starvation.warnOfOutageAt.CompareAndSwap(next, now+int64(starvedWarnInterval)) {
-		r.log.Warn().Str("error", text).Msg("transactional handlers cannot reach Postgres; their events wait")
+		r.log.Warn().Str("error", text).Msg("transactional handlers cannot use their database; their events wait")
 	}
 }
 

@@ -23,7 +23,7 @@ type Failure struct {
 	Permanent  bool          // a retry cannot help
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
-	Outage     bool          // postponed with [sibling.ErrOutage]
+	Outage     error         // the cause of a postponement with [sibling.ErrOutage]
 	NotCalled  bool          // postponed with [sibling.ErrNotCalled]
 
 	goType string // Go type of the error or panic value; empty for a plain text error
@@ -56,7 +56,9 @@ func classify(err error) *Failure {
 		f.Delay = postponed.Delay
 		f.Postponed = true
 		f.Permanent = false
-		f.Outage = errors.Is(err, sibling.ErrOutage)
+		if errors.Is(err, sibling.ErrOutage) {
+			f.Outage = postponed.Unwrap()
+		}
 		f.NotCalled = errors.Is(err, sibling.ErrNotCalled)
 	}
 	if f.NotCalled {

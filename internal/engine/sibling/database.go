@@ -21,9 +21,9 @@ type Database interface {
 	Exec(ctx context.Context, statement string, args ...any) error
 }
 
-// ErrOutage marks the postponement of an event whose connection broke before its handler was called. The message is
+// ErrOutage marks the postponement of an event whose database failed before its handler was called. The message is
 // handed back, so that the row and the attempt's number stay as they are.
-var ErrOutage = errors.New("no connection to Postgres")
+var ErrOutage = errors.New("the handler cannot use its database")
 
 // A Connection is held for one run of a handler.
 type Connection interface {

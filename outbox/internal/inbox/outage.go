@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
@@ -18,9 +19,11 @@ const (
 	firstReconnectPause = 100 * time.Millisecond
 	maxReconnectPause   = 2 * time.Second
 	outagePostponement  = time.Second
-
-	readOnly = "25006" // SQLSTATE read_only_sql_transaction, as during a switchover
 )
+
+// refusals are the SQLSTATEs with which a database refuses every note: it is read-only or full, a grant is missing, or
+// the database, schema, table, column or function does not exist.
+var refusals = []string{"25006", "53100", "42501", "3D000", "3F000", "42P01", "42703", "42883"}
 
 // Outage implements [sibling.Database].
 func (db *DB[Tx]) Outage() string {
@@ -30,10 +33,11 @@ func (db *DB[Tx]) Outage() string {
 	return ""
 }
 
-// noteOutage reports whether err means that Postgres is out of reach or read-only, and remembers that. A single connection is never
-// replaced, so waiting would not help it.
+// noteOutage reports whether err means that no event can be handled now, and remembers that. A single connection is
+// never replaced, so waiting would not bring it back.
 func (db *DB[Tx]) noteOutage(ctx context.Context, err error) bool {
-	if db.Shared() || ctx.Err() != nil || !anydriver.IsUnreachable(err) && anydriver.SQLState(err) != readOnly {
+	away := !db.Shared() && anydriver.IsUnreachable(err)
+	if ctx.Err() != nil || !away && !slices.Contains(refusals, anydriver.SQLState(err)) {
 		return false
 	}
 	db.outage.Store(new(lasterror.Text(err)))
