@@ -164,7 +164,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 // it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
-// Ready is for readiness probes, and contacts no server. It returns an error if some work of the relay has kept failing
+// Ready is for readiness probes, and contacts no server. It returns an error if sending events has kept failing
 // for 20 s, if NATS stores no event, as after its disk was full, or if a missing permission has restarted the relay within
 // the last 5 s. A standby is ready, and so is a relay that waits for room in a full stream.
 func (r *Relay) Ready() error { return r.engine.Ready() }

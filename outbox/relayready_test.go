@@ -18,8 +18,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// expectLastingError checks that the relay is not ready and reports the text, and that both end after mend.
-func expectLastingError(t *testing.T, env *meshtest.Env, relay *outbox.Relay, text string, mend func()) {
+// expectLastingError checks that the relay reports the text until mend is called, and whether it is ready meanwhile.
+func expectLastingError(t *testing.T, env *meshtest.Env, relay *outbox.Relay, text string, ready bool, mend func()) {
 	t.Helper()
 	m := env.NewMesh()
 	reports := func() []lasterror.Report {
@@ -31,8 +31,8 @@ func expectLastingError(t *testing.T, env *meshtest.Env, relay *outbox.Relay, te
 	if got := reports(); len(got) != 1 || !strings.Contains(got[0].Error+got[0].Remedy, text) {
 		t.Errorf("got the reports %+v, want %q", got, text)
 	}
-	if relay.Ready() == nil {
-		t.Error("the failing relay is ready")
+	if err := relay.Ready(); (err == nil) != ready {
+		t.Errorf("Ready returns %v, want ready %t", err, ready)
 	}
 	mend()
 	time.Sleep(30 * time.Second)
@@ -41,7 +41,8 @@ func expectLastingError(t *testing.T, env *meshtest.Env, relay *outbox.Relay, te
 	}
 }
 
-func TestRelayWithoutARightIsNotReady(t *testing.T) {
+// A failing purge holds up no event, so it must not take the process out of service.
+func TestRelayWithoutARightTellsWhy(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ harm, mend, text string }{
 		"purge": {`revoke delete on mesh.outbox from ROLE`, `grant delete on mesh.outbox to ROLE`, "purge rows"},
@@ -59,7 +60,7 @@ func TestRelayWithoutARightIsNotReady(t *testing.T) {
 				restricted.Tuning = tuning.Default() // which purges once a minute
 				restricted.Pool = pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = role })
 				relay, _ := restricted.Relay(outbox.RelayConfig{})
-				expectLastingError(t, env, relay, c.text, func() { run(c.mend) })
+				expectLastingError(t, env, relay, c.text, name == "purge", func() { run(c.mend) })
 			})
 		})
 	}
@@ -76,6 +77,6 @@ func TestRelayWhoseLeaseHangsIsNotReady(t *testing.T) {
 		requireNoError(t, err)
 		_, err = tx.Exec(t.Context(), `select from mesh.meta for update`)
 		requireNoError(t, err)
-		expectLastingError(t, env, relay, "synchronous standby", func() { requireNoError(t, tx.Rollback(t.Context())) })
+		expectLastingError(t, env, relay, "synchronous standby", false, func() { requireNoError(t, tx.Rollback(t.Context())) })
 	})
 }

@@ -91,7 +91,10 @@ func (r *Reporter) failures(ctx context.Context) *failures {
 			r.Tasks.End()
 		}
 	}
-	return r.lasting()
+	if f := r.lasting(); f != nil || r.Tasks == nil {
+		return f
+	}
+	return r.Tasks.lasting()
 }
 
 // streaks lists the failed checks first, since they may explain the other failures.
@@ -103,13 +106,11 @@ func (r *Reporter) lasting() *failures {
 			return f
 		}
 	}
-	if r.Tasks == nil {
-		return nil
-	}
-	return r.Tasks.lasting()
+	return nil
 }
 
-// Err returns the lasting error of the role's own work, or nil. It may be called while the reporter runs.
+// Err returns the lasting error of the role's own work, or nil. It leaves out Tasks, whose failures hold up no event.
+// It may be called while the reporter runs.
 func (r *Reporter) Err() error {
 	if f := r.lasting(); f != nil {
 		return f.err
