@@ -5,6 +5,7 @@ package admin_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -16,20 +17,23 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 )
 
 // onCall is a mesh on fake time, seen through its admin API.
 type onCall struct {
 	*meshtest.Env
-	t    *testing.T
-	nats *faketime.Server
-	api  http.Handler
+	t       *testing.T
+	nats    *faketime.Server
+	api     http.Handler
+	metrics prometheus.Collector
 }
 
 func incident(t *testing.T, test func(t *testing.T, o *onCall)) {
@@ -46,7 +50,7 @@ func incident(t *testing.T, test func(t *testing.T, o *onCall)) {
 		}
 		env.Run("admin", a.Run)
 		synctest.Wait()
-		test(t, &onCall{env, t, server, a.Handler("")})
+		test(t, &onCall{env, t, server, a.Handler(""), a.Collector()})
 	})
 }
 
@@ -76,6 +80,10 @@ func (o *onCall) expectHealth(name, want string) {
 	o.t.Helper()
 	if h := look[client.Subscription](o, "/subscriptions/"+name).Health; h.State+" "+h.Level != want {
 		o.t.Errorf("%s is %s %s, want %s", name, h.State, h.Level, want)
+	}
+	if state, level, _ := strings.Cut(want, " "); level != "ok" {
+		series := fmt.Sprintf("jetmesh_subscription_condition{level=%q,state=%q,subscription=%q}", level, state, name)
+		promtest.Check(o.t, promtest.Gather(o.t, o.metrics), map[string]float64{series: 1})
 	}
 }
 

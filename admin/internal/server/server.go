@@ -88,7 +88,7 @@ func New(cfg Config) (*Server, error) {
 			return nil, fmt.Errorf("admin: openapi.yaml: nothing does %s", op.ID)
 		}
 	}
-	s.metrics = newMetrics(cfg.Spec.Operations, d.Notifier.Collector(), exhaustedCollector{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh}, cfg.Handlers.Flows)
+	s.metrics = newMetrics(cfg.Spec.Operations, d.Notifier.Collector(), exhaustedCollector{d.CommandView}, &hookqueue.Collector{Mesh: d.Mesh}, cfg.Handlers.Flows, cfg.Handlers.Overview)
 	maxPayload := cmp.Or(d.Mesh.Conn().MaxPayload(), 8<<20) // while NATS is unreachable, assume the largest recommended limit
 	// A body has room for a payload in base64, and 256 KiB for the other fields.
 	s.maxBody = max(maxActionBody, int(maxPayload)*4/3+256<<10)
