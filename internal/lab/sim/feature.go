@@ -55,7 +55,7 @@ func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
-		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &clocks, &lasting,
+		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &refusals, &clocks, &lasting,
 	}
 }
 
