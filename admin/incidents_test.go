@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -274,5 +275,59 @@ func TestReceiverThatGetsNoAlertIsNamed(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		o.expectFirst("exhausted")
+	})
+}
+
+func TestOneStuckProcessBesideAWorkingOneIsNamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		locked, unlock := context.WithCancel(t.Context())
+		defer unlock()
+		for instance, wait := range map[string]func(){"shop-1": func() {}, "shop-2": func() { <-locked.Done() }} {
+			service := *o.Env
+			service.Mesh.Instance = instance
+			sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { wait(); return nil })
+			sub.Concurrency = 2
+			service.Handle(sub)
+		}
+		for range 55 {
+			o.write("mail", 1)
+			time.Sleep(2 * time.Second)
+		}
+		if overview := look[client.Overview](o, "/overview"); len(overview.Causes) != 1 || !strings.Contains(overview.Causes[0].Text, "in process shop-2") {
+			t.Errorf("the stuck process is not named: %s %+v", overview.Verdict, overview.Causes)
+		}
+		unlock()
+		o.awaitCalm()
+	})
+}
+
+func TestStallDoesNotEndWithItsHandlersTimeout(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() })
+		sub.Ordered = true
+		sub.Timeout = 20 * time.Second
+		o.Handle(sub)
+		for range 5 {
+			e := meshtest.Event("mail")
+			e.AggregateID = "one"
+			o.Write(e)
+		}
+		time.Sleep(100 * time.Second)
+		o.expectFirst("runs into its Timeout")
+	})
+}
+
+func TestWebhookQueuesThatCannotBeReadAreNamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		m := o.NewMesh()
+		o.Run("queues", func(ctx context.Context) error { // their stream does not exist
+			hookqueue.NewRunner(m, 0, func(string) *hookqueue.Handler { return nil }).Run(ctx)
+			return nil
+		})
+		time.Sleep(time.Minute)
+		o.expectFirst("role webhook keeps failing", "MESH_HOOKS", "--webhook-queues")
 	})
 }

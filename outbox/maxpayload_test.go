@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	natsserver "github.com/nats-io/nats-server/v2/server"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -18,7 +19,7 @@ import (
 	"jetmesh/outbox"
 )
 
-func TestRelayNoticesARaisedMaxPayload(t *testing.T) {
+func TestRelayNoticesARaisedMaxPayloadAfterAReconnect(t *testing.T) {
 	t.Parallel()
 	for name, limit := range map[string]string{
 		"server":  `max_payload: %d, accounts { APP { jetstream: on, users: [{user: app, password: p}] } }`,
@@ -56,9 +57,17 @@ func TestRelayNoticesARaisedMaxPayload(t *testing.T) {
 			awaitLimit(128 << 10)
 			configure(512 << 10)
 			requireNoError(t, reloadable.Reload())
-			awaitLimit(512 << 10)
 			large := meshtest.Event("mail")
 			large.Payload = []byte(strings.Repeat("1", 300<<10))
+			err = outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
+				_, err := outbox.Write(t.Context(), tx, large)
+				return err
+			})
+			if err == nil || !strings.Contains(err.Error(), "restart the relay") {
+				t.Errorf("before a reconnect, the write returns %v", err)
+			}
+			requireNoError(t, nc.ForceReconnect())
+			awaitLimit(512 << 10)
 			env.AwaitStatus(env.Write(large)[0].Row.ID, outbox.StatusDispatched)
 		})
 	}

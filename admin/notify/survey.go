@@ -157,6 +157,9 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 			p.Key = g.Subscription
 			p.Name = "endpoint " + e.Name
 			p.Advice = "ask the endpoint's owner to fix it, then replay or discard the events in the console."
+			if g.ErrorCode == webhook.CodeTransform {
+				p.Advice = "correct the endpoint's transformation, then replay the events in the console."
+			}
 		} else if s.cfg.Failures.IsTap(g.Subscription) {
 			p.Key, p.Name = g.Subscription, g.Subscription
 		}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/semaphore"
 
+	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
@@ -33,6 +35,7 @@ type Runner struct {
 	log          zerolog.Logger      // sampled, because thousands of queues may hit the same error
 	wg           sync.WaitGroup
 	leader       leaderState
+	failures     lasterror.Streak
 
 	prefetchMemory, prefetchRequests, skimSlots *semaphore.Weighted
 
@@ -70,6 +73,7 @@ func (r *Runner) Run(ctx context.Context) {
 	r.mu.Lock()
 	r.handlerCtx = handlers
 	r.mu.Unlock()
+	defer r.reportFailures()()
 	var following sync.WaitGroup
 	defer following.Wait()
 	pausesRead := make(chan struct{})
@@ -110,7 +114,17 @@ func (r *Runner) Run(ctx context.Context) {
 	}
 }
 
+// reportFailures reports lasting failures to operators, until stop is called.
+func (r *Runner) reportFailures() (stop func()) {
+	reporter := lasterror.Reporter{
+		Report: lasterror.Report{Instance: r.m.Instance(), Role: lasterror.Webhook},
+		Conn:   r.m.Conn(), Streaks: []*lasterror.Streak{&r.failures}, Bucket: r.store.floors, Now: r.m.Now,
+	}
+	return reporter.Start()
+}
+
 func (r *Runner) logError(err error) {
+	r.failures.Note(fmt.Errorf("webhook queues in stream %s: %w", r.stream.Stream, err))
 	if denied, ok := errors.AsType[*mesh.PermissionError](err); ok {
 		r.log.Error().Err(err).Str("subject", denied.Subject).Msg("webhook queues cannot be read or written, trying again")
 	} else if r.m.Conn().IsConnected() { // a lost connection is logged once, elsewhere

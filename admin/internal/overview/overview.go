@@ -73,9 +73,9 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	}
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	if idle := idleSubscriptions(&snap, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
-		o.Verdict = "No event is waiting, but no process is running " + idle[0] + "."
+		o.Verdict = "No process is running " + idle[0] + ", but no event waits for it."
 		if len(idle) > 1 {
-			o.Verdict = fmt.Sprintf("No event is waiting, but no process is running %s or %s.", idle[0], render.Count(len(idle)-1, "other subscription"))
+			o.Verdict = fmt.Sprintf("No process is running %s or %s, but no event waits for them.", idle[0], render.Count(len(idle)-1, "other subscription"))
 		}
 	}
 	warnIfSlow(&o)

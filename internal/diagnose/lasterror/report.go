@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
@@ -151,6 +152,8 @@ func remedyFor(err error) string {
 		return "see that NATS runs, and that this process can reach its address"
 	case errors.Is(err, nats.ErrPermissionViolation):
 		return "give its NATS user the permissions that `jetmesh topology permissions` prints"
+	case errors.Is(err, jetstream.ErrStreamNotFound):
+		return "run `jetmesh topology apply`; the stream of webhook queues needs --webhook-queues"
 	case state == "42501" && strings.Contains(text, " pg_"):
 		return "grant its database user the right to that function or view of Postgres"
 	case state == "42501":

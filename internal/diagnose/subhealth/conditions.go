@@ -49,7 +49,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.busyHandlers, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.doubt} {
 		check()
 	}
 	return s.found
@@ -138,7 +138,27 @@ func (s *subject) stall() {
 		s.add(Condition{
 			State: Stalled, Level: attentionIf(s.waiting-s.retryingInNATS() > s.handlers[s.sub.Name]), Since: since,
 			Evidence: "has finished no event for " + minutes(still),
-			Remedy:   s.remedyOfCause("find what its handlers wait for, such as a lock in their database (pg_blocking_pids), a remote call or their Limit; or why they postpone"),
+			Remedy:   s.remedyOfCause(slowRemedy + " or their Limit; or why they postpone"),
+		})
+	}
+}
+
+const slowRemedy = "find what its handlers wait for, such as a lock in their database (pg_blocking_pids), a remote call"
+
+// timeouts keeps a stall from looking like planned retries. Two events may be one slow event and a new one.
+func (s *subject) timeouts() {
+	d := s.sub.Durable
+	if d == nil || !s.failures.TimedOut || s.waiting <= 2 || s.ages.oldest.IsZero() || IsWebhooks(s.sub) || s.waitsOnPurpose() {
+		return
+	}
+	since := s.ages.oldest
+	if d.AckedAt.After(since) {
+		since = d.AckedAt
+	}
+	if still := s.Now.Sub(since); still >= stalledAfter {
+		s.add(Condition{
+			State: Stalled, Level: Attention, Since: since, Evidence: "runs into its Timeout, and has finished no event for " + minutes(still),
+			Remedy: s.remedyOfCause(slowRemedy + " or too short a Timeout"),
 		})
 	}
 }

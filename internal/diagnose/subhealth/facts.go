@@ -28,7 +28,7 @@ type Facts struct {
 	Queues      Queues
 	Emptying    map[string]bool // by consumer: a rebuild waits for an operator to empty the read model
 
-	troubled       map[string][]*roster.Process    // the processes that report hung or starved handlers
+	troubled       map[string][]*roster.Process    // the processes that report hung, starved or busy handlers
 	handlers       map[string]int                  // how many events its processes can handle at once
 	crashes        map[string][]time.Time          // the starts of processes that died before their first heartbeat
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -41,11 +41,13 @@ type Facts struct {
 type Failures struct {
 	Retrying, Exhausted int
 	Postponed           int       // among the retrying ones; they wait in Postgres
+	TimedOut            bool      // some are retrying after a timeout
 	UnhandledSince      time.Time // since when events have waited for a handler of their type
 }
 
 // NoteRetrying notes the error code of events that have been retrying since a time.
 func (f *Failures) NoteRetrying(code string, since time.Time) {
+	f.TimedOut = f.TimedOut || code == mesh.CodeTimeout
 	if code == mesh.CodeNoHandler && (f.UnhandledSince.IsZero() || since.Before(f.UnhandledSince)) {
 		f.UnhandledSince = since
 	}
@@ -73,7 +75,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			} else if p.SeenAt.Sub(p.StartedAt) < roster.HeartbeatInterval && !p.Stopping {
 				f.crashes[sub.Name] = append(f.crashes[sub.Name], p.StartedAt)
 			}
-			if len(p.Hung)+len(p.Starved) > 0 && silent <= roster.HungReportTTL {
+			if len(p.Hung)+len(p.Starved)+len(p.Busy) > 0 && silent <= roster.HungReportTTL {
 				f.troubled[sub.Name] = append(f.troubled[sub.Name], p)
 			}
 		}

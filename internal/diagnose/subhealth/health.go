@@ -47,7 +47,7 @@ const (
 	Crashing       = "crashing"        // its processes keep dying soon after they start
 	Starved        = "starved"         // transactional handlers get no database connection
 	Hung           = "hung"            // a handler has ignored its timeout
-	Stalled        = "stalled"         // events wait, and none has been finished for 90 s
+	Stalled        = "stalled"         // for 90 s no waiting event has been finished, or one handler has run
 	Failing        = "failing"         // events are exhausted
 	Missed         = "missed"          // it is a tap, and events were trimmed before it read them
 	NoRelay        = "no-relay"        // no outbox has an active relay, so nothing new arrives

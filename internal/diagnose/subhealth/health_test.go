@@ -54,7 +54,7 @@ func (s *scene) wait(events int, age time.Duration) {
 
 func (s *scene) fail(retrying, exhausted, postponed int) {
 	n := s.Failures[s.sub.Name]
-	s.Failures[s.sub.Name] = Failures{n.Retrying + retrying + postponed, n.Exhausted + exhausted, n.Postponed + postponed, n.UnhandledSince}
+	s.Failures[s.sub.Name] = Failures{n.Retrying + retrying + postponed, n.Exhausted + exhausted, n.Postponed + postponed, false, n.UnhandledSince}
 	if retrying > 0 {
 		s.queue.Waiting += retrying
 		s.queue.ages.oldest = now.Add(-24 * time.Hour)
@@ -99,7 +99,7 @@ var badFacts = map[string]func(*scene, *rand.Rand){
 	},
 	"no process": func(s *scene, _ *rand.Rand) {
 		s.Queues.Unserved = true
-		if len(s.process.Hung)+len(s.process.Starved) == 0 { // killing these is the remedy
+		if len(s.process.Hung)+len(s.process.Starved)+len(s.process.Busy) == 0 { // killing these is the remedy
 			s.process.SeenAt = now.Add(-2 * time.Minute)
 		}
 	},
@@ -109,6 +109,7 @@ var badFacts = map[string]func(*scene, *rand.Rand){
 		}
 	},
 	"a hung handler": func(s *scene, _ *rand.Rand) { s.process.Hung = []roster.Hung{{Subscription: s.sub.Name, Handlers: 1}} },
+	"a long run":     func(s *scene, _ *rand.Rand) { s.process.Busy = []roster.Busy{{Subscription: s.sub.Name, Since: now}} },
 	"no connection": func(s *scene, r *rand.Rand) {
 		s.process.Starved = []roster.Starved{{Subscription: s.sub.Name, Since: now.Add(-ago(r))}}
 	},

@@ -121,3 +121,22 @@ func (s *subject) hungHandlers() {
 		s.found[i].Outage = total >= limit
 	}
 }
+
+// busyHandlers finds the handlers that stand still while others work. They need a person if events queue up behind them.
+func (s *subject) busyHandlers() {
+	if IsWebhooks(s.sub) {
+		return
+	}
+	for _, p := range s.troubled[s.sub.Name] {
+		for _, b := range p.Busy {
+			if b.Subscription != s.sub.Name {
+				continue
+			}
+			s.add(Condition{
+				State: Stalled, Level: attentionIf(b.Full && s.waiting-s.retryingInNATS() > p.Subscription(s.sub.Name).Concurrency), Since: b.Since,
+				Evidence: fmt.Sprintf("has been handling event %s in process %s for %s", b.EventID, p.Instance, minutes(s.Now.Sub(b.Since))),
+				Remedy:   slowRemedy + "; or restart that process",
+			})
+		}
+	}
+}

@@ -80,6 +80,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 	defer beat.Stop()
 	overdue := time.NewTicker(min(time.Second, r.sub.AckWait/3))
 	defer overdue.Stop()
+	defer r.busy.Store(nil)
 	for {
 		select {
 		case <-ctx.Done():
@@ -96,7 +97,9 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 				}
 			}
 		case now := <-overdue.C:
-			for _, d := range r.heartbeats.list() {
+			deliveries := r.heartbeats.list()
+			r.noteBusy(deliveries, now)
+			for _, d := range deliveries {
 				if limit := d.deadline.Load(); limit != 0 && int64(now.Sub(r.began)) > limit {
 					d.abandon(handlers)
 				}

@@ -52,14 +52,16 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
 		starved := pool.starved()
+		busy := pool.busyHandlers()
 		every := roster.HeartbeatInterval
-		if len(hung)+len(starved) > 0 {
+		if len(hung)+len(starved)+len(busy) > 0 {
 			every = roster.HungReportInterval
 		}
-		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) {
+		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) || len(busy) != len(p.Busy) {
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Hung = hung
 			p.Starved = starved
+			p.Busy = busy
 			written = time.Now()
 			p.LeafNode = ""
 			p.LeafMaxPayload = 0

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -65,6 +66,7 @@ type runner struct {
 	heartbeats heartbeats
 	budget     budgetShare
 	hung       hungHandlers
+	busy       atomic.Pointer[roster.Busy]
 	starvation starvation
 }
 

@@ -69,7 +69,6 @@ type Relay struct {
 	formerLease    *lease                           // of the last session; it knows a later renewal than the checkpoint
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
-	offeredPayload int64 // the max_payload that NATS last gave a new connection
 
 	publishFailures failureStreak
 	restarts, sends lasterror.Streak                   // failed sessions, and failed publishes of any kind

@@ -1,0 +1,54 @@
+package consume
+
+import (
+	"time"
+
+	"jetmesh/internal/natsx/roster"
+)
+
+// busyHandlers describes the long runs of each subscription that has any. NATS cannot show them while other handlers
+// finish their events.
+func (pool *Pool) busyHandlers() (list []roster.Busy) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for _, r := range pool.runners {
+		if busy := r.busy.Load(); busy != nil {
+			list = append(list, *busy)
+		}
+	}
+	return list
+}
+
+// noteBusy finds the long runs among the deliveries.
+func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
+	var busy *roster.Busy
+	n := 0
+	for _, d := range deliveries {
+		id, began, running := d.longRun(now)
+		if !running {
+			continue
+		}
+		n++
+		if busy == nil || began.Before(busy.Since) {
+			busy = &roster.Busy{Subscription: r.sub.Name, EventID: id, Since: began.UTC()}
+		}
+	}
+	if busy != nil {
+		busy.Full = n >= r.sub.Concurrency
+	}
+	r.busy.Store(busy)
+}
+
+func (d *delivery) longRun(now time.Time) (eventID string, began time.Time, found bool) {
+	limit := d.deadline.Load()
+	began = d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter)
+	if limit == 0 || now.Sub(began) < roster.BusyAfter {
+		return "", began, false
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.settling || d.deadline.Load() != limit { // see reportWorking
+		return "", began, false
+	}
+	return d.event.ID, began, true
+}
