@@ -331,3 +331,17 @@ func TestWebhookQueuesThatCannotBeReadAreNamed(t *testing.T) {
 		o.expectFirst("role webhook keeps failing", "MESH_HOOKS", "--webhook-queues")
 	})
 }
+
+func TestPostponedEventIsNotCalledStalled(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Postpone(time.Hour, errors.New("closed")) }))
+		o.write("mail", 1)
+		time.Sleep(3 * time.Minute)
+		for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
+			if f.Check == "outbox.stalled" && f.Level != "ok" {
+				t.Errorf("doctor says: %s", f.Found)
+			}
+		}
+	})
+}

@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/natsx/kv"
@@ -78,5 +80,28 @@ func TestRelayWhoseLeaseHangsIsNotReady(t *testing.T) {
 		_, err = tx.Exec(t.Context(), `select from mesh.meta for update`)
 		requireNoError(t, err)
 		expectLastingError(t, env, relay, "synchronous standby", false, func() { requireNoError(t, tx.Rollback(t.Context())) })
+	})
+}
+
+func TestProcessAtTheLimitOfSubscriptionsTellsWhy(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		server := faketime.NATS(t, natsd.Config{ConfigText: []byte("max_subs: 30")})
+		env := meshtest.On(t, faketime.Pool(t), server.Conn())
+		relay, _ := env.Relay(outbox.RelayConfig{})
+		time.Sleep(time.Second)
+		var others []*nats.Subscription
+		for range 30 {
+			sub, err := env.NC.SubscribeSync("of.the.application")
+			requireNoError(t, err)
+			others = append(others, sub)
+		}
+		observer := meshtest.On(t, env.Pool, server.Conn())
+		expectLastingError(t, observer, relay, "raise max_subs", false, func() {
+			for _, sub := range others {
+				requireNoError(t, sub.Unsubscribe())
+			}
+			requireNoError(t, env.NC.ForceReconnect())
+		})
 	})
 }

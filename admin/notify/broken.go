@@ -64,7 +64,7 @@ func (n *Notifier) checkReceivers(context.Context) (first error) {
 		case to == nil || !current:
 			delete(n.broken, lane)
 		case first == nil && (b.givenUp || time.Since(b.since) >= brokenAfter):
-			first = fmt.Errorf("the %s receiver %s of rule %q gets nothing: %w", to.Kind, to.Shown().Target, rule.Name, b.err)
+			first = fmt.Errorf("the %s receiver %s of rule %q %w: %w", to.Kind, to.Shown().Target, rule.Name, lasterror.ErrGetsNothing, b.err)
 		}
 	}
 	return first

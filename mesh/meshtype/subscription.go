@@ -46,6 +46,7 @@ type Durable struct {
 	Deliveries   uint64    `json:"deliveries"` // deliveries since creation, including redeliveries
 	Created      time.Time `json:"created"`
 	AckedAt      time.Time `json:"-"`      // when a message was last acked; zero if none was since the server started
+	AtAckLimit   bool      `json:"-"`      // NATS delivers no more, because AckPending has reached max_ack_pending
 	Paused       bool      `json:"paused"` // deliveries are paused until PausedUntil
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 

@@ -15,7 +15,7 @@ const stalledAfter = time.Minute
 //
 // An event's age is no guide, since a moving backlog is old too. So the query takes each consumer's first in-flight
 // event, and measures from the last update of that event or of the 100 before it, which is roughly when the event
-// became next in line. A retry is measured from its planned time.
+// became next in line. A retry or a postponed event is measured from its planned time.
 //
 // The query does a skip scan over the index outbox_tracked_consumer, and reads at most 20,000 failed rows.
 const stalledEventsSQL = `
@@ -30,12 +30,12 @@ with recursive first (state, consumer, seq) as (
 	) o
 ),
 waiting as (
-	select f.consumer, (select id from {{schema}}.outbox where seq = f.seq), false as retry, (
+	select f.consumer, (select id from {{schema}}.outbox where seq = f.seq), false as retry, greatest((select next_retry_at from {{schema}}.outbox where seq = f.seq and f.state = 'redeliver'), (
 		select max(updated_at) from (
 			select updated_at from {{schema}}.outbox where consumer between f.consumer and f.consumer and (consumer, seq) <= (f.consumer, f.seq)
 			order by consumer desc, seq desc limit 101
 		) before
-	) as since
+	)) as since
 	from first f
 	union all
 	select consumer, id, true, greatest(next_retry_at, updated_at) from (

@@ -115,6 +115,9 @@ func (d document) dropExpired(now time.Time) {
 
 var errNotConnected = errors.New("no connection to NATS")
 
+// ErrGetsNothing marks the failure of a notification's receiver.
+var ErrGetsNothing = errors.New("gets nothing")
+
 // ErrCommitHangs is the failure of a relay that waits for Postgres without getting an error.
 var ErrCommitHangs = errors.New("the database does not commit the relay's lease")
 
@@ -140,6 +143,10 @@ func remedyFor(err error) string {
 	}
 	text := strings.ToLower(err.Error())
 	switch {
+	case errors.Is(err, ErrGetsNothing):
+		return "fix the receiver or correct the rule, then try it with `jetmesh rules test`"
+	case errors.Is(err, nats.ErrMaxSubscriptionsExceeded):
+		return "raise max_subs of the NATS server or account, then restart the process"
 	case natsconn.AtConnectionLimit(err):
 		return natsconn.ConnectionLimitAdvice
 	case natsconn.AtConsumerLimit(err):
@@ -154,6 +161,8 @@ func remedyFor(err error) string {
 		return "give its NATS user the permissions that `jetmesh topology permissions` prints"
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return "run `jetmesh topology apply`; the stream of webhook queues needs --webhook-queues"
+	case state == "42501" && strings.Contains(text, "row-level security"):
+		return "give its database user a policy for all rows of that table, or turn its row-level security off"
 	case state == "42501" && strings.Contains(text, " pg_"):
 		return "grant its database user the right to that function or view of Postgres"
 	case state == "42501":

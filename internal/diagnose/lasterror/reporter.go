@@ -80,7 +80,9 @@ func (r *Reporter) failures(ctx context.Context) *failures {
 	}
 	wasDisconnected := r.disconnected.current() != nil
 	r.disconnected.End()
-	if r.Check != nil {
+	if err := r.Conn.LastError(); errors.Is(err, nats.ErrMaxSubscriptionsExceeded) { // the refused one is missing until a reconnect
+		r.checks.Note(err)
+	} else if r.Check != nil {
 		r.check(ctx)
 	}
 	if wasDisconnected { // the outage may explain the other failures
@@ -149,9 +151,6 @@ func (r *Reporter) store(ctx context.Context, f *failures) {
 	report := r.Report
 	report.Error = clip.Text(Text(f.err), maxErrorText)
 	report.Remedy = remedyFor(f.err)
-	if report.Role == Notifier {
-		report.Remedy = "fix the receiver or correct the rule, then try it with `jetmesh rules test`"
-	}
 	report.Since = f.first.UTC()
 	if len(f.subscriptions) > 0 {
 		report.Subscriptions = slices.Sorted(maps.Keys(f.subscriptions))

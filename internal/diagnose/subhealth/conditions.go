@@ -237,6 +237,9 @@ func (s *subject) backlogSince() time.Time {
 
 // remedyOfCause returns the remedy of the first condition that holds events up, or else own.
 func (s *subject) remedyOfCause(own string) string {
+	if d := s.sub.Durable; d != nil && d.AtAckLimit && d.Pending > 0 {
+		own = fmt.Sprintf("its %d unacked events fill NATS's max_ack_pending, so raise that limit; or %s", d.AckPending, own)
+	}
 	for _, c := range s.found {
 		if c.Endpoint != "" || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {
 			return c.Remedy

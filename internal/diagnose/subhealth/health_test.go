@@ -5,6 +5,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -211,5 +212,14 @@ func TestEndpointThatIsTooFullToPullIsNotWithoutAProcess(t *testing.T) {
 		if h := f.Of(full); h.State != want {
 			t.Errorf("beside a process of %s it is %s, want %s", listed, h.State, want)
 		}
+	}
+}
+
+func TestStallAtTheLimitOfUnackedMessagesNamesIt(t *testing.T) {
+	d := &mesh.Durable{Name: "mail", Pending: 5, AckPending: 10, AtAckLimit: true, Waiting: 1}
+	f := &Facts{Now: now, Oldest: Oldest{"mail": {ages: ages{oldest: now.Add(-2 * time.Minute)}, durable: *d}}}
+	h := f.Of(&mesh.SubscriptionState{Name: "mail", Durable: d})
+	if c, _ := h.Find(Stalled); !strings.Contains(c.Remedy, "max_ack_pending") {
+		t.Errorf("got %+v", h)
 	}
 }
