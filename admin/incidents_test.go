@@ -14,11 +14,15 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
+	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -335,7 +339,9 @@ func TestWebhookQueuesThatCannotBeReadAreNamed(t *testing.T) {
 func TestPostponedEventIsNotCalledStalled(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
-		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Postpone(time.Hour, errors.New("closed")) }))
+		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			return mesh.Postpone(time.Hour, errors.New("closed"))
+		}))
 		o.write("mail", 1)
 		time.Sleep(3 * time.Minute)
 		for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
@@ -343,5 +349,34 @@ func TestPostponedEventIsNotCalledStalled(t *testing.T) {
 				t.Errorf("doctor says: %s", f.Found)
 			}
 		}
+	})
+}
+
+func TestOneNameOnTwoDatabasesIsNamedByBothProcessesAndTheOverview(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var logs []*logtest.Log
+		var stop func()
+		other := faketime.Pool(t)
+		for _, pool := range []*pgxpool.Pool{o.Pool, other} {
+			service, log := *o.Env, new(logtest.Log)
+			service.Log = zerolog.New(log)
+			logs = append(logs, log)
+			_, stop = service.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("welcome", mesh.AnyType), func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+			time.Sleep(time.Second)
+		}
+		o.write("welcome", 20)
+		time.Sleep(70 * time.Second)
+		names := []string{o.Pool.Config().ConnConfig.Database + ".mesh", other.Config().ConnConfig.Database + ".mesh"}
+		o.expectFirst(append(names, "a name of its own")...)
+		o.expectHealth("welcome", "divided attention")
+		o.expectFinding("warning", "subscription.programs", names...)
+		for _, log := range logs {
+			if !log.Has(append(names, "runs on several databases")...) {
+				t.Errorf("a process has logged:\n%s", log)
+			}
+		}
+		stop() // as at the end of a move
+		o.awaitCalm()
 	})
 }

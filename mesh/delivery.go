@@ -17,6 +17,7 @@ type Delivery[T any] struct {
 	Data         T      // the payload, decoded
 	Subscription string // the subscription that received the event
 	Attempt      int    // starts at 1; interrupted runs do not count
+	MaxAttempts  int    // the number of the last attempt: the limit in force, plus the runs that were postponed
 	Redelivered  bool   // an earlier run may have done part of the work: check before repeating a side effect
 
 	state attemptState
@@ -65,7 +66,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	}
 	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
-			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, Redelivered: c.Redelivered,
+			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
 			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}

@@ -54,6 +54,13 @@ func (private) InDatabase(s Subscription, db sibling.Database) Subscription {
 	return s
 }
 
+func (private) Database(s Subscription) sibling.Database {
+	for _, db := range s.databases {
+		return db
+	}
+	return nil
+}
+
 func (private) ReadModel(consumer string, model consume.ReadModel) Subscription {
 	return Subscription{Name: consumer, readModel: &readModel{consumer, model}}
 }

@@ -93,7 +93,7 @@ func (r Route[T]) decoding(fn func(context.Context, Delivery[T]) error) Handler 
 		return raw
 	}
 	return func(ctx context.Context, raw Delivery[[]byte]) error {
-		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, Redelivered: raw.Redelivered, state: raw.state}
+		d := Delivery[T]{Event: raw.Event, Subscription: raw.Subscription, Attempt: raw.Attempt, MaxAttempts: raw.MaxAttempts, Redelivered: raw.Redelivered, state: raw.state}
 		var err error
 		if d.Data, err = r.decode(raw); err != nil {
 			return Undecodable(d.Data, err)

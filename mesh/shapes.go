@@ -64,7 +64,7 @@ func (t Topic[T]) shape() shape.Writer {
 		w.ContentType = t.Codec.contentType
 		w.Unknown = shape.Codec
 	} else {
-		w.Shape = shape.OfWriter(reflect.TypeFor[T]())
+		w = w.Of(reflect.TypeFor[T]())
 	}
 	return w
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"reflect"
 
 	"github.com/jackc/pgx/v5"
 
@@ -115,4 +116,12 @@ func (c Client[Tx]) conn(tx Tx) (txConn, error) {
 	}
 	conn, err := c.open(tx)
 	return conn, cmp.Or(err, c.schema.Check())
+}
+
+// database is equal for all clients of one pool. Where the pool is hidden, it is equal for a client's copies.
+func (c Client[Tx]) database() any {
+	if c.pool != nil && reflect.ValueOf(c.pool).Comparable() {
+		return c.pool
+	}
+	return c.self
 }

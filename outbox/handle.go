@@ -15,8 +15,8 @@ import (
 // exists, any further delivery succeeds without calling fn. Effects outside tx have no such guarantee. The database needs
 // the schema for its inbox, but need not be the writer's.
 //
-// A note identifies an action by subscription, consumer, event type and idempotency key, or by the event's id if it has
-// no key. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
+// A note identifies an action by subscription, consumer, event type, aggregate and idempotency key, or by the event's id
+// if it has no key. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
 // renamed subscription starts without any; [Operator.Move] (jetmesh subs move) copies them. Notes are kept for
 // [RelayConfig].InboxRetention, longer than the events. They are the same for every driver, and for [HandleBatch].
 //
@@ -64,5 +64,5 @@ func Subscribe[T any](db Beginner, consumer string, topic mesh.Topic[T], from me
 }
 
 func (c Client[Tx]) inbox() *inbox.DB[Tx] {
-	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing}
+	return &inbox.DB[Tx]{Schema: store.Schema(c.schema), Pool: c.pool, Home: c.database(), Begin: c.begin, Turn: c.turn, Explain: c.schema.explainMissing}
 }

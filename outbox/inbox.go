@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/readcommitted"
@@ -56,35 +57,38 @@ func (d Database) require(ctx context.Context, table string, rights ...string) e
 const inboxCopyBatch = 5000
 
 const selectInboxPage = `
-select event_type, key, event_id, handled_at from {{schema}}.inbox
+select event_type, key, event_id, handled_at, aggregate from {{schema}}.inbox
 where subscription = $1 and consumer = $2 and (event_type, key) > ($3, $4) and handled_at >= $5 order by event_type, key limit $6`
 
 const insertInboxPage = `
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at)
-select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[]) on conflict do nothing`
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, handled_at, aggregate)
+select $1, $2, * from unnest($3::text[], $4::text[], $5::text[], $6::timestamptz[], $7::bigint[]) on conflict do nothing`
 
 // copyNotes copies a consumer's inbox notes (the rows that record handled events) from one subscription to another,
 // starting at since. It returns the number of new notes.
 func (d Database) copyNotes(ctx context.Context, into Database, from, to, consumer string, since time.Time) (copied int64, err error) {
 	var eventType, key, id string // key of the last inbox row read, where the next page starts
 	var at time.Time
+	var aggregate pgtype.Int8
 	for {
 		var types, keys, ids []string
 		var times []time.Time
+		var aggregates []pgtype.Int8
 		rows, err := d.db().Query(ctx, d.Schema.SQL(selectInboxPage), from, consumer, eventType, key, since, inboxCopyBatch)
 		if err == nil {
-			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at}, func() error {
+			_, err = pgx.ForEachRow(rows, []any{&eventType, &key, &id, &at, &aggregate}, func() error {
 				types = append(types, eventType)
 				keys = append(keys, key)
 				ids = append(ids, id)
 				times = append(times, at)
+				aggregates = append(aggregates, aggregate)
 				return nil
 			})
 		}
 		if err != nil {
 			return copied, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 		}
-		tag, err := into.db().Exec(ctx, into.Schema.SQL(insertInboxPage), to, consumer, types, keys, ids, times)
+		tag, err := into.db().Exec(ctx, into.Schema.SQL(insertInboxPage), to, consumer, types, keys, ids, times, aggregates)
 		if err != nil {
 			return copied, fmt.Errorf("outbox: write the inbox in %s: %w", into.name(), err)
 		}
@@ -122,16 +126,20 @@ func (d Database) awaitHandlers(ctx context.Context, wait time.Duration) error {
 
 // forgetNotes deletes the inbox notes of some events, so that the subscription's [Handle] handlers run again for them.
 func (d Database) forgetNotes(ctx context.Context, subscription string, rows []Row) (n int, err error) {
-	var subscriptions, consumers, types, keys []string
+	var subscriptions, consumers, types, keys, aggregates []string
 	for _, r := range rows {
-		if !r.Purged() {
+		if r.Purged() {
+			continue
+		}
+		for _, key := range inbox.Keys(&r.Event) {
 			subscriptions = append(subscriptions, subscription)
 			consumers = append(consumers, r.Consumer)
 			types = append(types, r.Type)
-			keys = append(keys, inbox.Key(&r.Event))
+			keys = append(keys, key)
+			aggregates = append(aggregates, inbox.Aggregate(&r.Event))
 		}
 	}
-	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys).Scan(&n); err != nil {
+	if err := d.db().QueryRow(ctx, d.Schema.SQL(store.DeleteInboxNotes), subscriptions, consumers, types, keys, aggregates).Scan(&n); err != nil {
 		return 0, fmt.Errorf("outbox: delete inbox notes in %s: %w", d.name(), err)
 	}
 	return n, nil

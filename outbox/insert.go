@@ -23,6 +23,8 @@ type insertTarget struct {
 	one, many, scheduled, debounced string
 	// delivered returns the largest form in which a handler can receive the event. Validation checks that form.
 	delivered func(*mesh.Event) (*mesh.Event, error)
+	// keepsOwnHeaders is for an edited event, which keeps the headers that the mesh has added to its original.
+	keepsOwnHeaders bool
 }
 
 var outboxTarget = &insertTarget{

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/rs/zerolog"
-
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/tablelock"
@@ -98,7 +96,7 @@ func (w *lockWait) report(ctx context.Context, conn anydriver.Conn) {
 		return
 	}
 	w.holder = fmt.Sprintf("process %d (user %s, application %q, %s)", pid, user, application, state)
-	migrationLog(ctx).Warn().Str("holder", w.holder).Str("remedy", fmt.Sprintf("if it stays idle, end it: select pg_terminate_backend(%d)", pid)).
+	logging.From(ctx).Warn().Str("holder", w.holder).Str("remedy", fmt.Sprintf("if it stays idle, end it: select pg_terminate_backend(%d)", pid)).
 		Msg("waiting for the lock of another migration")
 }
 
@@ -130,19 +128,11 @@ func (conn migrationConn) untilTablesAreFree(ctx context.Context, do func() erro
 		}
 		busy = err
 		if time.Now().After(reportAt) {
-			migrationLog(ctx).Warn().Err(busy).Str("remedy", busyTableRemedy).Msg("a migration waits for a table that is in use")
+			logging.From(ctx).Warn().Err(busy).Str("remedy", busyTableRemedy).Msg("a migration waits for a table that is in use")
 			reportAt = time.Now().Add(lockReportInterval)
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {
 			return fmt.Errorf("%w; stopped waiting: %w", busy, err)
 		}
 	}
-}
-
-// migrationLog returns the context's logger, or else one that writes to stderr.
-func migrationLog(ctx context.Context) *zerolog.Logger {
-	if zerolog.Ctx(ctx) == zerolog.Ctx(context.Background()) && zerolog.DefaultContextLogger == nil {
-		return new(logging.Default())
-	}
-	return zerolog.Ctx(ctx)
 }

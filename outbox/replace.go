@@ -137,7 +137,9 @@ func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.
 		if skipped.RowsAffected() == 0 {
 			return mesh.ErrConflict
 		}
-		written, err = singleResult(box.Write(ctx, tx, e))
+		to := *outboxTarget
+		to.keepsOwnHeaders = true
+		written, err = singleResult(box.writeTo(ctx, tx, &to, []mesh.Event{e}))
 		switch {
 		case written.Existed && written.Row.ID == e.ID:
 			return &StateError{Op: OpReplace, EventID: r.ID, Status: StatusSkipped, Reason: "it was replaced by event " + e.ID}

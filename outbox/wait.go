@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
@@ -82,13 +81,8 @@ func (c Client[Tx]) Wait(ctx context.Context, id, subscriber string) (WaitResult
 	return r, nil
 }
 
-// waitKey is equal for all clients of one pool and schema. Where the pool is hidden, it is equal for a client's copies.
-func (c Client[Tx]) waitKey() any {
-	if c.pool != nil && reflect.ValueOf(c.pool).Comparable() {
-		return [2]any{c.pool, c.schema}
-	}
-	return [2]any{c.self, c.schema}
-}
+// waitKey is equal for all clients of one pool and schema.
+func (c Client[Tx]) waitKey() any { return [2]any{c.database(), c.schema} }
 
 func (c Client[Tx]) lookUp(ctx context.Context, ids []string) (events map[string]progress.Event, err error) {
 	err = c.inbox().Transact(ctx, func(_ Tx, conn anydriver.Conn) (err error) {

@@ -8,9 +8,11 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -45,6 +47,10 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 	for i := range events {
 		e := &in.events[i]
 		in.takeDebounce(i)
+		if !to.keepsOwnHeaders {
+			e.Headers = store.WithoutOwnHeaders(e.Headers)
+		}
+		store.WarnOfTenantHeader(e, func() *zerolog.Logger { return logging.From(ctx) })
 		if e.ID == "" {
 			id, err := uuid.NewV7()
 			if err != nil {

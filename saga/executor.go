@@ -15,6 +15,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -194,7 +195,7 @@ type poolTransactor struct {
 }
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
-	return outbox.InTx(ctx, t.pool, fn)
+	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, fn)
 }
 
 func defaultInstance() string {

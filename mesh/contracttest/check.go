@@ -34,7 +34,7 @@ type Writer any
 // Written declares events that the service writes directly for a consumer, without a topic. Their payload is a T,
 // encoded by encoding/json.
 func Written[T any](consumer, eventType string) Writer {
-	return written{shape.Writer{Type: eventType, Consumer: consumer, Shape: shape.OfWriter(reflect.TypeFor[T]())}}
+	return written{shape.Writer{Type: eventType, Consumer: consumer}.Of(reflect.TypeFor[T]())}
 }
 
 type written struct{ writer shape.Writer }
@@ -114,6 +114,11 @@ func (s Service) file() (shape.File, error) {
 			} else {
 				f.Readers = append(f.Readers, r)
 			}
+		}
+	}
+	for _, w := range f.Writers {
+		if w.Unexported != "" {
+			return f, fmt.Errorf("in the payload of %s, %s is written as {}: export its fields", w.Type, w.Unexported)
 		}
 	}
 	switch {

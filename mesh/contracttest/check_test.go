@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/mesh"
@@ -174,4 +175,16 @@ func TestMistakesInTheCallAreNamed(t *testing.T) {
 	}
 	t.Setenv("JETMESH_CONTRACTS", "1")
 	catch.Fails("must be accept", func() { contracttest.Check(catch, path, publishes[order]()) })
+}
+
+func TestPayloadWithOnlyUnexportedFieldsIsRefused(t *testing.T) {
+	type money struct{ cents int }
+	type priced struct{ Prices []money }
+	_ = money{cents: 1}
+	for _, s := range []contracttest.Service{publishes[money](), writes(contracttest.Written[priced]("mail", "priced"))} {
+		failing := &fataltest.T{TB: t}
+		failing.Fails("money is written as {}", func() { contracttest.Check(failing, filepath.Join(t.TempDir(), "contracts.json"), s) })
+	}
+	commit(t, publishes[struct{ At time.Time }]())
+	commit(t, publishes[struct{}]())
 }

@@ -1,1 +1,2 @@
-select 1;
+drop function if exists {{schema}}.second_note() cascade;
+alter table if exists {{schema}}.inbox drop column if exists aggregate;

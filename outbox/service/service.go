@@ -148,6 +148,9 @@ func (s *Service) Run(ctx context.Context) (err error) {
 	if s.cfg.Relay {
 		s.monitor.Checker.SetDB(db)
 	}
+	if err := checkInboxes(ctx, s.cfg.Subscriptions); err != nil {
+		return err
+	}
 	if err := s.monitor.Listen(s.cfg.Listen); err != nil {
 		return fmt.Errorf("service: Config.Listen: %w", err)
 	}

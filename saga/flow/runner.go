@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
@@ -126,7 +127,7 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 
 // Get reads a flow, or returns [ErrNotFound]. The data of an erased flow is the zero value.
 func (r Runner[S, Tx]) Get(ctx context.Context, id string) (f Flow[S], err error) {
-	err = r.Outbox.InTx(ctx, func(ctx context.Context, tx Tx) error {
+	err = r.Outbox.InTx(sibling.OwnTransaction(ctx), func(ctx context.Context, tx Tx) error {
 		f, err = r.GetTx(ctx, tx, id)
 		return err
 	})

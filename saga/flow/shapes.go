@@ -29,7 +29,7 @@ func (noReturn[S]) shapes(string) ([]shape.Reader, []shape.Writer)  { return nil
 func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shape.Writer) {
 	for _, to := range []flowstate.Address{s.def.To, s.def.Undo.To} {
 		if to.Type != "" {
-			writers = append(writers, shape.Writer{Type: to.Type, Consumer: to.Consumer, Shape: shape.OfWriter(reflect.TypeFor[Q]())})
+			writers = append(writers, shape.Writer{Type: to.Type, Consumer: to.Consumer}.Of(reflect.TypeFor[Q]()))
 		}
 	}
 	if s.def.Apply != nil {
@@ -64,5 +64,5 @@ func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer
 
 // shapes returns the readers of the participant's handler unchanged, and adds a writer for its reply.
 func (r Request[Q, R]) shapes(readers []shape.Reader) ([]shape.Reader, []shape.Writer) {
-	return readers, []shape.Writer{{Type: r.Type, Consumer: r.Consumer, Reply: true, Shape: shape.OfWriter(reflect.TypeFor[R]())}}
+	return readers, []shape.Writer{shape.Writer{Type: r.Type, Consumer: r.Consumer, Reply: true}.Of(reflect.TypeFor[R]())}
 }

@@ -71,7 +71,7 @@ func (f *folded) add(c client.Cause) {
 	f.n++
 }
 
-// causesOf returns one cause for events that stand still, and one each for a pause and for missed events.
+// causesOf returns one cause for events that stand still, and one each for a pause, a division and missed events.
 func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client.Cause) {
 	if d := sub.Durable; d.Paused {
 		causes = append(causes, client.Cause{
@@ -79,8 +79,10 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 			Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)),
 		})
 	}
-	if c, found := h.Find(subhealth.Missed); found {
-		causes = append(causes, conditionCause(sub.Name, &subhealth.Health{}, c))
+	for _, state := range []string{subhealth.Divided, subhealth.Missed} {
+		if c, found := h.Find(state); found {
+			causes = append(causes, conditionCause(sub.Name, &subhealth.Health{}, c))
+		}
 	}
 	for _, c := range h.Conditions {
 		idle := c.State == subhealth.NoProcess && c.Level != subhealth.Attention

@@ -87,7 +87,7 @@ func (e *examination) findUnlistedProcesses(ctx context.Context, list []mesh.Sub
 
 // checkByState names the checks that report a condition by itself. Other checks report failed events, relays, processes,
 // subscribers and endpoints in more detail.
-var checkByState = map[string]string{subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool", subhealth.Missed: "subscription.gap"}
+var checkByState = map[string]string{subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool", subhealth.Missed: "subscription.gap", subhealth.Divided: "subscription.programs"}
 
 // lagStates are those of the conditions that the check subscription.lag reports.
 var lagStates = []string{subhealth.Altered, subhealth.NoProcess, subhealth.Crashing, subhealth.Stalled, subhealth.Paused, subhealth.Behind, subhealth.Unknown}

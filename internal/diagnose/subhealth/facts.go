@@ -28,9 +28,10 @@ type Facts struct {
 	Queues      Queues
 	Emptying    map[string]bool // by consumer: a rebuild waits for an operator to empty the read model
 
-	troubled       map[string][]*roster.Process    // the processes that report hung, starved or busy handlers
-	handlers       map[string]int                  // how many events its processes can handle at once
-	crashes        map[string][]time.Time          // the starts of processes that died before their first heartbeat
+	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers
+	handlers       map[string]int               // how many events its processes can handle at once
+	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
+	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
 	webhooksListed bool                            // the roster has a process of the role webhook
@@ -53,10 +54,6 @@ func (f *Failures) NoteRetrying(code string, since time.Time) {
 	}
 }
 
-// goneAfter is how long a process may miss its heartbeat before it counts as killed. The roster waits longer, because
-// commands that change a subscription must not overlook a slow process.
-const goneAfter = roster.HeartbeatInterval + 20*time.Second
-
 // SetProcesses takes facts from the roster. Set Now first.
 func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.Running = map[string]bool{}
@@ -64,12 +61,13 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.webhooksListed = false
 	f.handlers = map[string]int{}
 	f.crashes = map[string][]time.Time{}
+	f.divisions = roster.Divisions(processes, f.Now)
 	for i := range processes {
 		p := &processes[i]
 		silent := f.Now.Sub(p.SeenAt)
 		for _, sub := range p.Subscriptions {
-			f.Running[sub.Name] = f.Running[sub.Name] || silent <= goneAfter
-			if silent <= goneAfter {
+			f.Running[sub.Name] = f.Running[sub.Name] || silent <= roster.GoneAfter
+			if silent <= roster.GoneAfter {
 				f.handlers[sub.Name] += sub.Concurrency
 				f.webhooksListed = f.webhooksListed || strings.HasPrefix(sub.Name, hookstream.QueuePrefix) || strings.HasPrefix(sub.Name, hookstream.RouterPrefix)
 			} else if p.SeenAt.Sub(p.StartedAt) < roster.HeartbeatInterval && !p.Stopping {

@@ -41,6 +41,7 @@ const (
 	Rebuilding     = "rebuilding"      // a rebuild has not ended the earlier run yet, fails, or waits for an operator
 	Stopped        = "stopped"         // an outbox cannot copy its published events
 	Altered        = "altered"         // another program has changed its durable's filter
+	Divided        = "divided"         // its processes handle one event type in different databases
 	Paused         = "paused"          // by an operator, or by its endpoint's Retry-After
 	NoProcess      = "no-process"      // no process runs it
 	ProcessFailing = "process-failing" // a process runs it, and reports an error that does not end

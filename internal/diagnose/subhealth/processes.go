@@ -3,6 +3,7 @@ package subhealth
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
@@ -62,6 +63,16 @@ func (s *subject) noProcess() Condition {
 		c.Remedy = "run `jetmesh serve` with the role commands, or a service with Config.Commands"
 	}
 	return c
+}
+
+func (s *subject) division() {
+	if division, found := s.divisions[s.sub.Name]; found {
+		s.add(Condition{
+			State: Divided, Level: Attention, Since: division.Since, Facts: map[string]any{"databases": division.Databases},
+			Evidence: "runs on several databases, and each gets only some of its events: " + s.ErrorText(strings.Join(division.Databases, ", ")),
+			Remedy:   "give each service a name of its own; if one service is moving its database, finish the deploy",
+		})
+	}
 }
 
 // crashLoop needs three processes that started one after another. Replicas that are killed together are no loop.

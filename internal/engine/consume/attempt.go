@@ -107,6 +107,16 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	}
 }
 
+// lastAttempt returns the number of the attempt whose failure exhausts the event. A postponed run has a number too, but
+// does not count towards the limit.
+func (d *delivery) lastAttempt() int {
+	failures := d.event.Failures
+	if d.record != nil {
+		failures = d.currentRecord().RetryCount
+	}
+	return d.attempt + max(d.r.sub.retries(&d.event)-failures-1, 0)
+}
+
 // undoStart removes a handler's start from the failure record, when that run does not count as an attempt.
 func (d *delivery) undoStart(handlers context.Context) {
 	if d.record == nil || d.record.Starts == 0 {

@@ -49,10 +49,14 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written time.Time
+	divisions := divisionWatch{pool: pool, warnedAt: map[string]time.Time{}}
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
 		starved := pool.starved()
 		busy := pool.busyHandlers()
+		if divisions.update(&p, subs) {
+			written = time.Time{}
+		}
 		every := roster.HeartbeatInterval
 		if len(hung)+len(starved)+len(busy) > 0 {
 			every = roster.HungReportInterval
@@ -73,6 +77,9 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			mayRegister = mayRegister || !pool.registry.Checkpoints.HalfFull(ctx)
 			if mayRegister {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
+			}
+			if err == nil {
+				divisions.check(ctx, &p)
 			}
 			if bus.Unreachable(err) {
 				written = time.Time{} // retry soon: a recall waits only for the listed processes

@@ -53,6 +53,7 @@ type Call struct {
 	Event        *event.Event
 	Subscription string
 	Attempt      int
+	MaxAttempts  int
 	Redelivered  bool
 	Note         *string                 // receives the text given to mesh.Delivery.Note
 	Inbox        *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery; may be nil

@@ -17,6 +17,10 @@ type Database interface {
 	Shared() bool
 	// Inbox returns the value of [InboxHeader] for the handler's outcomes.
 	Inbox() string
+	// Name returns database.schema, or "" before a handler has learned the database's identity.
+	Name() string
+	// Check returns the error with which Postgres would refuse a note. A Shared database must not be asked.
+	Check(ctx context.Context) error
 	// Exec runs a statement in a transaction of its own, with {{schema}} replaced. A Shared database must not be asked.
 	Exec(ctx context.Context, statement string, args ...any) error
 }
@@ -42,3 +46,13 @@ const NoInbox = "none"
 
 // ErrNotCalled marks the postponement of an event whose Timeout ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called within its timeout")
+
+type ownTransactionKey struct{}
+
+// OwnTransaction marks the context of a transaction that is meant to commit apart from a handler's.
+func OwnTransaction(ctx context.Context) context.Context {
+	return context.WithValue(ctx, ownTransactionKey{}, true)
+}
+
+// WantsOwnTransaction reports whether ctx comes from [OwnTransaction].
+func WantsOwnTransaction(ctx context.Context) bool { return ctx.Value(ownTransactionKey{}) != nil }

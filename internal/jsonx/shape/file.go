@@ -5,7 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
+
+	"jetmesh/internal/jsonx/jsonfields"
 )
 
 // Values for the field Unknown of a [Reader] or a [Writer]. Each continues a sentence that begins with the name of the
@@ -30,6 +33,15 @@ type Writer struct {
 	Reply         bool   `json:"reply,omitempty"`       // the payload is the reply to a flow's request of this type
 	Unknown       string `json:"unknown,omitempty"`     // why the shape is unknown
 	Shape         Shape  `json:"schema,omitzero"`
+	// Unexported names a struct in the payload that has only unexported fields.
+	Unexported string `json:"-"`
+}
+
+// Of returns w with the shape of payloads of type t.
+func (w Writer) Of(t reflect.Type) Writer {
+	w.Shape = OfWriter(t)
+	w.Unexported = jsonfields.Unexported(t)
+	return w
 }
 
 // A Reader describes the payloads that one handler reads.

@@ -51,6 +51,8 @@ type SubscriptionInfo struct {
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.
 	ReadModels []string `json:"readModels,omitempty"`
+	// Inboxes has the databases of the transactional handlers that have run, by "consumer type".
+	Inboxes map[string]Inbox `json:"inboxes,omitempty"`
 }
 
 // Subscription returns the named subscription, or nil if the process does not run it.

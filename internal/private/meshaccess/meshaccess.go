@@ -33,6 +33,8 @@ var Private = sibling.Mesh.(interface {
 
 	// InDatabase makes the handlers wait for a connection of db before their attempt begins.
 	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
+	// Database returns the database that InDatabase has set, or nil.
+	Database(mesh.Subscription) sibling.Database
 	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
 	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
 	// Task returns a subscription without handlers, for work that Run does beside them. Two tasks cannot share a claim.

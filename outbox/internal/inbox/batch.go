@@ -57,7 +57,7 @@ func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
 	}
 	actions := make([]keyed, len(b))
 	for i := range b {
-		actions[i] = keyed{b[i].Type + "\x00" + Key(&b[i].Event), i}
+		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID}, "\x00"), i}
 	}
 	slices.SortFunc(actions, func(a, b keyed) int { return cmp.Or(strings.Compare(a.key, b.key), a.index-b.index) })
 	actions = slices.CompactFunc(actions, func(a, b keyed) bool { return a.key == b.key })
@@ -158,7 +158,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			known = len(fresh) == 0
 			db.learnName(inbox)
 			if len(fresh) > 0 {
-				markRunning(ctx, t)
+				db.markRunning(ctx, t, notes[0].Subscription)
 				err = fn(tx, t.AnyDriver(), fresh, run)
 			}
 			done = err == nil
@@ -186,9 +186,9 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 
 // The arrays are passed as text, which every driver can send.
 const insertNotes = `with noted as (
-	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id)
-	select $1, $2, n.event_type, n.key, n.id
-	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[]) with ordinality as n (event_type, key, id, place)
+	insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate)
+	select $1, $2, n.event_type, n.key, n.id, n.aggregate
+	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[]) with ordinality as n (event_type, key, id, aggregate, place)
 	where (select ` + commitsDurably + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
 select (select count(*) from noted), ` + xidSQL + `, ` + fingerprintSQL
 
@@ -200,6 +200,7 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 		arrayText(notes, func(e *mesh.Event) string { return e.Type }),
 		arrayText(notes, Key),
 		arrayText(notes, func(e *mesh.Event) string { return e.ID }),
+		arrayText(notes, Aggregate),
 	}
 	var inserted int
 	var xid, fingerprint string
@@ -208,6 +209,9 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 	}
 	if inserted > 0 && inserted < len(notes) {
 		return nil, "", errSomeNoted
+	}
+	if inserted == 0 && slices.ContainsFunc(notes, func(n Note) bool { return n.Event.IdempotencyKey != "" }) {
+		return insertEach(ctx, t, notes) // other aggregates may have taken the keys
 	}
 	t.Noted(xid)
 	inbox, err = first.inboxName(ctx, t.AnyDriver(), fingerprint)

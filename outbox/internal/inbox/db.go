@@ -37,6 +37,7 @@ type Transaction[Tx any] interface {
 type DB[Tx any] struct {
 	Schema  store.Schema
 	Pool    any                                            // the database as the user gave it, for Capacity
+	Home    any                                            // comparable; the same for all clients of one database, as far as that is known
 	Begin   func(context.Context) (Transaction[Tx], error) // nil if the user gave no database
 	Turn    chan struct{}                                  // semaphore of a single connection; nil for a pool
 	Explain func(error) error                              // adds the remedy to an error of Postgres
@@ -61,6 +62,13 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 
 func (db *DB[Tx]) Shared() bool  { return db.Turn != nil }
 func (db *DB[Tx]) Inbox() string { return *db.inbox.Load() }
+
+// Name implements [sibling.Database].
+func (db *DB[Tx]) Name() string {
+	name, _ := names.Load(db.Inbox())
+	text, _ := name.(string)
+	return text
+}
 
 // SetReadModel makes the handler keep to a read model's run.
 func (db *DB[Tx]) SetReadModel(m *readmodel.Model) { db.model.Store(m) }
@@ -121,7 +129,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			if !run.Takes(n.Event) {
 				log(readmodel.Superseded)
 			} else if first {
-				markRunning(ctx, t)
+				db.markRunning(ctx, t, n.Subscription)
 				err = fn(tx)
 			}
 			done = err == nil
@@ -151,11 +159,23 @@ func (db *DB[Tx]) learnName(inbox string) {
 	}
 }
 
-// markRunning records the transaction that the handler gets, for [IsNoted].
-func markRunning[Tx any](ctx context.Context, tx Transaction[Tx]) {
+// markRunning records the transaction that the handler gets, for [IsNoted] and [HandlerOn].
+func (db *DB[Tx]) markRunning(ctx context.Context, tx Transaction[Tx], subscription string) {
 	if c := acquired[Tx](ctx); c != nil {
 		c.running = tx
+		c.home = db.Home
+		c.subscription = subscription
 	}
+}
+
+// HandlerOn returns the subscription whose handler got ctx and a transaction on the database home, or "". It returns ""
+// for a context from [sibling.OwnTransaction].
+func HandlerOn(ctx context.Context, home any) (subscription string) {
+	c, ok := ctx.Value(connectionKey{}).(interface{ subscriptionOn(any) string })
+	if !ok || sibling.WantsOwnTransaction(ctx) {
+		return ""
+	}
+	return c.subscriptionOn(home)
 }
 
 // Failed wraps the error of inserting the note.
@@ -198,6 +218,16 @@ type connection[Tx any] struct {
 	running Transaction[Tx] // the transaction that the handler got
 	err     error
 	turn    chan struct{}
+
+	home         any // of running
+	subscription string
+}
+
+func (c *connection[Tx]) subscriptionOn(home any) string {
+	if c.home != home {
+		return ""
+	}
+	return c.subscription
 }
 
 func (c *connection[Tx]) given() anydriver.Conn {

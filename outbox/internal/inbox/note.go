@@ -2,6 +2,9 @@ package inbox
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"strconv"
 	"sync"
 
 	"github.com/jackc/pgx/v5"
@@ -28,8 +31,23 @@ func Key(e *mesh.Event) string {
 	return "#" + e.ID
 }
 
-func (n Note) args() []any {
-	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, Key(n.Event), n.Event.ID}
+// Aggregate returns a digest of the event's aggregate, which is stored. Unlike the id, it needs no erasure.
+func Aggregate(e *mesh.Event) string {
+	sum := sha256.Sum256([]byte(e.AggregateType + "\x00" + e.AggregateID))
+	return strconv.FormatInt(int64(binary.BigEndian.Uint64(sum[:])), 10)
+}
+
+// Keys returns the keys that an event's note may have. The second is for an idempotency key that another aggregate has
+// taken; see the trigger second_note.
+func Keys(e *mesh.Event) []string {
+	if e.IdempotencyKey == "" {
+		return []string{Key(e)}
+	}
+	return []string{e.IdempotencyKey, e.IdempotencyKey + "#" + Aggregate(e)}
+}
+
+func (n Note) args(key string) []any {
+	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event)}
 }
 
 const (
@@ -37,17 +55,23 @@ const (
 	commitsDurably = `(` + readcommitted.DurableCommitSQL + `) is distinct from ''`
 	// insertNote blocks while another open transaction has recorded the same action.
 	insertNote = `
-insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id) select $1, $2, $3, $4, $5::uuid where ` + commitsDurably + `
+insert into {{schema}}.inbox (subscription, consumer, event_type, key, event_id, aggregate) select $1, $2, $3, $4, $5::uuid, $6::text::bigint where ` + commitsDurably + `
 on conflict do nothing`
-	selectHome = `select {{schema}}.home()`
+	selectHome = `select {{schema}}.home(), current_database()::text`
 )
 
 // InsertPgx inserts the note unless it exists, and returns the inbox's name, or "" if tx hides its connection. It asks
 // for the name once per connection, because a pool may outlive a move of its database.
 func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
-	tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args()...)
-	if err != nil {
-		return false, "", err
+	for _, key := range Keys(n.Event) {
+		tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(key)...)
+		if err != nil {
+			return false, "", err
+		}
+		first = tag.RowsAffected() > 0
+		if first {
+			break
+		}
 	}
 	if conn := tx.Conn(); conn != nil {
 		const key = "jetmesh.home"
@@ -61,7 +85,7 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 		}
 		inbox = n.Schema.InboxName(home)
 	}
-	return tag.RowsAffected() > 0, inbox, nil
+	return first, inbox, nil
 }
 
 // fingerprintSQL is a text that changes whenever the result of home() may. database/sql has no
@@ -81,8 +105,13 @@ var homes sync.Map
 // InsertSQL is [Note.InsertPgx] for database/sql. It returns the id of tx if the note is new, and otherwise "".
 func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (xid, inbox string, err error) {
 	var fingerprint string
-	if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(), &xid, &fingerprint); err != nil {
-		return "", "", err
+	for _, key := range Keys(n.Event) {
+		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &xid, &fingerprint); err != nil {
+			return "", "", err
+		}
+		if xid != "" {
+			break
+		}
 	}
 	if inbox, err = n.inboxName(ctx, tx, fingerprint); err != nil {
 		return "", "", err
@@ -106,6 +135,9 @@ func (n Note) inboxName(ctx context.Context, tx anydriver.Conn, fingerprint stri
 	return n.Schema.InboxName(home.(string)), nil
 }
 
+// names maps the name of each inbox that this process has met to its database.schema.
+var names sync.Map
+
 // askHome returns the database's identity, or "" if Postgres refuses to tell. It uses a savepoint, so that a user who
 // may not call the function can still handle events. lasting is false after any other failure, such as a timeout.
 func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, lasting bool, err error) {
@@ -113,9 +145,12 @@ func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, last
 		return "", false, err
 	}
 	end := `release savepoint jetmesh_home`
-	failure := anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home)
+	var database string
+	failure := anydriver.QueryRow(ctx, tx, n.Schema.SQL(selectHome), nil, &home, &database)
 	if failure != nil {
 		end = `rollback to savepoint jetmesh_home`
+	} else {
+		names.Store(n.Schema.InboxName(home), database+"."+string(n.Schema))
 	}
 	_, err = tx.Exec(ctx, end)
 	return home, failure == nil || store.SQLState(failure) == "42501", err // insufficient_privilege

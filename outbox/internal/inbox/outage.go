@@ -89,3 +89,11 @@ func (db *DB[Tx]) Exec(ctx context.Context, statement string, args ...any) error
 		return err
 	})
 }
+
+// Check implements [sibling.Database].
+func (db *DB[Tx]) Check(ctx context.Context) error {
+	if err := db.Exec(ctx, `insert into {{schema}}.inbox (aggregate) select 0 where false`); err != nil {
+		return db.Explain(err)
+	}
+	return nil
+}

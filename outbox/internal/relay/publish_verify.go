@@ -109,8 +109,11 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	}
 }
 
-// sameAction reports whether two events have the same idempotency key, consumer and type.
+// sameAction reports whether two events have the same idempotency key, consumer, type and aggregate.
 func sameAction(a, b *mesh.Event) bool {
+	if a.AggregateType != b.AggregateType || a.AggregateID != b.AggregateID {
+		return false
+	}
 	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && a.Consumer == b.Consumer && a.Type == b.Type
 }
 

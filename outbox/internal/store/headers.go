@@ -1,0 +1,42 @@
+package store
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh"
+)
+
+// ownHeaders are the headers that the mesh adds to a delivered event. They would be wrong on any other.
+var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, "jetmesh-recurring", "jetmesh-missed"}
+
+// WithoutOwnHeaders lets a handler pass on the headers that it got. It does not change its argument.
+func WithoutOwnHeaders(headers map[string]string) map[string]string {
+	isOwn := func(name, _ string) bool {
+		return slices.ContainsFunc(ownHeaders, func(own string) bool { return strings.EqualFold(name, own) })
+	}
+	for name := range headers {
+		if isOwn(name, "") {
+			headers = maps.Clone(headers)
+			maps.DeleteFunc(headers, isOwn)
+			break
+		}
+	}
+	return headers
+}
+
+// WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
+// it exactly, so that no customer gets events by accident.
+func WarnOfTenantHeader(e *mesh.Event, log func() *zerolog.Logger) {
+	const tenant = "tenant"
+	for name := range e.Headers {
+		if strings.EqualFold(name, tenant) && name != tenant && e.Headers[tenant] == "" && logging.IsNew(tenant, e.Type) {
+			log().Warn().Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
+		}
+	}
+}

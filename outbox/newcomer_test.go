@@ -1,0 +1,155 @@
+//go:build full
+
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func withSharedKey(aggregate, payload string) mesh.Event {
+	e := meshtest.Event("orders")
+	e.IdempotencyKey = "k:1"
+	e.AggregateID = aggregate
+	e.Payload = []byte(payload)
+	return e
+}
+
+func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
+	t.Parallel()
+	test := func(t *testing.T, env *meshtest.Env, sub mesh.Subscription) {
+		m, _ := env.Handle(sub)
+		env.Relay(outbox.RelayConfig{})
+		other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)
+		other.Relay(outbox.RelayConfig{})
+		env.AwaitStatus(env.Write(withSharedKey("a", "1"))[0].Row.ID, outbox.StatusDispatched)
+		second := other.AwaitStatus(other.Write(withSharedKey("b", "2"))[0].Row.ID, outbox.StatusDispatched)
+		requireEffects(t, env, "1 2")
+
+		for _, aggregate := range []string{"a", "b"} {
+			repeat := second.Event
+			repeat.AggregateID = aggregate
+			repeat.Payload = []byte("3")
+			again(t, env, m, repeat)
+		}
+		awaitAcked(t, env, "orders", 4)
+		exec(t, env, `update mesh.inbox set aggregate = null`) // as 0.4 stores a note
+		second.AggregateID = "c"
+		again(t, env, m, second.Event)
+		awaitAcked(t, env, "orders", 5)
+		requireEffects(t, env, "1 2")
+	}
+	t.Run("Handle", func(t *testing.T) {
+		t.Parallel()
+		env := effects(t)
+		test(t, env, outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+			return insertEffects(ctx, anydriver.Pgx{DB: tx}, mesh.Batch[int]{{Delivery: d}})
+		}))
+	})
+	eachBatchWay(t, func(t *testing.T, env *meshtest.Env, once batchWay) { test(t, env, once(insertEffects)) })
+}
+
+func TestAttemptReachesMaxAttemptsInTheLastRun(t *testing.T) {
+	t.Parallel()
+	for payload, want := range map[string][]string{"1": {"1/3", "2/3", "3/3"}, "2": {"1/2", "2/2"}, "3": {"1/3", "2/4", "3/4", "4/4"}} {
+		t.Run(payload, func(t *testing.T) {
+			t.Parallel()
+			env, runs := meshtest.New(t), make(chan string, 10)
+			sub := quick(mesh.On("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error {
+				runs <- fmt.Sprint(d.Attempt, "/", d.MaxAttempts)
+				if d.Data == 3 && d.Attempt == 1 {
+					return mesh.Postpone(time.Millisecond, errors.New("not yet"))
+				}
+				return errors.New("no")
+			}))
+			sub.MaxAttempts = 3
+			env.Handle(sub)
+			env.Relay(outbox.RelayConfig{})
+			e := withSharedKey("a", payload)
+			if payload == "2" {
+				e.MaxAttempts = 2
+			}
+			id := env.Write(e)[0].Row.ID
+			meshtest.Await(t, "the event to be exhausted", func() bool {
+				row, _ := env.Row(id)
+				return row.Status == outbox.StatusFailed && row.NextRetryAt == nil
+			})
+			var got []string
+			for len(runs) > 0 {
+				got = append(got, <-runs)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the runs were %v, want %v", got, want)
+			}
+		})
+	}
+}
+
+func TestHandlerCanPassOnItsHeaders(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	box := outbox.New(env.Pool)
+	got := map[string]string{"tenant": "acme", mesh.PublishedIDHeader: "0193b6a0-0000-7000-8000-000000000000", outbox.RecurringHeader: "nightly", outbox.HeaderReplaces: "x"}
+	for consumer, write := range map[string]func(context.Context, pgx.Tx, ...mesh.Event) ([]outbox.Written, error){"mail": box.Write, "": box.Publish} {
+		e := meshtest.Event(consumer)
+		e.Headers = got
+		requireNoError(t, box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+			written, err := write(ctx, tx, e)
+			if err == nil && (!maps.Equal(written[0].Row.Headers, map[string]string{"tenant": "acme"}) || len(got) != 4) {
+				t.Errorf("the event has the headers %v, and the handler %v", written[0].Row.Headers, got)
+			}
+			return err
+		}))
+	}
+}
+
+func TestWriterIsWarnedOfATenantHeaderInAnotherCase(t *testing.T) {
+	t.Parallel()
+	env, writer, relay := meshtest.New(t), new(logtest.Log), new(logtest.Log)
+	e := meshtest.Event("mail")
+	e.Type = fmt.Sprint("go.", time.Now().UnixNano()) // a process warns once of each type
+	e.Headers = map[string]string{"Tenant": "acme"}
+	box := outbox.New(env.Pool)
+	requireNoError(t, box.InTx(zerolog.New(writer).WithContext(t.Context()), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Write(ctx, tx, e)
+		return err
+	}))
+	if !writer.Has("no tenant's webhook", e.Type) {
+		t.Errorf("the writer's log is %q", writer)
+	}
+	env.Log = zerolog.New(relay)
+	env.Handle(plainHandler("mail"))
+	env.Relay(outbox.RelayConfig{})
+	exec(t, env, `select mesh.write('mail', 'sql.`+e.Type+`', 'order', '1', '{}'::text, headers => '{"Tenant": "acme"}')`)
+	meshtest.Await(t, "the relay's warning", func() bool { return relay.Has("no tenant's webhook", "sql."+e.Type) })
+}
+
+func TestInTxInATransactionalHandlerWarnsOnlyOnItsDatabase(t *testing.T) {
+	t.Parallel()
+	env, consumer := meshtest.New(t), fmt.Sprint("c", time.Now().UnixNano()) // a process warns once of each subscription
+	own, foreign, elsewhere := new(logtest.Log), new(logtest.Log), pgtest.Pool(t, meshtest.Migrate)
+	env.Handle(outbox.OnceRaw(env.Pool, consumer, mesh.AnyType, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
+		nothing := func(pgx.Tx) error { return nil }
+		return errors.Join(outbox.InTx(zerolog.New(foreign).WithContext(ctx), elsewhere, nothing), outbox.InTx(zerolog.New(own).WithContext(ctx), env.Pool, nothing))
+	}))
+	env.Relay(outbox.RelayConfig{})
+	env.AwaitStatus(env.Write(meshtest.Event(consumer))[0].Row.ID, outbox.StatusDispatched)
+	if !own.Has("use the handler's tx", consumer) || foreign.String() != "" {
+		t.Errorf("the logs are %q and %q", own, foreign)
+	}
+}

@@ -1,0 +1,38 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const inboxCheckTimeout = 5 * time.Second
+
+// checkInboxes returns an error if a transactional handler's database does not exist, or is not migrated. Any other
+// failure may pass, so the handlers start, and their events wait.
+func checkInboxes(ctx context.Context, subs []mesh.Subscription) error {
+	ctx, cancel := context.WithTimeout(ctx, inboxCheckTimeout)
+	defer cancel()
+	for _, sub := range subs {
+		db := meshaccess.Private.Database(sub)
+		if db == nil || db.Shared() {
+			continue
+		}
+		err := db.Check(ctx)
+		switch {
+		case anydriver.SQLState(err) == "3D000": // invalid_catalog_name
+			return fmt.Errorf("service: subscription %s: check the database's name in its URL: %w", sub.Name, err)
+		case errors.As(err, new(*outbox.SchemaError)):
+			return fmt.Errorf("service: subscription %s: %w", sub.Name, err)
+		case anydriver.IsUnreachable(err):
+			return nil
+		}
+	}
+	return nil
+}
