@@ -110,7 +110,7 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 	if i.wire.isDead() {
 		return errUnreachable
 	}
-	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, attempt: d.Attempt, sequence: cmp.Or(d.Position, d.Sequence), began: time.Now()}
+	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, attempt: d.Attempt, last: d.MaxAttempts, sequence: cmp.Or(d.Position, d.Sequence), began: time.Now()}
 	earlier := 0
 	i.world.journal.add(func(j *journal) {
 		earlier = len(filter(j.runs, func(other *run) bool { return other.reader == reader && other.Mark == r.Mark }))

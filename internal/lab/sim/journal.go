@@ -28,7 +28,7 @@ type run struct {
 	payload
 	reader, process string
 	eventID         string
-	attempt         int // 0 for a webhook
+	attempt, last   int // 0 for a webhook
 	sequence        int64
 	began, ended    time.Time // ended is zero while it runs, and if its process has died
 	succeeded       bool

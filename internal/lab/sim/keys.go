@@ -29,13 +29,14 @@ func (w *world) checkKey(e *event, existed bool) {
 	}
 }
 
-// twins lists the events that may stand in for e at a reader, because they have its key. The stream drops a twin of
-// another outbox, and an inbox remembers a key for longer than an outbox. A scheduled event may find its key taken.
+// twins lists the events that may stand in for e at a reader, because they have its key and aggregate. The stream drops
+// a twin of another outbox, and an inbox remembers a key for longer than an outbox. A scheduled event may find its key
+// taken by any aggregate.
 func (w *world) twins(r *reader, e *event) []*event {
 	return filter(w.events, func(o *event) bool {
 		if o == e || o.key == "" || o.key != e.key || o.void != "" || (o.consumer == "") != (e.consumer == "") {
 			return false
 		}
-		return o.consumer == e.consumer && o.kind == e.kind && (r.once || o.outbox != e.outbox) || !e.notBefore.IsZero() && o.outbox == e.outbox
+		return o.consumer == e.consumer && o.kind == e.kind && o.Aggregate == e.Aggregate && (r.once || o.outbox != e.outbox) || !e.notBefore.IsZero() && o.outbox == e.outbox
 	})
 }
