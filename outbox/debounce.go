@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -51,10 +52,13 @@ func (in *writeInput) takeDebounce(i int) {
 	if in.debounces == nil {
 		in.debounces = map[int]mesh.Debounce{}
 	}
-	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, e.AggregateID)}
+	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, defaultDebounceKey(e))}
 	e.Debounce = mesh.Debounce{}
 	e.IdempotencyKey = "debounce:" + uuid.NewString()
 }
+
+// defaultDebounceKey has a control character, so that no explicit key equals it.
+func defaultDebounceKey(e *mesh.Event) string { return e.AggregateType + "\x1f" + e.AggregateID }
 
 // writeDebounced is [Schema.writeNew] for events of which some are debounced. Each of those takes a statement. They run
 // in the order of their keys, so that two calls cannot deadlock.
@@ -71,9 +75,12 @@ func (s Schema) writeDebounced(ctx context.Context, d driver, in *writeInput, no
 		plain.headers = append(plain.headers, in.headers[i])
 		plainAt = append(plainAt, i)
 	}
+	// Writers of 0.4 sort by the aggregate's id, and may lock the same rows.
+	lockOrder := func(i int) string { return strings.TrimPrefix(in.debounces[i].Key, in.events[i].AggregateType+"\x1f") }
 	slices.SortStableFunc(debouncedAt, func(i, j int) int {
 		a, b := &in.events[i], &in.events[j]
-		return cmp.Or(cmp.Compare(in.debounces[i].Key, in.debounces[j].Key), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Consumer, b.Consumer))
+		return cmp.Or(cmp.Compare(lockOrder(i), lockOrder(j)), cmp.Compare(a.Type, b.Type), cmp.Compare(a.Consumer, b.Consumer),
+			cmp.Compare(in.debounces[i].Key, in.debounces[j].Key))
 	})
 	written := make([]Written, len(in.events))
 	for _, i := range debouncedAt {
@@ -115,4 +122,31 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 	w.Replaced = w.Row.ID != e.ID
 	w.Row.UpdatedAt = w.Row.CreatedAt
 	return w, nil
+}
+
+// CancelDebounced deletes the debounced events that still wait, and returns their number, which may be 0. Call it before
+// you write an event that they must not follow, such as the deletion of their aggregate.
+//
+// Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
+// a key, it names those about its aggregate, whatever their keys. Its other fields are ignored.
+//
+// An event whose transaction has not committed is not found, so lock the aggregate's row in both transactions.
+func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (cancelled int, err error) {
+	conn, err := c.conn(tx)
+	if err != nil {
+		return 0, err
+	}
+	probe := mesh.Event{Consumer: cmp.Or(e.Consumer, "c"), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Payload: []byte("1")}
+	if e.Debounce.Key != "" {
+		probe.AggregateType, probe.AggregateID = "a", "1"
+		probe.Debounce = mesh.Debounce{Quiet: time.Second, Key: e.Debounce.Key}
+	}
+	if err := probe.Validate(); err != nil {
+		return 0, fmt.Errorf("outbox: cancel refused: %w", err)
+	}
+	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key}
+	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5)`, args, func(scan scanner) error {
+		return scan(&cancelled)
+	})
+	return cancelled, err
 }

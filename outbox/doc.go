@@ -19,6 +19,7 @@
 //   - [New], [NewSQL] and [NewORM] make a [Client] for pgx, database/sql or an ORM. [Client.WithSchema] sets its schema.
 //   - [Client.Publish] adds events for whoever subscribes, now or later. [Client.Write] adds events for one consumer.
 //   - [Client.Reschedule] and [Client.Cancel] change an event that waits for its NotBefore.
+//   - [Client.CancelDebounced] deletes a debounced event that still waits.
 //   - [Client.InTx] opens the transaction for you.
 //   - [Handle] and [HandleBatch] make a handler whose effect in Postgres happens exactly once.
 //   - [Migrate] creates the tables. Package outboxtest runs your code against real servers in tests.

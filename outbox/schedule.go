@@ -59,7 +59,7 @@ func (c Client[Tx]) Reschedule(ctx context.Context, tx Tx, idOrKey string, notBe
 }
 
 // Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The event is named as for
-// [Client.Reschedule].
+// [Client.Reschedule]. For a debounced event, see [Client.CancelDebounced].
 func (c Client[Tx]) Cancel(ctx context.Context, tx Tx, idOrKey string) error {
 	conn, err := c.conn(tx)
 	if err != nil {
@@ -140,27 +140,58 @@ func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey string
 	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey)
 }
 
-// changeScheduled runs a statement on one scheduled event. If idOrKey matches one event's id and another's key, the id
-// wins.
+// namedEvent selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
+const namedEvent = `select id from {{table}}
+	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))`
+
+// changeScheduled runs a statement on one scheduled event. It returns ErrNotScheduled only if the user sees no such event.
 func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	statement += ` where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2)) returning 1`
-	changed := false
-	change := func(table string) (err error) {
-		changed, err = s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), append([]any{id, store.CleanText(idOrKey)}, args...), scanNothing)
+	name := []any{id, store.CleanText(idOrKey)}
+	changed, err := s.changeIn(ctx, db, "{{schema}}.scheduled", privilege, statement, append(name, args...))
+	if err != nil || changed {
 		return err
 	}
-	err := change("{{schema}}.scheduled")
-	if err == nil && !changed {
-		err = s.ifScheduledPublishes(ctx, db, privilege, func() error { return change("{{schema}}.topic_scheduled") })
+	const published = "{{schema}}.topic_scheduled"
+	allowed := false
+	err = s.ifScheduledPublishes(ctx, db, privilege, func() (err error) {
+		allowed = true
+		changed, err = s.changeIn(ctx, db, published, privilege, statement, append(name, args...))
+		return err
+	})
+	if err == nil && !allowed {
+		err = s.ifScheduledPublishes(ctx, db, "select", func() error {
+			_, err := s.queryScheduled(ctx, db, strings.ReplaceAll(namedEvent, "{{table}}", published), name, func(scanner) error {
+				return fmt.Errorf("%.130q is unchanged: grant this database user %s on %s", idOrKey, privilege, s.SQL(published))
+			})
+			return err
+		})
 	}
 	if err == nil && !changed {
 		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 	}
 	return err
+}
+
+// changeIn runs the statement on the named event of one table. A policy makes it skip a row without an error. So does a
+// relay that has just moved the event, but then the row is gone.
+func (s Schema) changeIn(ctx context.Context, db anydriver.Querier, table, privilege, statement string, args []any) (changed bool, err error) {
+	statement = `with named as (` + namedEvent + `), changed as (` + statement + ` where id = (select id from named) returning 1)
+		select id::text, exists (select from changed) from named`
+	var id string
+	seen, err := s.queryScheduled(ctx, db, strings.ReplaceAll(statement, "{{table}}", table), args, func(scan scanner) error { return scan(&id, &changed) })
+	if err != nil || changed || !seen {
+		return changed, err
+	}
+	kept, err := s.queryScheduled(ctx, db, `select 1 from `+table+` where id = $1`, []any{id}, scanNothing)
+	if kept {
+		return false, fmt.Errorf("outbox: scheduled event %s is unchanged, because of row-level security or a trigger: give this database user a policy for %s on %s",
+			id, privilege, s.SQL(table))
+	}
+	return false, err
 }
 
 // ifScheduledPublishes calls query if table topic_scheduled exists and the role has the privilege on it. It asks first,

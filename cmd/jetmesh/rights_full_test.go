@@ -218,7 +218,8 @@ func TestGrantsSufficeWhereThePublicMayCallNoFunction(t *testing.T) {
 		mesh.schedule(now() + interval '1 day', 'mail', 'order.late', 'order', '1', '{}'),
 		mesh.debounce('1 hour', 'mail', 'order.changed', 'order', '1', '{}'),
 		mesh.debounce('1 hour', null, 'order.changed', 'order', '1', '{}'),
-		mesh.recur('report', 'mail', 'report.due', 'report', '1', '{}', every => '1 day')`).Scan(&published, nil, nil, nil, nil, nil)
+		mesh.cancel_debounced('mail', 'order.changed', 'order', '2'),
+		mesh.recur('report', 'mail', 'report.due', 'report', '1', '{}', every => '1 day')`).Scan(&published, nil, nil, nil, nil, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,13 +10,16 @@ import (
 // Debounce merges a burst of events into one. The event waits like a scheduled one. Meanwhile each event with the same
 // key, consumer and type replaces its content and its time. Once it has left, the next write makes a new event.
 //
+// An event that is not debounced overtakes a waiting one, even for an Ordered subscriber. To prevent that, call the
+// outbox client's CancelDebounced first.
+//
 // A debounced event cannot have an ID, an IdempotencyKey or a NotBefore.
 type Debounce = struct {
 	// Quiet is how long the event waits after the latest write: 1 ms to 1000 h.
 	Quiet time.Duration
 	// AtMost is how long it waits after the first write, however many follow; default 10 times Quiet.
 	AtMost time.Duration
-	// Key says which events replace each other; default the AggregateID.
+	// Key says which events replace each other; by default, those with the same AggregateType and AggregateID.
 	Key string
 }
 

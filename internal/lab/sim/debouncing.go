@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -12,10 +13,13 @@ import (
 )
 
 // debouncing writes and publishes events that replace each other. The rules of all events do the rest: nobody gets a
-// replaced event, or any before its time, and everybody gets the last.
+// replaced or cancelled event, or any before its time, and everybody gets the last.
 var debouncing = feature{
 	name: "debouncing",
-	ops:  []op{{"debounce {new} to={recipient} agg={||2} in={outbox} script={script} tx={tx} by={||sql}", 10, debounce}},
+	ops: []op{
+		{"debounce {new} to={recipient} agg={||2|cart/1} in={outbox} script={script} tx={tx} by={||sql}", 10, debounce},
+		{"cancel-debounced {mark} tx={tx} by={|sql}", 3, cancelDebounced},
+	},
 }
 
 const (
@@ -70,10 +74,7 @@ func debounce(w *world, l line) bool {
 
 // checkReplacement returns the event that e has replaced. It must have replaced one that is certainly still waiting.
 func (w *world) checkReplacement(e *event, replaced bool) (before *event) {
-	latest := *stateOf[debounced](w)
-	earlier := filter(w.events, func(o *event) bool {
-		return o != e && !latest[o].IsZero() && o.outbox == e.outbox && o.consumer == e.consumer && o.Aggregate == e.Aggregate
-	})
+	earlier := filter(w.debouncedLike(e), func(o *event) bool { return o != e })
 	for _, o := range earlier {
 		if o.id == e.id && (o.void == "" || o.committed.IsZero() && w.isOpen(o)) {
 			before = o
@@ -86,11 +87,71 @@ func (w *world) checkReplacement(e *event, replaced bool) (before *event) {
 		return before
 	}
 	for _, o := range earlier {
-		if o != before && o.void == "" && time.Until(o.notBefore) > time.Second && !w.isReplaced(o) {
+		if o != before && o.void == "" && time.Until(o.notBefore) > time.Second && !w.isReplaced(o) && (o.cancelTx == nil || o.cancelTx.ended) {
 			w.fail("debounce", "writer", "%s has not replaced %s, which waits until %s", e.Mark, o.Mark, w.clock(o.notBefore))
 		}
 	}
 	return before
+}
+
+// debouncedLike returns the debounced events with e's outbox, recipient and aggregate.
+func (w *world) debouncedLike(e *event) []*event {
+	latest := *stateOf[debounced](w)
+	return filter(w.events, func(o *event) bool {
+		return !latest[o].IsZero() && o.outbox == e.outbox && o.consumer == e.consumer && o.Aggregate == e.Aggregate
+	})
+}
+
+// cancelDebounced cancels by the recipient and the aggregate of a mark. Exactly their waiting events must go.
+func cancelDebounced(w *world, l line) bool {
+	e := w.event(l.target())
+	if e == nil {
+		return false
+	}
+	var cancelled []*event
+	return w.transact(line{l.verb(), "in=" + e.outbox.name, "tx=" + l.arg("tx")}, func(ctx context.Context, tx pgx.Tx) error {
+		like := w.debouncedLike(e)
+		waiting, err := lockWaiting(ctx, tx, e.consumer, like)
+		if err != nil {
+			return err
+		}
+		m, n := e.message(), 0
+		m.Type = eventTypes[0]
+		if l.arg("by") == "sql" {
+			err = tx.QueryRow(ctx, `select mesh.cancel_debounced($1, $2, $3, $4)`, m.Consumer, m.Type, m.AggregateType, m.AggregateID).Scan(&n)
+		} else {
+			n, err = outbox.New(nil).CancelDebounced(ctx, tx, m)
+		}
+		if err != nil {
+			return err
+		}
+		if n != len(waiting) {
+			w.fail("debounce", "writer", "a cancel like %s has deleted %d events, but %d were waiting", e.Mark, n, len(waiting))
+		}
+		cancelled = filter(like, func(o *event) bool { return slices.Contains(waiting, o.id) })
+		for _, o := range cancelled {
+			o.cancelTx = tx.(*openTx)
+		}
+		return nil
+	}, func() {
+		for _, o := range cancelled {
+			o.void = cmp.Or(o.void, "it was cancelled")
+		}
+	}) && len(cancelled) > 0
+}
+
+// lockWaiting returns the ids of those events that the relay has not moved, and keeps it from moving them.
+func lockWaiting(ctx context.Context, tx pgx.Tx, consumer string, events []*event) ([]string, error) {
+	table := "scheduled"
+	if consumer == "" {
+		table = "topic_scheduled"
+	}
+	var ids []string
+	for _, e := range events {
+		ids = append(ids, e.id)
+	}
+	rows, _ := tx.Query(ctx, `select id::text from mesh.`+table+` where id::text = any($1) for update`, ids) // CollectRows returns the error
+	return pgx.CollectRows(rows, pgx.RowTo[string])
 }
 
 // isOpen reports whether the transaction that has written e may still commit.
@@ -105,8 +166,8 @@ func (e *event) debounce(ctx context.Context, tx pgx.Tx, bySQL bool) (replaced b
 	e.tx = tx.(*openTx)
 	m := e.message()
 	if bySQL {
-		const call = `select r->>'id', (r->>'replaced')::bool from mesh.debounce($1, $2, $3, 'order', $4, $5::text, at_most => $6, trace_id => $7) r`
-		err = tx.QueryRow(ctx, call, quiet, m.Consumer, m.Type, m.AggregateID, string(m.Payload), quietAtMost, m.TraceID).Scan(&e.id, &replaced)
+		const call = `select r->>'id', (r->>'replaced')::bool from mesh.debounce($1, $2, $3, $8, $4, $5::text, at_most => $6, trace_id => $7) r`
+		err = tx.QueryRow(ctx, call, quiet, m.Consumer, m.Type, m.AggregateID, string(m.Payload), quietAtMost, m.TraceID, m.AggregateType).Scan(&e.id, &replaced)
 		return replaced, err
 	}
 	m.NotBefore = time.Time{}

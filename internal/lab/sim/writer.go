@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -29,13 +30,14 @@ type event struct {
 	notBefore time.Time
 	void      string  // why nobody may get it
 	tx        *openTx // of a debounced event
+	cancelTx  *openTx // the latest transaction that has cancelled the debounced event
 	parent    *event  // the handler of orders writes it when it handles the parent
 }
 
 // A payload tells handlers which event they have, and how to behave.
 type payload struct {
 	Mark      string `json:"mark"`
-	Aggregate string `json:"aggregate"`
+	Aggregate string `json:"aggregate"` // an order's id, or "type/id"
 	Script    string `json:"script,omitempty"`
 	Secret    string `json:"secret"`
 	Edited    bool   `json:"edited,omitempty"`
@@ -54,8 +56,12 @@ func (e *event) entered() time.Time {
 }
 
 func (e *event) message() mesh.Event {
+	aggregateType, id := "order", e.Aggregate
+	if other, otherID, found := strings.Cut(id, "/"); found {
+		aggregateType, id = other, otherID
+	}
 	return mesh.Event{
-		Consumer: e.consumer, Type: e.kind, AggregateType: "order", AggregateID: e.Aggregate, IdempotencyKey: e.key,
+		Consumer: e.consumer, Type: e.kind, AggregateType: aggregateType, AggregateID: id, IdempotencyKey: e.key,
 		Payload: must(json.Marshal(e.payload)), TraceID: e.Mark, NotBefore: e.notBefore,
 	}
 }
