@@ -37,6 +37,8 @@ type Erasure struct {
 	// erasure.
 	OtherOutboxes []string `json:"otherOutboxes"`
 	NotReached    []string `json:"notReached"` // data that jetmesh cannot erase, described for an operator
+	// Warnings says if nothing is known of the aggregate, as when its type is misspelt.
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // An ErasedPlace is a table, stream or bucket, with the number of its entries that had content to erase.
@@ -51,7 +53,7 @@ type ErasedPlace struct {
 // call removes.
 func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
 	found, err := erase.Request(e).Erase(ctx, aggregateType, aggregateID)
-	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached}
+	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached, Warnings: found.Warnings}
 	for _, place := range found.Places {
 		report.Places = append(report.Places, ErasedPlace(place))
 	}

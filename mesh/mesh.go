@@ -190,6 +190,8 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return err
 	}
 	addShapes(subs, m.subs)
+	stopWatching := m.watchSpelling(ctx, subs)
+	defer stopWatching()
 	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
 }
 

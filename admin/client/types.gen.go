@@ -1891,6 +1891,9 @@ type Erasure struct {
 
 	// Unfinished ids of the first 1,000 events and commands that were not handled yet
 	Unfinished []string `json:"unfinished,omitempty,omitzero"`
+
+	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt
+	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 
 // ErasureJobs defines model for ErasureJobs.

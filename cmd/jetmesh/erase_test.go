@@ -174,7 +174,7 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	}
 	again := answers[admin.Erasure](o, exitOK, "erase customer 42 --yes")[0]
 	for _, p := range again.Places {
-		if p.Count > 0 || len(again.OtherOutboxes) != 1 {
+		if p.Count > 0 || len(again.OtherOutboxes) != 1 || again.Warnings != nil {
 			t.Fatalf("the second run found %+v", again)
 		}
 	}

@@ -70,6 +70,8 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("erase order O-2 --yes --all-outboxes", 6, "billing: nothing was erased", "erased in 1 of 2 outboxes")
 	says("events skip "+id, 0, "The event is in outbox billing.", "skipped")
 	says("erase order O-2 --yes --all-outboxes", 0, "billing", "done")
+	says("erase orders O-2 --yes --all-outboxes", 0, "nothing found", `billing: nothing was found of "orders"`, "aggregate type order")
+	says("erase orders O-2 --yes --all-outboxes -o json", 0, `"warnings"`, "aggregate type order")
 
 	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
 	says("events skip --consumer stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")

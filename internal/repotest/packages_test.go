@@ -10,6 +10,7 @@ var packages = []string{
 	"internal/text/input",
 	"internal/text/consoleurl",
 	"internal/text/setting",
+	"internal/text/spelling",
 	"internal/jsonx/jsonfields",
 	"internal/jsonx/shape",
 	"internal/obs/errorgroup",

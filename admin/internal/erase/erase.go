@@ -45,6 +45,7 @@ type Report struct {
 	Unfinished    []string
 	OtherOutboxes []string
 	NotReached    []string
+	Warnings      []string
 }
 
 // A placeReport counts the entries of a table, stream or bucket that had content to erase.
@@ -116,6 +117,10 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	report.Unfinished = sorted(x.unfinished)
 	report.OtherOutboxes = sorted(x.otherOutboxes)
 	report.NotReached = append(sorted(x.recipients), unerasableData...)
+	report.Warnings, err = x.warnIfUnknown(ctx)
+	if err != nil {
+		return Report{}, err
+	}
 	switch {
 	case e.DryRun:
 		return report, nil

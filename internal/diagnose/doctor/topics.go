@@ -3,11 +3,13 @@ package doctor
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -40,6 +42,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 			findings = append(findings, f)
 		}
 	}
+	findings = append(findings, unpublishedFindings(e.topics)...)
 	if len(e.topics.Subscribers) == 0 {
 		return findings, nil
 	}
@@ -73,6 +76,33 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	}
 	return findings, nil
 }}
+
+// unpublishedFindings names the subscribed types that have had no event. That is a warning only if a type looks misspelt.
+func unpublishedFindings(m *topicwatch.Mesh) (findings []Finding) {
+	published := subscribers.Published(m.Reports)
+	var awaited []string
+	for _, s := range m.Subscribers {
+		for _, u := range subscribers.FindUnpublished(s.Active(), published) {
+			if u.Meant == "" || len(findings) == maxListedSubscribers {
+				awaited = append(awaited, u.Type)
+				continue
+			}
+			f := ok("it subscribes to %s, which no outbox has published; did you mean %s?", u.Type, u.Meant).fact("type", u.Type).fact("resembles", u.Meant).
+				level(Warning, "if so, correct the handler's topic, and run `jetmesh topics unsubscribe %s %s`", s.Consumer, u.Type)
+			f.Check = "topics.misspelt"
+			f.Subject = s.Consumer
+			findings = append(findings, f)
+		}
+	}
+	if len(awaited) > 0 {
+		slices.Sort(awaited)
+		awaited = slices.Compact(awaited)
+		f := ok("subscribers wait for the first event of %s", joinFirstFew(awaited, ", ")).fact("types", awaited)
+		f.Check = "topics.no_events"
+		findings = append(findings, f)
+	}
+	return findings
+}
 
 // checkTopicLog reports published events that wait for the relay. A relay before 0.3 ignores them without logging anything.
 var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {

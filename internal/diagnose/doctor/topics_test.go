@@ -116,7 +116,8 @@ func TestSubscribersThatNoProcessRunsAreNamed(t *testing.T) {
 	_, by := examine(t, p.cfg)
 	expect(t, by, "topics.abandoned gone", doctor.Warning, "for 8 days")
 	expect(t, by, "topics.abandoned never", doctor.Warning, "for 8 days")
-	expectTopicFindings(t, by, 2)
+	expect(t, by, "topics.no_events", doctor.OK, "order.placed")
+	expectTopicFindings(t, by, 3)
 }
 
 func TestStuckSubscribersAreNamed(t *testing.T) {
@@ -174,7 +175,26 @@ func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, by = examine(t, p.cfg)
-	expectTopicFindings(t, by, 0)
+	expect(t, by, "topics.no_events", doctor.OK, "order.placed")
+	expectTopicFindings(t, by, 1)
+}
+
+func TestSubscriberOfAMisspeltTypeIsNamed(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	p.serve()()
+	p.register("mail", 0, subscribers.Topic{})
+	_, store := p.subscribers()
+	publish := func(source, eventType string) map[string]doctor.Finding {
+		report := subscribers.Report{Source: source, Name: source + "/mesh", Types: map[string]subscribers.TypeReport{eventType: {Published: 1}}}
+		if err := store.PutReport(t.Context(), report); err != nil {
+			t.Fatal(err)
+		}
+		_, by := examine(t, p.cfg)
+		return by
+	}
+	expect(t, publish("shop", "orders.placed"), "topics.misspelt mail", doctor.Warning, "did you mean orders.placed?")
+	expectTopicFindings(t, publish("billing", "order.placed"), 0)
 }
 
 func TestCorruptRegistrationAndOmittedTypesAreNamed(t *testing.T) {

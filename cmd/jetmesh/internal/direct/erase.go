@@ -115,5 +115,6 @@ func printErasure(w io.Writer, report admin.Erasure, dryRun bool) error {
 	printList(w, unfinished, report.Unfinished)
 	printList(w, "Other outboxes have events of this aggregate; run the command on their databases too", report.OtherOutboxes)
 	printList(w, "Not reached", report.NotReached)
+	printList(w, "Warning", report.Warnings)
 	return err
 }

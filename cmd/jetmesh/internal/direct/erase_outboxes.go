@@ -67,7 +67,8 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		done = "searched"
 	}
 	table := operate.NewTable(w, "OUTBOX", count, "UNFINISHED", "RESULT")
-	var reasons, notReached []string
+	var reasons, notReached, warnings []string
+	found := false
 	for _, job := range result.Items {
 		var e client.Erasure
 		if job.Erasure != nil {
@@ -81,6 +82,12 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		if job.Result != client.JobResultComplete {
 			entries = ""
 			state = string(job.Result)
+		} else if len(e.Warnings) > 0 {
+			state = "nothing found"
+		}
+		found = found || len(e.Warnings) == 0
+		for _, text := range e.Warnings {
+			warnings = append(warnings, job.Outbox+": "+text)
 		}
 		table.Row(job.Outbox, entries, len(e.Unfinished), state)
 		for _, refusal := range job.Refused {
@@ -106,6 +113,9 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 	printList(w, "Not erased", reasons)
 	printList(w, "Outboxes that are no longer listed have events of this aggregate in NATS", unlistedOutboxes(result))
 	printList(w, "Not reached", notReached)
+	if !found { // few aggregates are in every outbox
+		printList(w, "Warning", warnings)
+	}
 	return err
 }
 

@@ -16,6 +16,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/text/spelling"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
@@ -154,7 +155,7 @@ func checkType(list topics.Listing, eventType string, to topics.Retention, insis
 		return nil, nil
 	}
 	text := "no outbox has reported an event of type " + eventType + ", and nobody subscribes to it"
-	near := settings.ClosestName(eventType, known)
+	near := spelling.Closest(eventType, known)
 	if near == "" {
 		return []string{operate.Printable("Warning: " + text + ".")}, nil
 	}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"jetmesh/internal/text/spelling"
 )
 
 // Effective is one setting as `jetmesh config` prints it. The JSON names are stable.
@@ -60,7 +62,7 @@ func (s *Settings) ListEffective(cmd *cobra.Command) (list []*Effective, unknown
 	warnOfVariables(new(Settings).Logger(cmd.ErrOrStderr()), origins, CommandsOf(root)...)
 	known := knownSettings(root)
 	unknown = slices.DeleteFunc(unknownVariables(src.env, known), func(name string) bool {
-		return ClosestName(settingOf(name), known) != "" // readSources already reports misspellings as errors
+		return spelling.Closest(settingOf(name), known) != "" // readSources already reports misspellings as errors
 	})
 	return list, unknown, errors.Join(errs...)
 }

@@ -8,6 +8,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"jetmesh/internal/text/input"
+	"jetmesh/internal/text/spelling"
 )
 
 // yamlFile is the parsed settings file, which maps flag names to values or lists. One file serves all commands, and
@@ -73,7 +74,7 @@ func (f yamlFile) checkKeys(known map[string]bool) error {
 			continue
 		}
 		err := fmt.Errorf("%s:%d: there is no setting %s", f.path, e.line, Shorten(key))
-		if near := ClosestName(key, known); near != "" && near != configFlag {
+		if near := spelling.Closest(key, known); near != "" && near != configFlag {
 			err = fmt.Errorf("%w; did you mean %s?", err, near)
 		}
 		errs = append(errs, err)

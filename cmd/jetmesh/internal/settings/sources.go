@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"jetmesh/internal/text/spelling"
 )
 
 // Every flag is also a setting. If the flag is not given, its environment variable applies (JETMESH_MAX_LAG for
@@ -146,7 +148,7 @@ func isForeignVariable(name, value string) bool {
 func checkVariables(env map[string]string, known map[string]bool) error {
 	var errs []error
 	for _, name := range unknownVariables(env, known) {
-		if near := ClosestName(settingOf(name), known); near != "" {
+		if near := spelling.Closest(settingOf(name), known); near != "" {
 			errs = append(errs, fmt.Errorf("%s: there is no such setting; did you mean %s?", name, VariableOf(near)))
 		}
 	}
