@@ -66,7 +66,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	}
 	return func(ctx context.Context, c consume.Call) error {
 		return h(ctx, Delivery[[]byte]{
-			Event: *c.Event, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
+			Event: inItsZone(*c.Event), Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
 			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}

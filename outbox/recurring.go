@@ -24,7 +24,8 @@ import (
 type Recurring struct {
 	// Name identifies the schedule in its outbox: 1 to 128 of A-Z a-z 0-9 . _ : -, beginning with a letter or digit.
 	Name string
-	// Cron has the five fields minute, hour, day, month and weekday, or is a word such as @daily.
+	// Cron has the five fields minute, hour, day, month and weekday, or is a word such as @daily. If it gives
+	// both a day and a weekday, either is enough.
 	Cron string
 	// Zone is the time zone of Cron, such as Europe/Berlin; default UTC. A time that summer time skips occurs at the
 	// change. One that it repeats occurs once.
@@ -33,7 +34,7 @@ type Recurring struct {
 	Every time.Duration
 
 	// Event is published, or written if it has a Consumer. Each occurrence has an id and a trace of its own, the time
-	// that it stands for as its Time, and the header [RecurringHeader].
+	// that it stands for as its Time, and the header [RecurringHeader]. Handlers get that Time in the schedule's Zone.
 	Event mesh.Event
 
 	// Missed says what happens after no relay has run for over a minute; default [MissedOne].
@@ -81,6 +82,9 @@ func (c Client[Tx]) Recur(schedules ...Recurring) mesh.Subscription {
 	}
 	encoded, err := recurring.Encode(definitions)
 	sub := meshaccess.Private.Task(names, func(ctx context.Context, log *zerolog.Logger, started func()) error {
+		for _, d := range definitions {
+			recurring.WarnIfMisleading(log, d.Name, d.Cron)
+		}
 		return c.keepDeclaring(ctx, log, encoded, started)
 	})
 	if err := errors.Join(append(errs, err)...); err != nil {
@@ -116,7 +120,7 @@ func (r Recurring) definition() (recurring.Definition, error) {
 	e.MaxRetries = cmp.Or(e.MaxAttempts, e.MaxRetries)
 	headers, headersErr := store.HeadersColumn(&e)
 	return recurring.Definition{
-		Name: r.Name, Cron: r.Cron, Zone: r.Zone, Every: fmt.Sprintf("%.3f s", r.Every.Truncate(time.Millisecond).Seconds()), Missed: string(missed), SkipUnsettled: r.SkipUnsettled,
+		Name: r.Name, Cron: recurring.Respell(r.Cron), Zone: r.Zone, Every: fmt.Sprintf("%.3f s", r.Every.Truncate(time.Millisecond).Seconds()), Missed: string(missed), SkipUnsettled: r.SkipUnsettled,
 		Consumer: e.Consumer, EventType: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Payload: fmt.Sprintf(`\x%x`, e.Payload),
 		ContentType: cmp.Or(e.ContentType, mesh.DefaultContentType), Headers: []byte(cmp.Or(headers, "{}")), MaxRetries: store.MaxRetriesColumn(&e),
 	}, errors.Join(append(errs, err, headersErr)...)

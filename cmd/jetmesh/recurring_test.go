@@ -29,6 +29,10 @@ func TestOperatorRunsPausesAndRemovesRecurringEvents(t *testing.T) {
 	t.Log(o.expect(exitOK, `cron "0 25 * * *" is wrong`, "", "recurring show typo"))
 	o.await("recurring event typo makes no events", "overview")
 	o.await("recurring event typo makes no events", "doctor")
+	if _, err := o.Pool.Exec(t.Context(), `select mesh.recur('odd', null, 'a', 'a', '1', '1', cron => '0 9 1-7 * */7')`); err != nil {
+		t.Fatal(err)
+	}
+	o.await("recurring event odd has the misleading expression", "doctor")
 
 	o.expect(exitOK, "leap is paused", "", "recurring pause leap")
 	ran := answers[client.RecurringEvent](o, exitOK, "recurring run leap")[0]

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+
+	"jetmesh/internal/engine/cloudevent"
 )
 
 // The headers of a recurring event. Package outbox documents them.
@@ -29,11 +31,12 @@ func EventID(source, name string, at time.Time) string {
 const (
 	eventColumns = `id, not_before, occurred_at, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id, max_retries`
 	eventValues  = `o.id, o.at - r.ahead, o.at, r.event_type, r.aggregate_type, r.aggregate_id, r.payload, r.content_type,
-		r.headers || jsonb_strip_nulls(jsonb_build_object('` + NameHeader + `', r.name, '` + MissedHeader + `', nullif(o.missed, 0)::text)),
+		r.headers || jsonb_strip_nulls(jsonb_build_object('` + NameHeader + `', r.name, '` + MissedHeader + `', nullif(o.missed, 0)::text,
+			'` + cloudevent.ZoneHeader + `', o.zone)),
 		left(encode(sha256(uuid_send(o.id)), 'hex'), 32), r.max_retries`
 
 	// InsertEvents continues a WITH clause that defines changed, which has rows of table recurring, and occurrences, which
-	// has the columns name, id, at and missed.
+	// has the columns name, id, at, missed and zone. zone is null unless it differs from the schedule's.
 	InsertEvents = `
 written as (
 	insert into {{schema}}.scheduled (consumer, ` + eventColumns + `)

@@ -31,7 +31,7 @@ func (t Times) Plan(first, now time.Time, missed string) (due []Occurrence, drop
 		return due, 0, next
 	}
 	last := first
-	if second := t.Next(first); t.every > 0 && !second.After(now) {
+	if second := t.Next(first); t.every > 0 && len(t.former) == 0 && !second.After(now) {
 		last = t.Next(now).Add(-t.every)
 		dropped = 1 + int(last.Sub(second)/t.every)
 	}

@@ -48,7 +48,7 @@ const lastIsUnsettled = `exists (select from {{schema}}.outbox o where o.id = r.
 		and (s.place < e.position or (select status not in ('dispatched', 'skipped') from {{schema}}.outbox where id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run))))`
 
 const troubleSQL = `case when r.paused then '' when r.problem is not null then '` + Wrong + `'
-	when r.check_at < now() - interval '1 minute' then '` + Late + `'
+	when least(r.check_at, r.next_at - r.ahead) < now() - interval '1 minute' then '` + Late + `'
 	when r.skipped > 0 and r.last_at < now() - interval '10 minutes' and (` + lastIsUnsettled + `) then '` + Skipping + `'
 	when r.declared_at < now() - interval '10 minutes' then '` + Undeclared + `'
 	when r.contested_at > now() - interval '3 minutes' and r.changed_at < now() - interval '1 hour' then '` + Contested + `' else '' end`
@@ -120,7 +120,7 @@ func (s Store) Run(ctx context.Context, name string) (Schedule, error) {
 	}
 	return s.one(ctx, `
 with changed as (update {{schema}}.recurring set last_at = now() + ahead, last_event_id = $2, skipped = 0 where name = $1 returning *),
-occurrences as (select name, last_event_id as id, last_at as at, 0 as missed from changed), `+InsertEvents+`
+occurrences as (select name, last_event_id as id, last_at as at, 0 as missed, null::text as zone from changed), `+InsertEvents+`
 select `+scheduleColumns+` from changed r`, name, id.String())
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 	_ "time/tzdata" // a relay may run on a machine without time zones
 
-	"github.com/robfig/cron/v3"
+	cron "github.com/netresearch/go-cron"
 
 	"jetmesh/mesh"
 )
@@ -29,6 +29,8 @@ type Times struct {
 	every time.Duration
 	zone  *time.Location
 	spec  *cron.SpecSchedule
+
+	former []period // oldest first; see [Times.Continue]
 }
 
 const maxEvery = 10_000 * time.Hour
@@ -54,13 +56,17 @@ func (t Timing) Parse() (Times, error) {
 	if err != nil || zone == time.Local { // the relay's machine may have another local time
 		return refuse("zone", "%.80q is unknown: give a name like Europe/Berlin", t.Zone)
 	}
-	parsed, err := cron.ParseStandard(strings.TrimSpace(t.Cron))
+	expression := strings.TrimSpace(Respell(t.Cron))
+	parsed, err := parser.Parse(expression)
+	if err == nil {
+		err = checkRanges(expression)
+	}
 	if err != nil {
 		return refuse("cron", `%.80q is wrong (%.200v): give minute, hour, day, month and weekday, such as "0 3 * * *"`, t.Cron, err)
 	}
 	spec, ok := parsed.(*cron.SpecSchedule)
 	if !ok {
-		return refuse("cron", "%.80q is an interval: give it as every", t.Cron)
+		return refuse("cron", "%.80q names no times: give an interval as every", t.Cron)
 	}
 	spec.Location = time.UTC
 	if spec.Next(time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)).IsZero() {
@@ -75,11 +81,11 @@ const (
 	maxClockChange = 2 * time.Hour
 )
 
-// Next returns the first occurrence after a time, or the zero time if the next five years have none.
+// next is [Times.Next] for the present timing.
 //
 // An interval counts from 1970, so that all processes agree. An expression for every hour follows real time. Any other
 // follows the clock on the wall, and each of its times occurs once, also on a day that lacks it or has it twice.
-func (t Times) Next(after time.Time) (next time.Time) {
+func (t Times) next(after time.Time) (next time.Time) {
 	if t.spec == nil {
 		step := t.every.Milliseconds()
 		return time.UnixMilli((after.UnixMilli()/step + 1) * step).UTC()

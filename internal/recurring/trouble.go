@@ -36,7 +36,7 @@ func (s Schedule) Explain() (what, advice string) {
 	case Wrong:
 		return "makes no events: " + s.Problem, "declare it again with the correct times"
 	case Late:
-		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active, and that no transaction has locked the table recurring"
+		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active and reaches NATS, and that no transaction has locked the table recurring"
 	case Skipping:
 		return fmt.Sprintf("has skipped %d of its times, because event %s is unsettled", s.Skipped, s.LastEventID),
 			"see `jetmesh trace " + s.LastEventID + "`, and replay or skip the event"

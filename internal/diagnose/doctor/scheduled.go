@@ -41,15 +41,26 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 		level(Warning, "%s", strings.Join(advice, "; "))}, nil
 }}
 
+// maxMisleading bounds the findings if each customer has a schedule.
+const maxMisleading = 20
+
 var checkRecurring = check{"outbox.recurring", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	var groups []recurring.Group
+	var misleading []recurring.Misleading
 	err = e.read(ctx, func(tx pgx.Tx) (err error) {
 		groups, err = recurring.Troubles(ctx, tx, e.Schema)
+		if err == nil {
+			misleading, err = recurring.FindMisleading(ctx, tx, e.Schema)
+		}
 		return err
 	})
 	for _, g := range groups {
 		_, advice := g.Explain()
 		findings = append(findings, ok("%s", g.Text()).fact("trouble", g.Trouble).fact("name", g.Name).fact("count", g.Count).level(Warning, "%s", advice))
+	}
+	for _, m := range misleading[:min(len(misleading), maxMisleading)] {
+		findings = append(findings, ok("recurring event %s has the misleading expression %q", m.Name, m.Cron).
+			fact("trouble", "misleading").fact("name", m.Name).fact("count", len(misleading)).level(Warning, "%s", m.Why))
 	}
 	return findings, err
 }}

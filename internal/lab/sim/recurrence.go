@@ -97,6 +97,7 @@ type scheduleChange struct {
 	from, to   time.Time
 	certain    bool
 	madeID     string
+	every      time.Duration // of a declaration
 }
 
 func (w *world) databaseTime() time.Time { return time.Now().Add(w.settings.duration("skew")) }
@@ -118,7 +119,7 @@ func recur(w *world, l line) bool {
 	}
 	_, err := db.pool.Exec(within(3*time.Second), `select mesh.recur($1, $2, $3, 'order', $4, $5::text, cron => $6, every => $7, missed => $8, skip_unsettled => $9)`,
 		l.arg("name"), recipient(l), eventTypes[0], p.Aggregate, string(must(json.Marshal(p))), cron, every, cmp.Or(l.arg("missed"), "one"), l.arg("skip") != "")
-	state.changes = append(state.changes, scheduleChange{db, l.arg("name"), "declare", began, w.databaseTime(), err == nil, ""})
+	state.changes = append(state.changes, scheduleChange{db, l.arg("name"), "declare", began, w.databaseTime(), err == nil, "", duration(l.arg("every"))})
 	return false
 }
 
@@ -139,7 +140,7 @@ func changeRecurring(w *world, l line) bool {
 	if refused(err) {
 		return false
 	}
-	state.changes = append(state.changes, scheduleChange{w.database(l.arg("at")), name, l.target(), began, w.databaseTime(), err == nil, shown.LastEventId})
+	state.changes = append(state.changes, scheduleChange{w.database(l.arg("at")), name, l.target(), began, w.databaseTime(), err == nil, shown.LastEventId, 0})
 	return err == nil
 }
 
@@ -195,7 +196,7 @@ update mesh.recurring set paused = true, check_at = null;
 alter table mesh.recurring alter column paused set default true, alter column check_at set default null`
 
 // checkOccurrences: each time of a schedule makes one event, unless an outage, its rules or an operator explain a gap.
-func checkOccurrences(w *world, _ *facts) {
+func checkOccurrences(w *world, f *facts) {
 	state := stateOf[recurrenceState](w)
 	for db, all := range state.occurrences {
 		last := map[string]occurrence{}
@@ -212,11 +213,12 @@ func checkOccurrences(w *world, _ *facts) {
 				w.fail("occurrence", o.Name, "%s stands for %s and was made at %s, after one for %s", o.Payload.Mark, w.clock(o.At), w.clock(o.Made), w.clock(before.At))
 			}
 			w.checkNotPaused(o, changes)
+			w.checkTiming(o, changes)
 			changed := slices.ContainsFunc(changes, func(c scheduleChange) bool {
 				return c.what != "run" && (!c.certain || !c.to.Before(before.At)) && !c.from.After(o.Made)
 			})
 			if repeated && !changed && before.Template == o.Template && !w.history.has("retime") {
-				w.checkGap(before, o, state.declared[o.Template])
+				w.checkGap(before, o, state.declared[o.Template], f)
 			}
 		}
 	}
@@ -239,13 +241,18 @@ func (w *world) checkNotPaused(o occurrence, changes []scheduleChange) {
 }
 
 // checkGap checks two occurrences that follow each other. declaration is nil for the schedule from code.
-func (w *world) checkGap(a, b occurrence, declaration line) {
+func (w *world) checkGap(a, b occurrence, declaration line, f *facts) {
 	if declaration == nil {
 		declaration = line{"recur", "every=" + w.settings["timer"]}
 	}
 	every, missed, skips := duration(declaration.arg("every")), declaration.arg("missed"), declaration.arg("skip") != ""
 	gap := int(b.At.Sub(a.At)/every) - 1
-	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && !w.calmSince(w.began)
+	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && !w.onlyTroubled("NATS")
+	if !skips {
+		w.checkPunctual(b)
+	} else if gap > 0 && b.Missed == 0 && !outage {
+		w.checkSkip(a, a.At.Add(every), f)
+	}
 	switch {
 	case b.At.UnixMilli()%every.Milliseconds() != 0:
 		w.fail("occurrence", b.Name, "%s stands for %s, which is none of its times", b.Payload.Mark, w.clock(b.At))

@@ -1,10 +1,13 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -12,6 +15,7 @@ import (
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
+	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/progress"
 	"jetmesh/outbox/internal/store"
 )
@@ -19,17 +23,18 @@ import (
 // selectDueSchedules locks the schedules that are due. It passes over those that another transaction is changing.
 const selectDueSchedules = `
 select name, cron, zone, (extract(epoch from every) * 1000)::bigint, missed, since, next_at, now() + ahead, ahead > '0', skip_unsettled,
-	coalesce(last_event_id::text, '')
+	coalesce(last_event_id::text, ''), skipped > 0, former_timings
 from {{schema}}.recurring where check_at <= now() order by check_at limit 200 for update skip locked`
 
 // advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2.
 const advanceSchedules = `
-with occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint)),
+with occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint, zone text)),
 changed as (
-	update {{schema}}.recurring r set next_at = u.next, check_at = u.next - r.ahead, problem = u.problem,
+	update {{schema}}.recurring r set next_at = u.next, problem = u.problem,
+		check_at = case when u.undecided then now() + interval '400 ms' else u.next - r.ahead end,
 		last_at = coalesce(u.last, r.last_at), last_event_id = coalesce(u.last_id, r.last_event_id),
 		skipped = least(case when u.last is null then r.skipped else 0 end + u.skipped, 1e9)
-	from json_to_recordset($1::json) u (name text, next timestamptz, problem text, last timestamptz, last_id uuid, skipped bigint)
+	from json_to_recordset($1::json) u (name text, next timestamptz, problem text, last timestamptz, last_id uuid, skipped bigint, undecided boolean)
 	where r.name = u.name returning r.*
 ), ` + recurring.InsertEvents + `
 select`
@@ -43,6 +48,9 @@ type dueSchedule struct {
 	inTest        bool
 	skipUnsettled bool
 	previousID    string
+	wasSkipping   bool
+	former        []recurring.Former
+	missedTimes   int // set by plan
 
 	Name    string    `json:"name"`
 	Next    time.Time `json:"next,omitzero"`
@@ -50,6 +58,8 @@ type dueSchedule struct {
 	Last    time.Time `json:"last,omitzero"`
 	LastID  string    `json:"last_id,omitempty"`
 	Skipped int       `json:"skipped"`
+	// Undecided means that the previous event looks unsettled, but its outcome may be on its way.
+	Undecided bool `json:"undecided"`
 }
 
 type occurrence struct {
@@ -57,30 +67,37 @@ type occurrence struct {
 	ID     string    `json:"id"`
 	At     time.Time `json:"at"`
 	Missed int       `json:"missed"`
+	Zone   string    `json:"zone,omitempty"`
 }
 
-// plan returns the occurrences for which the schedule creates events now, and the number of missed occurrences. It also
-// sets the exported fields of d, which advanceSchedules stores.
-func (d *dueSchedule) plan(source string, previous progress.Event) (events []occurrence, missed int) {
+// plan returns the occurrences for which the schedule creates events now. It also sets the exported fields of d, which
+// advanceSchedules stores.
+func (d *dueSchedule) plan(source string, previous progress.Event, applied *appliedOutcomes) (events []occurrence) {
 	times, err := d.timing.Parse()
 	if err != nil {
 		d.Problem = store.CleanText(problemText(err))
-		return nil, 0
+		return nil
 	}
-	if d.first == nil {
-		d.first = new(times.Next(d.since))
+	times, first := times.Continue(d.former, d.since, d.first)
+	d.first = &first
+	unsettled := previous.Unsettled()
+	isDue := !first.IsZero() && !first.After(d.now)
+	if isDue && d.skipUnsettled && unsettled && !d.inTest && !applied.cover(first) {
+		applied.ask(d.now)
+		d.Undecided = true
+		d.Next = first
+		return nil
 	}
 	if d.inTest { // a test has advanced the schedule's clock; do not treat the jump as an outage
 		d.missed = recurring.MissedAll
 	}
 	var due []recurring.Occurrence
-	if !d.first.IsZero() {
-		due, missed, d.Next = times.Plan(*d.first, d.now, d.missed)
+	if !first.IsZero() {
+		due, d.missedTimes, d.Next = times.Plan(first, d.now, d.missed)
 	}
 	if d.Next.IsZero() {
 		d.Problem = "its expression has no time in the next five years"
 	}
-	unsettled := previous.Unsettled()
 	for _, o := range due {
 		if d.skipUnsettled && unsettled {
 			d.Skipped++
@@ -89,19 +106,21 @@ func (d *dueSchedule) plan(source string, previous progress.Event) (events []occ
 		d.Last = o.At
 		d.LastID = recurring.EventID(source, d.Name, o.At)
 		unsettled = true
-		events = append(events, occurrence{d.Name, d.LastID, o.At, o.Missed})
+		events = append(events, occurrence{d.Name, d.LastID, o.At, o.Missed, times.FormerZone(o.At)})
 	}
-	return events, missed
+	return events
 }
 
 // makeRecurringEvents creates the events of the schedules that are due, and returns the number of schedules that it
 // processed. It locks the schedules' rows until it commits, so it need not check the lease.
-func (s *session) makeRecurringEvents(ctx context.Context) (int, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.tuning.SettleTimeout)
+func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied *appliedOutcomes) (int, error) {
+	r.recurring.Lock()
+	defer r.recurring.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
 	defer cancel()
 	var schedules []*dueSchedule
-	events, missed := []occurrence{}, 0
-	err := pgx.BeginTxFunc(ctx, s.db.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
+	events := []occurrence{}
+	err := pgx.BeginTxFunc(ctx, r.db.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
 		// The idle timeout releases the row locks if this relay freezes, so that the next relay can process the
 		// schedules.
 		if _, err := tx.Exec(ctx, progress.UseIndexes+`, set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`); err != nil {
@@ -111,17 +130,18 @@ func (s *session) makeRecurringEvents(ctx context.Context) (int, error) {
 		schedules, err = store.QueryAll(ctx, tx, func(row pgx.CollectableRow) (*dueSchedule, error) {
 			d := new(dueSchedule)
 			every := int64(0)
-			err := row.Scan(&d.Name, &d.timing.Cron, &d.timing.Zone, &every, &d.missed, &d.since, &d.first, &d.now, &d.inTest, &d.skipUnsettled, &d.previousID)
+			err := row.Scan(&d.Name, &d.timing.Cron, &d.timing.Zone, &every, &d.missed, &d.since, &d.first, &d.now, &d.inTest, &d.skipUnsettled, &d.previousID,
+				&d.wasSkipping, &d.former)
 			d.timing.Every = time.Duration(every) * time.Millisecond
 			if d.skipUnsettled && d.previousID != "" {
 				previousIDs = append(previousIDs, d.previousID)
 			}
 			return d, err
-		}, s.cfg.Schema.SQL(selectDueSchedules))
+		}, r.cfg.Schema.SQL(selectDueSchedules))
 		if err != nil || len(schedules) == 0 {
 			return err
 		}
-		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, s.cfg.Schema, previousIDs)
+		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.cfg.Schema, previousIDs)
 		if err != nil {
 			return err
 		}
@@ -133,27 +153,84 @@ func (s *session) makeRecurringEvents(ctx context.Context) (int, error) {
 				schedules = schedules[:i]
 				break
 			}
-			made, n := d.plan(s.sourceID, previous[d.previousID])
-			events = append(events, made...)
-			missed += n
+			events = append(events, d.plan(source, previous[d.previousID], applied)...)
 		}
 		changes, _ := json.Marshal(schedules) // their times are within the years that JSON allows
 		made, _ := json.Marshal(events)
-		_, err = tx.Exec(ctx, s.cfg.Schema.SQL(advanceSchedules), string(changes), string(made))
+		_, err = tx.Exec(ctx, r.cfg.Schema.SQL(advanceSchedules), string(changes), string(made))
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("make recurring events: %w", err)
 	}
-	s.stats.recurred.Add(int64(len(events)))
-	s.stats.recurMissed.Add(int64(missed))
+	r.stats.recurred.Add(int64(len(events)))
 	for _, d := range schedules {
-		s.stats.recurSkipped.Add(int64(d.Skipped))
-		if d.Problem != "" {
-			s.log.Warn().Str("name", d.Name).Str("problem", d.Problem).Msg("a recurring event is wrong, and makes no events")
-		}
+		r.reportSchedule(d)
 	}
 	return len(schedules), nil
+}
+
+// reportSchedule counts and logs the times that got no event, and what is wrong with the schedule.
+func (r *Relay) reportSchedule(d *dueSchedule) {
+	r.stats.recurMissed.Add(int64(d.missedTimes))
+	r.stats.recurSkipped.Add(int64(d.Skipped))
+	if d.missedTimes > 0 {
+		r.log.Warn().Str("name", d.Name).Int("times", d.missedTimes).Time("since", *d.first).Str("missed", d.missed).Msg("a recurring event has missed some of its times")
+	}
+	if d.Skipped > 0 && !d.wasSkipping {
+		r.log.Info().Str("name", d.Name).Str("event_id", cmp.Or(d.LastID, d.previousID)).Msg("a recurring event skips its times while its latest event is unsettled")
+	}
+	key := [2]string{d.Name, d.timing.Cron}
+	if d.Problem != "" {
+		r.log.Warn().Str("name", d.Name).Str("problem", d.Problem).Msg("a recurring event is wrong, and makes no events")
+	} else if !r.misleading[key] && recurring.WarnIfMisleading(&r.log, d.Name, d.timing.Cron) {
+		r.misleading[key] = true
+	}
+}
+
+// selectUnattended returns the outbox's source id if a schedule is due, and no other relay than $1 holds the lease. A
+// copy of the database must make no events.
+const selectUnattended = `
+select source_id::text from {{schema}}.meta
+where home = {{schema}}.home() and (lease_until > now() and lease_holder <> all($1)) is not true
+	and (select min(check_at) from {{schema}}.recurring) <= now()`
+
+// recurBetweenSessions makes recurring events while the relay has no session, until stop is called. A session needs
+// NATS, and the schedules do not.
+func (r *Relay) recurBetweenSessions(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for range retry.Every(ctx, time.Second) {
+			if err := r.recurUnattended(ctx); err != nil && ctx.Err() == nil {
+				r.log.Debug().Err(err).Msg("cannot make recurring events between sessions") // the sessions report Postgres's errors
+			}
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (r *Relay) recurUnattended(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
+	defer cancel()
+	holders := []string{r.m.Instance(), r.m.Instance() + store.HolderStarting}
+	for r.schemaValid.Load() && r.activeLoops.Load() == nil {
+		var source string
+		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectUnattended), holders).Scan(&source)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if n, err := r.makeRecurringEvents(ctx, source, nil); err != nil || n == 0 {
+			return err
+		}
+	}
+	return nil
 }
 
 func problemText(err error) string { return strings.TrimPrefix(err.Error(), "mesh: ") }

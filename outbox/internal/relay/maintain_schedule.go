@@ -28,7 +28,7 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 		requeue := time.Now().After(nextRequeue)
 		m, err := s.moveDue(ctx, requeue)
 		if m.recurring && time.Now().After(nextRecur) {
-			if n, err := s.makeRecurringEvents(ctx); err != nil && ctx.Err() == nil {
+			if n, err := s.makeRecurringEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
 				nextRecur = time.Now().Add(2 * time.Second)
 			} else if n > 0 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -70,6 +71,10 @@ type Relay struct {
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
+	schemaValid atomic.Bool        // a session has checked the schema's version
+	recurring   sync.Mutex         // held while recurring events are made, so that a recovery overlooks none
+	misleading  map[[2]string]bool // the names and expressions that were logged; guarded by recurring
+
 	publishFailures failureStreak
 	restarts, sends lasterror.Streak                   // failed sessions, and failed publishes of any kind
 	upkeep          lasterror.Streak                   // failures of the loops that retry without ending the session
@@ -90,6 +95,7 @@ type relayStats struct {
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
 	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
+	r.misleading = map[[2]string]bool{}
 	r.usePool(db)
 	return r
 }
@@ -139,6 +145,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	r.usePool(own)
 	defer r.usePool(r.appPool)
 	defer r.reportFailures()()
+	defer r.recurBetweenSessions(ctx)()
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
@@ -179,6 +186,7 @@ func (r *Relay) validate(ctx context.Context) error {
 	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
 		return err
 	}
+	r.schemaValid.Store(true)
 	err = r.m.EnsureTopology(ctx)
 	if bus.Unreachable(err) { // a stream whose creation timed out may also be reported as missing
 		return err

@@ -157,7 +157,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	// Recreate the lost events of recurring schedules first, so that their outcomes find a row.
 	for due := 1; due > 0; {
 		// 42501 is insufficient_privilege. A relay without the grant has never created such an event, so none was lost.
-		if due, err = r.makeRecurringEvents(ctx); err != nil && anydriver.SQLState(err) != "42501" {
+		if due, err = r.makeRecurringEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != "42501" {
 			return 0, err
 		}
 	}

@@ -28,7 +28,8 @@ type session struct {
 	sourceID      string
 	formerSources []string        // source ids that the outbox had before
 	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
-	stopping      func() bool     // reports whether Run's context has ended
+	applied       *appliedOutcomes
+	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
 	readStatements     sync.Map // cache of the read statements' SQL, keyed by readStatementKey
@@ -58,7 +59,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	}
 	defer l.release()
 	defer func() { r.formerLease = l }()
-	s := &session{Relay: r, lease: l, stopping: func() bool { return ctx.Err() != nil }}
+	s := &session{Relay: r, lease: l, applied: &appliedOutcomes{asked: make(chan time.Time, 1)}, stopping: func() bool { return ctx.Err() != nil }}
 	if s.wake, err = s.newWaker(ctx); err != nil {
 		return err
 	}
@@ -215,6 +216,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"memory":       recovery.checkpointLoop,
 		"dead letters": s.deadSweepLoop,
 		"schedule":     s.scheduleLoop,
+		"applied":      s.appliedLoop,
 		"limits":       func(ctx context.Context) error { return s.payloadLoop(ctx, maxPayload) },
 		"topics":       topics.topicsLoop,
 	}}, nil

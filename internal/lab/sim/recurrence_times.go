@@ -1,0 +1,50 @@
+package sim
+
+import (
+	"slices"
+	"strings"
+	"time"
+)
+
+// onlyTroubled reports whether every fault so far was of a server or process whose name begins with prefix.
+func (w *world) onlyTroubled(prefix string) (only bool) {
+	w.journal.add(func(j *journal) {
+		only = !slices.ContainsFunc(j.troubles, func(s *span) bool { return !strings.HasPrefix(s.of, prefix) && s.overlaps(w.began, time.Now()) })
+	})
+	return only
+}
+
+// checkTiming: an occurrence has one of the times that were declared at its time, whatever was declared later.
+func (w *world) checkTiming(o occurrence, changes []scheduleChange) {
+	var every time.Duration
+	for _, c := range changes {
+		switch {
+		case c.what != "declare" || c.from.After(o.At):
+		case !c.certain || !c.to.Before(o.At):
+			return
+		default:
+			every = c.every
+		}
+	}
+	if every > 0 && o.At.UnixMilli()%every.Milliseconds() != 0 {
+		w.fail("occurrence", o.Name, "%s stands for %s, when its schedule ran every %s", o.Payload.Mark, w.clock(o.At), every)
+	}
+}
+
+// checkPunctual: an outage of NATS delays no occurrence.
+func (w *world) checkPunctual(o occurrence) {
+	if late := o.Made.Sub(o.At); late > 10*time.Second && w.onlyTroubled("NATS") {
+		w.fail("occurrence", o.Name, "%s was made %s late, although its relay and Postgres were well", o.Payload.Mark, late)
+	}
+}
+
+// checkSkip: the time after a, which was skipped, came before a's handler had succeeded. That holds however relays fail.
+func (w *world) checkSkip(a occurrence, skipped time.Time, f *facts) {
+	if a.Consumer == "" || !w.onlyTroubled("relay") || w.history.has("schedule-op+run") || w.timesMarked(a.Payload.Mark) > 0 {
+		return
+	}
+	runs := filter(f.runs, func(r run) bool { return r.Mark == a.Payload.Mark && r.reader == a.Consumer })
+	if len(runs) == 1 && runs[0].succeeded && runs[0].ended.Add(w.settings.duration("skew")+time.Second).Before(skipped) {
+		w.fail("occurrence", a.Name, "%s was skipped, although %s had succeeded", w.clock(skipped), a.Payload.Mark)
+	}
+}

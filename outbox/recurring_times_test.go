@@ -1,0 +1,166 @@
+//go:build full
+
+package outbox_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// farCron is a daily time half a day away, so that none becomes due during a test.
+func farCron() string { return fmt.Sprintf("0 %d * * *", (time.Now().UTC().Hour()+12)%24) }
+
+func TestRestartSkipsNoTimeAfterARunThatSucceeded(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	running, finish := make(chan struct{}, 10), make(chan struct{})
+	_, stopHandler := env.Handle(mesh.Handle(tick.For("orders"), func(context.Context, mesh.Delivery[int]) error {
+		running <- struct{}{}
+		<-finish
+		return nil
+	}))
+	exec(t, env, `select mesh.recur('job', 'orders', 'clock.ticked', 'clock', '1', '7', cron => $1, skip_unsettled => true)`, farCron())
+	const makeDue = `update mesh.recurring set next_at = now(), check_at = now()`
+	exec(t, env, makeDue)
+	_, stop := env.Relay(outbox.RelayConfig{})
+	take(t, running)
+	stop()
+	close(finish)
+	stopHandler()
+	exec(t, env, makeDue)
+	// The outcome cannot be applied while its row is locked.
+	tx, err := env.Pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer tx.Rollback(context.Background())
+	if _, err := tx.Exec(t.Context(), `select from mesh.outbox for update`); err != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "a look at the schedule", func() bool {
+		return scan[bool](t, env, `select check_at <> next_at or next_at > now() from mesh.recurring`)
+	})
+	tx.Rollback(t.Context())
+	meshtest.Await(t, "the decision", func() bool { return scan[bool](t, env, `select next_at > now() from mesh.recurring`) })
+	if n := scan[int](t, env, `select skipped from mesh.recurring`); n != 0 {
+		t.Errorf("%d times were skipped", n)
+	}
+}
+
+func TestSchedulesGoOnWithoutNATS(t *testing.T) {
+	t.Parallel()
+	server := natstest.Child(t)
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay", func() bool { return relay.Stats().Active })
+	server.Kill()
+	meshtest.Await(t, "the session's end", func() bool { return !relay.Stats().Active })
+	exec(t, env, `select mesh.recur('job', 'orders', 'clock.ticked', 'clock', '1', '7', every => '1 s', missed => 'none')`)
+	meshtest.Await(t, "two occurrences", func() bool { return scan[int](t, env, `select count(*) from mesh.scheduled`) >= 2 })
+	if err := server.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestRelayLogsMissedTimesAndMisleadingExpressions(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	var log logtest.Log
+	env.Log = zerolog.New(&log)
+	exec(t, env, `select mesh.recur('job', 'orders', 'a', 'a', '1', '7', cron => '*/90 * * * *')`)
+	exec(t, env, `update mesh.recurring set since = now() - interval '5 h'`)
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the warnings", func() bool {
+		return log.Has("job", "has missed some of its times") && log.Has("job", "every 90 minutes")
+	})
+}
+
+func TestChangeDuringAnOutageKeepsTheEarlierTimes(t *testing.T) {
+	t.Parallel()
+	for _, seen := range []string{"null", "to_timestamp(ceil(extract(epoch from now()) / 3600) * 3600) - interval '3 h'"} {
+		env := meshtest.New(t)
+		const declare = `select mesh.recur('job', 'orders', 'a', 'a', '1', '7', every => $1::text::interval, missed => 'all')`
+		exec(t, env, declare, "1 h")
+		exec(t, env, `update mesh.recurring set since = now() - interval '3 h', next_at = `+seen)
+		before := scan[time.Time](t, env, `select now()`)
+		exec(t, env, declare, "10 min")
+		exec(t, env, declare, "5 min")
+		env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the missed times", func() bool {
+			return scan[bool](t, env, `select (next_at > now()) is true and not exists (select from mesh.scheduled) from mesh.recurring`)
+		})
+		if n := scan[int](t, env, `select count(*) from mesh.outbox where occurred_at < '`+before.Format(time.RFC3339Nano)+`'`); n != 3 {
+			t.Errorf("with the next time %s, three hours have %d events", seen, n)
+		}
+	}
+}
+
+func TestHandlerGetsTheTimeInTheZoneOfAStoredSchedule(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	conn, err := env.Pool.Acquire(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Release()
+	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 32, true); err != nil {
+		t.Fatal(err)
+	}
+	exec(t, env, `select mesh.recur('stored', 'orders', 'clock.ticked', 'clock', '1', '7', cron => '@monthly', zone => 'Europe/Berlin')`)
+	if err := outbox.Migrate(t.Context(), conn.Conn()); err != nil {
+		t.Fatal(err)
+	}
+	written, gotWritten := ticks(tick.For("orders"))
+	published, gotPublished := ticks(tick.Subscriber("mail", mesh.FromOldest))
+	env.Handle(written, published, outbox.New(env.Pool).Recur(outbox.Recurring{Name: "new", Cron: "@monthly", Zone: "Europe/Berlin", Event: tick.New("1", 7)}))
+	meshtest.Await(t, "the declaration", func() bool { return scan[int](t, env, `select count(*) from mesh.recurring`) == 2 })
+	exec(t, env, `update mesh.recurring set since = now() - interval '40 days'`)
+	env.Relay(outbox.RelayConfig{})
+	for _, got := range []chan mesh.Delivery[int]{gotWritten, gotPublished} {
+		if d := take(t, got); d.Time.Day() != 1 || d.Time.Location().String() != "Europe/Berlin" {
+			t.Errorf("%s: the month begins at %s", d.Headers[outbox.RecurringHeader], d.Time)
+		}
+	}
+}
+
+func TestGoAndSQLStoreTheSameSpellings(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	expressions := []string{"@DAILY", "@annually", "0\t9 * *  MON\n"}
+	for _, low := range []string{"0", "1", "05", "7", "sun", "Fri"} {
+		for _, rest := range []string{"", "/2", "-7", "-07/3", "-SUN", "-0/2", "-7,*/2"} {
+			expressions = append(expressions, "0  9 * * "+low+rest)
+		}
+	}
+	var schedules []outbox.Recurring
+	for i, expression := range expressions {
+		zone := []string{"GMT", "Etc/GMT+1", "UTC"}[i%3]
+		schedules = append(schedules, outbox.Recurring{Name: fmt.Sprint("go", i), Cron: expression, Zone: zone, Event: tick.New("1", 7)})
+		exec(t, env, `select mesh.recur($1, null, 'a', 'a', '1', '7', cron => $2, zone => $3)`, fmt.Sprint("sql", i), expression, zone)
+	}
+	exec(t, env, `alter table mesh.recurring disable trigger recurring_respelled`) // it would hide what Go sends
+	env.Handle(outbox.New(env.Pool).Recur(schedules...))
+	meshtest.Await(t, "the declaration", func() bool { return scan[int](t, env, `select count(*) from mesh.recurring`) == 2*len(schedules) })
+	const differences = `select coalesce(string_agg(g.cron || ' | ' || s.cron, ', '), '')
+		from mesh.recurring g join mesh.recurring s on s.name = 'sql' || substr(g.name, 3) where g.cron <> s.cron or g.cron ~ '7|[1-6i]-(0|SUN)|DAILY'`
+	if got := scan[string](t, env, differences); got != "" {
+		t.Errorf("stored by Go and SQL: %s", got)
+	}
+}
