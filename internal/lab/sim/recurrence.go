@@ -250,7 +250,7 @@ func (w *world) checkGap(a, b occurrence, declaration line, f *facts) {
 	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && !w.onlyTroubled("NATS")
 	if !skips {
 		w.checkPunctual(b)
-	} else if gap > 0 && b.Missed == 0 && !outage {
+	} else if gap > 0 && b.Missed == 0 && missed != "none" {
 		w.checkSkip(a, a.At.Add(every), f)
 	}
 	switch {

@@ -38,9 +38,11 @@ func (w *world) checkPunctual(o occurrence) {
 	}
 }
 
-// checkSkip: the time after a, which was skipped, came before a's handler had succeeded. That holds however relays fail.
+// checkSkip: the time after a, which was skipped, came before a's handler had succeeded. That holds however relays
+// fail, and if other processes stop in good order.
 func (w *world) checkSkip(a occurrence, skipped time.Time, f *facts) {
-	if a.Consumer == "" || !w.onlyTroubled("relay") || w.history.has("schedule-op+run") || w.timesMarked(a.Payload.Mark) > 0 {
+	onlyStops := !slices.ContainsFunc(w.history, func(l line) bool { return featureOf(l).fault && l.verb() != "stop" && l.verb() != "start" })
+	if a.Consumer == "" || !onlyStops && !w.onlyTroubled("relay") || w.history.has("schedule-op+run") || w.timesMarked(a.Payload.Mark) > 0 {
 		return
 	}
 	runs := filter(f.runs, func(r run) bool { return r.Mark == a.Payload.Mark && r.reader == a.Consumer })
