@@ -13,7 +13,7 @@ import (
 )
 
 // ownHeaders are the headers that the mesh adds to a delivered event. They would be wrong on any other.
-var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, "jetmesh-recurring", "jetmesh-missed"}
+var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, "jetmesh-recurring", "jetmesh-missed", "jetmesh-zone"}
 
 // WithoutOwnHeaders lets a handler pass on the headers that it got. It does not change its argument.
 func WithoutOwnHeaders(headers map[string]string) map[string]string {
