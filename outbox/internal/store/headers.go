@@ -7,13 +7,15 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
 )
 
 // ownHeaders are the headers that the mesh adds to a delivered event. They would be wrong on any other.
-var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, "jetmesh-recurring", "jetmesh-missed", "jetmesh-zone"}
+var ownHeaders = []string{subscribers.IDHeader, subscribers.ReplacesHeader, subscribers.OriginalHeader, recurring.NameHeader, recurring.MissedHeader, cloudevent.ZoneHeader}
 
 // WithoutOwnHeaders lets a handler pass on the headers that it got. It does not change its argument.
 func WithoutOwnHeaders(headers map[string]string) map[string]string {
