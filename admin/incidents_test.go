@@ -380,3 +380,17 @@ func TestOneNameOnTwoDatabasesIsNamedByBothProcessesAndTheOverview(t *testing.T)
 		o.awaitCalm()
 	})
 }
+
+func TestServiceThatCannotStoreCheckpointsIsNamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		m, _ := o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+		o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
+		if _, err := m.JetStream().Publish(t.Context(), "$KV."+m.Names.FloorsBucket()+"."+m.Names.OwnerDurable("mail"), []byte("no JSON")); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(100 * time.Second)
+		o.expectFirst("A query of this admin server fails") // it reads the checkpoint too
+		o.expectFinding("error", "process.failing", "checkpoint the durable of mail")
+	})
+}

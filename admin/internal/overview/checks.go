@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/diagnose/lasterror"
 )
 
 const (
@@ -42,6 +43,12 @@ func (s *Handlers) checkCauses(ctx context.Context, o *client.Overview, snap *sn
 			f = client.DoctorFinding{Check: f.Check, Found: "the check fails", Advice: "doctor has the details"}
 		}
 		addFinding(o, snap, f)
+	}
+	for i, c := range o.Causes {
+		server, _, _ := strings.Cut(c.Text, " ")
+		if err := snap.Errors[server]; c.Kind == "server" && c.Remedy == "" && err != nil && access.ActorOf(ctx).May(access.ViewDoctor) {
+			o.Causes[i].Remedy = sentence("a query of this admin server fails: " + lasterror.Text(err))
+		}
 	}
 	if unknown && answering {
 		o.Causes = append(o.Causes, client.Cause{

@@ -53,6 +53,7 @@ type Cache struct {
 type Snapshot struct {
 	At          time.Time
 	Unreachable map[string]time.Time // since when each unreachable server has been failing
+	Errors      map[string]error     // of each server's failed query
 	Denial      string               // why Postgres refuses the login or a query, if it does
 	slow        map[string]time.Time // since when each slow server has been timing out
 	asOf        map[string]time.Time // when each server last answered all queries

@@ -71,6 +71,7 @@ func (c *Cache) recordResults(ctx context.Context, snap *Snapshot, results map[s
 	snap.Unreachable = map[string]time.Time{}
 	snap.slow = map[string]time.Time{}
 	snap.asOf = map[string]time.Time{}
+	snap.Errors = results
 	snap.Denial = pgrights.DescribeDenial(results[PostgresServer])
 	for server, err := range results {
 		since := cmp.Or(before.Unreachable[server], before.slow[server], snap.At)

@@ -149,7 +149,7 @@ func (e *examination) postgres(ctx context.Context) []Finding {
 	if e.db == nil {
 		return findings
 	}
-	for _, c := range []check{checkPostgresVersion, checkSettings, checkHiddenRows, checkProxy, checkWAL, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkStandby, checkLocks, checkMigrationLock} {
+	for _, c := range []check{checkPostgresVersion, checkSettings, checkHiddenRows, checkGrants, checkProxy, checkWAL, checkPostgresClock, checkTransactions, checkPreparedTransactions, checkReplicationSlots, checkConnections, checkDisk, checkStandby, checkLocks, checkMigrationLock} {
 		findings = append(findings, e.run(ctx, c)...)
 	}
 	if e.tableLocked {

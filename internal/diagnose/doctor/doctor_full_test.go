@@ -365,6 +365,11 @@ func TestReadOnlyPostgresUserSuffices(t *testing.T) {
 	p.exec(`grant usage on schema mesh to ` + role)
 	p.exec(`grant select on all tables in schema mesh to ` + role)
 	p.exec(`grant pg_monitor to ` + role)
+	p.exec(`revoke select on mesh.flow, mesh.recurring from ` + role)
+	if found := doctor.Outages(t.Context(), cfg).Findings; len(found) != 1 || !strings.HasSuffix(found[0].Found, "may not read: flow, recurring") {
+		t.Errorf("without two grants, the overview gets %+v", found)
+	}
+	p.exec(`grant select on all tables in schema mesh to ` + role)
 	r, by := examineServed(t, cfg)
 	for _, f := range r.Findings {
 		if f.Level == doctor.Error {

@@ -23,7 +23,7 @@ func (r *runner) logFault(err error) *zerolog.Event {
 // reportFailures reports lasting failures to operators, until stop is called.
 func (pool *Pool) reportFailures(subs []*Subscription) (stop func()) {
 	reporter := lasterror.Reporter{
-		Report: lasterror.Report{Instance: pool.bus.Instance, Role: lasterror.Handlers}, Conn: pool.bus.Conn, Streaks: []*lasterror.Streak{&pool.failures},
+		Report: lasterror.Report{Instance: pool.bus.Instance, Role: lasterror.Handlers}, Conn: pool.bus.Conn, Streaks: []*lasterror.Streak{&pool.failures}, Tasks: &pool.inspections,
 		Bucket: pool.registry.Checkpoints.Bucket, Now: pool.bus.Now, Database: pool.bus.Database,
 		Check: func(ctx context.Context) error { return pool.stillDenied(ctx, subs) },
 	}

@@ -21,8 +21,9 @@ import (
 
 // A Pool runs the subscriptions of one mesh, each with a runner, and holds what the runners share.
 type Pool struct {
-	failures lasterror.Streak // of the pool's own work, not of handlers
-	denied   atomic.Bool      // the NATS user lacked a permission, and was not found to have them all since
+	failures    lasterror.Streak // of the pool's own work, not of handlers
+	inspections lasterror.Tasks  // by subscription
+	denied      atomic.Bool      // the NATS user lacked a permission, and was not found to have them all since
 
 	bus      *bus.Bus
 	topology *topology.Manager

@@ -26,6 +26,7 @@ func (r *runner) supervise(ctx context.Context) {
 	type moved struct{ taken, round, interruptions uint64 }
 	var last moved
 	left := 0 // checks that may still be skipped
+	defer r.pool.inspections.Note(r.sub.Name, nil)
 	for range retry.Every(ctx, r.pool.cfg.CheckpointInterval) {
 		now := moved{r.taken.Load(), r.round.Load(), r.interruptions()}
 		left--
@@ -40,7 +41,9 @@ func (r *runner) supervise(ctx context.Context) {
 		}
 		if err != nil && ctx.Err() == nil {
 			bus.LogTransient(r.log, err).Msg("cannot inspect and checkpoint the durable")
+			err = fmt.Errorf("inspect and checkpoint the durable of %s: %w", r.sub.Name, err)
 		}
+		r.pool.inspections.Note(r.sub.Name, err)
 		if info != nil {
 			r.recall.CheckLeader(info)
 		}
