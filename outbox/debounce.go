@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -57,8 +58,14 @@ func (in *writeInput) takeDebounce(i int) {
 	e.IdempotencyKey = "debounce:" + uuid.NewString()
 }
 
-// defaultDebounceKey has a control character, so that no explicit key equals it.
-func defaultDebounceKey(e *mesh.Event) string { return e.AggregateType + "\x1f" + e.AggregateID }
+// defaultDebounceKey has a control character, so that no explicit key equals it. Two tenants may use one id.
+func defaultDebounceKey(e *mesh.Event) string {
+	key := e.AggregateType + "\x1f" + e.AggregateID
+	if tenant := e.Headers[store.TenantHeader]; tenant != "" {
+		key += fmt.Sprintf("\x1f%x", sha256.Sum256([]byte(tenant)))
+	}
+	return key
+}
 
 // writeDebounced is [Schema.writeNew] for events of which some are debounced. Each of those takes a statement. They run
 // in the order of their keys, so that two calls cannot deadlock.
@@ -128,7 +135,8 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 // you write an event that they must not follow, such as the deletion of their aggregate.
 //
 // Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
-// a key, it names those about its aggregate, whatever their keys. Its other fields are ignored.
+// a key, it names those about its aggregate, whatever their keys, and with the header tenant only that tenant's.
+// Its other fields are ignored.
 //
 // An event whose transaction has not committed is not found, so lock the aggregate's row in both transactions.
 func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (cancelled int, err error) {
@@ -144,8 +152,8 @@ func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (c
 	if err := probe.Validate(); err != nil {
 		return 0, fmt.Errorf("outbox: cancel refused: %w", err)
 	}
-	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key}
-	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5)`, args, func(scan scanner) error {
+	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key, e.Headers[store.TenantHeader]}
+	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5, $6)`, args, func(scan scanner) error {
 		return scan(&cancelled)
 	})
 	return cancelled, err

@@ -153,3 +153,30 @@ func TestInTxInATransactionalHandlerWarnsOnlyOnItsDatabase(t *testing.T) {
 		t.Errorf("the logs are %q and %q", own, foreign)
 	}
 }
+
+func TestDebounceKeepsTenantsApart(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	of := func(tenant string) mesh.Event {
+		e := meshtest.Event("mail")
+		e.AggregateID = "42"
+		e.Headers = map[string]string{"tenant": tenant}
+		e.Debounce.Quiet = time.Hour
+		return e
+	}
+	e := of("acme")
+	env.Write(e, of("globex"))
+	exec(t, env, `select mesh.debounce('1 h', 'mail', $1, $2, '42', '{}', headers => '{"tenant": "acme"}')`, e.Type, e.AggregateType)
+	const waiting = `select coalesce(string_agg(headers ->> 'tenant', ' ' order by headers ->> 'tenant'), '') from mesh.scheduled`
+	if got := scan[string](t, env, waiting); got != "acme globex" {
+		t.Errorf("the events of %q wait", got)
+	}
+	box := outbox.New(env.Pool)
+	requireNoError(t, box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.CancelDebounced(ctx, tx, e)
+		return err
+	}))
+	if got := scan[string](t, env, waiting); got != "globex" {
+		t.Errorf("after acme's cancel, the events of %q wait", got)
+	}
+}

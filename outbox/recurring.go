@@ -130,10 +130,18 @@ func (r Recurring) definition() (recurring.Definition, error) {
 func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, definitions string, started func()) error {
 	for starting, failures := true, 0; ; {
 		declaring, cancel := context.WithTimeout(ctx, recurring.DeclareInterval)
+		var late string
 		err := c.inbox().Transact(declaring, func(_ Tx, tx anydriver.Conn) error {
-			return recurring.Declare(declaring, tx, c.schema, definitions, starting)
+			err := recurring.Declare(declaring, tx, c.schema, definitions, starting)
+			if err == nil && !starting { // a relay may be starting too
+				late, err = recurring.FirstLate(declaring, tx, c.schema, definitions)
+			}
+			return err
 		})
 		cancel()
+		if late != "" {
+			log.Warn().Str("name", late).Msg("a recurring event is late: run a relay for its database")
+		}
 		pause := recurring.DeclareInterval
 		switch code := store.SQLState(err); {
 		case ctx.Err() != nil:

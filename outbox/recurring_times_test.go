@@ -10,6 +10,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/recurring"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -163,4 +166,34 @@ func TestGoAndSQLStoreTheSameSpellings(t *testing.T) {
 	if got := scan[string](t, env, differences); got != "" {
 		t.Errorf("stored by Go and SQL: %s", got)
 	}
+}
+
+func TestPauseDuringAnOutageKeepsTheEarlierTimes(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env, log := meshtest.New(t), new(logtest.Log)
+		env.Log = zerolog.New(log)
+		env.Handle(outbox.New(env.Pool).Recur(outbox.Recurring{Name: "job", Every: time.Minute, Missed: outbox.MissedAll, Event: meshtest.Event("orders")}))
+		time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(70 * time.Second)))
+		_, stop := env.Relay(outbox.RelayConfig{})
+		time.Sleep(5 * time.Second)
+		stop()
+		const made = `select count(*) from mesh.outbox`
+		before := scan[int](t, env, made)
+		time.Sleep(3 * time.Minute)
+		if !log.Has("job", "run a relay for its database") {
+			t.Errorf("the declaring process has logged:\n%s", log)
+		}
+		schedules := recurring.Store{DB: readcommitted.DB{Pool: env.Pool}, Schema: outbox.DefaultSchema}
+		_, err := schedules.Pause(t.Context(), "job")
+		requireNoError(t, err)
+		time.Sleep(2 * time.Minute)
+		_, err = schedules.Resume(t.Context(), "job")
+		requireNoError(t, err)
+		env.Relay(outbox.RelayConfig{})
+		time.Sleep(time.Minute)
+		if n := scan[int](t, env, made) - before; n != 4 {
+			t.Errorf("three minutes before the pause and one after it have %d events", n)
+		}
+	})
 }

@@ -104,3 +104,10 @@ func Declare(ctx context.Context, tx anydriver.Conn, schema Schema, definitions 
 	_, err := tx.Exec(ctx, schema.SQL(renew), definitions)
 	return err
 }
+
+// FirstLate returns the name of a declared schedule whose next time is a minute overdue, or "".
+func FirstLate(ctx context.Context, tx anydriver.Conn, schema Schema, definitions string) (name string, err error) {
+	const selectLate = `select coalesce(min(name), '') from ` + declared + ` d join {{schema}}.recurring r using (name) where r.check_at < now() - interval '1 minute'`
+	err = anydriver.QueryRow(ctx, tx, schema.SQL(selectLate), []any{definitions}, &name)
+	return name, err
+}

@@ -100,15 +100,23 @@ func (s Store) Get(ctx context.Context, name string) (Schedule, error) {
 	return s.one(ctx, `select `+scheduleColumns+` from {{schema}}.recurring r where name = $1`, name)
 }
 
-// Pause stops a schedule's occurrences. It lasts through deploys.
+// Pause stops a schedule's occurrences. It lasts through deploys. Times that are overdue become a [Former] timing.
 func (s Store) Pause(ctx context.Context, name string) (Schedule, error) {
-	return s.one(ctx, `update {{schema}}.recurring r set paused = true, check_at = null where name = $1 returning `+scheduleColumns, name)
+	return s.one(ctx, `update {{schema}}.recurring r set paused = true, check_at = null,
+		former_timings = former_timings || case when check_at is not null and next_at <= now() + ahead then jsonb_build_object(
+			'cron', cron, 'zone', zone, 'every_ms', (extract(epoch from every) * 1000)::bigint, 'since', since, 'until', now() + ahead) else '[]' end
+		where name = $1 returning `+scheduleColumns, name)
 }
 
-// Resume continues a paused schedule with its next time from now on. It also has the relay try a wrong one again.
+// pausedWhileOverdue is the SQL condition that a paused schedule has times from before its pause.
+const pausedWhileOverdue = `paused and next_at <= (former_timings -> -1 ->> 'until')::timestamptz`
+
+// Resume continues a paused schedule, and leaves out the times of the pause: they become a [Former] timing without
+// occurrences. It also has the relay try a wrong schedule again.
 func (s Store) Resume(ctx context.Context, name string) (Schedule, error) {
 	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()),
-		since = case when check_at is null then now() + ahead else since end, next_at = case when check_at is not null then next_at end
+		since = case when check_at is null then now() + ahead else since end, next_at = case when check_at is not null or `+pausedWhileOverdue+` then next_at end,
+		former_timings = former_timings || case when `+pausedWhileOverdue+` then jsonb_build_object('until', now() + ahead) else '[]' end
 		where name = $1 returning `+scheduleColumns, name)
 }
 

@@ -1,4 +1,4 @@
-drop function if exists {{schema}}.cancel_debounced(text, text, text, text, text);
+drop function if exists {{schema}}.cancel_debounced(text, text, text, text, text, text);
 drop function if exists {{schema}}.debounce_keyed() cascade;
 alter table if exists {{schema}}.topic_scheduled drop column if exists debounce_former_key;
 alter table if exists {{schema}}.scheduled drop column if exists debounce_former_key;

@@ -4,7 +4,8 @@ alter table {{schema}}.topic_scheduled add column if not exists debounce_former_
 create index if not exists scheduled_debounce_former on {{schema}}.scheduled (debounce_former_key) where debounce_former_key is not null;
 create index if not exists topic_scheduled_debounce_former on {{schema}}.topic_scheduled (debounce_former_key) where debounce_former_key is not null;
 
--- The default key is the aggregate's type and id, joined by a control character, which no explicit key can hold.
+-- The default key is the aggregate's type and id, and a digest of any tenant. They are joined by a control
+-- character, which no explicit key can hold.
 -- Release 0.4 uses the id alone. A write joins such an event of its own aggregate, which could otherwise be delivered
 -- after it, with older content.
 create or replace function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
@@ -14,10 +15,12 @@ begin
         return new;
     elsif tg_table_name = 'scheduled' then
         perform from {{schema}}.scheduled where debounce_key = new.aggregate_id and event_type = new.event_type and consumer = new.consumer
-            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id;
+            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
+            and headers ->> 'tenant' is not distinct from new.headers ->> 'tenant';
     else
         perform from {{schema}}.topic_scheduled where debounce_key = new.aggregate_id and event_type = new.event_type
-            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id;
+            and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
+            and headers ->> 'tenant' is not distinct from new.headers ->> 'tenant';
     end if;
     if found then
         new.debounce_key := new.aggregate_id;
@@ -61,7 +64,8 @@ begin
     if problem is not null then
         raise invalid_parameter_value using message = 'outbox: event refused: ' || problem;
     end if;
-    key := coalesce(key, aggregate_type || chr(31) || aggregate_id);
+    key := coalesce(key, aggregate_type || chr(31) || aggregate_id
+        || coalesce(chr(31) || encode(sha256(convert_to(nullif(e.headers ->> 'tenant', ''), 'UTF8')), 'hex'), ''));
     execute format($insert$
         insert into {{schema}}.%1$s as s (%2$s id, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id,
             max_retries, debounce_key, not_before, debounce_until)
@@ -81,7 +85,8 @@ end $$;
 -- cancel_debounced() deletes the waiting debounced events of a type that have the key, or else are about the aggregate. It
 -- returns their number. A null consumer means published events.
 create or replace function {{schema}}.cancel_debounced(
-    consumer text, event_type text, aggregate_type text default null, aggregate_id text default null, key text default null
+    consumer text, event_type text, aggregate_type text default null, aggregate_id text default null, key text default null,
+    tenant text default null
 ) returns integer language plpgsql as $$
 declare
     place text := '{{schema}}.topic_scheduled';
@@ -101,17 +106,18 @@ begin
     else
         problem := coalesce(problem, {{schema}}.write_text_problem('aggregate_type', aggregate_type, 255),
             {{schema}}.write_text_problem('aggregate_id', aggregate_id, 255));
-        named := named || ' and aggregate_type = $3 and aggregate_id = $4 and debounce_until is not null';
+        named := named || ' and aggregate_type = $3 and aggregate_id = $4 and debounce_until is not null'
+            || $tenant$ and (headers ->> 'tenant' = nullif($6, '')) is not false$tenant$;
     end if;
     if problem is not null then
         raise invalid_parameter_value using message = 'outbox: cancel refused: ' || problem;
     end if;
     -- A policy makes a delete skip rows without an error. So look for rows that outlast it.
     execute format('with gone as (delete from %1$s where %2$s returning 1) select count(*), array(select id from %1$s where %2$s) from gone', place, named)
-        into cancelled, seen using consumer, event_type, aggregate_type, aggregate_id, key;
+        into cancelled, seen using consumer, event_type, aggregate_type, aggregate_id, key, tenant;
     if cardinality(seen) > cancelled then
-        execute format('select id from %s where %s and id = any($6)', place, named)
-            into kept using consumer, event_type, aggregate_type, aggregate_id, key, seen;
+        execute format('select id from %s where %s and id = any($7)', place, named)
+            into kept using consumer, event_type, aggregate_type, aggregate_id, key, tenant, seen;
     end if;
     if kept is not null then
         raise insufficient_privilege using message = format('outbox: event %s is still scheduled: row-level security or a trigger keeps this '
@@ -129,6 +135,6 @@ begin
         select distinct grantee::regrole::text from pg_proc, aclexplode(proacl)
         where pronamespace = '{{schema}}'::regnamespace and proname = 'debounce' and grantee <> 0
     loop
-        execute 'grant execute on function {{schema}}.cancel_debounced(text, text, text, text, text) to ' || role;
+        execute 'grant execute on function {{schema}}.cancel_debounced(text, text, text, text, text, text) to ' || role;
     end loop;
 end $$;

@@ -69,6 +69,7 @@ end $$;
 -- Triggers run by name, so recurring_retimed compares the stored forms.
 drop trigger if exists recurring_respelled on {{schema}}.recurring;
 create trigger recurring_respelled before insert or update of cron on {{schema}}.recurring for each row execute function {{schema}}.recurring_respelled();
+update {{schema}}.recurring set cron = cron where problem is not null; -- 0.4 stored these spellings, and called them wrong
 
 -- recur() declares a recurring event, or changes it. The event is published if the consumer is null.
 create or replace function {{schema}}.recur(

@@ -32,12 +32,14 @@ func WithoutOwnHeaders(headers map[string]string) map[string]string {
 	return headers
 }
 
+// TenantHeader names the customer that an event belongs to.
+const TenantHeader = "tenant"
+
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.
 func WarnOfTenantHeader(e *mesh.Event, log func() *zerolog.Logger) {
-	const tenant = "tenant"
 	for name := range e.Headers {
-		if strings.EqualFold(name, tenant) && name != tenant && e.Headers[tenant] == "" && logging.IsNew(tenant, e.Type) {
+		if strings.EqualFold(name, TenantHeader) && name != TenantHeader && e.Headers[TenantHeader] == "" && logging.IsNew(TenantHeader, e.Type) {
 			log().Warn().Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
 		}
 	}
