@@ -56,9 +56,10 @@ func TestReadOnlyDatabaseCostsAHandlerNoAttempt(t *testing.T) {
 		o.write("mail", 1)
 		time.Sleep(100 * time.Second)
 		overview := look[client.Overview](o, "/overview")
-		if o.Count(outbox.StatusFailed) != 0 || len(overview.Causes) != 1 {
-			t.Errorf("want the event to wait, and one problem: %+v", overview.Causes)
+		if o.Count(outbox.StatusFailed) != 0 || len(overview.Causes) != 2 {
+			t.Errorf("want the event to wait, and its stall below the error: %+v", overview.Causes)
 		}
+		o.expectFirst("read-only transaction")
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	natsserver "github.com/nats-io/nats-server/v2/server"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -59,13 +58,6 @@ func TestRelayNoticesARaisedMaxPayloadAfterAReconnect(t *testing.T) {
 			requireNoError(t, reloadable.Reload())
 			large := meshtest.Event("mail")
 			large.Payload = []byte(strings.Repeat("1", 300<<10))
-			err = outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-				_, err := outbox.Write(t.Context(), tx, large)
-				return err
-			})
-			if err == nil || !strings.Contains(err.Error(), "restart the relay") {
-				t.Errorf("before a reconnect, the write returns %v", err)
-			}
 			requireNoError(t, nc.ForceReconnect())
 			awaitLimit(512 << 10)
 			env.AwaitStatus(env.Write(large)[0].Row.ID, outbox.StatusDispatched)

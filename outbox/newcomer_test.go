@@ -180,3 +180,21 @@ func TestDebounceKeepsTenantsApart(t *testing.T) {
 		t.Errorf("after acme's cancel, the events of %q wait", got)
 	}
 }
+
+func TestEventThatIsForwardedUnderItsIDIsDelivered(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Handle(plainHandler("orders"), plainHandler("mail"))
+	env.Relay(outbox.RelayConfig{})
+	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), env.NC)
+	relay, _ := other.Relay(outbox.RelayConfig{})
+	e := meshtest.Event("orders")
+	e.IdempotencyKey = ""
+	e.ID = env.AwaitStatus(env.Write(e)[0].Row.ID, outbox.StatusDispatched).ID
+	e.Consumer = "mail"
+	other.Write(e)
+	other.AwaitStatus(e.ID, outbox.StatusDispatched)
+	if stats := relay.Stats(); stats.Published != 1 || stats.Republished != 0 {
+		t.Errorf("the event was not sent at once: %+v", stats)
+	}
+}

@@ -240,7 +240,6 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 		{"not valid JSON", func(e *event) { e.Payload = []byte("{") }},
 		{published, headers(63)},
 		{"limit of 63", headers(64)},
-		{"of the mesh itself", func(e *event) { e.Headers = map[string]string{"Jetmesh-Event-Id": "x"} }},
 		{"of the mesh itself", func(e *event) { e.Headers = map[string]string{"Nats-Rollup": "all"} }},
 		{published, func(e *event) { fillToLimit(e, 0) }},
 		{"payload takes", func(e *event) { fillToLimit(e, 1) }},
@@ -292,6 +291,12 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 		if inGo, inSQL := outcome(publishInGo), outcome(publishByFunction); inGo != inSQL || !strings.Contains(inSQL, c.want) {
 			t.Errorf("case %d, want %q\n Go: %.900s\nSQL: %.900s", i, c.want, inGo, inSQL)
 		}
+	}
+	base.Headers = map[string]string{"Jetmesh-Event-Id": "x"} // Go leaves it out, so that a handler can pass on its headers
+	tx := begin(t, pool)
+	defer tx.Rollback(ctx)
+	if _, err := publishByFunction(ctx, tx, base); err == nil || !strings.Contains(err.Error(), "of the mesh itself") {
+		t.Errorf("with the header of a copy, the function returns %v", err)
 	}
 }
 

@@ -120,7 +120,7 @@ func checkSizes(in *writeInput, maxPayload int) error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("outbox: event refused: %w; if max_payload has been raised, restart the relay", err)
+		return fmt.Errorf("outbox: event refused: %w", err)
 	}
 	return nil
 }

@@ -148,8 +148,9 @@ func TestDrillOverSeparateProcesses(t *testing.T) {
 		t.Fatalf("the service ended by %v", err)
 	}
 	row, err = operator.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "the ledger is back"})
-	if err != nil || row.Status != outbox.StatusPending || row.RetryCount != 1 || row.Generation != 1 {
-		t.Fatalf("want a pending row with 1 retry in generation 1, got %+v, %v", row, err)
+	waits := row.Status == outbox.StatusPending || row.Status == outbox.StatusDispatching // the relay may send it before Replay reads the row
+	if err != nil || !waits || row.RetryCount != 1 || row.Generation != 1 {
+		t.Fatalf("want a waiting row with 1 retry in generation 1, got %+v, %v", row, err)
 	}
 	if err := os.Remove(down); err != nil {
 		t.Fatal(err)

@@ -56,8 +56,10 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	p.dbSlots <- struct{}{} // leave pool connections free for lease renewal
 	defer func() { <-p.dbSlots }()
 	other, parseErr := mesh.ParseMessage(raw.Header, raw.Data)
+	// Ids are unique only within an outbox: a handler may forward an event under its id.
+	sameEvent := parseErr == nil && other.ID == it.event.ID && (p.s.owns(other.Source) || sameTarget(&other, &it.event))
 	switch {
-	case parseErr == nil && other.ID == it.event.ID && other.Generation < it.event.Generation:
+	case sameEvent && other.Generation < it.event.Generation:
 		// The event was published before the operator's decision, but its row does not record that publish.
 		p.s.stats.duplicateOwn.Add(1)
 		if it.unowned {
@@ -65,12 +67,12 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		}
 		it.publishedBefore = true
 		return again(p.replayID(it))
-	case parseErr == nil && other.ID == it.event.ID && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
+	case sameEvent && raw.Header.Get(sibling.HeaderUnowned) != "" && !it.unowned && p.ownerOf(it) != "":
 		// An earlier relay published the event for taps and did not mark its row. The owner skips that message.
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)
-	case parseErr == nil && other.ID == it.event.ID:
+	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.recheckDuplicate(ctx, it)
 		if err != nil {
@@ -111,10 +113,11 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 
 // sameAction reports whether two events have the same idempotency key, consumer, type and aggregate.
 func sameAction(a, b *mesh.Event) bool {
-	if a.AggregateType != b.AggregateType || a.AggregateID != b.AggregateID {
-		return false
-	}
-	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && a.Consumer == b.Consumer && a.Type == b.Type
+	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && sameTarget(a, b)
+}
+
+func sameTarget(a, b *mesh.Event) bool {
+	return a.Consumer == b.Consumer && a.Type == b.Type && a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID
 }
 
 // skipDuplicate settles a row whose action another outbox has published.
