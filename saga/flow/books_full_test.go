@@ -198,10 +198,10 @@ func TestFlowTakesOnlyItsOwnEventsAndEachOnce(t *testing.T) {
 	w.publish(ofReturn)
 	w.await("A", "running shipped")
 	for range 2 { // as a rebuild copies it
-		copied := shipped.New("A", parcel{"T"})
-		copied.Consumer = "flow-order"
-		copied.Headers = map[string]string{mesh.PublishedIDHeader: "01900000-0000-7000-8000-000000000000"}
-		w.deliver(copied)
+		copied, id := shipped.New("A", parcel{"T"}), ""
+		const write = `select mesh.write('flow-order', $1, $2, 'A', $3::text, headers => '{"jetmesh-event-id": "01900000-0000-7000-8000-000000000000"}') ->> 'id'`
+		w.check(w.Pool.QueryRow(t.Context(), write, copied.Type, copied.AggregateType, string(copied.Payload)).Scan(&id))
+		w.AwaitStatus(id, outbox.StatusDispatched)
 	}
 	w.await("A", "running again")
 	w.wantHistory("A", "started awaiting foreign foreign arrived awaiting duplicate")

@@ -33,7 +33,7 @@ var oldFaults = []oldFault{
 	{"handlers start during a pause", "pauses,failures,ordering", "pause", [][3]string{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn true\n"}}},
 	{"an outage of Postgres costs attempts", "losses", "attempts", [][3]string{
-		{"outbox/internal/inbox/outage.go", "if db.Shared() ||", "if true || db.Shared() ||"}}},
+		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "away := false && !db.Shared() &&"}}},
 	{"an earlier success answers for a refill", "refills,failures,kills", "unrefilled", [][3]string{
 		{"internal/engine/consume/attempt.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
 	{"an open transaction holds up all due events", "scheduling,keys,lasting", "stuck|lost", [][3]string{

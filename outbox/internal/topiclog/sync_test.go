@@ -168,11 +168,7 @@ func TestRebuildDeliversNoCopyOfTheEarlierRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	// A written event that forwards the header is not a copy.
-	written := meshtest.Event("c")
-	written.Type = "a"
-	written.Payload = []byte("100")
-	written.Headers = map[string]string{mesh.PublishedIDHeader: scan[string](e, `select min(id::text) from mesh.topic_event`)}
-	e.Write(written)
+	scan[string](e, `select mesh.write('c', 'a', 'order', 'O-1', '100', headers => jsonb_build_object($1::text, min(id::text)))::text from mesh.topic_event`, mesh.PublishedIDHeader)
 	e.publish("a", 4, 300)
 	await(e, 0, `select 301 - count(published_at) from mesh.outbox`)
 	e.rebuild("c")
