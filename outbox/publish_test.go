@@ -292,6 +292,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 			t.Errorf("case %d, want %q\n Go: %.900s\nSQL: %.900s", i, c.want, inGo, inSQL)
 		}
 	}
+	base.ID = uuid.NewString()
 	base.Headers = map[string]string{"Jetmesh-Event-Id": "x"} // Go leaves it out, so that a handler can pass on its headers
 	tx := begin(t, pool)
 	defer tx.Rollback(ctx)
