@@ -65,8 +65,8 @@ func (d *delivery) retry(ctx context.Context) {
 
 // postpone delays the event without counting an attempt.
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
-	if f.Outage != nil {
-		d.r.pool.failures.Note(f.Outage, d.r.sub.Name)
+	if f.Outage {
+		d.r.pool.failures.Note(invoke.Cause(f), d.r.sub.Name)
 		d.r.warnOfOutage(f.Text)
 		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
 		return

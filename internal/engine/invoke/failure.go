@@ -23,12 +23,16 @@ type Failure struct {
 	Permanent  bool          // a retry cannot help
 	Delay      time.Duration // delay before the next attempt; negative to use the backoff
 	Postponed  bool          // the run does not count as an attempt
-	Outage     error         // the cause of a postponement with [sibling.ErrOutage]
+	Outage     bool          // postponed with [sibling.ErrOutage]
 	NotCalled  bool          // postponed with [sibling.ErrNotCalled]
 
 	goType string // Go type of the error or panic value; empty for a plain text error
 	stack  string // stack trace of a panic
+	cause  error  // of a postponement
 }
+
+// Cause returns the error with which a handler has postponed its event.
+func Cause(f *Failure) error { return f.cause }
 
 // Failed makes a failure that did not come from a handler's error.
 func Failed(code, format string, args ...any) *Failure {
@@ -56,9 +60,8 @@ func classify(err error) *Failure {
 		f.Delay = postponed.Delay
 		f.Postponed = true
 		f.Permanent = false
-		if errors.Is(err, sibling.ErrOutage) {
-			f.Outage = postponed.Unwrap()
-		}
+		f.Outage = errors.Is(err, sibling.ErrOutage)
+		f.cause = postponed.Err
 		f.NotCalled = errors.Is(err, sibling.ErrNotCalled)
 	}
 	if f.NotCalled {
