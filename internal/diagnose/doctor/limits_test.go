@@ -65,7 +65,10 @@ func TestLimitsOfConnectionsAndConsumersHaveTheirRemedies(t *testing.T) {
 	}
 	t.Cleanup(nc.Close)
 	env := meshtest.On(t, nil, nc)
-	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))
+	first, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), succeed))
+	if err := first.WaitStarted(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	second := env.NewMesh()
 	second.Handle(mesh.Handle(mesh.RawRoute("audit", mesh.AnyType), succeed))
 	if err := second.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "raise max_consumers") {
