@@ -68,7 +68,8 @@ func checkAttempts(w *world, f *facts) {
 	exact := !slices.ContainsFunc([]string{"batch", "rebatch", "freeze", "stall", "script=hang", "script=hang-on"}, w.history.has)
 	for i, r := range f.runs {
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
-		if r.attempt > 0 && r.last < max(r.attempt, maxAttempts) {
+		spent := earlier + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
+		if r.attempt > 0 && r.last < r.attempt+max(maxAttempts-spent-1, 0) && (exact || r.last < r.attempt) {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
 		if exact && r.attempt > 1+earlier+w.timesMarked(r.Mark) {
