@@ -11,7 +11,7 @@ import (
 )
 
 // parser has the options under which a stored expression means the same to the relays of every release.
-var parser = cron.NewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
+var parser = cron.MustNewParser(cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor |
 	cron.DowOrDom | cron.LenientSteps | cron.DowStepToSaturday | cron.DSTSkip)
 
 // The positions of an expression's fields.
