@@ -29,7 +29,7 @@ func checkRows(w *world, f *facts) {
 		f.expect("answer", "overview", "%v", err)
 	case needsPerson >= 0 && overview.State == client.OverviewStateOk:
 		f.expect("silent", "overview", "%s, but it says %q", f.waiting[needsPerson], overview.Verdict)
-	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention() && !w.namesOnlyAGap(f, overview):
+	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention() && !w.namesOnlyLosses(f, overview):
 		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, overview.Causes[0].Text)
 	}
 	checkHealth(w, f)
@@ -104,9 +104,12 @@ func checkTraces(w *world) {
 	}
 }
 
-// namesOnlyAGap reports whether the overview's one problem is that the tap has missed events, and the tap indeed lacks
-// one that may have been trimmed.
-func (w *world) namesOnlyAGap(f *facts, o client.Overview) bool {
-	return len(o.Causes) == 1 && o.Causes[0].ErrorCode == "subscription_missed" &&
-		slices.ContainsFunc(w.events, func(e *event) bool { return w.mayHaveGap(f, e) })
+// namesOnlyLosses reports whether the overview has only what no repair of the simulator brings back: a tap's gap, or the
+// endpoint that a wipe has taken.
+func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
+	explained := map[string]bool{
+		"subscription_missed": slices.ContainsFunc(w.events, func(e *event) bool { return w.mayHaveGap(f, e) }),
+		"check_admin.backup":  w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
+	}
+	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return !explained[c.ErrorCode] })
 }
