@@ -163,6 +163,7 @@ func (d *delivery) call(handlers context.Context) {
 		}
 		return
 	}
+	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
 	if d.ordered != nil && !d.r.order.mayCall(d) {
@@ -182,7 +183,7 @@ func (d *delivery) call(handlers context.Context) {
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus,
-			Attempt: d.attempt, MaxAttempts: d.lastAttempt(), Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
+			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})
 }
