@@ -31,7 +31,7 @@ func Key(e *mesh.Event) string {
 	return "#" + e.ID
 }
 
-// Aggregate returns a digest of the event's aggregate, which is stored. Unlike the id, it needs no erasure.
+// Aggregate returns a digest of the event's aggregate, which the note stores in place of its type and id.
 func Aggregate(e *mesh.Event) string {
 	sum := sha256.Sum256([]byte(e.AggregateType + "\x00" + e.AggregateID))
 	return strconv.FormatInt(int64(binary.BigEndian.Uint64(sum[:])), 10)
