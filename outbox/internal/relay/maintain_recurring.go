@@ -195,8 +195,8 @@ select source_id::text from {{schema}}.meta
 where home = {{schema}}.home() and (lease_until > now() and lease_holder <> all($1)) is not true
 	and (select min(check_at) from {{schema}}.recurring) <= now()`
 
-// recurBetweenSessions makes recurring events while the relay has no session, until stop is called. A session needs
-// NATS, and the schedules do not.
+// recurBetweenSessions makes recurring events while no scheduleLoop does, until stop is called. A session needs NATS,
+// also to end promptly, and the schedules do not.
 func (r *Relay) recurBetweenSessions(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -217,7 +217,7 @@ func (r *Relay) recurUnattended(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
 	defer cancel()
 	holders := []string{r.m.Instance(), r.m.Instance() + store.HolderStarting}
-	for r.schemaValid.Load() && r.activeLoops.Load() == nil {
+	for r.schemaValid.Load() && !r.scheduling.Load() {
 		var source string
 		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectUnattended), holders).Scan(&source)
 		if errors.Is(err, pgx.ErrNoRows) {

@@ -22,6 +22,8 @@ const scheduleInterval = 500 * time.Millisecond
 // a retry_at and so leaves the queue. That way it keeps its not_before time and delays no other event. Blocked events
 // return to the queue in small batches: one batch per scheduleInterval, or more often while none is blocked again.
 func (s *session) scheduleLoop(ctx context.Context) error {
+	s.scheduling.Store(true)
+	defer s.scheduling.Store(false)
 	var nextRequeue, nextRecur time.Time
 	for {
 		pause := scheduleInterval

@@ -72,6 +72,7 @@ type Relay struct {
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
 	schemaValid atomic.Bool        // a session has checked the schema's version
+	scheduling  atomic.Bool        // a session's scheduleLoop is running
 	recurring   sync.Mutex         // held while recurring events are made, so that a recovery overlooks none
 	misleading  map[[2]string]bool // the names and expressions that were logged; guarded by recurring
 
