@@ -190,8 +190,12 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return err
 	}
 	addShapes(subs, m.subs)
-	stopWatching := m.watchSpelling(ctx, subs)
+	watching, stopWatching := context.WithCancel(ctx)
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
 	defer stopWatching()
+	watchers.Go(func() { m.warnOfMisspeltTopics(watching, subs) })
+	watchers.Go(func() { m.reportMissingRelays(watching) })
 	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
 }
 

@@ -2,7 +2,6 @@ package mesh
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"jetmesh/internal/engine/consume"
@@ -10,26 +9,15 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// watchSpelling runs warnOfMisspeltTopics until stop is called.
-func (m *Mesh) watchSpelling(ctx context.Context, subs []*consume.Subscription) (stop func()) {
+// warnOfMisspeltTopics warns once of each of the consumers' types that has had no event, and resembles one that has. The
+// first event may come long after the start, so it looks again while a type is in doubt.
+func (m *Mesh) warnOfMisspeltTopics(ctx context.Context, subs []*consume.Subscription) {
 	types := map[string][]string{}
 	for _, s := range subs {
 		for r := range s.Topics {
 			types[r.Consumer] = append(types[r.Consumer], r.EventType)
 		}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() { m.warnOfMisspeltTopics(ctx, types) })
-	return func() {
-		cancel()
-		watching.Wait()
-	}
-}
-
-// warnOfMisspeltTopics warns once of each of the consumers' types that has had no event, and resembles one that has. The
-// first event may come long after the start, so it looks again while a type is in doubt.
-func (m *Mesh) warnOfMisspeltTopics(ctx context.Context, types map[string][]string) {
 	if len(types) == 0 || m.WaitStarted(ctx) != nil {
 		return
 	}

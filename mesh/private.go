@@ -47,6 +47,9 @@ func (private) PassesOver(s Subscription) bool { return passesOver(s.tap, s.Awai
 func (private) Shapes(s Subscription) ([]shape.Reader, []shape.Writer) { return s.shapes() }
 
 func (private) InDatabase(s Subscription, db sibling.Database) Subscription {
+	if s.task != nil {
+		s.task.db = db
+	}
 	s.databases = map[consume.Route]sibling.Database{}
 	for r := range s.routes {
 		s.databases[r] = db
@@ -66,7 +69,7 @@ func (private) ReadModel(consumer string, model consume.ReadModel) Subscription 
 }
 
 func (private) Task(claims []string, run func(context.Context, *zerolog.Logger, func()) error) Subscription {
-	return Subscription{task: &task{claims, run}}
+	return Subscription{task: &task{claims: claims, run: run}}
 }
 
 func (private) IsTask(s Subscription) bool { return s.task != nil }

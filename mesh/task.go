@@ -9,6 +9,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/sibling"
 )
 
 // A task is work without events that runs beside the handlers, such as declaring recurring events.
@@ -16,6 +17,7 @@ type task struct {
 	claims []string // what no other task of the mesh may have
 	// run calls started once it is ready, and returns when ctx ends. An error stops the mesh.
 	run func(ctx context.Context, log *zerolog.Logger, started func()) error
+	db  sibling.Database // may be nil
 }
 
 func checkTasks(subs []Subscription) error {

@@ -14,16 +14,20 @@ import (
 func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	add := func(p topicwatch.Problem, text string) {
 		o.Causes = append(o.Causes, client.Cause{
-			Kind: "events", Code: client.EventsWaiting, ErrorCode: p.Reason, Error: p.Text, Text: text + ".", Remedy: sentence(p.Advice), NeedsPerson: p.Reason != topicwatch.Behind,
-			Count: int(p.Events), Since: p.Since.UTC(), Consumer: p.Consumer, Command: "doctor",
+			Kind: "events", Code: client.EventsWaiting, ErrorCode: p.Reason, Error: p.Text, Text: text + ".", Remedy: sentence(p.Advice),
+			NeedsPerson: p.Reason != topicwatch.Behind && p.Reason != topicwatch.NotSubscribed,
+			Count:       int(p.Events), Since: p.Since.UTC(), Consumer: p.Consumer, Command: "doctor",
 		})
 	}
 	known := snap.Topics.Mesh
 	if p, stalled := snap.TopicLog.Stall(known, snapshot.TopicPatience); stalled {
 		add(p, strings.ToUpper(p.Text[:1])+p.Text[1:])
 	}
-	if known == nil || len(known.Subscribers) == 0 {
+	if known == nil {
 		return
+	}
+	for _, p := range known.WrittenOnly(snap.Processes) {
+		add(p, "Consumer "+p.Consumer+": "+p.Text)
 	}
 	var durables []mesh.Durable
 	for _, s := range snap.Subscriptions {

@@ -21,6 +21,7 @@ var checkNameByReason = map[string]string{
 	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped", topicwatch.Behind: "topics.stopped",
 	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention",
 	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
+	topicwatch.NotSubscribed: "topics.unsubscribed",
 }
 
 // checkSubscribers reports the subscribers that need an operator, and the types that have no subscriber.
@@ -43,7 +44,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		}
 	}
 	findings = append(findings, unpublishedFindings(e.topics)...)
-	if len(e.topics.Subscribers) == 0 {
+	if len(e.topics.Subscribers) == 0 && len(e.topics.Unheard()) == 0 {
 		return findings, nil
 	}
 	durables, err := e.m.Durables(ctx)
@@ -57,7 +58,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		return findings, err
 	}
 	listed, more := map[string]int{}, 0
-	for _, p := range e.topics.Problems(durables, processes, e.m.Now()) {
+	for _, p := range append(e.topics.Problems(durables, processes, e.m.Now()), e.topics.WrittenOnly(processes)...) {
 		f := problemFinding(p)
 		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error

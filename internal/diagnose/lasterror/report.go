@@ -24,6 +24,7 @@ const (
 	Handlers = "handlers"
 	Webhook  = "webhook"
 	Notifier = "notifier"
+	Writer   = "writer"
 )
 
 // A Report says that one role of a process keeps failing. It is stored, so its JSON must stay compatible.
@@ -58,6 +59,8 @@ func (r *Report) Text() string {
 		who = "the work on subscriptions"
 	case Notifier:
 		who = "sending notifications"
+	case Writer:
+		who = "sending events"
 	}
 	where := "process " + r.Instance
 	if r.Others > 0 {
@@ -118,6 +121,9 @@ var errNotConnected = errors.New("no connection to NATS")
 // ErrGetsNothing marks the failure of a notification's receiver.
 var ErrGetsNothing = errors.New("gets nothing")
 
+// ErrNoRelay is the failure of a service whose events stay in its database.
+var ErrNoRelay = errors.New("has never had a relay")
+
 // ErrCommitHangs is the failure of a relay that waits for Postgres without getting an error.
 var ErrCommitHangs = errors.New("the database does not commit the relay's lease")
 
@@ -151,6 +157,8 @@ func remedyFor(err error) string {
 		return natsconn.ConnectionLimitAdvice
 	case natsconn.AtConsumerLimit(err):
 		return natsconn.ConsumerLimitAdvice
+	case errors.Is(err, ErrNoRelay):
+		return "each database needs its own relay: run `jetmesh serve` for it, or set Config.Relay in its service"
 	case errors.Is(err, ErrCommitHangs):
 		return "bring back the synchronous standby, or end the transaction that has locked table meta"
 	case errors.Is(err, errNotConnected) && (strings.Contains(text, "authorization") || strings.Contains(text, "authentication")):

@@ -23,6 +23,8 @@ const (
 	HoldsLog     = "topic_holds_log"    // the subscriber keeps events past their retention
 	Unsubscribed = "topic_unsubscribed" // a handler runs for a type from which an operator has unsubscribed
 	Rebuilding   = "topic_rebuilding"   // a rebuild is unfinished
+
+	NotSubscribed = "topic_not_subscribed" // a handler of a published type takes only written events
 )
 
 // A Problem is one thing that an operator should mend.

@@ -23,6 +23,17 @@ type Database interface {
 	Check(ctx context.Context) error
 	// Exec runs a statement in a transaction of its own, with {{schema}} replaced. A Shared database must not be asked.
 	Exec(ctx context.Context, statement string, args ...any) error
+	// Identity is comparable, and the same for all clients of one outbox, as far as that is known.
+	Identity() any
+	// RelayState reads whether the database needs a relay, and has had one. A Shared database must not be asked.
+	RelayState(ctx context.Context) (RelayState, error)
+}
+
+// A RelayState is the result of [Database.RelayState].
+type RelayState struct {
+	Outbox    string // database.schema
+	HadRelay  bool
+	HasEvents bool // or schedules
 }
 
 // ErrOutage marks the postponement of an event whose database failed before its handler was called. The message is
