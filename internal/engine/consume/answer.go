@@ -59,7 +59,7 @@ func (d *delivery) handBack() {
 func (d *delivery) retry(ctx context.Context) {
 	at := d.record.NextRetryAt
 	d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
-		return msg.NakWithDelay(max(at.Sub(d.r.bus.Now()), 0))
+		return d.nakAfter(max(at.Sub(d.r.bus.Now()), 0))(msg)
 	}})
 }
 
@@ -85,7 +85,7 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	source := d.source()
 	if source == "" || d.ordered != nil {
-		d.finish(ctx, settlement{answer: nakAfter(o.RetryIn)})
+		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
 		return
 	}
 	o.Postponed = true

@@ -70,7 +70,11 @@ func (p *pulledMsg) NakWithDelay(delay time.Duration) error {
 	if delay <= 0 {
 		return p.Nak()
 	}
-	return p.send(fmt.Appendf(nil, `-NAK {"delay":%d}`, delay.Nanoseconds()), true)
+	return p.send(delayedNak(delay), true)
+}
+
+func delayedNak(delay time.Duration) []byte {
+	return fmt.Appendf(nil, `-NAK {"delay":%d}`, delay.Nanoseconds())
 }
 
 func (p *pulledMsg) TermWithReason(reason string) error { return p.send([]byte("+TERM "+reason), true) }

@@ -68,6 +68,7 @@ type runner struct {
 	hung       hungHandlers
 	busy       atomic.Pointer[roster.Busy]
 	starvation starvation
+	delayed    delayedMessages
 }
 
 // newBindOnlyRunner returns a runner that can only bind the subscription's durable. Use newRunner for a runner that
@@ -99,7 +100,9 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	}
 	if sub.Ordered {
 		r.order = newOrder(r)
-		pool.decided.OnDecision(sub.Name, r.order.wakeDecided)
+		pool.decided.OnDecision(sub.Name, func([]ledger.Decision) { r.order.wakeDecided() })
+	} else {
+		pool.decided.OnDecision(sub.Name, r.recallDecided)
 	}
 	return r
 }

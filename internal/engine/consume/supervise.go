@@ -35,6 +35,7 @@ func (r *runner) supervise(ctx context.Context) {
 		}
 		last = now
 		left = 0
+		r.delayed.forgetDue()
 		info, err := r.inspect(ctx)
 		if err == nil && info != nil && info.NumPending == 0 && info.NumAckPending == 0 {
 			left = idleChecksSkipped

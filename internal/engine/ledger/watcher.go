@@ -19,10 +19,10 @@ type DecisionWatcher struct {
 	loaded bool // the initial load succeeded
 
 	mu              sync.Mutex
-	open            map[string]map[string]bool // the set of open decisions, by subscription and event id
-	callbacks       map[string]func()          // by subscription; called when the subscription may have new decisions
-	relist          chan struct{}              // requests a new listing of the open decisions
-	relistScheduled bool                       // a send on relist is scheduled
+	open            map[string]map[string]bool  // the set of open decisions, by subscription and event id
+	callbacks       map[string]func([]Decision) // by subscription; called when the subscription may have new decisions
+	relist          chan struct{}               // requests a new listing of the open decisions
+	relistScheduled bool                        // a send on relist is scheduled
 }
 
 // relistDelay is how long to wait before notifying a runner of a decision again, because the record is stored after the
@@ -31,7 +31,7 @@ const relistDelay = time.Second
 
 // NewDecisionWatcher makes a watcher that knows no decision until Begin or Follow has read them.
 func NewDecisionWatcher(l *Ledger) *DecisionWatcher {
-	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, callbacks: map[string]func(){}, relist: make(chan struct{}, 1)}
+	return &DecisionWatcher{l: l, open: map[string]map[string]bool{}, callbacks: map[string]func([]Decision){}, relist: make(chan struct{}, 1)}
 }
 
 // Has reports whether a decision about the event is open.
@@ -42,16 +42,17 @@ func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 }
 
 // OnDecision registers fn to be called when a subscription gets decisions. Call it before any are loaded.
-func (d *DecisionWatcher) OnDecision(subscription string, fn func()) {
+func (d *DecisionWatcher) OnDecision(subscription string, fn func([]Decision)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.callbacks[subscription] = fn
 }
 
 func (d *DecisionWatcher) add(msg *streamread.Message) {
-	var changed func()
+	var changed func([]Decision)
+	decisions := parseDecisions(msg.Data)
 	d.mu.Lock()
-	for _, one := range parseDecisions(msg.Data) {
+	for _, one := range decisions {
 		if d.open[one.Subscription] == nil {
 			d.open[one.Subscription] = map[string]bool{}
 		}
@@ -60,7 +61,7 @@ func (d *DecisionWatcher) add(msg *streamread.Message) {
 	}
 	d.mu.Unlock()
 	if changed != nil {
-		changed()
+		changed(decisions)
 	}
 }
 

@@ -1,0 +1,114 @@
+//go:build full
+
+package admin_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+var signedUp = mesh.Topic[int]{Type: "user.signed_up", AggregateType: "user"}
+
+// expectCause checks that some cause of the overview has the texts.
+func (o *onCall) expectCause(texts ...string) {
+	o.t.Helper()
+	causes := fmt.Sprint(look[client.Overview](o, "/overview").Causes)
+	for _, text := range texts {
+		if !strings.Contains(causes, text) {
+			o.t.Fatalf("no cause has %q: %s", text, causes)
+		}
+	}
+}
+
+func TestDatabaseThatNeverHadARelayIsNamed(t *testing.T) {
+	for name, subscribe := range map[string]func(outbox.Client[pgx.Tx]) mesh.Subscription{
+		"a handler publishes": func(box outbox.Client[pgx.Tx]) mesh.Subscription {
+			return outbox.Handle(box, mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[[]byte]) error {
+				_, err := box.Publish(ctx, tx, signedUp.New("1", 1))
+				return err
+			})
+		},
+		"a schedule": func(box outbox.Client[pgx.Tx]) mesh.Subscription {
+			return box.Recur(outbox.Recurring{Name: "nightly", Cron: "@daily", Event: signedUp.New("1", 1)})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			incident(t, func(t *testing.T, o *onCall) {
+				const billing = outbox.Schema("billing")
+				err := o.Pool.AcquireFunc(t.Context(), func(c *pgxpool.Conn) error { return billing.Migrate(t.Context(), c.Conn()) })
+				if err != nil {
+					t.Fatal(err)
+				}
+				o.Relay(outbox.RelayConfig{})
+				o.Handle(subscribe(outbox.New(o.Pool).WithSchema(billing)))
+				if name != "a schedule" {
+					time.Sleep(70 * time.Second)
+					o.awaitCalm() // an inbox alone needs no relay
+					o.write("mail", 1)
+				}
+				time.Sleep(70 * time.Second)
+				o.expectFirst(".billing has events or schedules, but has never had a relay", "jetmesh serve")
+				o.expectFinding("error", "process.failing", "never had a relay")
+				o.Relay(outbox.RelayConfig{Schema: billing})
+				time.Sleep(40 * time.Second)
+				o.awaitCalm()
+			})
+		})
+	}
+}
+
+func TestHandlerOfAPublishedTypeThatDoesNotSubscribeIsNamed(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		ignore := func(context.Context, mesh.Delivery[int]) error { return nil }
+		_, stop := o.Handle(mesh.Handle(signedUp.For("mail"), ignore))
+		box := outbox.New(o.Pool)
+		err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+			_, err := box.Publish(ctx, tx, signedUp.New("1", 1))
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(70 * time.Second)
+		o.expectCause("mail: it gets no published events of user.signed_up", "Subscriber")
+		o.expectFinding("warning", "topics.unsubscribed", "takes only written ones")
+		stop()
+		o.Handle(mesh.Handle(signedUp.Subscriber("mail", mesh.FromOldest), ignore))
+		meshtest.Await(t, "no cause", func() bool { return len(look[client.Overview](o, "/overview").Causes) == 0 })
+	})
+}
+
+func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+			if d.Generation > 0 {
+				return nil
+			}
+			return mesh.RetryAfter(24*time.Hour, errors.New("the mailbox is full"))
+		}))
+		skipped := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+		replayed := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+		operator := outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}
+		_, skipErr := operator.Skip(t.Context(), skipped.ID, outbox.Action{})
+		_, replayErr := operator.Replay(t.Context(), replayed.ID, outbox.Action{})
+		if err := errors.Join(skipErr, replayErr); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		o.expectHealth("mail", "healthy ok")
+	})
+}
