@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"context"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -55,7 +56,7 @@ func (d Delivery[T]) PublishedAt() time.Time { return d.state.publishedAt }
 // A Handler processes an event. It returns nil on success, or an error to have the event retried; [Permanent] and
 // [RetryAfter] change how. It may run more than once for the same event, in rare cases concurrently, so it must be
 // idempotent on the event's idempotency key. Its context ends after the subscription's Timeout. It must not modify the
-// payload or the headers, because a dead letter is built from them.
+// payload, because a dead letter is built from it.
 type Handler func(ctx context.Context, d Delivery[[]byte]) error
 
 // adapt converts h to the engine's handler type. A typed handler decodes its payload with rules.
@@ -65,8 +66,10 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 		payloads = new(rules)
 	}
 	return func(ctx context.Context, c consume.Call) error {
+		e := inItsZone(*c.Event)
+		e.Headers = maps.Clone(e.Headers) // a split batch and a dead letter need the original
 		return h(ctx, Delivery[[]byte]{
-			Event: inItsZone(*c.Event), Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
+			Event: e, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
 			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}

@@ -36,19 +36,20 @@ returning id::text, encode(timestamptz_send(created_at), 'hex'), encode(timestam
 // debounceOnePublished is debounceOne for the log of published events; see [topicLogTarget] for the extra condition.
 var debounceOnePublished = strings.NewReplacer(", event_type, consumer)", ", event_type)", "{{wake}}", "and $3::text = ''").Replace(rewriteForTopicLog(debounceOne))
 
-// takeDebounce moves a valid Debounce out of event i. An invalid one stays, for Validate to report.
+// takeDebounce moves a valid Debounce out of event i. It returns the error of an invalid one.
 //
 // Each write gets a new idempotency key. If a failover brings back an event that was already handled, and a write then
 // replaces it, neither the stream nor an inbox takes it for a duplicate.
-func (in *writeInput) takeDebounce(i int) {
+func (in *writeInput) takeDebounce(i int) error {
 	e := &in.events[i]
 	d := e.Debounce
 	if d == (mesh.Debounce{}) {
-		return
+		return nil
 	}
-	if probe := (mesh.Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("1"),
-		ID: e.ID, IdempotencyKey: e.IdempotencyKey, NotBefore: e.NotBefore, Debounce: d}); probe.Validate() != nil {
-		return
+	probe := mesh.Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("1"),
+		ID: e.ID, IdempotencyKey: e.IdempotencyKey, NotBefore: e.NotBefore, Debounce: d}
+	if err := probe.Validate(); err != nil {
+		return err
 	}
 	if in.debounces == nil {
 		in.debounces = map[int]mesh.Debounce{}
@@ -56,6 +57,7 @@ func (in *writeInput) takeDebounce(i int) {
 	in.debounces[i] = mesh.Debounce{Quiet: d.Quiet, AtMost: cmp.Or(d.AtMost, 10*d.Quiet), Key: cmp.Or(d.Key, defaultDebounceKey(e))}
 	e.Debounce = mesh.Debounce{}
 	e.IdempotencyKey = "debounce:" + uuid.NewString()
+	return nil
 }
 
 // defaultDebounceKey has a control character, so that no explicit key equals it. Two tenants may use one id.

@@ -126,8 +126,8 @@ func TestWrongDebounceWritesNothing(t *testing.T) {
 		e := debounced("orders", "2", 1, good)
 		change(&e)
 		err := outbox.InTx(t.Context(), env.Pool, func(tx pgx.Tx) error {
-			if _, err := outbox.New(nil).Write(t.Context(), tx, debounced("orders", "1", 1, good), e); !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("got %.200v, want %s", err, want)
+			if _, err := outbox.New(nil).Write(t.Context(), tx, debounced("orders", "1", 1, good), e); !strings.Contains(fmt.Sprint(err), want) || strings.Contains(err.Error(), "\n") {
+				t.Errorf("got %.200v, want only %s", err, want)
 			}
 			return nil
 		})

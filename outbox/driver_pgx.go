@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/lazytx"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -72,6 +73,15 @@ func (t begunPgx) AnyDriver() anydriver.Conn { return anydriver.Pgx{DB: t.Tx} }
 
 func (t begunPgx) Run(ctx context.Context, fn func(pgx.Tx) error) error {
 	return runTx(ctx, t.db, t.Tx, fn)
+}
+
+// Ended needs no round trip. A transaction that its own methods have ended is left to Commit, which refuses it.
+func (t begunPgx) Ended() bool {
+	if lazy, ok := t.Tx.(*lazytx.Tx); ok {
+		return lazy.EndedByStatement()
+	}
+	conn := t.Tx.Conn()
+	return conn != nil && conn.PgConn().TxStatus() == 'I'
 }
 
 // singleConn is the connection behind a *pgx.Conn, a *pgxpool.Conn, a pgx.Tx or a type that embeds one. It is nil for a

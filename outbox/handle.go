@@ -15,8 +15,8 @@ import (
 // exists, any further delivery succeeds without calling fn. Effects outside tx have no such guarantee. The database needs
 // the schema for its inbox, but need not be the writer's.
 //
-// A note identifies an action by subscription, consumer, event type, aggregate and idempotency key, or by the event's id
-// if it has no key. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
+// A note identifies an action by subscription, consumer, event type, aggregate and idempotency key. Without a key,
+// the event's id stands in for it. So an action that was written to two outboxes has one effect. Notes belong to the subscription's name, so a
 // renamed subscription starts without any; [Operator.Move] (jetmesh subs move) copies them. Notes are kept for
 // [RelayConfig].InboxRetention, longer than the events. They are the same for every driver, and for [HandleBatch].
 //
@@ -25,8 +25,11 @@ import (
 // [mesh.RetryAfter] work as usual. If the reply to a commit is lost, the next attempt finds the note and succeeds.
 //
 // If one event runs twice at the same time, the second run waits for the first, which costs no attempt. It then succeeds
-// without calling fn, or calls fn if the first run rolled back. fn must not end tx itself. The transaction has the
-// database's default isolation level.
+// without calling fn, or calls fn if the first run rolled back. The transaction has the database's default
+// isolation level.
+//
+// fn must not end tx itself. If it commits and then fails, the event is exhausted at once: its note is committed, so a
+// retry would not call fn.
 //
 // Each running handler holds one connection. Waiting for a connection costs no attempt and does not count against
 // Timeout, also while Postgres is down; a wait of more than 5 s is logged. On a *pgxpool.Pool, Handle adds two round

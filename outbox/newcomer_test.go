@@ -53,6 +53,15 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 		again(t, env, m, second.Event)
 		awaitAcked(t, env, "orders", 5)
 		requireEffects(t, env, "1 2")
+
+		second.IdempotencyKey = "" // and one id without a key
+		for i, aggregate := range []string{"a", "b", "a", "b"} {
+			second.AggregateID = aggregate
+			second.Payload = fmt.Append(nil, 4+i)
+			again(t, env, m, second.Event)
+			awaitAcked(t, env, "orders", uint64(6+i))
+		}
+		requireEffects(t, env, "1 2 4 5")
 	}
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()
@@ -197,4 +206,24 @@ func TestEventThatIsForwardedUnderItsIDIsDelivered(t *testing.T) {
 	if stats := relay.Stats(); stats.Published != 1 || stats.Republished != 0 {
 		t.Errorf("the event was not sent at once: %+v", stats)
 	}
+}
+
+func TestHeadersThatAHandlerChangesDoNotReachItsNextRun(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Handle(inFullBatches(2, mesh.HandleBatch(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error {
+		if b[0].Headers["hops"] != "1" {
+			t.Errorf("the headers are %v", b[0].Headers)
+		}
+		b[0].Headers["hops"] = "2"
+		if len(b) > 1 {
+			return errors.New("split it")
+		}
+		return nil
+	})))
+	env.Relay(outbox.RelayConfig{})
+	e := meshtest.Event("orders")
+	e.Headers = map[string]string{"hops": "1"}
+	env.Write(e, e)
+	env.AwaitCount(outbox.StatusDispatched, 2)
 }

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -46,7 +47,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 	var errs []error
 	for i := range events {
 		e := &in.events[i]
-		in.takeDebounce(i)
+		debounceErr := in.takeDebounce(i)
 		if !to.keepsOwnHeaders {
 			e.Headers = store.WithoutOwnHeaders(e.Headers)
 		}
@@ -62,7 +63,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 		e.Time = e.Time.Truncate(time.Microsecond) // Postgres stores microseconds
 		sent, err := to.delivered(e)
 		if err == nil {
-			err = sent.Validate()
+			err = cmp.Or(debounceErr, sent.Validate())
 		}
 		if err == nil {
 			err = sent.CheckSize(maxMessageBytes)

@@ -1,4 +1,4 @@
--- Two outboxes may use one idempotency key for different aggregates. Those are two actions, and each needs a note.
+-- Two outboxes may use one idempotency key or event id for different aggregates. Those are two actions, and each needs a note.
 -- aggregate is a digest of the event's aggregate. It is null in the notes of 0.4, which stand for every aggregate.
 alter table {{schema}}.inbox add column if not exists aggregate bigint;
 
@@ -7,7 +7,7 @@ alter table {{schema}}.inbox add column if not exists aggregate bigint;
 create or replace function {{schema}}.second_note() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
 begin
     perform from {{schema}}.inbox i
-    where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, split_part(new.key, '#', 1))
+    where (i.subscription, i.consumer, i.event_type, i.key) = (new.subscription, new.consumer, new.event_type, regexp_replace(new.key, '#[^#]*$', ''))
         and i.aggregate <> new.aggregate;
     if not found then
         return null;
@@ -17,4 +17,4 @@ end $$;
 
 drop trigger if exists second_note on {{schema}}.inbox;
 create trigger second_note before insert on {{schema}}.inbox for each row
-    when (strpos(new.key, '#') > 1) execute function {{schema}}.second_note();
+    when (new.key like '_%#%') execute function {{schema}}.second_note();

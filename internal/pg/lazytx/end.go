@@ -10,6 +10,11 @@ import (
 // ignored. Commit waits for them, so they must set their own timeout.
 func (tx *Tx) AfterCommit(sql string) { tx.afterCommit = sql }
 
+// EndedByStatement reports whether the caller has sent COMMIT or ROLLBACK as SQL.
+func (tx *Tx) EndedByStatement() bool {
+	return !tx.closed() && tx.begun && tx.conn.PgConn().TxStatus() == 'I'
+}
+
 // Commit implements [pgx.Tx].
 func (tx *Tx) Commit(ctx context.Context) error {
 	return tx.end(ctx, "release savepoint ", tx.commit)

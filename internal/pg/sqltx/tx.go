@@ -71,9 +71,14 @@ func (e ender[T]) Commit(ctx context.Context) error {
 	defer context.AfterFunc(ctx, e.interrupt)()
 	confirms := e.held != nil && e.xid != ""
 	if !confirms {
-		if _, err := e.Conn.Exec(ctx, `select 1`); anydriver.SQLState(err) == "25P02" { // in_failed_sql_transaction
+		hasID, err := e.Conn.Exec(ctx, `select 1 where pg_current_xact_id_if_assigned() is not null`)
+		if anydriver.SQLState(err) == "25P02" { // in_failed_sql_transaction
 			return pgx.ErrTxCommitRollback
-		} else if err != nil {
+		}
+		if err == nil && hasID == 0 && e.xid != "" { // a statement has ended it
+			err = sql.ErrTxDone
+		}
+		if err != nil {
 			return fmt.Errorf("check the transaction before COMMIT (it must be open, with all rows closed): %w", err)
 		}
 	}
@@ -81,6 +86,9 @@ func (e ender[T]) Commit(ctx context.Context) error {
 	// Compare the text of pq.ErrInFailedTransaction, because importing lib/pq would register its driver.
 	if err != nil && strings.HasSuffix(err.Error(), "operation in a failed transaction") {
 		return pgx.ErrTxCommitRollback
+	}
+	if err != nil && strings.HasSuffix(err.Error(), "unexpected transaction status idle") { // lib/pq, after a COMMIT sent as SQL
+		return fmt.Errorf("%w: %w", sql.ErrTxDone, err)
 	}
 	e.committed = err == nil
 	if err != nil || !confirms {

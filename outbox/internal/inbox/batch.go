@@ -26,7 +26,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
 		notes := notesOf(db.Schema, b)
-		began, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+		splittable, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
 				superseded := !run.Takes(&d.Event)
 				if superseded {
@@ -39,7 +39,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			}
 			return undoIfFailed(ctx, conn, b, fn(ctx, tx, events))
 		})
-		if !began { // no event is at fault, so splitting the batch would only repeat the error
+		if !splittable {
 			for _, d := range b {
 				d.Fail(err)
 			}
@@ -131,18 +131,21 @@ func isConflict(failure error) bool { return strings.HasPrefix(anydriver.SQLStat
 // errSomeNoted rolls back a transaction that has found only some of its notes.
 var errSomeNoted = errors.New("some of the events were handled before")
 
-// onceAll inserts the notes, and calls fn with the new ones if there are any. began is false if no event can run now.
+// onceAll inserts the notes, and calls fn with the new ones if there are any. splittable is false if the error
+// concerns every event, so that running a part of the batch would not help.
 //
 // A handler's user may insert into the inbox but not read it, so one statement can only count the new notes. If some
 // but not all are new, as after a crash, a second transaction inserts them one by one.
-func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (began bool, err error) {
+func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
 	insert := insertTogether[Tx]
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
 			return false, db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, known, done := false, false, false
+		noted, known, done, ended := false, false, false, false
+		var failure error
+		var anyFresh Note
 		err = t.Run(ctx, func(tx Tx) error {
 			fresh, inbox, err := insert(ctx, t, notes)
 			if err != nil {
@@ -159,13 +162,15 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				db.markRunning(ctx, t, notes[0].Subscription)
-				err = fn(tx, t.AnyDriver(), fresh, run)
+				anyFresh = fresh[0]
+				failure = fn(tx, t.AnyDriver(), fresh, run)
+				ended = t.Ended() || failure != nil && hasEnded(ctx, t)
 			}
-			done = err == nil
-			return err
+			done = failure == nil
+			return failure
 		})
 		switch {
-		case err == nil, known: // see [DB.once]
+		case err == nil && !ended, known: // see [DB.once]
 			return true, nil
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]
@@ -174,6 +179,9 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			return false, err
 		case !noted:
 			return true, db.beforeHandler(ctx, err)
+		case ended, done && isClosed(err):
+			lost, err := db.resultOfEnded(ctx, anyFresh, failure)
+			return !lost, err
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return true, fmt.Errorf("outbox: the batch's handler succeeded although a statement of its transaction had failed: return that error: %w", err)
 		case done:
@@ -210,7 +218,7 @@ func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note
 	if inserted > 0 && inserted < len(notes) {
 		return nil, "", errSomeNoted
 	}
-	if inserted == 0 && slices.ContainsFunc(notes, func(n Note) bool { return n.Event.IdempotencyKey != "" }) {
+	if inserted == 0 {
 		return insertEach(ctx, t, notes) // other aggregates may have taken the keys
 	}
 	t.Noted(xid)

@@ -27,8 +27,10 @@ type Transaction[Tx any] interface {
 	// AnyDriver returns the transaction for a statement that does not depend on the driver.
 	AnyDriver() anydriver.Conn
 	// Run calls fn and commits, or rolls back if fn fails or panics. If a statement had failed and fn returns nil, the
-	// error is [pgx.ErrTxCommitRollback].
+	// error is [pgx.ErrTxCommitRollback]. If fn has ended the transaction, it is pgx.ErrTxClosed or sql.ErrTxDone.
 	Run(ctx context.Context, fn func(Tx) error) error
+	// Ended reports whether a statement has ended the transaction, if Run would take that for a commit.
+	Ended() bool
 	// Rollback ends a transaction that was not run.
 	Rollback(ctx context.Context) error
 }
@@ -111,7 +113,8 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		if err != nil {
 			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, known, done := false, false, false
+		noted, known, done, ended := false, false, false, false
+		var failure error
 		err = t.Run(ctx, func(tx Tx) error {
 			first, inbox, err := t.Insert(ctx, n)
 			if err != nil {
@@ -130,18 +133,22 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 				log(readmodel.Superseded)
 			} else if first {
 				db.markRunning(ctx, t, n.Subscription)
-				err = fn(tx)
+				failure = fn(tx)
+				ended = t.Ended() || failure != nil && hasEnded(ctx, t)
 			}
-			done = err == nil
-			return err
+			done = failure == nil
+			return failure
 		})
 		switch {
-		case err == nil, known: // an earlier run has committed, whatever becomes of this transaction
+		case err == nil && !ended, known: // an earlier run has committed, whatever becomes of this transaction
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case !noted:
 			return db.beforeHandler(ctx, err)
+		case ended, done && isClosed(err):
+			_, err = db.resultOfEnded(ctx, n, failure)
+			return err
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", n.Event.ID, err)
 		case done:

@@ -37,14 +37,9 @@ func Aggregate(e *mesh.Event) string {
 	return strconv.FormatInt(int64(binary.BigEndian.Uint64(sum[:])), 10)
 }
 
-// Keys returns the keys that an event's note may have. The second is for an idempotency key that another aggregate has
+// Keys returns the keys that an event's note may have. The second is for a key or id that another aggregate has
 // taken; see the trigger second_note.
-func Keys(e *mesh.Event) []string {
-	if e.IdempotencyKey == "" {
-		return []string{Key(e)}
-	}
-	return []string{e.IdempotencyKey, e.IdempotencyKey + "#" + Aggregate(e)}
-}
+func Keys(e *mesh.Event) []string { return []string{Key(e), Key(e) + "#" + Aggregate(e)} }
 
 func (n Note) args(key string) []any {
 	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event)}

@@ -19,6 +19,9 @@ func (t SQL[Tx]) Insert(ctx context.Context, n Note) (bool, string, error) {
 
 func (t SQL[Tx]) Noted(xid string) { t.SetID(xid) }
 
+// Ended is false, because Run checks the transaction.
+func (SQL[Tx]) Ended() bool { return false }
+
 func (t SQL[Tx]) AnyDriver() anydriver.Conn { return t.Conn }
 
 // IsNoted reports whether tx is the transaction that the handler with ctx was given, and so has its note.

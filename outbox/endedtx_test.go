@@ -1,0 +1,114 @@
+//go:build full
+
+package outbox_test
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// endWith ends a handler's transaction with a method of its driver, or else with a statement.
+func endWith(ctx context.Context, tx anydriver.Conn, how string) (err error) {
+	var native any
+	switch tx := tx.(type) {
+	case anydriver.Pgx:
+		native = tx.DB
+	case anydriver.SQL:
+		native = tx.DB
+	}
+	pgxTx, isPgx := native.(pgx.Tx)
+	switch {
+	case how == "Commit" && isPgx:
+		return pgxTx.Commit(ctx)
+	case how == "Rollback" && isPgx:
+		return pgxTx.Rollback(ctx)
+	case how == "Commit":
+		return native.(*sql.Tx).Commit()
+	case how == "Rollback":
+		return native.(*sql.Tx).Rollback()
+	}
+	_, err = tx.Exec(ctx, how)
+	return err
+}
+
+func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
+	t.Parallel()
+	cases := []struct {
+		end      string
+		fails    bool
+		attempts int // 0 if the event succeeds
+		text     string
+	}{
+		{end: "Commit"},
+		{end: "commit"},
+		{"Commit", true, 1, "committed tx and then failed"},
+		{"commit", true, 1, "committed tx and then failed"},
+		{"Rollback", true, 2, "no stock"},
+		{"Rollback", false, 2, "rolled tx back"},
+		{"rollback", false, 2, "rolled tx back"},
+	}
+	handle := func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
+		c := cases[b[0].Data]
+		if err := errors.Join(insertEffects(ctx, tx, b), endWith(ctx, tx, c.end)); err != nil || !c.fails {
+			return err
+		}
+		return errors.New("no stock")
+	}
+	test := func(t *testing.T, env *meshtest.Env, sub mesh.Subscription) {
+		sub.MaxAttempts = 2
+		env.Handle(quick(sub))
+		env.Relay(outbox.RelayConfig{})
+		for i, e := range countedEvents(len(cases)) {
+			id := env.Write(e)[0].Row.ID
+			var row outbox.Row
+			meshtest.Await(t, "the last attempt", func() bool {
+				row, _ = env.Row(id)
+				return row.Status == outbox.StatusDispatched || row.Status == outbox.StatusFailed && row.NextRetryAt == nil
+			})
+			c := cases[i]
+			if row.RetryCount != c.attempts || (row.Status == outbox.StatusDispatched) != (c.attempts == 0) || !strings.Contains(row.ErrorMessage, c.text) {
+				t.Errorf("%+v: the event is %s after %d failures: %s", c, row.Status, row.RetryCount, row.ErrorMessage)
+			}
+		}
+		requireEffects(t, env, "0 1 2 3")
+	}
+	t.Run("Handle", func(t *testing.T) {
+		t.Parallel()
+		env := effects(t)
+		test(t, env, outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+			return handle(ctx, anydriver.Pgx{DB: tx}, mesh.Batch[int]{{Delivery: d}})
+		}))
+	})
+	t.Run("ORM", func(t *testing.T) {
+		t.Parallel()
+		env := effects(t)
+		db := (&sqlDriver{name: "pq"}).on(t, env)
+		box := outbox.NewORM(func(ctx context.Context) (*sql.Tx, error) { return db.BeginTx(ctx, nil) }, func(tx *sql.Tx) outbox.SQLTx { return tx })
+		test(t, env, outbox.Handle(box, mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(ctx context.Context, tx *sql.Tx, d mesh.Delivery[int]) error {
+			return handle(ctx, anydriver.SQL{DB: tx}, mesh.Batch[int]{{Delivery: d}})
+		}))
+	})
+	eachBatchWay(t, func(t *testing.T, env *meshtest.Env, once batchWay) { test(t, env, once(handle)) })
+}
+
+func TestCommitInABatchFailsItsUnhandledEventsToo(t *testing.T) {
+	t.Parallel()
+	eachBatchWay(t, func(t *testing.T, env *meshtest.Env, once batchWay) {
+		env.Handle(inFullBatches(4, once(func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
+			return errors.Join(insertEffects(ctx, tx, b[:1]), endWith(ctx, tx, "Commit"), insertEffects(ctx, tx, b[1:]))
+		})))
+		env.Relay(outbox.RelayConfig{})
+		env.Write(countedEvents(4)...)
+		env.AwaitCount(outbox.StatusFailed, 4)
+	})
+}

@@ -1,0 +1,56 @@
+package inbox
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+)
+
+const leaveTxOpen = "remove its Commit and Rollback, since jetmesh ends tx"
+
+// isClosed reports whether err says that a transaction had already ended.
+func isClosed(err error) bool {
+	return errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone)
+}
+
+// hasEnded reports whether a handler that failed has ended its transaction. Its notes have given an open one an id.
+func hasEnded[Tx any](ctx context.Context, t Transaction[Tx]) bool {
+	if ctx.Err() != nil {
+		return false
+	}
+	open, err := t.AnyDriver().Exec(ctx, `select 1 where pg_current_xact_id_if_assigned() is not null`)
+	return isClosed(err) || err == nil && open == 0
+}
+
+// resultOfEnded returns the result of a handler that ended its own transaction, which held the note n, and then returned
+// failure, which may be nil. lost means that it failed after a commit, so that a retry would pass over its events.
+func (db *DB[Tx]) resultOfEnded(ctx context.Context, n Note, failure error) (lost bool, result error) {
+	committed, err := db.hasNote(ctx, n)
+	switch {
+	case committed && failure == nil:
+		return false, nil
+	case committed:
+		return true, mesh.Permanent(fmt.Errorf("outbox: the handler committed tx and then failed, so the inbox counts the event as handled; %s: %s", leaveTxOpen, failure.Error()))
+	case failure != nil:
+		return false, failure
+	case err != nil:
+		return false, fmt.Errorf("outbox: the handler ended tx; %s: %w", leaveTxOpen, err)
+	}
+	return false, errors.New("outbox: the handler rolled tx back and returned nil; " + leaveTxOpen)
+}
+
+// hasNote finds out by an insert, because a handler's user may not read the inbox.
+func (db *DB[Tx]) hasNote(ctx context.Context, n Note) (bool, error) {
+	t, err := db.Begin(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = t.Rollback(ctx) }()
+	first, _, err := t.Insert(ctx, n)
+	return err == nil && !first, err
+}
