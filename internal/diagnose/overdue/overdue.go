@@ -117,6 +117,8 @@ func (g Group) Subject() string {
 func (g Group) Why() string {
 	why := "no relay has moved it to the outbox"
 	switch g.Reason {
+	case NotMoved:
+		why += ", because none runs or an open transaction holds it or its key"
 	case KeyTaken:
 		why = fmt.Sprintf("its key belongs to event %s (%s for %s)", g.HolderID, g.HolderType, g.HolderConsumer)
 	case KeyHeld:
