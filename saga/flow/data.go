@@ -31,9 +31,7 @@ func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMes
 	s, unreadable := decodeData[S](data)
 	switch {
 	case d.Convert != nil && (renamed != "" || unreadable != nil):
-		if s, err = d.Convert(data); err == nil {
-			data, err = json.Marshal(&s)
-		}
+		data, err = d.convert(data, s)
 	case renamed != "":
 		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
 	case unreadable != nil || len(drift.Added(blank)) == 0:

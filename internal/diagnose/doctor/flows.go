@@ -55,7 +55,7 @@ func flowFinding(g flowstore.Group) Finding {
 		advice = "settle what each flow's error names, then resolve it"
 	case first.Problem == flowstate.DataChanged:
 		found += ": a field of their data may have been renamed"
-		advice = "give the definition a Convert, or go back to the earlier type; then retry the flows"
+		advice = "give the definition a Convert that keeps the stored fields, or go back to the earlier type; then retry the flows"
 	case first.Problem == flowstate.UnknownStep:
 		found += ": no process knows step " + first.Step()
 		advice = "run a process whose definition has the step, or undo the flows"
