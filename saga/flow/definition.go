@@ -35,13 +35,15 @@ type Definition[S any] struct {
 	// never purged.
 	Retention time.Duration
 	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
-	// older request is dead. A participant that passes [saga.Barrier] itself must not purge sooner.
+	// older request is dead, and Cancel refuses it. Allow for the deadlines that Until takes from the data. A participant
+	// that passes [saga.Barrier] itself must not purge sooner.
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
 	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode,
 	// or if a field may have been renamed: the data has a non-empty field that S lacks, and lacks a field that S has.
-	// Without Convert such a flow stalls. It may run more than once, and must have no side effects.
+	// Without Convert such a flow stalls. It also stalls if Convert empties a stored field that S has: after later changes
+	// of S, Convert gets data that is converted already. It may run more than once, and must have no side effects.
 	Convert func(stored json.RawMessage) (S, error)
 
 	// Deprecated: use the Done and Undone of a [Runner].

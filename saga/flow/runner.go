@@ -100,6 +100,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err == nil && !inserted {
 		return fmt.Errorf("%w: %s %q", ErrExists, def.Name, id)
 	}
+	warnOfDistantDeadline(ctx, &result.Flow)
 	return err
 }
 
@@ -107,7 +108,8 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 // steps are undone, with the reason in the flow's Cause.
 //
 // It returns nil if the flow is being undone already, or is undone. It returns [ErrTooLate] if the flow is done, past its
-// [NoReturn], or was closed by an operator, and [ErrNotFound] if there is none. The transaction then stays usable.
+// [NoReturn], was closed by an operator, or would have to undo a step that is older than BarrierRetention. It returns
+// [ErrNotFound] if there is no flow. The transaction then stays usable.
 //
 // Cancel locks the flow. Call it before you change rows that Done, Undone or Late change, or the two can deadlock.
 func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) error {
@@ -121,6 +123,10 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 	}
 	if err := row.Allows(flowstate.ActionCancel); err != nil {
 		return fmt.Errorf("%w: %s %q: %v", ErrTooLate, r.Definition.Name, id, err)
+	}
+	if step := row.TooOldToUndo(row.Now); step != "" {
+		return fmt.Errorf("%w: %s %q: step %s is older than its BarrierRetention of %s: let an operator undo the flow, and raise the setting for new flows",
+			ErrTooLate, r.Definition.Name, id, step, row.BarrierRetention)
 	}
 	return t.Save(ctx, row, flowstate.Next(nil, row.Flow, flowstate.Message{Now: row.Now, Action: flowstate.ActionCancel, Reason: reason}))
 }
