@@ -79,8 +79,8 @@ func Check(t testing.TB, path string, s Service) {
 			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
-		if bytes.Equal(committed.Encode(), now.AsOfRelease03().Encode()) {
-			t.Logf("%s lacks what release 0.4 adds. Run the test without the variable CI, and commit the file.", path)
+		if bytes.Equal(committed.Encode(), now.AsOfRelease04().Encode()) || bytes.Equal(committed.Encode(), now.AsOfRelease03().Encode()) {
+			t.Logf("%s lacks what this release adds. Run the test without the variable CI, and commit the file.", path)
 			return
 		}
 		t.Fatalf("contracttest: %s is missing or out of date. Run the test without the variable CI, and commit the file.", path)

@@ -3,7 +3,9 @@ package contracttest_test
 import (
 	"context"
 	"fmt"
+	"os"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
@@ -67,4 +69,20 @@ func TestEveryKindOfHandlerIsInTheFile(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
+}
+
+func TestFileWithoutTheStepsOfFlowsPassesInCI(t *testing.T) {
+	nap := flow.New(outbox.New(nil), flow.Definition[order]{Name: "nap", Steps: []flow.Step[order]{flow.Sleep[order](time.Hour)}})
+	service := publishes[order]()
+	service.Handles = []mesh.Subscription{nap.Subscription()}
+	path := commit(t, service)
+	f, err := shape.ParseFile(content(t, path))
+	if err != nil || f.Flows[0].Steps == nil {
+		t.Fatalf("got %+v, %v, want a flow with its steps", f, err)
+	}
+	if err := os.WriteFile(path, f.AsOfRelease04().Encode(), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("CI", "true")
+	contracttest.Check(t, path, service)
 }

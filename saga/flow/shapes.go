@@ -11,16 +11,27 @@ import (
 // shapes returns the payloads that the flow's steps read and write, and the shape of its data. They replace the reader
 // that the subscription's raw handler would report.
 func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
+	var steps []shape.Step
 	for _, step := range d.Steps {
+		steps = append(steps, outline(step))
 		r, w := step.shapes(flowstate.Consumer(d.Name))
 		readers = append(readers, r...)
 		writers = append(writers, w...)
 	}
-	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S]()}
+	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S](), Steps: &steps}
 	if d.Convert != nil {
 		data.Unknown = shape.Upcast
 	}
 	return append(readers, data), writers
+}
+
+func outline[S any](step Step[S]) shape.Step {
+	def, _ := step.define(nil) // the definition has compiled
+	s := shape.Step{Name: def.Name, Kind: def.Kind}
+	for _, e := range def.Events {
+		s.Awaits = append(s.Awaits, e.Type)
+	}
+	return s
 }
 
 func (SleepStep[S]) shapes(string) ([]shape.Reader, []shape.Writer) { return nil, nil }

@@ -63,16 +63,15 @@ type check struct {
 	// file is the version to check. base is the deployed version as the caller gave it, and pushed is the service's
 	// most recently pushed file. base and pushed have Version 0 if they are unknown.
 	file, base, pushed shape.File
+	replaced           []service // the pushed files of which another outbox has a newer, different version
 	storeLostAt        time.Time // when NATS lost its store, if within restartWindowAfterStoreLoss
 	out                client.ContractCheck
 }
 
 func (c *check) findDeployed() {
-	var pushedAt time.Time
 	for _, s := range c.state.services {
-		if s.Service == c.file.Service && s.pushedAt.After(pushedAt) {
+		if s.Service == c.file.Service {
 			c.pushed = s.File
-			pushedAt = s.pushedAt
 		}
 	}
 	if file := string(c.file.Encode()); string(c.base.Encode()) == file && string(c.pushed.Encode()) != file {
@@ -97,6 +96,15 @@ func (c *check) addFinding(r shape.Reader, v shape.Verdict, format string, args 
 	c.add(r, shape.Result{{Verdict: v, Reason: fmt.Sprintf(format, args...)}}, "")
 }
 
+// doubted turns findings into "cannot tell", and appends why.
+func doubted(found shape.Result, why string) shape.Result {
+	for i := range found {
+		found[i].Verdict = shape.CannotTell
+		found[i].Reason += why
+	}
+	return found
+}
+
 func findingOf(r shape.Reader, f shape.Finding) client.ContractFinding {
 	subject := r.Type
 	switch {
@@ -104,6 +112,8 @@ func findingOf(r shape.Reader, f shape.Finding) client.ContractFinding {
 		subject = "the reply to " + r.Type
 	case r.Type == shape.FlowData:
 		subject = "the data of open flows"
+	case r.Type == flowSteps:
+		subject = "open flows"
 	}
 	return client.ContractFinding{
 		Verdict: client.ContractVerdict(f.Verdict), EventType: r.Type, Subscription: r.Subscription, Consumer: r.Consumer, Field: f.Field,

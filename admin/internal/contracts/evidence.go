@@ -10,7 +10,9 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
+	"jetmesh/mesh/event"
 )
 
 // restartWindowAfterStoreLoss is how long services are given to start again and store their shapes after NATS has lost
@@ -30,6 +32,8 @@ func (c *check) addEvidence(ctx context.Context) error {
 	}
 	created := bucket.CachedInfo().Created
 	now := c.Mesh.Now()
+	var files []service
+	var processes []client.ContractProcess
 	for _, a := range answers {
 		var e client.ContractEvidence
 		if o := decodeAnswer(a, &e); !o.Answered {
@@ -40,17 +44,16 @@ func (c *check) addEvidence(ctx context.Context) error {
 			if pushed, err := serviceOf(s, a.Outbox.Name); err != nil {
 				c.addCannotTell("service %s: its file in outbox %s cannot be read: %v", s.Name, a.Outbox.Name, err)
 			} else {
-				c.state.addService(pushed)
+				files = append(files, pushed)
 			}
 		}
-		for _, p := range e.Processes {
-			c.state.addUnlistedProcess(p, now)
-		}
+		processes = append(processes, e.Processes...)
 		if !e.FirstPublishedAt.IsZero() && e.FirstPublishedAt.Before(created) && now.Sub(created) < restartWindowAfterStoreLoss {
 			c.storeLostAt = created
 		}
 	}
-	return nil
+	c.addLatestFiles(files)
+	return c.addUnlistedProcesses(ctx, processes, now)
 }
 
 func (c *check) addCannotTell(format string, args ...any) {
@@ -75,14 +78,22 @@ func (s *state) addService(pushed service) {
 	}
 }
 
-// addUnlistedProcess adds a reader of unknown shape for a process that has just handled events, but is not in the
-// roster and is not known to have stopped. Processes of release 0.1 do not appear in the roster.
-func (s *state) addUnlistedProcess(p client.ContractProcess, now time.Time) {
-	sub := s.owners[p.Consumer]
-	if sub == nil || s.instances[p.Instance] || now.Sub(p.LastAt) > roster.StaleAfter-roster.HeartbeatInterval {
-		return
+// addUnlistedProcesses adds a reader of unknown shape for each process that has just handled events, but has never been
+// in the roster. Processes of release 0.1 do not appear there.
+func (c *check) addUnlistedProcesses(ctx context.Context, processes []client.ContractProcess, now time.Time) error {
+	bucket := meshaccess.Engine(c.Mesh).Registry.Checkpoints.Bucket
+	for _, p := range processes {
+		sub := c.state.owners[p.Consumer]
+		if sub == nil || c.state.instances[p.Instance] || now.Sub(p.LastAt) > roster.StaleAfter-roster.HeartbeatInterval {
+			continue
+		}
+		listed, err := roster.WasListed(ctx, bucket, event.KeyToken(p.Instance))
+		if err != nil {
+			return err
+		}
+		if !listed {
+			c.state.add(unknownReader(sub, p.Consumer, mesh.AnyType, reasonUnlisted, true))
+		}
 	}
-	if doc := s.documents[sub.Name]; doc == nil || !slices.ContainsFunc(doc.Versions, func(v readers.Version) bool { return !v.EndedAt.Before(p.LastAt) }) {
-		s.add(unknownReader(sub, p.Consumer, mesh.AnyType, reasonUnlisted, true))
-	}
+	return nil
 }

@@ -16,8 +16,29 @@ import (
 // maxFlows is the maximum number of open flows per definition whose data is tried.
 const maxFlows = 100_000
 
-// tryFlowData checks that the new type of a definition's data can read the data stored in its open flows.
-func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *client.ContractTrial) error {
+// flowSteps stands for the event type in findings about the steps of open flows.
+const flowSteps = "flow.steps"
+
+// flowsToTry returns the file's definitions, and one without steps for each definition that the service drops.
+func (c *check) flowsToTry() []shape.Reader {
+	flows := slices.Clone(c.file.Flows)
+	for _, f := range flows {
+		if f.Steps == nil {
+			c.noteLeftOut("the steps of " + f.Subscription + ", which the file lacks: write it with release 0.5")
+		}
+	}
+	for _, old := range slices.Concat(c.base.Flows, c.pushed.Flows) {
+		same := func(f shape.Reader) bool { return f.Consumer == old.Consumer }
+		moved := slices.ContainsFunc(c.state.services, func(s service) bool { return s.Service != c.file.Service && slices.ContainsFunc(s.Flows, same) })
+		if !moved && !slices.ContainsFunc(flows, same) {
+			flows = append(flows, shape.Reader{Type: shape.FlowData, Consumer: old.Consumer, Subscription: old.Subscription, Steps: &[]shape.Step{}})
+		}
+	}
+	return flows
+}
+
+// tryOpenFlows checks that a definition's new version can read the data of its open flows, and has their steps.
+func (h *Handlers) tryOpenFlows(ctx context.Context, data shape.Reader, result *client.ContractTrial) error {
 	actor := access.ActorOf(ctx)
 	if needs := actor.MissingPermission(access.ViewEvents, data.Consumer); needs != "" {
 		return access.Denied(needs)
@@ -28,6 +49,7 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 	t := trial{reader: data, hidden: h.HiddenFrom(actor)}
 	converts := data.Unknown == shape.Upcast
 	data.Unknown = ""
+	steps := shape.Reader{Type: flowSteps, Consumer: data.Consumer, Subscription: data.Subscription}
 	tried := 0
 	err := h.Flows().EachOpenFlow(ctx, strings.TrimPrefix(data.Consumer, flowstate.Consumer("")), maxFlows, func(f *flowstate.Flow) {
 		tried++
@@ -36,11 +58,13 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 		if renamed := shape.DriftOf(data.Shape, f.Data).Renamed(f.Blank); renamed != "" {
 			found = append(found, shape.Finding{Verdict: shape.Breaks, Reason: renamed})
 		}
-		for i := 0; converts && i < len(found); i++ {
-			found[i].Verdict = shape.CannotTell
-			found[i].Reason = found[i].Reason + ", and leaves that to its Convert"
+		if converts {
+			found = doubted(found, ", and leaves that to its Convert")
 		}
 		t.findings.add(t.reader, f.ID, found, false)
+		if data.Steps != nil {
+			t.findings.add(steps, f.ID, trySteps(*data.Steps, f), false)
+		}
 	})
 	if tried == maxFlows {
 		t.findings.list = append(t.findings.list, findingOf(data, shape.Finding{Verdict: shape.CannotTell, Reason: fmt.Sprintf("has more open flows than the %d that were tried", tried)}))
@@ -51,42 +75,46 @@ func (h *Handlers) tryFlowData(ctx context.Context, data shape.Reader, result *c
 	return err
 }
 
-// countOldReplies counts replies that an earlier version of their participant may have written.
-const countOldReplies = `
-select count(*) from (
-	select event_type, status, created_at from {{schema}}.outbox where consumer = $1 and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null
-	union all
-	select event_type, status, created_at from {{schema}}.outbox where consumer = $1 and tracked_status is not null offset 0) o
-where event_type = '` + flowstate.TypeReplied + `' and status in ('pending', 'dispatching', 'failed') and created_at < now() - interval '1 minute'`
+// trySteps returns a break for each step that an open flow needs, and the definition lacks.
+func trySteps(steps []shape.Step, f *flowstate.Flow) (found shape.Result) {
+	if len(steps) == 0 {
+		return shape.Result{{Verdict: shape.Breaks, Reason: "would no longer run them: keep the definition until they have finished"}}
+	}
+	var def flowstate.Definition
+	for _, s := range steps {
+		step := flowstate.StepDefinition{Name: s.Name, Kind: s.Kind}
+		for _, eventType := range s.Awaits {
+			step.Events = append(step.Events, flowstate.EventDefinition{Type: eventType})
+		}
+		def.Steps = append(def.Steps, step)
+	}
+	for _, what := range def.Lacks(f) {
+		found = append(found, shape.Finding{Verdict: shape.Breaks, Reason: "would lack " + what + ", at which they would stall"})
+	}
+	return found
+}
 
 // tryInFlows tries the payloads that open flows hold: requests that they may send again or undo, and answers that they
-// have not applied yet.
-func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
+// have not applied yet. It returns the routes of their requests by key, if the file reads replies.
+func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) (requests map[string]route, err error) {
 	byRoute, replies := map[route][]*trial{}, map[route][]*trial{}
 	for _, t := range ts.all {
 		r := route{t.reader.Consumer, t.reader.Type}
-		if !t.reader.Reply {
+		if t.reader.Reply {
+			replies[r] = append(replies[r], t)
+		} else {
 			byRoute[r] = append(byRoute[r], t)
-			continue
-		}
-		replies[r] = append(replies[r], t)
-		var waiting int
-		if err := h.DB.QueryRow(ctx, h.Schema.SQL(countOldReplies), t.reader.Subscription).Scan(&waiting); err != nil {
-			return err
-		}
-		if waiting > 0 { // the replies cannot be tried, because only the flow's row tells which step each answers
-			t.findings.list = append(t.findings.list, findingOf(t.reader, shape.Finding{Verdict: shape.CannotTell,
-				Reason: fmt.Sprintf("has replies that have waited over a minute, and were not tried: %d", waiting)}))
 		}
 	}
 	if ok, err := h.Flows().Readable(ctx); !ok {
-		return err
+		return nil, err
 	}
+	requests = map[string]route{}
 	var types []string
 	for _, t := range ts.all {
 		types = append(types, t.reader.Type)
 	}
-	return h.Flows().EachOpenFlowUsing(ctx, types, maxWaiting, func(f *flowstate.Flow) {
+	return requests, h.Flows().EachOpenFlowUsing(ctx, types, maxWaiting, func(f *flowstate.Flow) {
 		ts.waiting++ // count the flow itself, so that the result reports it if the limit cut the list short
 		try := func(all []*trial, contentType string, payload []byte) {
 			for _, t := range all {
@@ -96,6 +124,9 @@ func (h *Handlers) tryInFlows(ctx context.Context, ts *trials) error {
 		}
 		for _, s := range f.Steps {
 			request := route{s.To.Consumer, s.To.Type}
+			if s.Key != "" && len(replies) > 0 {
+				requests[s.Key] = request
+			}
 			if s.Status == flowstate.StepWaiting && s.Request != nil {
 				try(byRoute[request], "", s.Request)
 			}

@@ -27,6 +27,20 @@ type readerColumns struct {
 	taps                     []bool
 }
 
+// unsettled names the rows that the consumers in $1 have yet to handle.
+const unsettled = `unsettled as not materialized (
+	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+	where consumer = any($1) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
+	union all
+	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+	where tracked_status is not null and consumer = any($1) and status in ('pending', 'dispatching', 'failed')
+	union all
+	select o.* from {{schema}}.meta, jsonb_each_text(unowned_from) u, lateral (
+		select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
+		where consumer = u.key and seq >= u.value::bigint and unowned offset 0) o
+	where u.key = any($1)
+)`
+
 // selectWaiting finds the payloads in an outbox that the readers have yet to receive:
 //
 //   - unsettled rows, which are above the relay's watermark or tracked;
@@ -41,18 +55,7 @@ subscriber as (
 	select w.n, w.event_type, s.start_at, coalesce(s.place, case w.start when '` + shape.FromOldest + `' then 0 end) as place
 	from w left join {{schema}}.topic_subscriber s using (consumer, event_type)
 	where coalesce(not s.removed, w.start not in ('', '` + shape.FromWritten + `') and not w.tap)
-), unsettled as not materialized (
-	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
-	where consumer = any($1) and seq >= (select relay_low from {{schema}}.meta) and tracked_status is null and status in ('pending', 'dispatching', 'failed')
-	union all
-	select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
-	where tracked_status is not null and consumer = any($1) and status in ('pending', 'dispatching', 'failed')
-	union all
-	select o.* from {{schema}}.meta, jsonb_each_text(unowned_from) u, lateral (
-		select consumer, event_type, status, id, headers, content_type, payload from {{schema}}.outbox
-		where consumer = u.key and seq >= u.value::bigint and unowned offset 0) o
-	where u.key = any($1)
-)
+), ` + unsettled + `
 select n, id, content_type, payload from (
 	select w.n, coalesce(o.headers ->> '` + mesh.PublishedIDHeader + `', o.id::text) as id, o.content_type, o.payload
 	from unsettled o join w using (consumer, event_type) where not w.tap or o.status = 'pending'
@@ -94,7 +97,7 @@ func (h *Handlers) TryContracts(ctx context.Context, r handler.In[handler.None, 
 	}
 	result := ts.result()
 	for _, data := range file.Flows {
-		if err := h.tryFlowData(ctx, data, &result); err != nil {
+		if err := h.tryOpenFlows(ctx, data, &result); err != nil {
 			return handler.Out{}, err
 		}
 	}
@@ -123,10 +126,14 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 			services = append(services, s)
 		}
 	}
-	if err := h.tryInFlows(ctx, ts); err != nil {
+	requests, err := h.tryInFlows(ctx, ts)
+	if err != nil {
 		return err
 	}
-	if err := h.read(ctx, func(tx pgx.Tx) error { return h.tryWaiting(ctx, tx, ts, w) }); err != nil && !errors.Is(err, errFull) {
+	if err := h.tryReplies(ctx, ts, requests); err != nil {
+		return err
+	}
+	if err := h.tryWaiting(ctx, ts, w); err != nil {
 		return err
 	}
 	return h.read(ctx, func(tx pgx.Tx) error { return h.trySample(ctx, tx, ts, w, services) })
@@ -148,21 +155,35 @@ func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {
 	})
 }
 
-func (h *Handlers) tryWaiting(ctx context.Context, tx pgx.Tx, ts *trials, w readerColumns) error {
+func (h *Handlers) tryWaiting(ctx context.Context, ts *trials, w readerColumns) error {
 	var (
 		n               int
 		id, contentType string
 		payload         []byte
 	)
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
-	rows, _ := tx.Query(reading, h.Schema.SQL(selectWaiting), w.consumers, w.types, w.starts, w.taps) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&n, &id, &contentType, &payload}, func() error {
-		if !ts.tryWaiting(ts.all[n-1], id, contentType, payload) {
-			stop() // otherwise closing the rows would read all the remaining ones
-			return errFull
-		}
-		return ctx.Err()
+	return h.eachWaiting(ctx, ts, selectWaiting, []any{w.consumers, w.types, w.starts, w.taps}, []any{&n, &id, &contentType, &payload}, func() {
+		ts.tryWaiting(ts.all[n-1], id, contentType, payload)
 	})
+}
+
+// eachWaiting scans each row of a query and calls try, until the trials have reached their limits.
+func (h *Handlers) eachWaiting(ctx context.Context, ts *trials, query string, args, into []any, try func()) error {
+	err := h.read(ctx, func(tx pgx.Tx) error {
+		reading, stop := context.WithCancel(ctx)
+		defer stop()
+		rows, _ := tx.Query(reading, h.Schema.SQL(query), args...) // ForEachRow returns the error
+		_, err := pgx.ForEachRow(rows, into, func() error {
+			if ts.full() {
+				stop() // otherwise closing the rows would read all the remaining ones
+				return errFull
+			}
+			try()
+			return ctx.Err()
+		})
+		return err
+	})
+	if errors.Is(err, errFull) { // the result says so
+		return nil
+	}
 	return err
 }

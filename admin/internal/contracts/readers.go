@@ -15,23 +15,14 @@ import (
 	"jetmesh/mesh"
 )
 
-// A change is a reader that the deploy adds, changes or drops.
-type change struct {
-	shape.Reader
-	deployed      []shape.Reader // the versions of this reader that are deployed
-	dropped       bool
-	mayGetHistory bool // it is new, and the file does not say where it starts, so it may get old events
-	writers       []writer
-	tried         client.ContractReaderTrial // the totals over all outboxes and NATS
-}
-
 // checkReaders judges the file's new and changed readers, and those that it drops.
 func (c *check) checkReaders(ctx context.Context) error {
 	changes := append(c.compareReaders(), c.droppedReaders()...)
-	if len(changes)+len(c.file.Flows) == 0 {
+	flows := c.flowsToTry()
+	if len(changes)+len(flows) == 0 {
 		return nil
 	}
-	complete, err := c.tryEverywhere(ctx, changes)
+	complete, err := c.tryEverywhere(ctx, changes, flows)
 	if err != nil {
 		return err
 	}
@@ -46,76 +37,6 @@ func (c *check) checkReaders(ctx context.Context) error {
 		c.noteLeftOut("the handled events between the newest and the oldest few of each type")
 	}
 	return nil
-}
-
-// deployedVersions returns the readers of the mesh that a reader of the file replaces.
-func (c *check) deployedVersions(r shape.Reader) []reader {
-	stored := c.state.readers[r.Type]
-	if r.Type == mesh.AnyType {
-		stored = c.state.anyType[r.Consumer]
-	}
-	return slices.DeleteFunc(slices.Clone(stored), func(o reader) bool { return o.pushed || !sameHandler(o.Reader, r) })
-}
-
-// compareReaders compares the file's new and changed readers with their known writers, and returns those to try on payloads.
-func (c *check) compareReaders() (try []*change) {
-	for _, r := range c.file.Readers {
-		ch := &change{Reader: r}
-		subscribes := r.From != "" && r.From != shape.FromWritten && !r.Tap
-		_, subscribed := c.state.subscribed[route{r.Consumer, r.Type}]
-		unchanged := true
-		// Compare with every deployed version, because after a rollback any of them may be the only one that runs.
-		for _, old := range c.deployedVersions(r) {
-			ch.deployed = append(ch.deployed, old.Reader)
-			if subscribed || !subscribes { // From matters only until the consumer has subscribed
-				old.From = r.From
-			}
-			unchanged = unchanged && old.identity() == reader{Reader: r, hash: hashOf(r)}.identity()
-		}
-		if unchanged && len(ch.deployed) > 0 {
-			continue
-		}
-		c.out.ChangedReaders++
-		ch.mayGetHistory = r.From == "" && len(ch.deployed) == 0 && !r.Reply || r.From == shape.FromTime && !subscribed && (!r.Tap || len(ch.deployed) == 0)
-		if len(ch.deployed) == 0 {
-			ch.deployed = slices.DeleteFunc(slices.Concat(c.base.Readers, c.pushed.Readers), func(old shape.Reader) bool { return !sameHandler(old, r) })
-		}
-		ch.writers = c.writersOf(r)
-		c.out.KnownWriters += len(ch.writers)
-		for _, w := range ch.writers {
-			found := slices.DeleteFunc(shape.Compare(w.Writer, r), func(f shape.Finding) bool { return f.Reason == r.Unknown })
-			found = slices.DeleteFunc(found, func(f shape.Finding) bool {
-				lacks := func(old shape.Reader) bool { return !slices.Contains(shape.Compare(w.Writer, old), f) }
-				ofBase := slices.ContainsFunc(c.base.Readers, func(old shape.Reader) bool { return sameHandler(old, r) && !lacks(old) })
-				old := f.Verdict == shape.Breaks && w.service+w.subscription != "" && ofBase && !slices.ContainsFunc(ch.deployed, lacks)
-				if old {
-					c.out.Existing = append(c.out.Existing, findingOf(r, f))
-				}
-				return old
-			})
-			switch {
-			case w.service != "":
-				c.add(r, found, " by service "+w.service)
-			case w.subscription != "":
-				c.add(r, found, " by "+w.subscription)
-			default:
-				c.add(r, found, "")
-			}
-		}
-		switch {
-		case r.Ignores:
-		case r.Unknown != "" || r.Shape.IsZero():
-			c.add(r, shape.Try(r, nil), "")
-			if r.ContentType != "" {
-				try = append(try, ch)
-			}
-		case r.Type == mesh.AnyType:
-			c.addFinding(r, shape.CannotTell, "handles all types, so no stored payloads were tried")
-		default:
-			try = append(try, ch)
-		}
-	}
-	return try
 }
 
 // droppedReaders returns the routes that the service's subscriptions handle today, and that the file has no handler for.
@@ -152,18 +73,19 @@ func (c *check) judgeDropped(ch *change) {
 	const drops = "would no longer handle this type, "
 	reaches := func(w shape.Writer) bool { return w.Reaches(ch.Reader) }
 	subscribed, everSubscribed := c.state.subscribed[route{ch.Consumer, ch.Type}]
+	unsubscribed := everSubscribed && !subscribed
 	retired := slices.ContainsFunc(slices.Concat(c.base.Writers, c.pushed.Writers), reaches) ||
 		slices.ContainsFunc(c.state.services, func(s service) bool {
 			return slices.ContainsFunc(s.retired, func(w shape.Writer) bool { return reaches(w) && s.since[w.Hash()].After(ch.tried.WrittenAt) })
 		})
 	switch {
-	case subscribed:
+	case subscribed && !ch.Tap: // a tap only watches the events of its owner's subscription
 		c.addFinding(ch.Reader, shape.Breaks, drops+"to which it subscribes: first run `jetmesh topics unsubscribe %s %s`", ch.Consumer, ch.Type)
 	case ch.tried.Waiting > 0:
 		c.addFinding(ch.Reader, shape.Breaks, drops+"of which events still wait: %d", ch.tried.Waiting)
-	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !everSubscribed }):
+	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.Consumer != "" || !unsubscribed }):
 		c.addFinding(ch.Reader, shape.Breaks, drops+"which is still written")
-	case everSubscribed || retired:
+	case unsubscribed || retired:
 	case !ch.tried.WrittenAt.IsZero():
 		c.addFinding(ch.Reader, shape.Breaks, drops+"which was written in the last day")
 	default:
@@ -194,8 +116,8 @@ func (ch *change) has(f client.ContractFinding) bool {
 
 // tryEverywhere asks each outbox to try the readers on its own payloads, so that no payload leaves its outbox. It then
 // tries the payloads that only NATS has. It reports whether every outbox has answered.
-func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete bool, err error) {
-	file, base := shape.File{Version: shape.FileVersion, Flows: c.file.Flows}, shape.File{Version: shape.FileVersion}
+func (c *check) tryEverywhere(ctx context.Context, changes []*change, flows []shape.Reader) (complete bool, err error) {
+	file, base := shape.File{Version: shape.FileVersion, Flows: flows}, shape.File{Version: shape.FileVersion}
 	for _, ch := range changes {
 		file.Readers = append(file.Readers, ch.Reader)
 		base.Readers = append(base.Readers, ch.deployed...)
@@ -224,7 +146,7 @@ func (c *check) tryEverywhere(ctx context.Context, changes []*change) (complete 
 		}
 		c.addTrial(changes, trial, a.Outbox.Name)
 	}
-	trial, err := c.tryStreams(ctx, file, base)
+	trial, err := c.tryStreams(ctx, file, base, changes)
 	c.addTrial(changes, trial, "")
 	if err != nil {
 		c.addCannotTell("not all payloads in NATS were tried: %s", problem.Message(err))
@@ -256,19 +178,28 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 	}
 	for _, f := range trial.Findings {
 		f.Outbox = outbox
-		var writers []writer
 		if i := slices.IndexFunc(changes, func(ch *change) bool { return ch.has(f) }); i >= 0 && f.Handled {
-			writers = changes[i].writers
+			c.addSampled(changes[i], f)
+		} else {
+			c.out.Findings = append(c.out.Findings, f)
 		}
-		switch {
-		case slices.ContainsFunc(writers, func(w writer) bool { return w.subscription != "" }):
-			// The writer is a flow or a participant, whose current shape is always known. So the event is only history.
-			c.out.History = append(c.out.History, f)
-			continue
-		case slices.ContainsFunc(writers, func(w writer) bool { return w.service == "" }):
-			// The writer is in the checked file, so this deploy may replace the code that wrote the event.
-			f.Verdict = client.ContractCannotTell
-		}
-		c.out.Findings = append(c.out.Findings, f)
 	}
+}
+
+// addSampled adds a finding about handled events that their outbox takes for the work of today's writer.
+func (c *check) addSampled(ch *change, f client.ContractFinding) {
+	replaced := c.replacedWriter(f.Outbox, ch)
+	switch {
+	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.subscription != "" }):
+		// The writer is a flow or a participant, whose current shape is always known. So the event is only history.
+		c.out.History = append(c.out.History, f)
+		return
+	case slices.ContainsFunc(ch.writers, func(w writer) bool { return w.service == "" }):
+		// The writer is in the checked file, so this deploy may replace the code that wrote the event.
+		f.Verdict = client.ContractCannotTell
+	case replaced != "":
+		f.Verdict = client.ContractCannotTell
+		f.Detail += ", but service " + replaced + " has since been pushed to another outbox: push it to this one too"
+	}
+	c.out.Findings = append(c.out.Findings, f)
 }

@@ -116,10 +116,7 @@ func (t *trial) judgeSample(newestFirst []sampled, changedAt map[string]time.Tim
 		case current && newest:
 			t.findings.add(t.reader, s.id, s.found, true)
 		case current && s.inLastDay && slices.ContainsFunc(newestFirst[i:], func(o sampled) bool { return o.aggregateType == s.aggregateType && len(o.found) == 0 }):
-			for j := range s.found {
-				s.found[j].Verdict = shape.CannotTell
-			}
-			t.findings.add(t.reader, s.id, s.found, true)
+			t.findings.add(t.reader, s.id, doubted(s.found, ""), true)
 		default:
 			t.history.add(t.reader, s.id, s.found, true)
 		}

@@ -23,8 +23,9 @@ import (
 var errHiddenUnknown = errors.New("it is unknown which fields their outbox hides")
 
 // tryStreams tries the waiting payloads that are only in NATS: a tap's backlog and dead letters, and an owner's events
-// that were published without an outbox. On an error it also returns the findings so far.
-func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.ContractTrial, error) {
+// that were published without an outbox. changes has an entry for each reader of the file. On an error it also
+// returns the findings so far.
+func (c *check) tryStreams(ctx context.Context, file, base shape.File, changes []*change) (client.ContractTrial, error) {
 	ts, err := c.newTrials(ctx, file, base)
 	if err != nil || len(ts.all) == 0 {
 		return client.ContractTrial{}, err
@@ -35,8 +36,9 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 	names := c.Mesh.Names
 	hidden := sync.OnceValue(func() redact.Lists { return c.HiddenByOutbox(ctx) })
 	var leftOut error
-	for _, t := range ts.all {
+	for i, t := range ts.all {
 		r, own := t.reader, t.hidden
+		try := ts.tryWaiting
 		read := func(stream, subject string, from uint64) {
 			if err != nil || ts.full() || r.Reply || strings.ContainsAny(subject, "*> \t\r\n") {
 				return
@@ -53,13 +55,16 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 					leftOut = errHiddenUnknown
 				default:
 					t.hidden = slices.Concat(own, fields)
-					return ts.tryWaiting(t, e.ID, e.ContentType, e.Payload)
+					return try(t, e.ID, e.ContentType, e.Payload)
 				}
 				return ts.admit(m.Data)
 			})
 		}
 		switch sub := c.state.subscriptions[r.Subscription]; {
 		case sub == nil || sub.Durable == nil:
+			if r.From == shape.FromTime && r.Tap && changes[i].mayGetHistory {
+				try = ts.tryHistory // the file lacks the time, so any of these events may be before it
+			}
 			if r.From != shape.FromNow || !r.Tap {
 				read(names.EventsStream(), names.EventSubject(r.Consumer, r.Type), 1)
 			}
@@ -68,6 +73,7 @@ func (c *check) tryStreams(ctx context.Context, file, base shape.File) (client.C
 			read(names.EventsStream(), names.ReplaySubject(r.Subscription, r.Consumer, r.Type), sub.Durable.AckFloor+1)
 		}
 		if dead[r.Subscription] > 0 {
+			try = ts.tryWaiting
 			read(names.DeadStream(), names.DeadSubject(r.Subscription, r.Consumer, r.Type), 1)
 		}
 	}

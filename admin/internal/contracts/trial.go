@@ -30,6 +30,7 @@ type trial struct {
 	reader         shape.Reader
 	added, removed []shape.Field // the fields that the reader adds and removes, compared with its deployed versions
 	hidden         []string
+	flowConsumers  []string        // for the reader of a reply: the consumers of its flows
 	waited         map[string]bool // the ids of the waiting events that were tried
 	findings       findings
 	history        findings
@@ -45,14 +46,17 @@ func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trial
 	actor := access.ActorOf(ctx)
 	ts := new(trials)
 	for _, r := range file.Readers {
-		if needs := actor.MissingPermission(access.ViewEvents, r.Consumer); needs != "" {
-			return nil, access.Denied(needs)
+		ofFlows := flowConsumers(file, r)
+		for _, consumer := range append([]string{r.Consumer}, ofFlows...) {
+			if needs := actor.MissingPermission(access.ViewEvents, consumer); needs != "" {
+				return nil, access.Denied(needs)
+			}
+			if strings.ContainsRune(consumer+r.Type, 0) {
+				return nil, &mesh.FieldError{Field: "file", Reason: "has a name that holds NUL"}
+			}
 		}
-		if strings.ContainsRune(r.Consumer+r.Type, 0) {
-			return nil, &mesh.FieldError{Field: "file", Reason: "has a name that holds NUL"}
-		}
-		deployed := slices.DeleteFunc(slices.Clone(base.Readers), func(old shape.Reader) bool { return !sameHandler(old, r) })
-		t := &trial{reader: r, added: addedFields(r, deployed), hidden: h.HiddenFrom(actor), waited: map[string]bool{}}
+		deployed := versionsOf(r, base.Readers)
+		t := &trial{reader: r, added: addedFields(r, deployed), hidden: h.HiddenFrom(actor), flowConsumers: ofFlows, waited: map[string]bool{}}
 		for _, old := range deployed {
 			t.removed = append(t.removed, addedFields(old, []shape.Reader{r})...)
 		}
@@ -93,6 +97,15 @@ func (ts *trials) tryWaiting(t *trial, id, contentType string, payload []byte) (
 		t.Waiting++
 		t.findings.add(t.reader, id, t.try(contentType, payload), false)
 	}
+	return true
+}
+
+// tryHistory tries a payload that may never be delivered, and reports whether there is room for more.
+func (ts *trials) tryHistory(t *trial, id, contentType string, payload []byte) (more bool) {
+	if !ts.admit(payload) {
+		return false
+	}
+	t.history.add(t.reader, id, t.try(contentType, payload), true)
 	return true
 }
 

@@ -58,6 +58,15 @@ type Reader struct {
 	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
 	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or not enough for a verdict
 	Shape         Shape  `json:"schema,omitzero"`
+	// Steps is set for [FlowData], except in files of release 0.4. The pointer keeps a Reader comparable.
+	Steps *[]Step `json:"steps,omitempty"`
+}
+
+// A Step has the parts of a flow's step by which an open flow finds it in the definition.
+type Step struct {
+	Name   string   `json:"name"`
+	Kind   string   `json:"kind,omitempty"`
+	Awaits []string `json:"awaits,omitempty"` // event types
 }
 
 // The values of Reader.From, which says where a new reader starts.
@@ -115,6 +124,15 @@ func (f File) Encode() []byte {
 	f.Flows = sorted(f.Flows, func(r Reader) []string { return []string{r.Consumer, r.Hash()} })
 	data, _ := json.MarshalIndent(f, "", "  ") // a file is plain data
 	return append(data, '\n')
+}
+
+// AsOfRelease04 returns the file as release 0.4 would have written it, without the steps of flows.
+func (f File) AsOfRelease04() File {
+	f.Flows = slices.Clone(f.Flows)
+	for i := range f.Flows {
+		f.Flows[i].Steps = nil
+	}
+	return f
 }
 
 // AsOfRelease03 returns the file as release 0.3 would have written it, without the fields that were added later.
