@@ -190,6 +190,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := recovery.repairDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
+	topics.log.EndMissedRuns(ctx)
 	holds, err := s.openHolds(ctx, routes)
 	if err != nil {
 		return nil, err

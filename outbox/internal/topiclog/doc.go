@@ -51,7 +51,7 @@
 // report show the new run. A copy's id is derived from its run, so each session can repeat this check, and a crash or a
 // failover cannot leave such a copy behind. If an operator must empty the read model, copying also waits until the
 // operator resumes the subscription. That state is stored in the table, so the wait continues even if NATS loses its
-// data.
+// data. A rebuild does not wait for an outbox that NATS has forgotten; see [Log.EndMissedRuns].
 //
 // # Lost transactions
 //

@@ -7,9 +7,13 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 const (
@@ -23,6 +27,36 @@ func (l *Log) runsLoop(ctx context.Context) {
 		l.logFailure(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
 		l.wakeRuns.wait(ctx, runsInterval)
 	}
+}
+
+// EndMissedRuns skips the copies that a rebuild has superseded without this outbox. A rebuild waits only for the
+// outboxes that have a report, so after NATS has lost its store it passes over one whose relay is away.
+//
+// Call it before Run, and before the relay publishes. It tries again during an outage, but only for a while, because
+// written events wait too.
+func (l *Log) EndMissedRuns(ctx context.Context) {
+	for began := time.Now(); ; {
+		err := l.endRunsIfUnlisted(ctx)
+		passing := bus.Unreachable(err) || anydriver.IsUnreachable(err) || store.SQLState(err) == "55P03" // lock_not_available
+		if passing && time.Since(began) < recoverTimeout && retry.Sleep(ctx, runsInterval) == nil {
+			continue
+		}
+		if l.topicsInUse.Load() {
+			l.logFailure(ctx, "rebuild", err)
+		}
+		return
+	}
+}
+
+func (l *Log) endRunsIfUnlisted(ctx context.Context) error {
+	index, _, err := l.store.Index(ctx)
+	if err != nil || len(index.Consumers) == 0 || slices.Contains(index.Outboxes, l.Source) {
+		return err
+	}
+	if err := l.sync(ctx); err != nil {
+		return err
+	}
+	return l.endRuns(ctx)
 }
 
 func (l *Log) endRuns(ctx context.Context) (err error) {
