@@ -1,1 +1,1 @@
-select 1;
+alter table if exists {{schema}}.topic drop column if exists declared_since;

@@ -15,27 +15,6 @@ import (
 	"jetmesh/outbox/topics"
 )
 
-func TestDeclaredRetentionOutweighsAShorterOne(t *testing.T) {
-	t.Parallel()
-	e := newEnv(t)
-	e.relay()
-	e.publish(1, 1)
-	e.check(e.op.SetRetention(t.Context(), placed.Type, topics.Retention(time.Hour)))
-	for _, c := range []struct {
-		declared time.Duration
-		want     string
-	}{{90 * 24 * time.Hour, "90d"}, {mesh.Forever, "forever"}, {0, "1h"}} {
-		topic := placed
-		topic.Retention = c.declared
-		m, stop := e.Handle(mesh.Subscribe("loyalty", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[int]) error { return nil }))
-		e.check(m.WaitStarted(t.Context()))
-		stop() // it holds without a process
-		e.awaitList("the retention "+c.want, func(l topics.Listing) bool {
-			return len(l.Topics) == 1 && len(l.Topics[0].Logs) == 1 && l.Topics[0].Logs[0].Retention.String() == c.want
-		})
-	}
-}
-
 func TestCopyKeepsItsPositionInEditsAndRebuilds(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)

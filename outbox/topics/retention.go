@@ -75,12 +75,14 @@ func (r *Retention) UnmarshalText(text []byte) (err error) {
 }
 
 const setRetention = `
-insert into {{schema}}.topic (event_type, retention, keep_forever) values ($1, nullif($2::float8, 0) * interval '1 s', $3)
-on conflict (event_type) do update set retention = excluded.retention, keep_forever = excluded.keep_forever`
+insert into {{schema}}.topic (event_type, retention, keep_forever, declared_since) values ($1, nullif($2::float8, 0) * interval '1 s', $3, (
+	select jsonb_object_agg(consumer, marks #> array['keep', event_type, 'at']) from {{schema}}.topic_subscriber where event_type = $1))
+on conflict (event_type) do update set retention = excluded.retention, keep_forever = excluded.keep_forever, declared_since = excluded.declared_since`
 
 // SetRetention sets how long the outbox in o.DB keeps the events of a type, which need not have been published yet.
-// Its relay purges older events within minutes, except those that a subscriber still needs. Other outboxes that
-// publish the type keep their own setting.
+// Its relay purges older events within minutes, except those that a subscriber still needs or declares a longer
+// retention for. A retention that the code no longer declares ends with this call. Other outboxes that publish the
+// type keep their own setting.
 func (o Operator) SetRetention(ctx context.Context, eventType string, r Retention) error {
 	schema := cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := errors.Join(schema.Check(), check.Type("eventType", eventType)); err != nil {
@@ -91,7 +93,7 @@ func (o Operator) SetRetention(ctx context.Context, eventType string, r Retentio
 	}
 	_, err := readcommitted.DB{Pool: o.DB}.Exec(ctx, schema.SQL(setRetention), eventType, max(time.Duration(r), 0).Seconds(), r == Forever)
 	switch {
-	case store.SQLState(err) == "42P01", store.SQLState(err) == "3F000": // no such table or schema
+	case store.SQLState(err) == "42P01", store.SQLState(err) == "42703", store.SQLState(err) == "3F000": // no such table, column or schema
 		return &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
 	case err != nil:
 		return fmt.Errorf("topics: set the retention of %s: %w", eventType, err)

@@ -32,7 +32,7 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 		}
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
-		if p.Reason != topicwatch.Unsubscribed { // an unsubscribed consumer has no waiting events to report
+		if p.Reason != topicwatch.Unsubscribed && p.Reason != topicwatch.DeclaresLess { // these have no waiting events to report
 			add(p, subscriberPrefix+p.Consumer+": "+p.Text)
 		}
 	}

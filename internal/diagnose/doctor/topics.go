@@ -19,7 +19,7 @@ const maxListedSubscribers = 20
 
 var checkNameByReason = map[string]string{
 	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped", topicwatch.Behind: "topics.stopped",
-	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention",
+	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention", topicwatch.DeclaresLess: "topics.declared",
 	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
 }
 

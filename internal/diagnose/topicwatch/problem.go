@@ -18,11 +18,12 @@ const (
 	Failing   = "topic_copy_failing" // copies cannot be counted or inserted
 	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
 
-	Corrupt      = "topic_corrupt"      // the registration in NATS cannot be read
-	Abandoned    = "topic_abandoned"    // no process has run the subscriber for a week
-	HoldsLog     = "topic_holds_log"    // the subscriber keeps events past their retention
-	Unsubscribed = "topic_unsubscribed" // a handler runs for a type from which an operator has unsubscribed
-	Rebuilding   = "topic_rebuilding"   // a rebuild is unfinished
+	Corrupt      = "topic_corrupt"       // the registration in NATS cannot be read
+	Abandoned    = "topic_abandoned"     // no process has run the subscriber for a week
+	HoldsLog     = "topic_holds_log"     // the subscriber keeps events past their retention
+	Unsubscribed = "topic_unsubscribed"  // a handler runs for a type from which an operator has unsubscribed
+	DeclaresLess = "topic_declares_less" // the code declares a shorter retention than it once did
+	Rebuilding   = "topic_rebuilding"    // a rebuild is unfinished
 )
 
 // A Problem is one thing that an operator should mend.

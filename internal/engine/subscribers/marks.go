@@ -2,7 +2,6 @@ package subscribers
 
 import (
 	"context"
-	"maps"
 	"slices"
 	"time"
 )
@@ -22,15 +21,9 @@ type Marks struct {
 	Lost    int `json:"lost,omitempty"`
 	// EditedAt is when an operator last edited one of the subscriber's copies.
 	EditedAt time.Time `json:"editedAt,omitzero"`
-	// Keep holds the retentions that the subscriber's code declares, by event type. Do not modify the map: replace it
-	// with a changed copy.
+	// Keep holds the retentions that the subscriber's code has declared; see [Keep] for the keys. Do not modify the
+	// map: replace it with a changed copy.
 	Keep map[string]Keep `json:"keep,omitempty"`
-}
-
-// A Keep is a retention that a subscriber's code declares for one event type. In a merge, the later declaration wins.
-type Keep struct {
-	For time.Duration `json:"for"` // 0 if the code no longer declares a retention
-	At  time.Time     `json:"at"`
 }
 
 // Merge combines other into m, and reports whether m changed.
@@ -47,25 +40,7 @@ func (m *Marks) Merge(other Marks) (changed bool) {
 			changed = true
 		}
 	}
-	for eventType, theirs := range other.Keep {
-		if ours := m.Keep[eventType]; theirs.At.After(ours.At) || theirs.At.Equal(ours.At) && theirs.For > ours.For {
-			keep := map[string]Keep{}
-			maps.Copy(keep, m.Keep)
-			keep[eventType] = theirs
-			m.Keep = keep
-			changed = true
-		}
-	}
-	return changed
-}
-
-// Declare sets the retention that the subscriber's code wants for a type, and reports whether that has changed.
-func (m *Marks) Declare(eventType string, retention time.Duration, now time.Time) bool {
-	before := m.Keep[eventType]
-	if !now.After(before.At) {
-		now = before.At.Add(time.Microsecond)
-	}
-	return before.For != retention && m.Merge(Marks{Keep: map[string]Keep{eventType: {retention, now.UTC()}}})
+	return m.mergeKeeps(other.Keep) || changed
 }
 
 // AwaitsEmptying reports whether a rebuild is waiting for an operator to empty the read model and resume the

@@ -90,6 +90,8 @@ type TypeReport struct {
 	// PurgedUntil is when the newest purged event entered the log. A subscriber that starts earlier misses events.
 	PurgedUntil time.Time     `json:"purgedUntil,omitzero"`
 	Retention   time.Duration `json:"retention,omitempty"` // the retention in force; 0 means for ever
+	// Undeclared means that the retention comes from a declaration that no subscriber's code makes any more.
+	Undeclared bool `json:"undeclared,omitempty"`
 	// AggregateType is the aggregate type of the oldest event in the log.
 	AggregateType string `json:"aggregateType,omitempty"`
 }

@@ -86,18 +86,26 @@ func (l *Log) subscribed() func(eventType string) bool {
 }
 
 // retentionOf is the SQL expression for the retention of the event type in row t of table topic. $1 is the default in
-// seconds. The result is at least the longest retention that a subscriber has declared. It is null if the type's events
-// are kept forever.
-const retentionOf = `case when not t.keep_forever then greatest(coalesce(t.retention, $1::float8 * interval '1 s'), (
+// seconds. The result is at least the longest retention that a subscriber has declared since an operator set the
+// type's; see [subscribers.Keep]. It is null if the type's events are kept forever.
+const retentionOf = `case when not t.keep_forever then greatest(` + latestRetention + `, (
+	select max((k.value ->> 'for')::bigint) / 1000000000 * interval '1 s'
+	from {{schema}}.topic_subscriber s, jsonb_each(s.marks -> 'keep') k
+	where s.event_type = t.event_type and not s.removed and starts_with(k.key, s.event_type || ' ')
+		and (k.value ->> 'at')::timestamptz >= coalesce((t.declared_since ->> s.consumer)::timestamptz, '-infinity'))) end`
+
+// latestRetention counts only the latest declaration of each subscriber.
+const latestRetention = `greatest(coalesce(t.retention, $1::float8 * interval '1 s'), (
 	select max((s.marks #>> array['keep', s.event_type, 'for'])::bigint) / 1000000000 * interval '1 s'
-	from {{schema}}.topic_subscriber s where s.event_type = t.event_type and not s.removed)) end`
+	from {{schema}}.topic_subscriber s where s.event_type = t.event_type and not s.removed))`
 
 // selectTypeStatus selects the counts, times and retention of each event type. It reads only the oldest event of each
 // type. Events that were deleted by hand count as purged.
 var selectTypeStatus = `
 select t.event_type, t.published, coalesce(t.published - e.ordinal + 1, 0), e.numbered_at, t.last_at,
 	case when coalesce(e.ordinal - 1, t.published) > t.purged then coalesce(e.numbered_at, t.last_at) else t.purged_until end,
-	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - r.kept) is true, coalesce(e.aggregate_type, '')
+	coalesce(extract(epoch from r.kept), 0)::float8, (e.numbered_at < ` + meshTime("now()", 2) + ` - r.kept) is true, coalesce(e.aggregate_type, ''),
+	(r.kept > ` + latestRetention + `) is true
 from {{schema}}.topic t cross join lateral (select ` + retentionOf + ` offset 0) r (kept) left join lateral (
 	select ordinal, numbered_at, aggregate_type from {{schema}}.topic_event e where e.event_type = t.event_type and e.position is not null
 	order by e.position limit 1) e on true`
@@ -133,7 +141,7 @@ func (l *Log) readStatus(ctx context.Context) (*logStatus, error) {
 	duration := func() time.Duration { return time.Duration(min(max(seconds, 0), 9e9) * float64(time.Second)) }
 	batch := beginRead()
 	offset := l.session.ClockOffset().Seconds()
-	dest := []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired, &t.AggregateType}
+	dest := []any{&eventType, &t.Published, &t.Kept, &oldest, &newest, &purgedUntil, &seconds, &expired, &t.AggregateType, &t.Undeclared}
 	l.queue(batch, selectTypeStatus, []any{l.Retention.Seconds(), offset}, dest, func() {
 		if seconds >= mesh.Forever.Seconds()-1 {
 			seconds = 0

@@ -105,6 +105,7 @@ func (l *Log) sync(ctx context.Context) error {
 		if unreadable.Has(theirs.Consumer) { // the table's registration stays in force
 			continue
 		}
+		theirs.Marks.RememberKeeps() // otherwise NATS would seem to have lost them
 		ours, known := local[theirs.Consumer]
 		changes = append(changes, changesOf(ours, theirs)...)
 		if marks := ours.Marks; marks.Merge(theirs.Marks) || len(theirs.Topics) > len(ours.Topics) && !reflect.ValueOf(marks).IsZero() {

@@ -30,7 +30,7 @@ With default, the relay's --topic-retention applies. The command names the other
 publish the type. --all-outboxes reaches them through the admin server at --admin-url.
 
 The relay purges older events within minutes, except those that a subscriber still needs, or for
-which its code declares a longer retention.
+which its code declares a longer retention. One that the code no longer declares ends now.
 If the change may purge events at once, the command asks for confirmation. With --all-outboxes, an
 unknown type that resembles a known one needs --yes.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
