@@ -18,7 +18,7 @@ type WaitState string
 const (
 	Waiting      WaitState = progress.Waiting      // none of the others yet
 	Exhausted    WaitState = progress.Exhausted    // it has used its attempts, and waits for an operator
-	Skipped      WaitState = progress.Skipped      // by an operator, by an erasure, or as a duplicate of another outbox's event
+	Skipped      WaitState = progress.Skipped      // by an operator, an erasure or a rebuild, or as a duplicate of another outbox's event
 	Handled      WaitState = progress.Handled      // the handler has succeeded, or an operator has marked the event so
 	TapsOnly     WaitState = progress.TapsOnly     // its consumer has taps but no owner, so nobody reports a result
 	NoSubscriber WaitState = progress.NoSubscriber // it was published, and nobody gets it

@@ -79,7 +79,7 @@ func checkWaits(w *world, f *facts) {
 		for _, c := range a.result.Consumers {
 			runs := filter(f.runsOf(c.Consumer, e.Mark), func(r run) bool { return !r.began.After(a.at) })
 			succeeded := slices.ContainsFunc(runs, func(r run) bool { return r.succeeded && !r.ended.After(a.at) })
-			if w.reader(c.Consumer) != nil && c.State == outbox.Handled && !succeeded && !w.history.has("rebuild") && !w.history.has("reset") {
+			if w.reader(c.Consumer) != nil && c.State == outbox.Handled && !succeeded && !w.history.has("rebuild") {
 				w.fail("wait", c.Consumer, "%s is called handled at %s, before its handler has succeeded", e.Mark, w.clock(a.at))
 			}
 			if c.State == outbox.Exhausted && e.Script == "" && w.timesMarked(e.Mark) == 0 && w.calmSince(e.written) && !w.history.has("script") {

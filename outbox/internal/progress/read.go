@@ -40,6 +40,8 @@ type Consumer struct {
 	RowID                   string // of the event or its copy; "" without one
 	ErrorCode, ErrorMessage string
 	Late                    bool // it subscribed after the event had entered the log
+
+	checkable bool // the row is a copy, and the user may read its attempts
 }
 
 // Of returns the event's state at the named consumer, or for "" at all that had subscribed when it entered the log.
@@ -70,8 +72,9 @@ func (e Event) Unsettled() bool {
 const (
 	ids = `(select value::uuid as id from json_array_elements_text($1::json)) asked`
 
-	rowColumns = `coalesce(o.id::text, ''), coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), '')`
-	rowState   = `case when o.status = 'skipped' then '` + Skipped + `'
+	rowColumns = `coalesce(o.id::text, ''), coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''),
+		o.headers ->> '` + mesh.PublishedIDHeader + `' is not null and has_table_privilege('{{schema}}.outbox_attempt', 'select')`
+	rowState = `case when o.status = 'skipped' then '` + Skipped + `'
 		when o.status = 'dispatched' then case when o.unowned then '` + TapsOnly + `' else '` + Handled + `' end
 		when o.status = 'failed' and o.next_retry_at is null then '` + Exhausted + `' else '` + Waiting + `' end`
 
@@ -79,8 +82,8 @@ const (
 	// their indexes, however small a table was when the plan was cached.
 	selectWritten = `
 select asked.id::text, false, false, o.consumer, false, ` + rowState + `, ` + rowColumns + ` from ` + ids + `, lateral (
-	select id, consumer, status, unowned, next_retry_at, error_code, error_message from {{schema}}.outbox where id = asked.id
-	union all select id, consumer, 'pending', null, null, null, null from {{schema}}.scheduled where id = asked.id
+	select id, consumer, status, unowned, next_retry_at, error_code, error_message, headers from {{schema}}.outbox where id = asked.id
+	union all select id, consumer, 'pending', null, null, null, null, null from {{schema}}.scheduled where id = asked.id
 	limit 1) o`
 
 	// knownBy is the time by which the relay knows every subscriber that had started when event e entered the log.
@@ -96,7 +99,7 @@ from ` + ids + ` cross join lateral (select * from {{schema}}.topic_event where 
 	left join lateral (select * from {{schema}}.topic_subscriber where event_type = e.event_type offset 0) s on true
 	left join ` + topiclog.CopyOf + ` o on true
 union all
-select asked.id::text, true, true, '', false, '', '', '', '' from ` + ids + `, lateral (select from {{schema}}.topic_scheduled where id = asked.id offset 0) e`
+select asked.id::text, true, true, '', false, '', '', '', '', false from ` + ids + `, lateral (select from {{schema}}.topic_scheduled where id = asked.id offset 0) e`
 
 	// UseIndexes is the first statement of a transaction for [Read].
 	UseIndexes = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`
@@ -117,7 +120,7 @@ func Read(ctx context.Context, db anydriver.Querier, schema store.Schema, ids []
 			var id string
 			var unlogged, recent bool
 			var c Consumer
-			err := scan(&id, &unlogged, &recent, &c.Name, &c.Late, &c.State, &c.RowID, &c.ErrorCode, &c.ErrorMessage)
+			err := scan(&id, &unlogged, &recent, &c.Name, &c.Late, &c.State, &c.RowID, &c.ErrorCode, &c.ErrorMessage, &c.checkable)
 			e := Event{statement == selectPublished, unlogged, recent, found[id].Consumers}
 			if c.State != "" {
 				e.Consumers = append(e.Consumers, c)
@@ -125,6 +128,9 @@ func Read(ctx context.Context, db anydriver.Querier, schema store.Schema, ids []
 			found[id] = e
 			return err
 		})
+		if err == nil {
+			err = discountSuperseded(ctx, db, schema, found)
+		}
 		if err != nil {
 			return events, err
 		}
