@@ -29,6 +29,7 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		{"subs move post mailer --no-inbox", "moveSubscription"},
 		{"topics subscribe mail order.placed --from now", "subscribeToTopic"},
 		{"topics rebuild nobody --from oldest --yes", "rebuildSubscriber"},
+		{"topics rebuild nobody --cancel", "cancelReset"},
 		{"topics retain order.placed forever", "setTopicRetention"},
 		{"topics unsubscribe mail order.placed", "unsubscribeFromTopic"},
 		{"subs give-up parcels --yes", "giveUpConsumer"},

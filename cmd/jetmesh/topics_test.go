@@ -40,6 +40,7 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitOK, "2. jetmesh subs resume loyalty", "topics", "rebuild", "loyalty", "--from", "oldest")
 	in.expect(exitOK, `"run": 1, "done": true`, "topics", "rebuild", "loyalty", "--from", "oldest", "-o", "json")
 	in.expect(operate.ExitConflict, "without outbox.OnReset", "topics", "rebuild", "loyalty", "--from", "oldest", "--reset")
+	in.expect(operate.ExitConflict, "no reset of loyalty waits", "topics", "rebuild", "loyalty", "--cancel")
 	in.expect(exitOK, "is now forever", "topics", "retain", "order.placed", "forever")
 	in.expect(exitUsage, "at least 1m", "topics", "retain", "order.placed", "0")
 	stopRelay()

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
 
@@ -77,7 +79,8 @@ const (
 // consumer.
 //
 // A call with the same start continues an unfinished rebuild. So call Rebuild again after [ErrUnfinished] or any other
-// error.
+// error. If a reset has finished in between, the call only reports that, with a warning; but if one of the subscriber's
+// processes has started since the request, it begins a new reset. [Operator.CancelReset] calls a reset off.
 func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, opts RebuildOptions) (Rebuilt, error) {
 	result := Rebuilt{Consumer: consumer, Reset: opts.Reset, Waiting: []Outbox{}, Purged: []Purge{}}
 	if opts.Wait < 0 {
@@ -85,9 +88,13 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 	}
 	opts.Wait = cmp.Or(opts.Wait, defaultRebuildWait)
 	deadline := time.Now().Add(opts.Wait)
-	owner, err := o.prepare(ctx, &result, from)
+	var owner mesh.Durable
+	err := outlastOutage(ctx, deadline, func() (err error) {
+		owner, err = o.prepare(ctx, &result, from)
+		return err
+	})
 	if err != nil {
-		return result, err
+		return result, notBegun(err)
 	}
 	if opts.Reset {
 		err = o.reset(ctx, &result, owner, formatFromFlag(from, result.Start), opts.Force, deadline)
@@ -96,6 +103,24 @@ func (o Operator) Rebuild(ctx context.Context, consumer string, from mesh.From, 
 	}
 	result.Done = err == nil
 	return result, err
+}
+
+// outlastOutage repeats step until the deadline while NATS does not answer, as during an election.
+func outlastOutage(ctx context.Context, deadline time.Time, step func() error) error {
+	for {
+		err := step()
+		if !bus.Unreachable(err) || time.Now().After(deadline) || retry.Sleep(ctx, reportPollInterval) != nil {
+			return err
+		}
+	}
+}
+
+// notBegun explains an outage that came before the first change.
+func notBegun(err error) error {
+	if bus.Unreachable(err) {
+		return fmt.Errorf("topics: NATS does not answer, and this call has begun no rebuild: %w", err)
+	}
+	return err
 }
 
 // prepare fills in the result's Types, Start and Subscription, and returns the durable of the consumer's owner.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/floors"
@@ -36,10 +37,19 @@ func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner me
 		return err
 	}
 	result.Run, result.Start = note.Run, note.Start
+	err = outlastOutage(ctx, deadline, func() error { return o.finishRebuild(ctx, result, owner, deadline) })
+	result.Warnings = append(uncopied, result.Warnings...)
+	if bus.Unreachable(err) && ctx.Err() == nil {
+		return fmt.Errorf("%w: NATS does not answer (%v)", ErrUnfinished, err)
+	}
+	return err
+}
+
+// finishRebuild fills in the warnings, and waits until the read model may be emptied.
+func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, deadline time.Time) (err error) {
 	if result.Warnings, err = o.repeatWarnings(ctx, result, owner); err != nil {
 		return err
 	}
-	result.Warnings = append(uncopied, result.Warnings...)
 	if err := o.awaitOutboxes(ctx, result, deadline); err != nil {
 		return err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
@@ -18,23 +20,57 @@ import (
 
 // reset asks the subscriber's processes to empty the read model, and waits for one to do so.
 func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable, from string, force bool, deadline time.Time) error {
-	stored, err := o.store().Get(ctx, result.Consumer)
-	if err != nil {
-		return err
-	}
-	request := stored[0].Reset
-	if request.From != from || request.Told || o.Mesh.Now().After(request.Until) || request.Run > 0 && request.Run < stored[0].Run {
+	var request subscribers.Reset
+	var former string
+	err := outlastOutage(ctx, deadline, func() error {
+		stored, err := o.store().Get(ctx, result.Consumer)
+		if err != nil {
+			return err
+		}
+		request = stored[0].Reset
+		former = request.ID
+		if continues, err := o.continuesReset(ctx, result, stored[0], from); continues || err != nil {
+			return err
+		}
 		if err := o.assessReset(ctx, result, stored[0], owner, force, deadline); err != nil {
 			return err
 		}
 		next, err := o.nextRun(ctx, result.Consumer)
-		if err != nil {
-			return err
-		}
 		request = subscribers.Reset{ID: uuid.NewString(), From: from, Start: result.Start, After: next - 1, Until: o.Mesh.Now().Add(subscribers.ResetLifetime).UTC()}
+		return err
+	})
+	if err != nil {
+		return notBegun(err)
 	}
 	result.Start = request.Start
-	return o.awaitReset(ctx, result, request, stored[0].Reset.ID, deadline)
+	if request.Run > 0 {
+		result.Warnings = []string{fmt.Sprintf("The reset that was asked for at %s had finished meanwhile, so nothing was emptied now. To empty the read model again, repeat this.",
+			request.AskedAt().Format(time.RFC3339))}
+	}
+	err = outlastOutage(ctx, deadline, func() error { return o.awaitReset(ctx, result, request, former, deadline) })
+	if bus.Unreachable(err) && ctx.Err() == nil {
+		return fmt.Errorf("%w: NATS does not answer (%v). The read model may have been emptied, or may be until %s", ErrUnfinished, err, request.Until.Format(time.RFC3339))
+	}
+	return err
+}
+
+// continuesReset reports whether the stored request stands for this call. One that has finished unseen does so only if
+// no process has started since, because a deploy may have brought the handler for which the operator asks again.
+func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, from string) (bool, error) {
+	request := s.Reset
+	switch {
+	case request.From != from, request.Told, o.Mesh.Now().After(request.Until):
+		return false, nil
+	case request.Run == 0:
+		return true, nil
+	case request.Run < s.Run:
+		return false, nil
+	}
+	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+	isNew := func(p roster.Process) bool {
+		return p.Subscription(result.Subscription) != nil && p.StartedAt.After(request.AskedAt())
+	}
+	return !slices.ContainsFunc(processes, isNew), err
 }
 
 // assessReset fills in what a reset would lose or repeat, and returns an error if the reset must not go ahead. A reset
@@ -102,12 +138,16 @@ func (o Operator) awaitReset(ctx context.Context, result *Rebuilt, request subsc
 		current := stored[0].Reset
 		until := request.Until.Format(time.RFC3339)
 		result.Run = current.Run
+		// An error from before this call may have been fixed, and one of a lock may end by itself.
+		failsNow := !current.Blocked && (current.Error != request.Error || current.FailedAt.After(request.FailedAt))
 		switch {
 		case current.ID != request.ID:
 			return &mesh.ChangeError{Reason: "somebody else has begun a rebuild of " + result.Consumer + " from " + current.From}
 		case current.Run > 0:
 			return nil
-		case current.Error != "":
+		case current.IsCancelled() && !current.Committing:
+			return &mesh.ChangeError{Reason: "somebody has called off the reset of " + result.Consumer}
+		case current.Error != "" && (failsNow || time.Now().After(deadline)):
 			return fmt.Errorf("%w: its processes keep trying until %s. The latest error: %s", ErrUnfinished, until, current.Error)
 		case time.Now().After(deadline):
 			return fmt.Errorf("%w: a process empties the read model once its handlers have returned, if that is before %s", ErrUnfinished, until)
@@ -116,4 +156,34 @@ func (o Operator) awaitReset(ctx context.Context, result *Rebuilt, request subsc
 			return err
 		}
 	}
+}
+
+// CancelReset calls off a reset that has not emptied the read model yet. A process that is emptying it rolls back. If
+// no reset waits, or it is too late, the error is a [mesh.ChangeError].
+func (o Operator) CancelReset(ctx context.Context, consumer string) error {
+	if err := check.Consumer(consumer); err != nil {
+		return err
+	}
+	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
+		return err
+	}
+	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
+		waits := s.Reset.ID != "" && s.Reset.Run == 0 && !s.Reset.IsCancelled()
+		if waits {
+			s.Reset.Cancel(o.Mesh.Now())
+		}
+		return waits
+	})
+	if err != nil {
+		return err
+	}
+	switch request := stored[0].Reset; {
+	case request.ID == "":
+		return &mesh.ChangeError{Reason: "no reset of " + consumer + " waits; a rebuild by hand cannot be called off"}
+	case request.Run > 0:
+		return &mesh.ChangeError{Reason: fmt.Sprintf("no reset of %s waits: the latest has emptied the read model, for run %d", consumer, request.Run)}
+	case request.Committing:
+		return &mesh.ChangeError{Reason: "a process had begun to commit the reset of " + consumer + ", so the read model may be empty and fill again. No process tries again"}
+	}
+	return nil
 }

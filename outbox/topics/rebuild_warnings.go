@@ -94,6 +94,8 @@ func (o Operator) listeners(ctx context.Context, consumer string) (names []strin
 // lossWarnings returns warnings about the events whose effects a reset removes for good, because they are not delivered
 // again. handled lists the event types that the consumer has handlers for.
 func (o Operator) lossWarnings(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, handled []string, deadline time.Time) (warnings []string, err error) {
+	result.Purged = []Purge{} // an outage may have ended an earlier try
+	result.Unasked = nil
 	reports, err := o.survey(ctx, result, deadline)
 	if err != nil {
 		return nil, err
@@ -163,7 +165,13 @@ func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Tim
 				delete(silent, r.Source)
 			}
 		}
-		if len(silent) == 0 && len(reports) > 0 || time.Since(began) > wait {
+		if len(silent) == 0 && len(reports) > 0 {
+			break
+		}
+		if err := o.checkSurvey(ctx, result.Consumer, question); err != nil {
+			return nil, err
+		}
+		if time.Since(began) > wait {
 			break
 		}
 		if err := retry.Sleep(ctx, reportPollInterval); err != nil {
@@ -178,4 +186,16 @@ func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Tim
 		result.Unasked = append(result.Unasked, Outbox{Source: source, Name: cmp.Or(silent[source], names[source]), Stale: true})
 	}
 	return reports, nil
+}
+
+// checkSurvey returns an error if another operator's survey has replaced this one, since relays answer only the latest.
+func (o Operator) checkSurvey(ctx context.Context, consumer string, question subscribers.Survey) error {
+	stored, err := o.store().Get(ctx, consumer)
+	if err != nil {
+		return err
+	}
+	if id := stored[0].Survey.ID; id != "" && id != question.ID {
+		return &mesh.ChangeError{Reason: "somebody else is beginning a reset of " + consumer + ", so this call has changed nothing"}
+	}
+	return nil
 }

@@ -34,6 +34,7 @@ func (e *env) onReset(before ...func() error) mesh.Subscription {
 func (e *env) serve(subs ...mesh.Subscription) (stop func()) {
 	e.t.Helper()
 	m, stop := e.Handle(subs...)
+	e.check(m.WaitStarted(e.t.Context()))
 	meshtest.Await(e.t, "the process to be listed", func() bool {
 		listed, _ := meshaccess.Engine(m).Registry.Processes(e.t.Context())
 		return slices.ContainsFunc(listed, func(p roster.Process) bool { return p.Instance == m.Instance() })

@@ -116,7 +116,7 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 		s.running = running[s.owner.Subscription]
 		checks := []func() Problem{s.corrupt, s.unsubscribed}
 		if len(s.Active()) > 0 {
-			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.rebuilding)
+			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess, s.rebuilding)
 		}
 		for _, check := range checks {
 			if p := check(); p.Reason != "" {
@@ -264,18 +264,20 @@ func (s subscriber) unsubscribed() Problem {
 
 func (s subscriber) rebuilding() Problem {
 	behind := s.outboxes(func(p subscribers.Progress) bool { return p.Run < s.Run })
-	asked := s.Reset.Until.Add(-subscribers.ResetLifetime)
-	unmet := s.Reset.ID != "" && s.Reset.Run == 0 && s.Run <= s.Reset.After
+	asked := s.Reset.AskedAt()
+	unmet := s.Reset.ID != "" && s.Reset.Run == 0 && !s.Reset.IsCancelled() && s.Run <= s.Reset.After
+	overdue := s.now.Sub(asked) > resetPatience
+	orCancel := "; to call it off, run `jetmesh topics rebuild " + s.Consumer + " --cancel`"
 	switch {
-	case s.Reset.IsOpen(s.now) && s.Reset.Error == "" && s.now.Sub(asked) > resetPatience:
+	case s.Reset.IsOpen(s.now) && s.Reset.Error == "" && overdue:
 		return Problem{
 			Reason: Rebuilding, Stuck: true, Since: asked, Text: "its reset has waited for over a minute: a handler or OnReset has not returned, or no process runs it",
-			Advice: "look for a slow handler, or a transaction that has locked the read model; the reset is given up at " + s.Reset.Until.UTC().Format(time.RFC3339),
+			Advice: "look for a slow handler or OnReset; the reset is given up at " + s.Reset.Until.UTC().Format(time.RFC3339) + orCancel,
 		}
-	case s.Reset.IsOpen(s.now) && s.Reset.Error != "":
+	case s.Reset.IsOpen(s.now) && s.Reset.Error != "" && (overdue || !s.Reset.Blocked):
 		return Problem{
 			Reason: Rebuilding, Stuck: true, Since: asked, Text: "its processes fail to empty the read model: " + s.Reset.Error,
-			Advice: "fix the cause; they try until " + s.Reset.Until.UTC().Format(time.RFC3339) + ", and nothing is changed meanwhile",
+			Advice: "fix the cause; they try until " + s.Reset.Until.UTC().Format(time.RFC3339) + ", and nothing is changed meanwhile" + orCancel,
 		}
 	case unmet && s.now.After(s.Reset.Until) && s.now.Sub(s.Reset.Until) < failedResetShownFor:
 		return Problem{

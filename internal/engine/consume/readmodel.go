@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
@@ -29,6 +31,7 @@ type ReadModel interface {
 type ReadModelMesh struct {
 	Store subscribers.Store
 	Now   func() time.Time
+	Log   zerolog.Logger
 	// CheckProcesses returns an error if a process runs the consumer without its read model's guard.
 	CheckProcesses func(context.Context) error
 }
@@ -45,7 +48,7 @@ func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 		if !slices.Contains(r.sub.Consumers(), consumer) {
 			continue
 		}
-		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, CheckProcesses: func(ctx context.Context) error {
+		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, Log: r.log, CheckProcesses: func(ctx context.Context) error {
 			processes, err := r.registry.Processes(ctx)
 			return cmp.Or(err, roster.CheckReadModel(processes, r.sub.Name, consumer))
 		}}

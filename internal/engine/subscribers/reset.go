@@ -17,8 +17,27 @@ type Reset struct {
 
 	Run   int    `json:"run,omitempty"`   // the new run; set once the read model is empty
 	Error string `json:"error,omitempty"` // the error of the latest attempt to empty the read model
-	Told  bool   `json:"told,omitempty"`  // the operator has seen the success; repeating the command starts a new reset
+	// Told means that the operator has seen the success or, without a Run, has cancelled the request. Repeating the
+	// command then starts a new reset.
+	Told bool `json:"told,omitempty"`
+
+	// Release 0.4 drops these fields.
+	FailedAt   time.Time `json:"failedAt,omitzero"`    // of Error
+	Blocked    bool      `json:"blocked,omitempty"`    // Error only says that another transaction uses the read model
+	Committing bool      `json:"committing,omitempty"` // a process has begun to commit, so it is too late to cancel
 }
+
+// AskedAt returns when the request was made, unless it was cancelled.
+func (r Reset) AskedAt() time.Time { return r.Until.Add(-ResetLifetime) }
+
+// Cancel ends the request. It does so by its expiry, which processes of 0.4 respect too.
+func (r *Reset) Cancel(now time.Time) {
+	r.Until = now.Add(-ClockSlack).UTC()
+	r.Told = true
+}
+
+// IsCancelled reports whether an operator has called the request off.
+func (r Reset) IsCancelled() bool { return r.Told && r.Run == 0 }
 
 // IsOpen reports whether the request still waits for a process.
 func (r Reset) IsOpen(now time.Time) bool { return r.ID != "" && r.Run == 0 && now.Before(r.Until) }

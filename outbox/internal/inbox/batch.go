@@ -25,6 +25,9 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		return nil
 	}
 	return func(ctx context.Context, b mesh.Batch[T]) error {
+		for i := range b {
+			db.noteIfSuperseded(&b[i].Event, b[i].Note)
+		}
 		notes := notesOf(db.Schema, b)
 		began, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {

@@ -70,9 +70,6 @@ func (db *DB[Tx]) Name() string {
 	return text
 }
 
-// SetReadModel makes the handler keep to a read model's run.
-func (db *DB[Tx]) SetReadModel(m *readmodel.Model) { db.model.Store(m) }
-
 // Transact runs fn in a transaction that has no note. On a single connection it takes its turn among the handlers.
 func (db *DB[Tx]) Transact(ctx context.Context, fn func(Tx, anydriver.Conn) error) (err error) {
 	c := db.Acquire(ctx)
@@ -98,6 +95,7 @@ func Handler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[T
 		return nil
 	}
 	return func(ctx context.Context, d mesh.Delivery[T]) error {
+		db.noteIfSuperseded(&d.Event, d.Note)
 		return db.once(ctx, Note{db.Schema, d.Subscription, &d.Event}, d.Note, func(tx Tx) error { return fn(ctx, tx, d) })
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,8 +19,11 @@ import (
 type Model struct {
 	Consumer string
 	Schema   store.Schema
+	Database Database // of Transact
 	// Transact runs fn in a transaction of the read model's database. empty calls the user's function in it.
 	Transact func(ctx context.Context, fn func(tx anydriver.Conn, empty func() error) error) error
+
+	handlers sync.Map // the handlers' Databases, by their Client
 
 	synced atomic.Pointer[synced]
 	lost   atomic.Int64              // the run whose emptying a handler has found missing; Sync tells the operators
@@ -28,6 +32,7 @@ type Model struct {
 	// Only the goroutine that syncs uses these.
 	asked    subscribers.Reset
 	patience time.Duration // how long the next try waits for the handlers
+	checked  bool          // the databases were compared
 }
 
 // synced is the result of the latest sync that has succeeded, or else the error of the latest try.
@@ -37,9 +42,14 @@ type synced struct {
 }
 
 // Guard makes the handler that uses db call [Model.Enter].
-func (m *Model) Guard(db sibling.Database) { db.(interface{ SetReadModel(*Model) }).SetReadModel(m) }
+func (m *Model) Guard(db sibling.Database) {
+	handler := db.(Database)
+	handler.SetReadModel(m)
+	m.handlers.Store(handler.Client(), handler)
+}
 
-// Superseded is what the delivery log says of an event that its run does not take.
+// Superseded is what the delivery log says of an event that its run does not take. It is stored, and a wait
+// for the event looks for it.
 const Superseded = "the handler was not called: this copy is from before a reset"
 
 // A Run is the read model's present run.
@@ -52,6 +62,14 @@ func (r Run) Takes(e *mesh.Event) bool {
 	}
 	run, isCopy := subscribers.RunOf(e)
 	return !isCopy || run >= int(r)
+}
+
+// Known returns the run as of the latest sync, for an event that needs no transaction. m may be nil.
+func (m *Model) Known() Run {
+	if m == nil || m.synced.Load() == nil {
+		return 0
+	}
+	return Run(m.synced.Load().emptied)
 }
 
 // Enter returns the run, which lasts until tx ends. Its error postpones the event if the read model is not ready. m may

@@ -22,12 +22,14 @@ func newTopicsRebuild(s *settings.Settings) *cobra.Command {
 	var c topicChange
 	var opts topics.RebuildOptions
 	var fromText string
+	var cancel bool
 	cmd := &cobra.Command{Use: "rebuild CONSUMER --from oldest|now|TIME", Short: "Deliver a subscriber's published events again", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Deliver all types that a consumer subscribes to again, also to handlers with an inbox. Each outbox
 keeps its own order.
 
 With --reset, the subscriber's outbox.OnReset empties its read model, and nothing else is to do.
 The command first counts what would be lost or repeated, and then needs --force.
+--cancel calls off a reset that has not emptied the read model yet.
 
 Without it, the command pauses the consumer's subscription and waits for its handlers and for every
 outbox. Then empty the read model, and run jetmesh subs resume.
@@ -35,6 +37,9 @@ outbox. Then empty the read model, and run jetmesh subs resume.
 Exit code 5: nothing was changed. 6: handlers or outboxes did not answer in time; the same command
 continues the same rebuild. On a terminal it asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if cancel {
+				return cancelReset(s, cmd, c, args[0])
+			}
 			from, err := parseFromFlag(fromText)
 			if err != nil {
 				return err
@@ -53,10 +58,17 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 					done, err = op.Rebuild(ctx, args[0], from, opts)
 					return err
 				})
+				if done.Done && err != nil { // a failure would make the operator repeat a finished rebuild
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: the audit log lacks the end of this rebuild: %v\n", err)
+					err = nil
+				}
 				if from != mesh.FromNow && !done.Start.IsZero() { // suggest an absolute time: a relative --from would move with each run
 					fromText = done.Start.Format(time.RFC3339Nano)
 				}
 				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + flag + "`"
+				if opts.Reset {
+					again += "\nTo call it off, run `jetmesh topics rebuild " + args[0] + " --cancel`"
+				}
 				switch {
 				case err == nil:
 					return c.print(cmd, done, rebuiltLines(done)...)
@@ -79,8 +91,19 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 	cmd.Flags().BoolVar(&opts.Reset, "reset", false, "let the subscriber's code empty its read model, and pause nothing")
 	cmd.Flags().BoolVar(&opts.Force, "force", false, "rebuild even if events after the start were purged; with --reset, in spite of all warnings")
 	cmd.Flags().DurationVar(&opts.Wait, "wait", 2*time.Minute, "how long to wait for handlers and outboxes")
-	settings.CommandLineOnly(cmd, "reset", "force", "wait")
+	cmd.Flags().BoolVar(&cancel, "cancel", false, "call off a reset that has not emptied the read model yet")
+	settings.CommandLineOnly(cmd, "reset", "force", "wait", "cancel")
 	return cmd
+}
+
+func cancelReset(s *settings.Settings, cmd *cobra.Command, c topicChange, consumer string) error {
+	return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
+		entry := client.AuditEntry{Action: "cancelReset", Target: consumer}
+		if err := audited(ctx, cmd, op.Mesh, entry, func() error { return op.CancelReset(ctx, consumer) }); err != nil {
+			return err
+		}
+		return c.print(cmd, map[string]any{"consumer": consumer, "cancelled": true}, "the reset of "+consumer+" is called off, and its read model was not emptied")
+	})
 }
 
 func rebuiltLines(done topics.Rebuilt) []string {

@@ -1,0 +1,37 @@
+package inbox
+
+import (
+	"context"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/readmodel"
+)
+
+var _ readmodel.Database = (*DB[any])(nil)
+
+// SetReadModel implements [readmodel.Database].
+func (db *DB[Tx]) SetReadModel(m *readmodel.Model) { db.model.Store(m) }
+
+// Client implements [readmodel.Database].
+func (db *DB[Tx]) Client() any { return [2]any{db.Home, db.Schema} }
+
+// identifyDatabase needs no grant, unlike home(). The time tells two servers apart, even if one is a clone.
+const identifyDatabase = `select current_database() || '.' || $1::text || ' on the server started at '
+	|| to_char(pg_postmaster_start_time() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US')`
+
+// Identify implements [readmodel.Database].
+func (db *DB[Tx]) Identify(ctx context.Context) (description string, err error) {
+	err = db.Transact(ctx, func(_ Tx, conn anydriver.Conn) error {
+		return anydriver.QueryRow(ctx, conn, identifyDatabase, []any{string(db.Schema)}, &description)
+	})
+	return description, err
+}
+
+// noteIfSuperseded covers a copy that arrives again because its outcome was lost. Its inbox note ends the transaction
+// before that reads the run.
+func (db *DB[Tx]) noteIfSuperseded(e *mesh.Event, log func(string)) {
+	if !db.model.Load().Known().Takes(e) {
+		log(readmodel.Superseded)
+	}
+}

@@ -1,0 +1,184 @@
+package readmodel
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"strconv"
+	"sync"
+	"time"
+
+	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/retry"
+)
+
+const (
+	// firstPatience is how long the first try waits for the handlers. No other handler starts meanwhile, so a try gives
+	// up and says why. Each further one waits twice as long.
+	firstPatience = 30 * time.Second
+	// lockPatience is how long the emptying waits for a lock. The read model's readers queue behind it meanwhile.
+	lockPatience = 250 * time.Millisecond
+	// blockedPause is how long all processes then leave the read model to its readers.
+	blockedPause = 5 * time.Second
+	// confirmTimeout bounds the request to NATS before the commit, for which the readers wait too.
+	confirmTimeout = 3 * time.Second
+)
+
+var (
+	errEmptying = errors.New("empty the read model")
+	errBlocked  = errors.New("another transaction uses the read model, such as a report or pg_dump")
+	errNoTurn   = errors.New("the request has ended, or another process carries it out")
+)
+
+// Reset implements consume.ReadModel. It stores a failure in the request, for the operator.
+func (m *Model) Reset(ctx context.Context, mesh consume.ReadModelMesh) error {
+	m.warnOfOtherDatabase(ctx, mesh.Log)
+	if !m.asked.IsOpen(mesh.Now()) || m.asked.Blocked && mesh.Now().Sub(m.asked.FailedAt) < blockedPause {
+		return nil
+	}
+	err := m.try(ctx, mesh)
+	switch {
+	case err == nil, errors.Is(err, errNoTurn):
+		return nil
+	case ctx.Err() != nil, bus.Unreachable(err) && !errors.Is(err, errEmptying): // an election in NATS needs no operator
+		return err
+	}
+	return errors.Join(err, m.noteFailure(ctx, mesh, err))
+}
+
+// try runs the emptying's transaction, until the request expires or is cancelled.
+func (m *Model) try(ctx context.Context, mesh consume.ReadModelMesh) error {
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithTimeout(ctx, m.asked.Until.Sub(mesh.Now()))
+	defer cancel()
+	watching.Go(func() {
+		for range retry.Every(ctx, time.Second) {
+			if list, err := mesh.Store.Get(ctx, m.Consumer); err == nil && m.wasWithdrawn(list[0].Reset) {
+				cancel()
+			}
+		}
+	})
+	if err := m.checkDatabases(ctx); err != nil {
+		return err
+	}
+	return m.transact(ctx, mesh.Store, func(tx anydriver.Conn, empty func() error) (row, error) { return m.reset(ctx, tx, mesh, empty) })
+}
+
+// wasWithdrawn reports whether an operator has cancelled or replaced the request, given the stored one.
+func (m *Model) wasWithdrawn(stored subscribers.Reset) bool {
+	return stored.IsCancelled() || stored.ID != "" && stored.ID != m.asked.ID
+}
+
+func (m *Model) noteFailure(ctx context.Context, mesh consume.ReadModelMesh, failure error) error {
+	text := bounds.Clip(failure.Error(), 500)
+	_, err := mesh.Store.Update(ctx, []string{m.Consumer}, func(s *subscribers.Subscriber) bool {
+		r := &s.Reset
+		known := r.Error == text && mesh.Now().Sub(r.FailedAt) < blockedPause
+		if known || r.ID != m.asked.ID || r.Run > 0 || r.IsCancelled() {
+			return false
+		}
+		r.Error = text
+		r.FailedAt = mesh.Now().UTC()
+		r.Blocked = errors.Is(failure, errBlocked)
+		return true
+	})
+	return err
+}
+
+const (
+	// One process tries at a time. If they queued, their waits for a lock would add up. A process that freezes must not
+	// keep its locks.
+	takeTurn = `select pg_try_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1::text || ' reset')),
+		set_config('idle_in_transaction_session_timeout', '1min', true)`
+	awaitHandlers = `select pg_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1)), ` + readcommitted.DurableCommitSQL
+	beginRun      = `update {{schema}}.read_model set run = $2, last_run = $2, request = $3, registration = $4::text::jsonb where consumer = $1`
+)
+
+func setLockTimeout(ctx context.Context, tx anydriver.Conn, d time.Duration) error {
+	_, err := tx.Exec(ctx, `select set_config('lock_timeout', $1, true)`, strconv.FormatInt(d.Milliseconds(), 10))
+	return err
+}
+
+// reset empties the read model and begins the next run, unless another process has done so for the request.
+func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadModelMesh, empty func() error) (row, error) {
+	if err := mesh.CheckProcesses(ctx); err != nil { // one may have been rolled back since the request
+		return row{}, err
+	}
+	if err := m.stopHandlers(ctx, tx); err != nil {
+		return row{}, err
+	}
+	list, err := mesh.Store.Get(ctx, m.Consumer) // the wait may have outlasted the request
+	if err != nil {
+		return row{}, err
+	}
+	asked := list[0].Reset
+	r, err := m.read(ctx, tx, list[0])
+	if err != nil || !asked.IsOpen(mesh.Now()) || asked.ID == r.request {
+		return r, err
+	}
+	next := subscribers.Subscriber{Consumer: m.Consumer, Topics: maps.Clone(r.registration.Topics)}
+	next.Merge(list[0])
+	next.Restart(max(r.lastRun, asked.After)+1, asked.Start, mesh.Now())
+	next.Marks = subscribers.Marks{Emptied: next.Run}
+	registration, err := json.Marshal(next)
+	if err != nil {
+		return r, err
+	}
+	if err := setLockTimeout(ctx, tx, lockPatience); err != nil {
+		return r, err
+	}
+	err = empty()
+	if anydriver.SQLState(err) == "55P03" { // lock_not_available
+		return r, fmt.Errorf("%w: %w", errBlocked, err)
+	}
+	if err != nil {
+		return r, fmt.Errorf("%w: %w", errEmptying, err)
+	}
+	if _, err := tx.Exec(ctx, m.Schema.SQL(beginRun), m.Consumer, next.Run, asked.ID, string(registration)); err != nil {
+		return r, err
+	}
+	return row{next.Run, asked.ID, next}, m.confirm(ctx, mesh, asked.ID)
+}
+
+// stopHandlers waits for the running handlers, and keeps others from starting until tx ends.
+func (m *Model) stopHandlers(ctx context.Context, tx anydriver.Conn) error {
+	var hasTurn bool
+	if err := anydriver.QueryRow(ctx, tx, m.Schema.SQL(takeTurn), []any{m.Consumer}, &hasTurn, new(string)); err != nil {
+		return err
+	}
+	if !hasTurn {
+		return errNoTurn
+	}
+	if err := setLockTimeout(ctx, tx, m.patience); err != nil {
+		return err
+	}
+	if _, err := tx.Exec(ctx, m.Schema.SQL(awaitHandlers), m.Consumer); err != nil {
+		m.patience = min(2*m.patience, time.Hour)
+		return fmt.Errorf("wait for the handlers: %w", err)
+	}
+	return nil
+}
+
+// confirm is the last step before the commit. Its compare-and-set decides a race with an operator who cancels.
+func (m *Model) confirm(ctx context.Context, mesh consume.ReadModelMesh, request string) error {
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	var open bool
+	_, err := mesh.Store.Update(ctx, []string{m.Consumer}, func(s *subscribers.Subscriber) bool {
+		open = s.Reset.ID == request && s.Reset.IsOpen(mesh.Now())
+		s.Reset.Committing = true
+		return open
+	})
+	if err == nil && !open {
+		return errNoTurn
+	}
+	return err
+}
