@@ -18,12 +18,6 @@ const (
 	Failing   = "topic_copy_failing" // copies cannot be counted or inserted
 	TapsOnly  = "topic_taps_only"    // the consumer has taps and no owner
 
-	Corrupt      = "topic_corrupt"      // the registration in NATS cannot be read
-	Abandoned    = "topic_abandoned"    // no process has run the subscriber for a week
-	HoldsLog     = "topic_holds_log"    // the subscriber keeps events past their retention
-	Unsubscribed = "topic_unsubscribed" // a handler runs for a type from which an operator has unsubscribed
-	Rebuilding   = "topic_rebuilding"   // a rebuild is unfinished
-
 	NotSubscribed = "topic_not_subscribed" // a handler of a published type takes only written events
 	Corrupt       = "topic_corrupt"        // the registration in NATS cannot be read
 	Abandoned     = "topic_abandoned"      // no process has run the subscriber for a week

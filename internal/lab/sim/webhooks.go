@@ -38,6 +38,9 @@ var webhooks = feature{
 	start:  startWebhooks,
 	booted: createEndpoint,
 	repair: func(w *world) {
+		if w.reader("hook") != nil && w.wipedSince(w.began) {
+			_ = w.applyQueues() // the next repair tries again
+		}
 		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
 			w.switchEndpoint(w.admin(w.databases[0]), true)
 		}
@@ -78,12 +81,7 @@ func createEndpoint(w *world) {
 	if r == nil {
 		return
 	}
-	if w.settings["hook-queue"] == "yes" {
-		check(w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
-			_, err := op.Mesh.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
-			return err
-		}))
-	}
+	check(w.applyQueues())
 	e := must(w.admin(w.databases[0]).CreateWebhookEndpoint(call(), client.WebhookEndpointInput{
 		Name: "partner", Url: "http://" + partnerHost + "/", Consumers: []string{r.consumer()}, Secret: "the secret of a simulated partner",
 		MaxRetries: maxAttempts, Ordered: w.settings["hook-ordered"] == "yes", RequestTimeoutSeconds: int(handlerTimeout.Seconds()),
@@ -95,6 +93,17 @@ func createEndpoint(w *world) {
 	if w.settings["hook-ordered"] == "yes" {
 		r.orderedSince = state.created
 	}
+}
+
+// applyQueues creates the streams of webhook queues, if the history uses them.
+func (w *world) applyQueues() error {
+	if w.settings["hook-queue"] != "yes" {
+		return nil
+	}
+	return w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+		_, err := op.Mesh.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+		return err
+	})
 }
 
 const partnerHost = "partner.test"

@@ -13,25 +13,25 @@ import (
 type Database interface {
 	// SetReadModel makes the handler call [Model.Enter].
 	SetReadModel(*Model)
-	// Client returns a comparable value. Databases with equal ones are the same; others may be.
-	Client() any
-	// Identify returns a description that differs between databases, and between schemas.
-	Identify(context.Context) (string, error)
+	// Identity returns a comparable value. Databases with equal ones are the same; others may be.
+	Identity() any
+	// Describe returns a description that differs between databases, and between schemas.
+	Describe(context.Context) (string, error)
 }
 
 var errOtherDatabase = errors.New("OnReset is not on the database of its handlers")
 
 // checkDatabases returns an error if a handler would neither wait for the emptying nor see the new run.
 func (m *Model) checkDatabases(ctx context.Context) error {
-	for client, handlers := range m.handlers.Range {
-		if client == m.Database.Client() {
+	for identity, handlers := range m.handlers.Range {
+		if identity == m.Database.Identity() {
 			continue
 		}
-		own, err := m.Database.Identify(ctx)
+		own, err := m.Database.Describe(ctx)
 		if err != nil {
 			return err
 		}
-		theirs, err := handlers.(Database).Identify(ctx)
+		theirs, err := handlers.(Database).Describe(ctx)
 		if err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ type Model struct {
 	// Transact runs fn in a transaction of the read model's database. empty calls the user's function in it.
 	Transact func(ctx context.Context, fn func(tx anydriver.Conn, empty func() error) error) error
 
-	handlers sync.Map // the handlers' Databases, by their Client
+	handlers sync.Map // the handlers' Databases, by their Identity
 
 	synced atomic.Pointer[synced]
 	lost   atomic.Int64              // the run whose emptying a handler has found missing; Sync tells the operators
@@ -45,7 +45,7 @@ type synced struct {
 func (m *Model) Guard(db sibling.Database) {
 	handler := db.(Database)
 	handler.SetReadModel(m)
-	m.handlers.Store(handler.Client(), handler)
+	m.handlers.Store(handler.Identity(), handler)
 }
 
 // Superseded is what the delivery log says of an event that its run does not take. It is stored, and a wait
