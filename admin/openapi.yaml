@@ -3421,8 +3421,8 @@ components:
           type: string
           description: >-
             Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled,
-            not_needed, sleeping, no_return, cancel, late_call, flagged, failover.
-            Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+            not_needed, sleeping, no_return, cancel, late_call, agreed, flagged, failover.
+            Ignored messages: duplicate, late, foreign, skipped. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
         step: {type: string}
         summary: {type: string}
         eventId: {type: string, description: the reply or awaited event}

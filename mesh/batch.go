@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/lineage"
 )
 
 // A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. In an Ordered subscription it
@@ -61,7 +62,8 @@ func gathering[T any](fn func(context.Context, Batch[T]) error) func(context.Con
 			batch[i] = *seat.Value.(*BatchDelivery[T])
 			batch[i].state.seat = seat
 		}
-		return fn(ctx, batch)
+		each := func(i int) context.Context { return seats[i].Value.(*BatchDelivery[T]).ctx }
+		return fn(lineage.HandlingBatch(ctx, len(seats), each), batch)
 	}
 	return func(ctx context.Context, d Delivery[T]) error {
 		return gather.Call(ctx, &BatchDelivery[T]{Delivery: d, ctx: ctx}, handle)

@@ -24,7 +24,7 @@ func TestTheCauseIsNeitherSentNorInherited(t *testing.T) {
 		t.Errorf("received tracestate %q (%v), want vendor=1", got.TraceState, err)
 	}
 	var next mesh.Event
-	next.Trace(e.TraceContext(lineage.Handling(t.Context(), lineage.Cause{ID: "b"})))
+	next.Trace(e.TraceContext(lineage.Handling(t.Context(), lineage.Cause{ID: "b"}, nil)))
 	if next.TraceState != "jetmesh=b,vendor=1" {
 		t.Errorf("the next event has tracestate %q, want jetmesh=b,vendor=1", next.TraceState)
 	}

@@ -107,6 +107,7 @@ func (s Schema) Detach(ctx context.Context, pool *pgxpool.Pool) (done Detached, 
 		done.Sagas = run(`delete from ` + unfinished)
 		run(`delete from {{schema}}.flow where state in ('done', 'undone', 'resolved')`) // their purges were scheduled
 		done.Sagas += run(`delete from {{schema}}.flow`)
+		run(`delete from {{schema}}.flow_kept`)
 		run(`delete from {{schema}}.admin_backup`)
 		run(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid(), lease_epoch = lease_epoch + 1, lease_holder = null, lease_until = null,
 			unowned_from = '{}'`)

@@ -106,7 +106,7 @@ func (o Operator) Replay(ctx context.Context, id string, a Action) (Row, error) 
 }
 
 // Skip marks an event that is not handled as skipped, so it is not delivered again. A running handler may finish;
-// the event stays skipped.
+// the event stays skipped. A flow that misses a reply or an awaited event this way is flagged when it ends.
 func (o Operator) Skip(ctx context.Context, id string, a Action) (Row, error) {
 	return o.decideOne(ctx, OpSkip, id, a)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
 )
@@ -74,7 +75,7 @@ func (h relayHost) Skip(ctx context.Context, ids []string, reason string) error 
 	for i, id := range ids {
 		targets[i] = Target{ID: id, Generation: AnyGeneration}
 	}
-	for _, result := range h.op.DecideMany(ctx, OpSkip, targets, Action{By: "relay", Reason: reason}) {
+	for _, result := range h.op.DecideMany(sibling.ClearingAway(ctx), OpSkip, targets, Action{By: "relay", Reason: reason}) {
 		if result.Err != nil && !Refused(result.Err) {
 			return result.Err
 		}

@@ -142,6 +142,11 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 			owned = append(owned, r)
 		}
 	}
+	admitted := slices.Concat(owned, following)
+	if err := o.tellFlows(ctx, admitted); err != nil {
+		failAll(admitted, err)
+		return nil
+	}
 	decided, again, opened := o.decideOwned(ctx, owned)
 	overtaken, all := o.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {

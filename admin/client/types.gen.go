@@ -2449,7 +2449,7 @@ type FlowEntry struct {
 	// EventId the reply or awaited event
 	EventId string `json:"eventId,omitempty,omitzero"`
 
-	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled, not_needed, sleeping, no_return, cancel, late_call, flagged, failover. Ignored messages: duplicate, late, foreign. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled, not_needed, sleeping, no_return, cancel, late_call, agreed, flagged, failover. Ignored messages: duplicate, late, foreign, skipped. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
 	Kind    string `json:"kind"`
 	Step    string `json:"step,omitempty,omitzero"`
 	Summary string `json:"summary"`

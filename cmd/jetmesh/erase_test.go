@@ -108,6 +108,8 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 			return err
 		}))
 		must(nil, outbox.InTx(ctx, o.Pool, func(tx pgx.Tx) error { return flow.New(outbox.New(nil), onboarding).Start(ctx, tx, id, "private-"+id) }))
+		must(o.Pool.Exec(ctx, `insert into mesh.flow_kept (event_id, committed_by, aggregate_type, aggregate_id, definition, kind, payload)
+			values (gen_random_uuid(), now(), 'customer', $1, 'renewal', 'flow.kept', $2)`, id, w[0].Row.Payload))
 		must(nil, hookqueue.Of(m).Enqueue(ctx, hookstream.QueuePrefix+"partner", w[0].Row.Event, ""))
 		for _, subject := range []string{m.Names.AttemptSubject("partner"), hookstream.Of(m.Names).FailureSubject("partner"), m.Names.NotificationSubject("ops")} {
 			must(m.JetStream().Publish(ctx, subject, fmt.Appendf(nil, `{"eventId":%q,"answer":"private-%s"}`, dead, id)))

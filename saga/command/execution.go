@@ -86,7 +86,11 @@ func (e *execution) run(handling context.Context) (slot bool) {
 
 func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 	event := cmd.event()
-	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}))
+	origin := lineage.Origin{ID: cmd.ID, AggregateID: cmd.AggregateID, Time: cmd.CreatedAt}
+	if cmd.NotBefore.After(origin.Time) {
+		origin.Time = cmd.NotBefore
+	}
+	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}, origin))
 	if tracer := e.runner.executor.m.Tracer(); tracer != nil {
 		options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 			semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(cmd.Consumer), semconv.MessagingMessageID(cmd.ID),

@@ -22,8 +22,9 @@ type AwaitStep[S, T any] struct {
 // Await makes a step that waits for an event of the topic whose aggregate id is the flow's id. S is the type of the
 // flow's data: Await[Order](ParcelShipped). If the topic declares an AggregateType, the event must have it.
 //
-// An event counts if it commits after the transaction of [Runner.Start] began. One that arrives before the step is kept.
-// The step's name is the topic's type.
+// An event counts if it commits after the transaction of [Runner.Start] began, or after the event whose handler called
+// Start. One that arrives before the step is kept. One that takes no step, such as a second payment, goes to
+// [Runner].Late. The step's name is the topic's type.
 func Await[S, T any](topic mesh.Topic[T]) AwaitStep[S, T] {
 	return AwaitStep[S, T]{def: flowstate.StepDefinition{Name: topic.Type}, topic: topic,
 		event: flowstate.EventDefinition{Type: topic.Type, AggregateType: topic.AggregateType}}
@@ -44,6 +45,11 @@ func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
 // If makes the step optional; see [AskStep.If].
 func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] { s.def.If = ofData(fn); return s }
 
+// UndoInLate passes every event of the step to [Runner].Late if the flow is undone, including the one that took or
+// refused the step. So Late can give back a payment whether it came in time or not. Without UndoInLate, an event that
+// took its step never reaches Late.
+func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
+
 // Apply sets a function that updates the flow's data from the event. It runs even if the event refuses the step.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 	s.event.Apply = applier(fn, s.decode)
@@ -51,7 +57,7 @@ func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 }
 
 // Check sets a function that judges the event. If it returns [Refused], the step is refused. Any other error stalls the
-// flow.
+// flow. Without [AwaitStep.UndoInLate], an undone flow assumes that a refused event leaves nothing to undo.
 func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
 	s.event.Refuses = nil
 	if fn == nil {
@@ -75,8 +81,8 @@ func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
 	return s
 }
 
-// Or lets the event of another [Await] end the step too. The first event to arrive is used. other may have its own
-// Apply and Check:
+// Or lets the event of another [Await] end the step too. The first event to arrive is used, even if the other
+// happened earlier. other may have its own Apply and Check:
 //
 //	flow.Await[Order](Paid).Or(flow.Await[Order](Declined).Check(refuse)).Within(time.Hour)
 func (s AwaitStep[S, T]) Or(other Step[S]) AwaitStep[S, T] {
@@ -102,8 +108,8 @@ func (s AwaitStep[S, T]) define(*S) (flowstate.StepDefinition, error) {
 		switch {
 		case len(other.Events) == 0:
 			errs = append(errs, errors.New("the argument of Or must be an Await"))
-		case other.Name != other.Events[0].Type || other.Within != 0 || other.Until != nil || other.If != nil:
-			errs = append(errs, errors.New("call Named, Within, Until and If on the step, not on the argument of Or"))
+		case other.Name != other.Events[0].Type || other.Within != 0 || other.Until != nil || other.If != nil || other.UndoInLate:
+			errs = append(errs, errors.New("call Named, Within, Until, If and UndoInLate on the step, not on the argument of Or"))
 		}
 		for _, e := range other.Events {
 			if slices.ContainsFunc(def.Events, func(o flowstate.EventDefinition) bool { return o.Type == e.Type }) {

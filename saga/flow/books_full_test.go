@@ -171,7 +171,7 @@ func TestLateIsCalledOnceForEachEventAndRetried(t *testing.T) {
 	w.act("A", flowstate.ActionRetry)
 	w.await("A", "undone")
 	w.publish(shipped.New("A", parcel{"U"}))
-	w.wantEffects("A", "undone(shipped: no answer within 1h0m0s) late(undone shipped T)")
+	w.wantEffects("A", "undone(shipped: no answer within 1h0m0s) late(undone shipped T) late(undone shipped U)")
 }
 
 func TestSuccessOfARefusedStepIsUndone(t *testing.T) {
@@ -219,8 +219,7 @@ func TestEventThatCommitsWhileStartIsOpenCounts(t *testing.T) {
 	}))
 	w.await("A", "done")
 	w.await("B", "done")
-	w.exec(`update mesh.scheduled set not_before = now() where aggregate_id = 'C'`)
-	w.awaitRows("mesh.flow_dropped where event_type = 'shipped'", 1)
+	w.wantCount("mesh.flow_kept", 1)
 }
 
 func TestRetryGetsTheAnswerAgain(t *testing.T) {
@@ -229,7 +228,7 @@ func TestRetryGetsTheAnswerAgain(t *testing.T) {
 	m := w.NewMesh()
 	for id, item := range map[string]string{"A": "book", "B": "dear"} {
 		w.start(def, id, item)
-		const answers = `mesh.outbox where consumer = 'flow-order' and status <> 'skipped'`
+		const answers = `mesh.outbox where consumer = 'flow-order' and status <> 'skipped' and event_type <> 'flow.skipped'`
 		w.awaitRows(answers, 1)
 		_, err := outbox.Operator{DB: w.Pool, Mesh: m}.Skip(t.Context(), query[string](w, `select id::text from `+answers), outbox.Action{})
 		w.check(err)

@@ -10,6 +10,7 @@
 //   - A refusal undoes the earlier steps in reverse order. A step that timed out is undone too, and its request has no
 //     effect if it arrives after the undo.
 //   - When a flow has ended, the participants' effects match its result, or it is flagged for an operator.
+//   - An awaited event takes a step, reaches [Runner].Late or flags its flow, unless it refuses a flow that is undone.
 //   - A flow keeps the steps with which it started, by name.
 //
 // A dead or flagged flow waits for an operator: see `jetmesh sagas`.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"jetmesh/internal/flows/flowstate"
@@ -25,8 +26,12 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	switch original := d.Headers[flowstate.HeaderKeptType]; {
 	case d.Type == flowstate.TypeFailover:
 		return h.recheck(ctx, tx, d)
-	case d.Type == flowstate.TypeKept && (original == "" || original == flowstate.TypeKept || original == flowstate.TypeFailover):
-		d.Note("dropped: no flow's handler has kept this event")
+	case d.Type == flowstate.TypeKept && original == "":
+		d.Note("looked for events that came before the flow")
+		return tx.TakeKept(ctx, h.def.Name, d.AggregateID)
+	case (d.Type == flowstate.TypeKept || d.Type == flowstate.TypeSkipped) &&
+		slices.Contains([]string{"", flowstate.TypeKept, flowstate.TypeSkipped, flowstate.TypeFailover}, original):
+		d.Note("dropped: it names no reply or awaited event")
 		return nil
 	}
 	// Read the mesh's clock before the database's, so that an event never seems older than it is.
@@ -51,6 +56,11 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure
 	switch {
+	case m.Type == flowstate.TypeTimer:
+		m.Expected, m.Unwatched, err = tx.Gaps(ctx, &row.Flow)
+		if err != nil {
+			return err
+		}
 	case m.PublishedID == "":
 	case !h.def.Concerns(m.Type, m.AggregateType):
 		d.Note("no effect: the flow awaits this event for another type of aggregate")
@@ -91,31 +101,24 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 		a.appWork = "Late"
 		l := r.Late[i]
 		err = h.Late(ctx, tx, f, Late{Step: l.Step, Event: mesh.Event{
-			Type: l.Answer.Type, AggregateType: r.Flow.AggregateType, AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
+			Type: l.Answer.Type, AggregateType: r.Flow.AggregateTypeOf(l), AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
 		}})
 	}
 	return err
 }
 
-// handleWithoutFlow handles an event whose flow does not exist. It keeps a recent awaited event for a second try,
-// because an open transaction may be starting the flow. It drops any other event. For a successful reply it also stores
-// a flagged record, so that an operator learns of the request's effect.
+// handleWithoutFlow handles an event whose flow does not exist. It keeps a recent awaited event, because the
+// flow may start later. It drops any other event. For a successful reply it also stores a flagged record, so that an
+// operator learns of the request's effect.
 func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], meshNow time.Time) error {
 	now, _, err := tx.Now(ctx)
 	if err != nil {
 		return err
 	}
 	m := message(d, now, meshNow)
-	if d.Type == m.Type && m.PublishedID != "" && now.Sub(m.CommittedBy) < flowstate.KeepEvents && h.def.Concerns(m.Type, m.AggregateType) {
-		err := tx.Keep(ctx, h.def.Name, mesh.Event{
-			Consumer: d.Consumer, Type: flowstate.TypeKept, AggregateType: d.AggregateType, AggregateID: d.AggregateID, TraceID: d.TraceID,
-			ContentType: d.ContentType, Payload: d.Data, NotBefore: now.Add(flowstate.KeepEvents),
-			Headers: map[string]string{flowstate.HeaderKeptType: m.Type, flowstate.HeaderKeptID: m.PublishedID, flowstate.HeaderKeptTime: m.CommittedBy.Format(time.RFC3339Nano)},
-		})
-		if !errors.As(err, new(*mesh.FieldError)) { // an event of the largest size has no room for the headers
-			d.Note("no flow has this id yet: the event is kept for a minute, as " + flowstate.TypeKept)
-			return err
-		}
+	if m.PublishedID != "" && now.Sub(m.CommittedBy) < flowstate.PurgeEvents && h.def.Concerns(m.Type, m.AggregateType) {
+		d.Note("no flow of " + h.def.Name + " has this id yet: the event is kept for a day")
+		return tx.Keep(ctx, h.def.Name, d.AggregateID, d.TraceID, m)
 	}
 	if key, err := saga.ParseKey(m.Key); err == nil && m.Type == flowstate.TypeReplied && !m.Repeat {
 		if err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, d.AggregateID, m); err != nil {
@@ -176,6 +179,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message {
 	m := flowstate.Message{Now: now, Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey], Repeat: d.Headers[flowstate.HeaderRepeat] != "",
 		AggregateType: d.AggregateType, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
+	committedBy := func(stored time.Time) time.Time { return now.Add(min(stored.Sub(meshNow)+meshClockSkew, 0)) }
 	switch d.Type {
 	case flowstate.TypeReplied, flowstate.TypeUndone:
 	case flowstate.TypeTimer:
@@ -190,12 +194,18 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		m.Type = d.Headers[flowstate.HeaderKeptType]
 		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
 		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])
+	case flowstate.TypeSkipped:
+		m.Skipped = true
+		m.Type = d.Headers[flowstate.HeaderKeptType]
+		if m.Type == flowstate.TypeReplied || m.Type == flowstate.TypeRefused {
+			break
+		}
+		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
+		kept, _ := time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])
+		m.CommittedBy = cmp.Or(kept, committedBy(d.Time)) // a report has the time at which its event entered the log
 	default:
 		m.PublishedID = d.PublishedID()
-		m.CommittedBy = now
-		if stored := cmp.Or(d.LoggedAt, d.PublishedAt()); !stored.IsZero() {
-			m.CommittedBy = now.Add(min(stored.Sub(meshNow)+meshClockSkew, 0))
-		}
+		m.CommittedBy = committedBy(cmp.Or(d.LoggedAt, d.PublishedAt(), meshNow))
 	}
 	return m
 }

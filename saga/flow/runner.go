@@ -25,9 +25,9 @@ type Runner[S, Tx any] struct {
 	// are optional, and time out after a minute. After an error the transaction is rolled back and retried; see
 	// [Definition].MaxAttempts. Set them before you call [Runner.Subscription].
 	Done, Undone func(ctx context.Context, tx Tx, f Flow[S]) error
-	// Late runs for each message that the flow's result does not account for: an awaited event that came too late, or
-	// the success of a request that no undo covers. It runs in the same way as Done and Undone, and after them. If Late
-	// is nil, such a flow is flagged for an operator, and not purged.
+	// Late runs for each message that the flow's result does not account for: an awaited event that took no step or
+	// whose step has [AwaitStep.UndoInLate], or the success of a request that no undo covers. It runs in the same way as
+	// Done and Undone, and after them. If Late is nil, such a flow is flagged for an operator, and not purged.
 	Late func(ctx context.Context, tx Tx, f Flow[S], late Late) error
 }
 
@@ -56,7 +56,10 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
-// awaits: 1 to 255 bytes without control characters. Start takes three round trips.
+// awaits: 1 to 255 bytes without control characters. Start takes three round trips, and four in a handler.
+//
+// In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
+// to a day. If that event is older, the flow is flagged when an [Await] times out.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
 // started the same id.
@@ -91,8 +94,11 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return err
 	}
-	result, err := flowstate.Start(def, flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded,
-		BeganAt: began}, now)
+	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded, BeganAt: began}
+	if err := beginAtCause(ctx, t, def, &f, now); err != nil {
+		return err
+	}
+	result, err := flowstate.Start(def, f, now)
 	if err != nil {
 		return failed(err)
 	}

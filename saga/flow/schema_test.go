@@ -97,10 +97,12 @@ func TestMigrationKeepsTheBarrierAndUnfinishedFlows(t *testing.T) {
 func TestDetachedCloneHasNoFlows(t *testing.T) {
 	w := databaseOnly(t)
 	w.start(define(chargeStep), "A", "book")
+	w.exec(`insert into mesh.flow_kept (event_id, committed_by, aggregate_id, definition, kind) values (gen_random_uuid(), now(), 'B', 'order', 'flow.kept')`)
 	if done, err := outbox.DefaultSchema.Detach(t.Context(), w.Pool); err != nil || done.Sagas != 1 {
 		t.Errorf("Detach: got %+v, %v, want one saga", done, err)
 	}
 	w.wantCount("mesh.flow", 0)
+	w.wantCount("mesh.flow_kept", 0)
 }
 
 // as returns the world as a new role sees it, after the statements have run with the role in place of ROLE.

@@ -161,10 +161,11 @@ func TestNothingIsUndoneAfterThePointOfNoReturn(t *testing.T) {
 func TestMistakesInTheNewStepsAreNamed(t *testing.T) {
 	w := newWorld(t)
 	for want, steps := range map[string][]flow.Step[order]{
-		"must be an Await":     {shippedStep.Or(chargeStep)},
-		"not on the argument":  {shippedStep.Or(lostStep.Within(time.Hour))},
-		"awaits shipped twice": {shippedStep.Or(shippedStep)},
-		"duration of Sleep":    {flow.Sleep[order](0)},
+		"must be an Await":       {shippedStep.Or(chargeStep)},
+		"not on the argument":    {shippedStep.Or(lostStep.Within(time.Hour))},
+		"UndoInLate on the step": {shippedStep.Or(lostStep.UndoInLate())},
+		"awaits shipped twice":   {shippedStep.Or(shippedStep)},
+		"duration of Sleep":      {flow.Sleep[order](0)},
 	} {
 		err := w.inTx(func(tx pgx.Tx) error { return w.runner(define(steps...)).Start(t.Context(), tx, "A", order{}) })
 		if err == nil || !strings.Contains(err.Error(), want) {

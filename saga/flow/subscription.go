@@ -75,7 +75,7 @@ func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
 	case err != nil:
 		return time.Time{}
 	default:
-		return oldest.StartedAt.Add(-clockSlack)
+		return oldest.CountsFrom().Add(-clockSlack)
 	}
 }
 

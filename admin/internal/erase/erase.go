@@ -17,6 +17,7 @@ import (
 	"jetmesh/admin/internal/audit"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -260,7 +261,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
-			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(ctx, id, outbox.Action{By: x.By})
+			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
 		}
 		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
 			return err

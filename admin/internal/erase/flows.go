@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/pg/anydriver"
 )
 
 // flows finds the aggregate's flows. A flow with the same id and another aggregate type may be somebody else's, so the
@@ -34,9 +35,32 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 			}
 		}
 		if cursor == "" {
-			return steps, nil
+			kept, err := x.keptEvents(ctx)
+			return append(steps, kept...), err
 		}
 	}
+}
+
+// keptEvents finds the aggregate's events that are kept for flows that have not started.
+func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err error) {
+	var ids []string
+	err = x.db().QueryRow(ctx, x.Schema.SQL(`select array(select distinct event_id::text from {{schema}}.flow_kept`+whereAggregate+`)`),
+		x.aggregateType, x.aggregateID).Scan(&ids)
+	switch anydriver.SQLState(err) {
+	case "42P01": // undefined_table: the schema is not migrated yet
+		return nil, nil
+	case "42501": // insufficient_privilege
+		x.recipients["events that are kept for flows: the database user may not read them; erase again as the schema's owner"] = true
+		return nil, nil
+	}
+	for _, id := range ids {
+		x.addEvent(id, "", false)
+		steps = append(steps, func() error {
+			_, err := x.db().Exec(ctx, x.Schema.SQL(`delete from {{schema}}.flow_kept`+whereAggregate+` and event_id = $3`), x.aggregateType, x.aggregateID, id)
+			return err
+		})
+	}
+	return steps, err
 }
 
 func (x *erasure) eraseFlow(ctx context.Context, store flowstore.Store, id string) error {

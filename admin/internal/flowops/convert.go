@@ -118,6 +118,10 @@ func Describe(e flowstate.Entry) string {
 		phrase = "passed the point of no return"
 	case flowstate.EntryLateCall:
 		phrase = "the service dealt with the late answer for " + e.Step
+	case flowstate.EntryAgreed:
+		phrase = "the late event for " + e.Step + " is a refusal, and agrees with the result"
+	case flowstate.EntrySkipped:
+		return "an operator skipped the " + messageName(e.Text) + " for " + cmp.Or(e.Step, "an unknown step")
 	case flowstate.EntryFlagged:
 		phrase = "flagged for an operator"
 	case flowstate.EntryFailover:

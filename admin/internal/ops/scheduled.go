@@ -60,9 +60,9 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) 
 		return client.Event{}, problem.New(409, problem.CodeTransition,
 			"the event is the deadline of flow "+e.AggregateID+", which would never end without it: retry or undo the flow, or move the event")
 	}
-	if cancels && e.Type == flowstate.TypeKept {
+	if cancels && (e.Type == flowstate.TypeKept || e.Type == flowstate.TypeSkipped) {
 		return client.Event{}, problem.New(409, problem.CodeTransition,
-			"a flow for "+e.AggregateID+" may be starting, and would miss the event: leave it, and it is dropped within a minute")
+			"a flow for "+e.AggregateID+" would miss the event: leave it, and it is gone within a minute")
 	}
 	return eventOf(e), nil
 }

@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"sync"
@@ -13,6 +14,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -178,7 +180,7 @@ func (d *delivery) call(handlers context.Context) {
 	if d.r.sub.Tap {
 		cause.Tap = d.r.sub.Name
 	}
-	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(handlers, cause))))
+	ctx := d.connection.attach(d.startSpan(d.event.TraceContext(lineage.Handling(handlers, cause, d))))
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
@@ -205,6 +207,13 @@ func (d *delivery) publishedAt() time.Time {
 		return time.Time{}
 	}
 	return d.meta.Timestamp
+}
+
+// Origin implements [lineage.Handled].
+func (d *delivery) Origin() lineage.Origin {
+	e := &d.event
+	stored := cmp.Or(e.LoggedAt, d.meta.Timestamp)
+	return lineage.Origin{ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
 
 // faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process

@@ -79,7 +79,7 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 // withoutEvent hides the trace and the cause of the event whose context the batch borrows.
 func withoutEvent(ctx context.Context) context.Context {
 	ctx = trace.ContextWithSpanContext(event.WithTraceID(ctx, ""), trace.SpanContext{})
-	return lineage.Handling(ctx, lineage.Cause{})
+	return lineage.Handling(ctx, lineage.Cause{}, nil)
 }
 
 func isPostponement(err error) bool { return errors.As(err, new(*event.PostponedError)) }

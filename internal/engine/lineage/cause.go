@@ -17,25 +17,28 @@ const memberPrefix = "jetmesh="
 // handlerContext takes one allocation for each delivery, where context.WithValue takes two.
 type handlerContext struct {
 	context.Context
-	cause Cause
+	cause   Cause
+	handled Handled
 }
 
 type causeKey struct{}
 
 func (c *handlerContext) Value(key any) any {
 	if key == (causeKey{}) {
-		return &c.cause
+		return c
 	}
 	return c.Context.Value(key)
 }
 
-// Handling returns the context for a handler of the given cause.
-func Handling(ctx context.Context, c Cause) context.Context { return &handlerContext{ctx, c} }
+// Handling returns the context for a handler of the given cause. handled may be nil.
+func Handling(ctx context.Context, c Cause, handled Handled) context.Context {
+	return &handlerContext{ctx, c, handled}
+}
 
 // FromContext returns the cause of events that are written with ctx. It is zero outside a handler.
 func FromContext(ctx context.Context) Cause {
-	if c, ok := ctx.Value(causeKey{}).(*Cause); ok {
-		return *c
+	if c, ok := ctx.Value(causeKey{}).(*handlerContext); ok {
+		return c.cause
 	}
 	return Cause{}
 }

@@ -88,6 +88,7 @@ func (t *transition) resolve() {
 		t.LooseEnds = nil
 	} else {
 		t.State = cmp.Or(t.Ended, Resolved)
+		t.abandonEvents()
 		t.log(Entry{Kind: string(t.State)})
 	}
 	t.schedulePurgeOrFlag()
@@ -101,7 +102,8 @@ func (t *transition) erase() {
 		t.LooseEnds[i].Answer.Payload = nil
 	}
 	for i := range t.Steps {
-		t.Steps[i].Request, t.Steps[i].Answer = nil, nil
+		s := &t.Steps[i]
+		s.Request, s.Answer, s.Taken = nil, nil, nil
 	}
 	for i := range t.History {
 		t.History[i].Text = ""

@@ -59,8 +59,8 @@ func (t *transition) noteBlank() {
 	}
 }
 
-// runStep begins a step or applies its answer, and reports whether the step is done.
-func (t *transition) runStep(i int) (done bool) {
+// runStep begins a step or applies its answer, and reports whether the flow can move on at once.
+func (t *transition) runStep(i int) (goOn bool) {
 	s := &t.Steps[i]
 	if s.Kind == KindNoReturn {
 		s.Status = StepDone
@@ -82,35 +82,28 @@ func (t *transition) runStep(i int) (done bool) {
 		t.skipUnneeded(i)
 		return true
 	case s.Answer != nil:
-		done, err = t.apply(s, def)
+		goOn, err = t.apply(s, def)
 	default:
 		err = t.beginStep(i, def)
 	}
 	if err != nil {
 		t.stall(CodeFailed, fmt.Sprintf("step %s: %v", s.Name, err))
 	}
-	return done
+	return goOn
 }
 
 func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits) }
 
-// skipUnneeded marks a step as done because its If function returned false. If the step has stored an event that
-// arrived early, the event moves to the next step that awaits its type.
+// skipUnneeded marks a step as done because its If function returned false.
 func (t *transition) skipUnneeded(i int) {
+	t.passEventOn(i)
 	s := &t.Steps[i]
-	for j := i + 1; j < len(t.Steps) && s.Answer != nil; j++ {
-		if next := &t.Steps[j]; slices.Contains(next.Events(), s.answerType()) {
-			next.Had = []string{s.answerType()}
-			next.Answer, s.Answer = s.Answer, next.Answer
-		}
-	}
 	s.Status = StepDone
 	s.NotNeeded = true
-	s.Answer = nil
 	t.log(Entry{Kind: EntryNotNeeded, Step: s.Name})
 }
 
-func (t *transition) apply(s *Step, def *StepDefinition) (done bool, err error) {
+func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) {
 	apply, refuses, reason := def.Apply, false, ""
 	if e := def.event(s.answerType()); e != nil {
 		apply = e.Apply
@@ -127,15 +120,24 @@ func (t *transition) apply(s *Step, def *StepDefinition) (done bool, err error) 
 	}
 	t.Data = data
 	s.Status = StepDone
-	s.Answer = nil
+	event := s.removeAnswer()
+	if def.UndoInLate && !t.pastNoReturn() {
+		s.Taken = event
+		t.Revision = 1
+	}
 	t.Attempts = 0
 	if apply != nil {
 		t.noteBlank()
 	}
-	if refuses {
+	switch {
+	case !refuses:
+	case t.pastNoReturn() && t.takeSpareEvent(s): // it would have revived the flow, had it come after the refusal
+		t.log(Entry{Kind: EntryRefused, Step: s.Name, Text: reason})
+	default:
 		t.refuse(s, reason, "")
+		return false, nil
 	}
-	return !refuses, nil
+	return true, nil
 }
 
 func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
@@ -211,6 +213,7 @@ func (t *transition) timeOut(s *Step) {
 		return
 	}
 	s.Status = StepUnknown
+	t.flagMissedEvents(s)
 	t.beginUndo(EntryTimedOut, s.Name, reason)
 }
 
@@ -237,10 +240,7 @@ func (t *transition) beginUndo(kind, step, reason string) {
 			s.Status = StepUnknown
 		}
 		if s.Awaits != "" && s.Answer != nil { // the event arrived early, and the flow will now never reach its step
-			answer := *s.Answer
-			answer.Type = s.answerType()
-			s.Answer = nil
-			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: answer})
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
 		}
 	}
 	t.advance()

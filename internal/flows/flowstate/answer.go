@@ -1,13 +1,9 @@
 package flowstate
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"time"
 )
-
-const maxSeen = 200
 
 // stepOfMessage returns the step that has the message's key, or nil.
 func (t *transition) stepOfMessage() *Step { return t.stepWith(t.m.Key) }
@@ -40,7 +36,7 @@ func (t *transition) acceptAnswer(s *Step, kind string) {
 }
 
 func (t *transition) answer() *Answer {
-	return &Answer{Type: t.m.Type, ContentType: t.m.Answer.ContentType, Payload: t.m.Answer.Payload}
+	return &Answer{Type: t.m.Type, AggregateType: t.m.AggregateType, ContentType: t.m.Answer.ContentType, Payload: t.m.Answer.Payload}
 }
 
 // handleReply handles a participant's reply that it has carried out a request.
@@ -133,69 +129,6 @@ func (t *transition) handleUndoReply() {
 		s.Status = StepUndone
 		t.log(Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID})
 		t.advance()
-	}
-}
-
-// Precedes reports whether an awaited event is older than the flow, and so cannot be meant for it. committedBy is the
-// latest time at which the event can have committed.
-func (f *Flow) Precedes(committedBy time.Time) bool {
-	// Release 0.3 stores only the time of Start, whose transaction may have begun earlier.
-	return !committedBy.IsZero() && committedBy.Before(cmp.Or(f.BeganAt, f.StartedAt.Add(-KeepEvents)))
-}
-
-// KeepEvents is how long an awaited event that finds no flow is kept, in case an open transaction is starting the flow.
-const KeepEvents = time.Minute
-
-// awaits reports whether the step awaits the message's event type and aggregate type.
-func (t *transition) awaits(s *Step) bool {
-	i := slices.Index(s.Events(), t.m.Type)
-	switch {
-	case i < 0 || s.NotNeeded:
-		return false
-	case i < len(s.Of):
-		return s.Of[i] == "" || s.Of[i] == t.m.AggregateType
-	}
-	return t.def.Concerns(t.m.Type, t.m.AggregateType)
-}
-
-// handleEvent gives an awaited event to the first step that still needs an event of that type.
-func (t *transition) handleEvent() {
-	var open, answered *Step
-	for i := range t.Steps {
-		switch s := &t.Steps[i]; {
-		case !t.awaits(s):
-		case !t.acceptsAnswer(s) && (s.Answer != nil || len(s.Had) > 0 || s.Status == StepAnswered || s.Status == StepDone):
-			answered = s
-		case open == nil:
-			open = s
-		}
-	}
-	s := cmp.Or(open, answered)
-	switch {
-	case s == nil || t.Precedes(t.m.CommittedBy):
-		t.ignore(EntryForeign, "")
-		return
-	case slices.Contains(t.Seen, t.m.PublishedID):
-		t.ignore(EntryDuplicate, s.Name)
-		return
-	}
-	// After a refusal, another event of the same type may accept the step.
-	if other := t.noteFirstOfType(s) && len(s.Or) > 0; open == nil && !other && s.Status != StepRefused {
-		t.ignore(EntryDuplicate, s.Name)
-		return
-	}
-	if t.m.PublishedID != "" {
-		t.Seen = append(slices.Clip(t.Seen[max(len(t.Seen)+1-maxSeen, 0):]), t.m.PublishedID)
-	}
-	switch {
-	case t.acceptsAnswer(s):
-		t.acceptAnswer(s, EntryArrived)
-	case open != nil && t.Cause == nil && !t.Erased && !t.State.Finished():
-		s.Answer = t.answer()
-		t.log(Entry{Kind: EntryKept, Step: s.Name, EventID: t.m.EventID})
-	default:
-		t.ignore(EntryLate, s.Name)
-		t.reportLooseEnd(LooseEnd{Step: s.Name, Answer: *t.answer()})
 	}
 }
 

@@ -14,10 +14,11 @@ type LooseEnd struct {
 	Step   string `json:"step,omitempty"`
 	Answer Answer `json:"answer,omitzero"` // the awaited event, or the reply
 
-	// Mismatch describes a disagreement with a participant that only an operator can settle. It is set instead of
-	// Answer.
+	// Mismatch describes a disagreement with a participant, or a missed message, that only an operator can settle. It
+	// is set instead of Answer.
 	Mismatch string `json:"mismatch,omitempty"`
-	// Key is set if a participant has replied to a request that the flow has no record of sending.
+	// Key keeps a Mismatch from being added twice. For a reply to a request that the flow has no record of sending, it
+	// is the request's key.
 	Key string `json:"key,omitempty"`
 }
 
@@ -27,12 +28,14 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 	if t.Erased {
 		l.Answer.Payload = nil
 	}
-	switch {
-	case l.Key != "" && slices.ContainsFunc(t.LooseEnds, func(o LooseEnd) bool { return o.Key == l.Key }):
-	case len(t.LooseEnds) < maxLooseEnds:
+	known := func() bool {
+		return l.Key != "" && slices.ContainsFunc(t.LooseEnds, func(o LooseEnd) bool { return o.Key == l.Key })
+	}
+	if len(t.LooseEnds) >= maxLooseEnds && !known() {
+		l = LooseEnd{Key: "overflow", Mismatch: "more late answers have arrived than the flow keeps"}
+	}
+	if !known() {
 		t.LooseEnds = append(t.LooseEnds, l)
-	case len(t.LooseEnds) == maxLooseEnds:
-		t.LooseEnds = append(t.LooseEnds, LooseEnd{Mismatch: "more late answers have arrived than the flow keeps"})
 	}
 }
 
@@ -102,13 +105,16 @@ func (t *transition) end() {
 	if t.Ended == "" {
 		t.call = t.State
 		t.log(Entry{Kind: string(t.State)})
+		t.giveBackEvents()
 	}
+	t.dropReceivedSkips()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)
 			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step
 		case t.isHarmlessRefusal(l):
+			t.log(Entry{Kind: EntryAgreed, Step: l.Step})
 			return true
 		case t.def.HasLate:
 			t.late = append(t.late, l)
@@ -120,10 +126,11 @@ func (t *transition) end() {
 }
 
 // isHarmlessRefusal reports whether a late event would have refused its step, in a flow that is undone anyway. Such an
-// event agrees with the flow's result.
+// event agrees with the flow's result. Only a step with UndoInLate passes it to Late, because the Late of a released
+// program may take any event of an undone flow for a payment.
 func (t *transition) isHarmlessRefusal(l LooseEnd) bool {
 	def := t.def.find(t.stepNamed(l.Step))
-	if def == nil || t.Cause == nil {
+	if def == nil || def.UndoInLate || t.Cause == nil {
 		return false
 	}
 	e := def.event(l.Answer.Type)

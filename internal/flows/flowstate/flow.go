@@ -1,6 +1,7 @@
 package flowstate
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -39,7 +40,7 @@ const (
 	Erased       = "erased"       // the data of an unfinished flow was erased
 
 	LateAnswer = "late_answer" // an event or a success came after the flow had given up on it
-	Mismatch   = "mismatch"    // a participant's records disagree with the flow's
+	Mismatch   = "mismatch"    // the flow's records may be wrong: a participant disagrees, or it has missed a message
 )
 
 // A Flow is one row of the table flow.
@@ -47,6 +48,8 @@ type Flow struct {
 	// Format is 1 once the flow uses a feature that release 0.3 lacks. It must be the first stored field: a database
 	// trigger looks for it there, and refuses updates from older programs, which would drop it.
 	Format int `json:"format,omitempty"`
+	// Revision is 1 once the flow uses a feature that release 0.4 lacks. It must directly follow Format, for the same reason.
+	Revision int `json:"revision,omitempty"`
 
 	ID          string          `json:"-"` // a UUID
 	Definition  string          `json:"-"`
@@ -69,8 +72,8 @@ type Flow struct {
 	// Blank lists the fields that are missing from Data only because they were empty. It is nil if release 0.3 was the
 	// last to store the flow.
 	Blank []string `json:"blank,omitzero"`
-	// Seen holds the ids of the latest published events that the flow has handled. It detects the duplicates that a
-	// rebuild sends.
+	// Seen holds the ids of the published events that the flow has handled, and of the event whose handler started it. It
+	// detects the duplicates that a rebuild sends.
 	Seen      []string   `json:"seen,omitempty"`
 	LooseEnds []LooseEnd `json:"looseEnds,omitempty"`
 	// Ended is the state in which the flow had finished. It is set only while the flow is reopened for a loose end.
@@ -79,7 +82,7 @@ type Flow struct {
 	Timer     int       `json:"timer"`          // the number of the current timer; older timers are ignored
 	DueAt     time.Time `json:"dueAt,omitzero"` // when that timer fires; zero for a dead flow
 	StartedAt time.Time `json:"startedAt"`
-	BeganAt   time.Time `json:"beganAt,omitzero"` // when the transaction of Start began
+	BeganAt   time.Time `json:"beganAt,omitzero"` // when the transaction of Start began, or its handler's event happened
 	Since     time.Time `json:"since"`            // when the flow began to wait for its step or undo, died, or finished
 
 	Retention        time.Duration `json:"retention"`
@@ -118,6 +121,7 @@ type Step struct {
 	Of     []string `json:"of,omitempty"`     // the aggregate type required for Awaits and each of Or; "" for any
 	Status Status   `json:"status"`
 	Answer *Answer  `json:"answer,omitempty"` // kept until it is applied
+	Taken  *Answer  `json:"taken,omitempty"`  // the applied event of a step with UndoInLate, kept until the flow ends
 
 	StartedAt time.Time       `json:"startedAt,omitzero"`
 	NotNeeded bool            `json:"notNeeded,omitempty"` // its condition was false, so it is done without an effect
@@ -149,9 +153,10 @@ func (s *Step) asks() bool { return s.Awaits == "" && s.Kind == "" }
 
 // An Answer is the payload of a reply or of an awaited event.
 type Answer struct {
-	Type        string `json:"type,omitempty"` // empty if release 0.3 stored it
-	ContentType string `json:"contentType,omitempty"`
-	Payload     []byte `json:"payload,omitempty"`
+	Type          string `json:"type,omitempty"`          // empty if release 0.3 stored it
+	AggregateType string `json:"aggregateType,omitempty"` // empty if release 0.4 stored it
+	ContentType   string `json:"contentType,omitempty"`
+	Payload       []byte `json:"payload,omitempty"`
 }
 
 // An Address names a participant's handler.
@@ -195,6 +200,27 @@ func (f *Flow) Step() string {
 	return ""
 }
 
+// AwaitedAtTimer returns the event types for which the flow's timer ends the wait: those of the waiting step, or all if
+// the timer purges the flow.
+func (f *Flow) AwaitedAtTimer() (types []string) {
+	for i := range f.Steps {
+		if s := &f.Steps[i]; s.Status == StepWaiting || f.State.Finished() {
+			types = append(types, s.Events()...)
+		}
+	}
+	return types
+}
+
+// AggregateTypeOf returns the aggregate type of a loose end's event.
+func (f *Flow) AggregateTypeOf(l LooseEnd) string {
+	var required string
+	s := f.stepNamed(l.Step)
+	if i := slices.Index(s.Events(), l.Answer.Type); i >= 0 && i < len(s.Of) {
+		required = s.Of[i]
+	}
+	return cmp.Or(l.Answer.AggregateType, required, f.AggregateType)
+}
+
 // Flagged reports whether the flow has finished with loose ends, and waits for an operator.
 func (f *Flow) Flagged() bool { return f.State.Finished() && f.Problem != "" }
 
@@ -233,6 +259,8 @@ const (
 	EntrySleeping  = "sleeping"
 	EntryNoReturn  = "no_return"
 	EntryLateCall  = "late_call" // the runner's Late has dealt with a loose end
+	EntryAgreed    = "agreed"    // a late event refuses a step of a flow that is undone anyway
+	EntrySkipped   = "skipped"   // an operator has skipped a reply or an awaited event
 	EntryFlagged   = "flagged"
 	EntryFailover  = "failover"
 	EntryDuplicate = "duplicate"

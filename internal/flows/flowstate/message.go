@@ -15,7 +15,8 @@ const (
 	// TypeUndoRefused differs from TypeRefused, because a late refusal of the request has the same key.
 	TypeUndoRefused = "flow.undo-refused"
 	TypeTimer       = "flow.timer"
-	TypeKept        = "flow.kept"     // an awaited event that found no flow, rescheduled for one more try
+	TypeKept        = "flow.kept"     // an awaited event that came before its flow; without headers, a request to look for some
+	TypeSkipped     = "flow.skipped"  // an operator has skipped a reply or an awaited event
 	TypeFailover    = "flow.failover" // a relay reports that its database has lost commits; see [Failover]
 
 	HeaderKey     = "flow-key" // also in replies
@@ -24,7 +25,7 @@ const (
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect
 
-	// The headers in which an event of type TypeKept carries the type, id and commit time of the original event.
+	// The headers in which an event of type TypeKept or TypeSkipped carries the type, id and commit time of the original.
 	HeaderKeptType = "flow-event-type"
 	HeaderKeptID   = "flow-event-id"
 	HeaderKeptTime = "flow-event-time"
@@ -32,6 +33,10 @@ const (
 
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
 func Consumer(definition string) string { return "flow-" + definition }
+
+// FirstDroppedSlot is the lowest slot of table flow_dropped that this release counts in. A count in a lower slot shows
+// that a handler has dropped events without keeping them for [KeepEvents].
+const FirstDroppedSlot = "16"
 
 // MaxSteps is the maximum number of steps in a definition.
 const MaxSteps = 100
@@ -53,16 +58,17 @@ type Definition struct {
 
 // A StepDefinition has either Events, or To and Request, or a Kind. All other functions are optional.
 type StepDefinition struct {
-	Name    string
-	Kind    string
-	Events  []EventDefinition
-	To      Address
-	Undo    Undo
-	Within  time.Duration
-	If      func(data json.RawMessage) (bool, error)
-	Until   func(data json.RawMessage) (time.Time, error) // replaces Within, unless it is zero
-	Request func(data json.RawMessage) (json.RawMessage, error)
-	Apply   func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
+	Name       string
+	Kind       string
+	Events     []EventDefinition
+	To         Address
+	Undo       Undo
+	UndoInLate bool // the step's events are loose ends if the flow is undone
+	Within     time.Duration
+	If         func(data json.RawMessage) (bool, error)
+	Until      func(data json.RawMessage) (time.Time, error) // replaces Within, unless it is zero
+	Request    func(data json.RawMessage) (json.RawMessage, error)
+	Apply      func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
 }
 
 // An EventDefinition is one of the events that a step awaits.
@@ -146,6 +152,11 @@ type Message struct {
 	Answer  Answer
 	Timer   int
 	Repeat  bool // see HeaderRepeat
+	Skipped bool // the message only reports that an operator has skipped the event, and has no Answer
+
+	// These fields are set for a timer. Expected means that kept events are on their way to the flow. Unwatched means that
+	// some events since the flow's BeganAt may not have been kept.
+	Expected, Unwatched bool
 
 	// These fields are set for an awaited event. CommittedBy is the latest time at which the event can have committed,
 	// by the same clock as Now.

@@ -28,6 +28,9 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
 		f.Steps = append(f.Steps, def.Steps[i].stored())
+		if def.Steps[i].UndoInLate {
+			f.Revision = 1
+		}
 	}
 	if def.needsFormat() {
 		f.Format = 1
@@ -49,11 +52,23 @@ func Next(def *Definition, f Flow, m Message) Result {
 	switch {
 	case m.Type == TypeTimer && (m.Timer != f.Timer || f.DueAt.IsZero()), m.Action != "" && f.Allows(m.Action) != nil:
 		return Result{Flow: f}
-	case m.Type == TypeTimer && f.State.Finished():
+	case m.Type == TypeTimer && f.State.Finished() && !m.Expected:
 		return Result{Flow: f, Purge: true}
 	}
 	t := newTransition(def, f, m)
-	switch m.Type {
+	t.handle()
+	if t.dropReceivedSkips() && t.State.Finished() {
+		t.schedulePurgeOrFlag()
+	}
+	return t.result()
+}
+
+func (t *transition) handle() {
+	if t.m.Skipped {
+		t.handleSkipped()
+		return
+	}
+	switch t.m.Type {
 	case "":
 		t.handleAction()
 	case TypeTimer:
@@ -67,7 +82,6 @@ func Next(def *Definition, f Flow, m Message) Result {
 	default:
 		t.handleEvent()
 	}
-	return t.result()
 }
 
 // A transition holds the state of one call of Start or Next.
@@ -91,7 +105,7 @@ func newTransition(def *Definition, f Flow, m Message) *transition {
 }
 
 func (t *transition) result() Result {
-	if len(t.LooseEnds) > 0 || t.Ended != "" {
+	if len(t.LooseEnds) > 0 || t.Ended != "" || t.Revision > 0 {
 		t.Format = 1
 	}
 	return Result{Flow: t.Flow, Changed: true, Call: t.call, Late: t.late, Send: t.send}
@@ -99,6 +113,8 @@ func (t *transition) result() Result {
 
 func (t *transition) handleTimer() {
 	switch i := t.Current(); {
+	case t.m.Expected: // those events are older than the timer, so let them go first
+		t.setTimer(time.Second)
 	case i >= 0 && t.Steps[i].Status == StepWaiting && t.Steps[i].Kind == KindSleep:
 		t.Steps[i].Status = StepDone
 		t.advance()

@@ -31,9 +31,8 @@ union all
 // open during the failover. The failover's times must be by the database's clock. next is the value of After for the
 // following page, or "" after the last page.
 func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, failover flowstate.Failover) (next string, err error) {
-	text := func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) }
 	var ids []string
-	args := []any{def.Name, cmp.Or(failover.After, uuid.Nil.String()), text(failover.From), text(failover.From.Add(def.Retention)), recheckScan, recheckPage}
+	args := []any{def.Name, cmp.Or(failover.After, uuid.Nil.String()), timeText(failover.From), timeText(failover.From.Add(def.Retention)), recheckScan, recheckPage}
 	err = tx.Query(ctx, tx.Schema.SQL(selectRecheck), args, func(scan anydriver.Scanner) error {
 		var id string
 		var open bool
@@ -63,7 +62,7 @@ func (tx Tx) Recheck(ctx context.Context, def *flowstate.Definition, failover fl
 			if err := tx.Save(ctx, row, result); err != nil {
 				return "", err
 			}
-			if _, err := tx.Exec(ctx, tx.Schema.SQL(`update {{schema}}.flow set failover_at = $2::text::timestamptz where id = $1::uuid`), id, text(failover.To)); err != nil {
+			if _, err := tx.Exec(ctx, tx.Schema.SQL(`update {{schema}}.flow set failover_at = $2::text::timestamptz where id = $1::uuid`), id, timeText(failover.To)); err != nil {
 				return "", Explain("mark a flow", err)
 			}
 		}

@@ -145,10 +145,16 @@ update {{schema}}.flow set state = $2, step = $3, problem = nullif($4, ''), due_
 	since = $11::text::timestamptz
 where id = $1::uuid`
 
+// purgeFlow leaves a note for [Tx.IDFreeSince], unless the flow awaits nothing.
+const purgeFlow = `
+with gone as (` + deleteFlow + ` returning id, definition, aggregate_id)
+insert into {{schema}}.flow_kept (definition, aggregate_id, kind, event_id, committed_by)
+select definition, aggregate_id, 'purged', id, clock_timestamp() from gone where $2 on conflict do nothing`
+
 // Save stores the result of flowstate.Next for a locked row.
 func (tx Tx) Save(ctx context.Context, old Row, r flowstate.Result) error {
 	if r.Purge {
-		_, err := tx.Exec(ctx, tx.Schema.SQL(deleteFlow), old.ID)
+		_, err := tx.Exec(ctx, tx.Schema.SQL(purgeFlow), old.ID, len(old.AwaitedAtTimer()) > 0)
 		return Explain("purge a flow", err)
 	}
 	if !r.Changed {
@@ -206,23 +212,14 @@ func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err e
 }
 
 const countDropped = `
-insert into {{schema}}.flow_dropped as d (definition, event_type, slot, events, last_at) values ($1, $2, pg_backend_pid() % 16, 1, now())
+insert into {{schema}}.flow_dropped as d (definition, event_type, slot, events, last_at)
+values ($1, $2, ` + flowstate.FirstDroppedSlot + ` + pg_backend_pid() % 16, 1, now())
 on conflict (definition, event_type, slot) do update set events = d.events + 1, last_at = now()`
 
 // CountDropped counts an event that was dropped because it found no flow.
 func (tx Tx) CountDropped(ctx context.Context, definition, eventType string) error {
 	_, err := tx.Exec(ctx, tx.Schema.SQL(countDropped), definition, eventType)
 	return Explain("count an event without a flow", err)
-}
-
-// Keep schedules an awaited event that found no flow for a second try. If the flow starts earlier, the event becomes
-// due at once.
-func (tx Tx) Keep(ctx context.Context, definition string, kept mesh.Event) error {
-	if err := tx.Write(ctx, kept); err != nil {
-		return err
-	}
-	_, err := tx.Exec(ctx, tx.Schema.SQL(`select {{schema}}.flow_wake($1, $2, false)`), definition, kept.AggregateID)
-	return Explain("keep an event without a flow", err)
 }
 
 // Explain wraps an error of Postgres, and adds the remedy for a missing table, function or grant. nil stays nil.

@@ -10,7 +10,7 @@
 //     fire after it was cancelled.
 //   - A request or an undo becomes a dead letter, and is replayed much later.
 //   - A participant refuses a request or an undo, or purges its barrier.
-//   - An awaited event is published, or a reply for another flow arrives.
+//   - An awaited event is published, perhaps again, or skipped and replayed much later. A reply for another flow arrives.
 //   - A transaction rolls back, or a function of the definition fails.
 //   - An operator retries, undoes, skips, resolves or erases.
 //   - Time passes, sometimes more than the barrier's retention.
@@ -24,7 +24,8 @@
 //   - order: requests follow the order with which the flow started, and undos the reverse order.
 //   - once: Done or Undone commits once, and each answer is applied once.
 //   - ignored: only the awaited reply moves the flow. Any other is recorded, and may flag the flow or repeat an undo.
-//   - told: an event for a flow that is undone flags it.
+//   - told: an event for a flow that is undone flags it, or reaches Late.
+//   - accounted: each event takes a step or reaches Late, once, or else the flow is flagged. So is one that misses a skipped event.
 //   - deadline: a timer does nothing before its time, or after it was replaced.
 //   - kept: a step never waits for an event that has arrived.
 //   - pure: a transition that rolls back leaves no trace.

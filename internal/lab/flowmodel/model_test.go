@@ -49,6 +49,7 @@ func TestEveryFlowEndsWithAllItsEffectsOrNone(t *testing.T) {
 		string(flowstate.Done), string(flowstate.Undone), string(flowstate.Resolved), flowstate.ActionRetry, flowstate.ActionUndo, flowstate.ActionSkip,
 		flowstate.UnknownStep, flowstate.CodeFailed, flowstate.UndoTimedOut, flowstate.UndoRefused, flowstate.UndoTooOld, flowstate.Erased,
 		flowstate.EntryKept, flowstate.EntryTimedOut, flowstate.EntryRefused, flowstate.EntryDuplicate, flowstate.EntryLate, flowstate.EntryForeign,
+		flowstate.EntryLateCall, flowstate.EntrySkipped,
 	} {
 		if reached[want] == 0 {
 			t.Errorf("no seed reaches %s, so the model proves nothing about it", want)
@@ -70,6 +71,8 @@ func TestEachMechanismIsNeeded(t *testing.T) {
 		"a step that timed out is not undone":    {timeoutRefuses, "effects"},
 		"an early event is dropped":              {dropEarlyEvents, "kept"},
 		"a stalled flow has no timer":            {lostTimer, "ends"},
+		"a second event is a duplicate":          {oneEventOfAType, "accounted"},
+		"a skip is not reported":                 {silentSkips, "accounted"},
 	} {
 		var broken violation
 		for seed := uint64(0); seed < 2000 && broken.rule != c.breaks; seed++ {

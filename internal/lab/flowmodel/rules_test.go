@@ -28,10 +28,16 @@ type watch struct {
 	awaited  *flowstate.Send // the request or undo whose reply must move the flow
 	lastUndo string          // the step whose undo was sent last
 	called   flowstate.State
+
+	events   map[string]string // the step of each event that the flow has received, by id
+	withheld []string          // the ids of the events that an operator has skipped
+	late     map[string]int    // calls of Late, by type
+	resolved bool              // an operator has taken the flow's loose ends over
 }
 
 func newWatch() watch {
-	return watch{effects: map[string]int{}, arrived: map[string]bool{}, skipped: map[string]bool{}}
+	return watch{effects: map[string]int{}, arrived: map[string]bool{}, skipped: map[string]bool{},
+		events: map[string]string{}, late: map[string]int{}}
 }
 
 func (w *world) index(step string) int {
@@ -75,6 +81,7 @@ func progress(f flowstate.Flow) flowstate.Flow {
 	f.Omitted = 0
 	f.Format = 0
 	f.LooseEnds = nil
+	f.Seen = nil
 	f.Steps = slices.Clone(f.Steps)
 	for i := range f.Steps {
 		f.Steps[i].Had = nil
@@ -86,8 +93,15 @@ func progress(f flowstate.Flow) flowstate.Flow {
 func (w *world) checkMessage(m flowstate.Message, r flowstate.Result) {
 	moved := !reflect.DeepEqual(progress(r.Flow), progress(w.flow)) || r.Send != nil || r.Call != "" || r.Purge
 	recorded := len(r.Flow.History)+r.Flow.Omitted > len(w.flow.History)+w.flow.Omitted
+	if m.PublishedID != "" && !m.Skipped {
+		w.events[m.PublishedID] = m.Type
+	}
 	switch {
+	case m.Skipped:
+		w.withheld = append(w.withheld, m.PublishedID)
+		return
 	case m.Action != "":
+		w.resolved = w.resolved || moved && m.Action == flowstate.ActionResolve && w.flow.Flagged()
 		w.require(moved || w.flow.Allows(m.Action) != nil || m.Action == flowstate.ActionErase, "ends", "the action %s did nothing", m.Action)
 		if moved && m.Action == flowstate.ActionSkip {
 			w.skipped[w.flow.Step()] = true
@@ -98,7 +112,7 @@ func (w *world) checkMessage(m flowstate.Message, r flowstate.Result) {
 			return
 		}
 		if !w.arrived[m.Type] && w.called == flowstate.Undone {
-			w.require(r.Flow.Flagged() || r.Flow.Ended != "", "told", "the flow is undone, and nobody is told of %s", m.Type)
+			w.require(r.Flow.Flagged() || r.Flow.Ended != "" || len(r.Late) > 0, "told", "the flow is undone, and nobody is told of %s", m.Type)
 		}
 		w.arrived[m.Type] = true
 		return
@@ -139,12 +153,37 @@ func (w *world) checkCommit(r flowstate.Result) {
 	if w.called != "" || f.State == flowstate.Done || f.State == flowstate.Undone {
 		w.require(cmp.Or(f.Ended, f.State) == w.called, "once", "the flow is %s, and called %q", f.State, w.called)
 	}
+	for _, l := range r.Late {
+		w.late[l.Answer.Type]++
+	}
+	if f.State.Finished() && !f.Flagged() && !f.Erased && !w.resolved {
+		w.checkEvents()
+	}
 	if r.Call == flowstate.Done {
 		var got, want []string
 		for _, s := range w.steps {
 			want = append(want, s.Name)
 		}
 		w.require(json.Unmarshal(f.Data, &got) == nil && slices.Equal(got, want), "once", "the applied answers are %q, want %q", got, want)
+	}
+}
+
+// checkEvents checks that a flow that has ended without a flag has accounted for each event once.
+func (w *world) checkEvents() {
+	for _, id := range w.withheld {
+		w.require(w.events[id] != "", "accounted", "the flow is %s without a flag, although %s was skipped", w.flow.State, id)
+	}
+	received := map[string]int{}
+	for _, step := range w.events {
+		received[step]++
+	}
+	for _, s := range w.steps {
+		used := 0
+		if len(s.Events) > 0 && strings.Contains(string(w.flow.Data), s.Name) && (!s.UndoInLate || w.flow.Cause == nil) {
+			used = 1
+		}
+		w.require(received[s.Name] == used+w.late[s.Name], "accounted", "of %d events for %s, %d took the step and %d reached Late",
+			received[s.Name], s.Name, used, w.late[s.Name])
 	}
 }
 

@@ -28,6 +28,8 @@ const (
 	timeoutRefuses         // a deadline counts as a refusal
 	dropEarlyEvents        // an event before its step is dropped
 	lostTimer              // a stalled flow gets no timer
+	oneEventOfAType        // a second event of a type counts as a duplicate
+	silentSkips            // the flow is not told of a skipped event
 )
 
 // A letter is a request or an undo for a participant, or else a message for the flow.
@@ -44,7 +46,8 @@ type world struct {
 	versions []*flowstate.Definition // those of the running processes
 	steps    []flowstate.StepDefinition
 	failing  float64 // how often a function of the definition fails
-	calm     bool    // no more refusals, dead letters or rollbacks
+	hasLate  bool
+	calm     bool // no more refusals, dead letters or rollbacks
 
 	flow   flowstate.Flow
 	purged bool
@@ -60,6 +63,7 @@ type world struct {
 
 func newWorld(seed uint64, d defect) *world {
 	w := &world{Rand: rand.New(rand.NewPCG(seed, 0x666c6f77)), defect: d, now: time.Unix(1e9, 0).UTC(), barrier: barrier{}, watch: newWatch()}
+	w.hasLate = w.IntN(2) == 0
 	for i := range 1 + w.IntN(4) {
 		w.steps = append(w.steps, w.newStep(fmt.Sprint("step", i+1)))
 	}
@@ -71,7 +75,7 @@ func newWorld(seed uint64, d defect) *world {
 }
 
 func (w *world) newDefinition(steps []flowstate.StepDefinition) *flowstate.Definition {
-	d := &flowstate.Definition{Name: "model", Steps: steps, MaxAttempts: 3, Retention: 7 * 24 * time.Hour, BarrierRetention: retention}
+	d := &flowstate.Definition{Name: "model", Steps: steps, MaxAttempts: 3, Retention: 7 * 24 * time.Hour, BarrierRetention: retention, HasLate: w.hasLate}
 	if w.defect == noAgeLimit {
 		d.BarrierRetention *= 100
 	}
@@ -92,6 +96,7 @@ func (w *world) newStep(name string) flowstate.StepDefinition {
 	if kind < 2 {
 		s.Events = []flowstate.EventDefinition{{Type: name, Apply: s.Apply}}
 		s.Apply = nil
+		s.UndoInLate = kind == 0
 		return s
 	}
 	s.To = flowstate.Address{Consumer: name, Type: "do"}
@@ -213,7 +218,13 @@ func (w *world) pass(d time.Duration) {
 
 func (w *world) publish(s flowstate.StepDefinition) {
 	for _, e := range s.Events {
-		w.post(letter{message: flowstate.Message{Type: e.Type, Answer: flowstate.Answer{Payload: []byte(s.Name)}}})
+		event := flowstate.Message{Type: e.Type, PublishedID: fmt.Sprint("event", len(w.sent)), Answer: flowstate.Answer{Payload: []byte(s.Name)}}
+		if w.unless(8) {
+			w.post(letter{message: event})
+			continue
+		}
+		w.deadLetters = append(w.deadLetters, letter{message: event})
+		w.post(letter{message: flowstate.Message{Type: e.Type, PublishedID: event.PublishedID, Skipped: true}})
 	}
 }
 
@@ -286,6 +297,10 @@ func (w *world) handle(def *flowstate.Definition, m flowstate.Message) {
 func (w *world) distort(m flowstate.Message) (_ flowstate.Message, keep bool) {
 	i := w.flow.Current()
 	switch {
+	case w.defect == silentSkips:
+		return m, !m.Skipped
+	case w.defect == oneEventOfAType && m.PublishedID != "":
+		m.PublishedID = m.Type
 	case i < 0 || m.Action != "":
 	case w.defect == noTimerNumbers:
 		m.Timer = w.flow.Timer

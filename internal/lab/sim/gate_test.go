@@ -46,8 +46,8 @@ var oldFaults = []oldFault{
 		{"outbox/internal/relay/route_watcher.go", "l.routes.withHolding(l.routes.stale())", "l.routes.stale()"}}},
 	{"a flow takes an event from long before it", "flows,deploys", "foreign-event", [][3]string{
 		{"saga/flow/subscription.go", "return time.Now().Add(-clockSlack)", "return time.Time{}"},
-		{"saga/flow/subscription.go", "return oldest.StartedAt.Add(-clockSlack)", "return oldest.StartedAt.Add(-time.Hour)"},
-		{"internal/flows/flowstate/answer.go", "return !committedBy.IsZero() &&", "return false &&"}}},
+		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockSlack)", "return oldest.StartedAt.Add(-time.Hour)"},
+		{"internal/flows/flowstate/event.go", "return !committedBy.IsZero() &&", "return false &&"}}},
 }
 
 func (f oldFault) overlay(dir string) (string, error) {

@@ -30,10 +30,10 @@ const (
 	// allFunctions run with their caller's rights, so they allow nothing beyond the grants on tables. The functions of
 	// triggers need no grant, and some run with their owner's rights.
 	allFunctions = "cancel_debounced checked_event debounce error_fingerprint error_pattern error_searchable error_variant fence flow_answer " +
-		"flow_barrier flow_wake home publish read_model_run recur schedule topic_copy_id write write_has_control write_header_problems " +
+		"flow_barrier flow_take_kept flow_wake home publish read_model_run recur schedule topic_copy_id write write_has_control write_header_problems " +
 		"write_header_size write_key_problem write_payload_problem write_quote write_text_problem writer_state"
 	// allTables lacks admin_backup, which holds the hashes of tokens and the encrypted secrets.
-	allTables = "barrier chart_mark chart_minute contract failure flow flow_dropped inbox meta outbox outbox_attempt process_error read_model recurring " +
+	allTables = "barrier chart_mark chart_minute contract failure flow flow_dropped flow_kept inbox meta outbox outbox_attempt process_error read_model recurring " +
 		"saga saga_relay saga_step scheduled schema_addition schema_version topic topic_event topic_scheduled topic_subscriber"
 )
 
@@ -53,7 +53,7 @@ var grants = map[string][]Grant{
 		{"select, insert, update", "saga_relay", "for sagas"},
 		{"select, insert, update, delete", "saga saga_step", ""},
 		{"select, insert, delete", "barrier", "to take part in sagas and flows"},
-		{"select, insert, update, delete", "flow flow_dropped", "for flows"},
+		{"select, insert, update, delete", "flow flow_dropped flow_kept", "for flows"},
 		{"select, insert, update, delete", "process_error", "to tell doctor of lasting errors"},
 	},
 	Relay: {
@@ -73,6 +73,7 @@ var grants = map[string][]Grant{
 		{"insert, update", "topic topic_event topic_subscriber", "to manage topics, and erase published events"},
 		{"update", "saga saga_step", "to repair sagas"},
 		{"update", "flow", "to repair and erase flows"},
+		{"delete", "flow_kept", ""},
 		{"insert, update, delete", "inbox", "to rename, move and refill subscriptions"},
 		{"insert, update, delete", "contract", "for pushed contracts"},
 		{"insert, update, delete", "chart_minute chart_mark", "for the console's charts"},

@@ -55,6 +55,9 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 		if err == nil && time.Since(p.recordsPurgedAt) >= min(p.recordInterval(), nearlyFullInterval) {
 			err = p.purgeRecordsAndInbox(ctx)
 		}
+		if err == nil {
+			err = p.purgeKeptEvents(ctx)
+		}
 		p.tasks.Note("purge", err)
 		if err != nil && ctx.Err() == nil {
 			p.logFault(zerolog.WarnLevel, err).Msg("cannot purge data past its retention, retrying")

@@ -1,0 +1,207 @@
+package flowstate
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// KeepEvents is how long an awaited event that finds no flow is kept, in case its flow starts later.
+const KeepEvents = 24 * time.Hour
+
+// PurgeEvents is the age at which a kept event is deleted. The extra hour is for a transaction of Start that stays open.
+const PurgeEvents = KeepEvents + time.Hour
+
+// maxSeen is the number of events after which a flow passes no more to Late, because it could not tell their duplicates.
+const maxSeen = 200
+
+// Precedes reports whether an awaited event is older than the flow and its cause, and so cannot be meant for it.
+// committedBy is the latest time at which the event can have committed.
+func (f *Flow) Precedes(committedBy time.Time) bool {
+	// Release 0.3 stores only the time of Start, whose transaction may have begun earlier.
+	return !committedBy.IsZero() && committedBy.Before(cmp.Or(f.BeganAt, f.StartedAt.Add(-time.Minute)))
+}
+
+// CountsFrom returns the time from which events can take a step of the flow.
+func (f *Flow) CountsFrom() time.Time {
+	if f.wasTooOld(f.BeganAt) {
+		return f.StartedAt.Add(-KeepEvents)
+	}
+	return cmp.Or(f.BeganAt, f.StartedAt)
+}
+
+// wasTooOld reports whether the events of a time were no longer kept when the flow started.
+func (f *Flow) wasTooOld(at time.Time) bool { return !at.IsZero() && f.StartedAt.Sub(at) > KeepEvents }
+
+// awaits reports whether the step awaits an event's type and aggregate type.
+func (t *transition) awaits(s *Step, a *Answer) bool {
+	i := slices.Index(s.Events(), a.Type)
+	switch {
+	case i < 0:
+		return false
+	case a.AggregateType == "":
+		return true
+	case i < len(s.Of):
+		return s.Of[i] == "" || s.Of[i] == a.AggregateType
+	}
+	return t.def.Concerns(a.Type, a.AggregateType)
+}
+
+// stepOfEvent returns the first step that still needs the message's event, and true. If there is none, it returns the
+// step for which the event is late, or nil if no step awaits it.
+func (t *transition) stepOfEvent() (found *Step, needed bool) {
+	goesOn := t.Cause == nil && !t.Erased && !t.State.Finished()
+	for i := range t.Steps {
+		switch s := &t.Steps[i]; {
+		case !t.awaits(s, t.answer()):
+		case t.acceptsAnswer(s), goesOn && s.Answer == nil && (s.Status == StepPending || s.Status == StepWaiting):
+			return s, true
+		case found == nil || found.Status == StepDone || len(found.Had) > 0:
+			found = s
+		}
+	}
+	return found, false
+}
+
+// handleEvent gives an awaited event to a step, or else makes it a loose end. It ignores only an event that is not the
+// flow's, or that the flow has had.
+func (t *transition) handleEvent() {
+	s, needed := t.stepOfEvent()
+	if t.ignoresEvent(s) {
+		return
+	}
+	if doubt := t.doubtAboutEvent(needed); doubt != "" {
+		t.ignore(EntryLate, s.Name)
+		text := fmt.Sprintf("%s has arrived for step %s, but %s", t.m.Type, s.Name, doubt)
+		t.reportLooseEnd(LooseEnd{Step: s.Name, Key: "doubt " + s.Name, Mismatch: text})
+		return
+	}
+	t.noteFirstOfType(s)
+	if t.m.PublishedID != "" {
+		t.Seen = append(slices.Clip(t.Seen), t.m.PublishedID)
+	}
+	switch {
+	case t.acceptsAnswer(s):
+		t.acceptAnswer(s, EntryArrived)
+	case needed:
+		s.Answer = t.answer()
+		t.log(Entry{Kind: EntryKept, Step: s.Name, EventID: t.m.EventID})
+	default:
+		t.ignore(EntryLate, s.Name)
+		t.reportLooseEnd(LooseEnd{Step: s.Name, Answer: *t.answer()})
+	}
+}
+
+// ignoresEvent reports whether the message's event is foreign or a duplicate, and records that.
+func (t *transition) ignoresEvent(s *Step) bool {
+	switch {
+	case s == nil || t.Precedes(t.m.CommittedBy):
+		t.ignore(EntryForeign, "")
+	case slices.Contains(t.Seen, t.m.PublishedID):
+		t.ignore(EntryDuplicate, s.Name)
+	default:
+		return false
+	}
+	return true
+}
+
+// doubtAboutEvent says why the message's event may have had its effect already, or returns "". Only an operator can
+// settle such an event.
+func (t *transition) doubtAboutEvent(needed bool) string {
+	tookUnnoted := func(s Step) bool { // as release 0.3 does
+		return t.awaits(&s, t.answer()) && len(s.Had) == 0 && !s.NotNeeded && (s.Answer != nil || s.Status == StepDone)
+	}
+	switch {
+	case t.wasTooOld(t.m.CommittedBy):
+		return "it is over a day older than the flow, and may belong to an earlier one"
+	case needed:
+	case len(t.Seen) >= maxSeen:
+		return "the flow has had too many events to tell whether it is a duplicate"
+	case slices.ContainsFunc(t.Steps, tookUnnoted):
+		return "it may be the event that release 0.3 has given to the step"
+	}
+	return ""
+}
+
+// removeAnswer takes the stored event from a step.
+func (s *Step) removeAnswer() *Answer {
+	if s.Answer == nil {
+		return nil
+	}
+	a := *s.Answer
+	a.Type = s.answerType()
+	s.Answer = nil
+	return &a
+}
+
+// passEventOn moves the early event of a step that is not needed to the next step that awaits it. That may displace a
+// later event, which moves on likewise. The event that is left over becomes a loose end.
+func (t *transition) passEventOn(i int) {
+	from := &t.Steps[i]
+	event := from.removeAnswer()
+	for j := i + 1; j < len(t.Steps) && event != nil; j++ {
+		if next := &t.Steps[j]; t.awaits(next, event) {
+			displaced := next.removeAnswer()
+			next.Had = []string{event.Type}
+			next.Answer = event
+			from, event = next, displaced
+		}
+	}
+	if event != nil {
+		t.addLooseEnd(LooseEnd{Step: from.Name, Answer: *event})
+	}
+}
+
+// takeSpareEvent gives a step the first of its events that are loose ends, and reports whether there was one.
+func (t *transition) takeSpareEvent(s *Step) bool {
+	i := slices.IndexFunc(t.LooseEnds, func(l LooseEnd) bool { return t.awaits(s, &l.Answer) })
+	if i < 0 {
+		return false
+	}
+	s.Answer = new(t.LooseEnds[i].Answer)
+	s.Status = StepAnswered
+	t.LooseEnds = slices.Delete(t.LooseEnds, i, i+1)
+	return true
+}
+
+// flagMissedEvents adds a loose end if the event of a step that has timed out may have come before the flow could get it.
+func (t *transition) flagMissedEvents(s *Step) {
+	if s.Awaits != "" && (t.m.Unwatched || t.wasTooOld(t.BeganAt)) {
+		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but not all events since %s were kept for the flow: "+
+			"check whether its event has happened", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})
+	}
+}
+
+// giveBackEvents makes loose ends of the events that have taken a step with UndoInLate, if the flow is undone. The
+// current definition decides, because it belongs to the Undone and Late that will run.
+func (t *transition) giveBackEvents() {
+	var back []LooseEnd
+	for i := range slices.Backward(t.Steps) {
+		s := &t.Steps[i]
+		def := t.def.find(s)
+		switch {
+		case t.Cause == nil, def != nil && !def.UndoInLate:
+		case s.Taken != nil:
+			back = append(back, LooseEnd{Step: s.Name, Answer: *s.Taken})
+		case def != nil && s.Status == StepDone && !s.NotNeeded:
+			back = append(back, LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s took its event before it had UndoInLate, so Late has not got it", s.Name)})
+		}
+		s.Taken = nil
+	}
+	t.LooseEnds = append(back, t.LooseEnds...)
+}
+
+// abandonEvents makes loose ends of the events that a dead flow holds when an operator closes it.
+func (t *transition) abandonEvents() {
+	for i := range t.Steps {
+		s := &t.Steps[i]
+		if s.Taken != nil && t.Cause != nil {
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.Taken})
+		}
+		s.Taken = nil
+		if s.Awaits != "" && s.Answer != nil {
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
+		}
+	}
+}

@@ -1,0 +1,224 @@
+//go:build full
+
+package flow_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/flow"
+)
+
+var (
+	cardTried = mesh.Topic[string]{Type: "card.tried", AggregateType: "card"}
+	cardStep  = flow.Await[order](cardTried).Check(func(_ order, result string) error {
+		if result == "declined" {
+			return flow.Refused(result)
+		}
+		return nil
+	})
+)
+
+// handleWithLate runs the flows with a Late that leaves an effect.
+func (w *world) handleWithLate(def flow.Definition[order]) (stop func()) {
+	r := w.runner(def)
+	r.Late = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order], l flow.Late) error {
+		result, err := cardTried.Decode(l.Event)
+		return errors.Join(err, effect(ctx, tx, f.ID, fmt.Sprintf("late(%s %s)", l.Event.AggregateType, result)))
+	}
+	_, stop = w.Handle(r.Subscription())
+	return stop
+}
+
+func (w *world) tryCard(id string, results ...string) {
+	w.t.Helper()
+	for _, result := range results {
+		w.publish(cardTried.New(id, result))
+	}
+}
+
+func TestEveryEventTakesAStepOrReachesLate(t *testing.T) {
+	w := newWorld(t)
+	def := define(flow.Sleep[order](time.Hour), cardStep.If(func(o order) bool { return o.Item != "free" }))
+	w.handleWithLate(def)
+	for id, item := range map[string]string{"early": "book", "cancelled": "book", "twice": "book", "free": "free"} {
+		w.start(def, id, item)
+	}
+	w.tryCard("early", "declined", "paid")
+	w.fire("early")
+	w.await("early", "undone")
+	w.wantEffects("early", "undone(card.tried: declined) late(card paid)")
+
+	w.check(w.cancel(def, "cancelled"))
+	w.await("cancelled", "undone")
+	w.tryCard("cancelled", "declined", "60", "40")
+	w.wantEffects("cancelled", "undone(sleep: changed my mind) late(card 60) late(card 40)")
+
+	w.fire("twice")
+	w.tryCard("twice", "60")
+	w.await("twice", "done")
+	w.tryCard("twice", "40")
+	w.wantEffects("twice", "done() late(card 40)")
+
+	w.tryCard("free", "60")
+	w.fire("free")
+	w.await("free", "done")
+	w.tryCard("free", "40")
+	w.wantEffects("free", "done() late(card 60) late(card 40)")
+}
+
+func TestEarlyPaymentFollowsAnEarlyRefusalPastThePointOfNoReturn(t *testing.T) {
+	w, def := newWorld(t), define(flow.NoReturn[order](), flow.Sleep[order](time.Hour), cardStep)
+	w.handleWithLate(def)
+	w.start(def, "A", "book")
+	w.tryCard("A", "declined", "paid")
+	w.fire("A")
+	w.await("A", "done")
+	w.wantEffects("A", "done()")
+}
+
+func TestClosingADeadFlowFlagsTheEventsThatItHolds(t *testing.T) {
+	w, def := newWorld(t), define(flow.NoReturn[order](), chargeStep, cardStep)
+	w.handleWithLate(def)
+	w.start(def, "A", "book")
+	w.tryCard("A", "paid")
+	w.fire("A")
+	w.await("A", "dead charge no_return")
+	w.act("A", flowstate.ActionResolve)
+	w.await("A", "resolved charge late_answer")
+}
+
+func TestEventThatMayBeADuplicateFlagsTheFlow(t *testing.T) {
+	w, def := newWorld(t), define(cardStep)
+	w.handleWithLate(def)
+	for id, change := range map[string]string{
+		"of release 0.3": `progress::jsonb #- '{steps,0,had}' #- '{seen}'`,
+		"full":           `progress::jsonb || jsonb_build_object('seen', array(select generate_series(1, 200)::text))`,
+	} {
+		w.start(def, id, "book")
+		w.tryCard(id, "paid")
+		w.exec(`update mesh.flow set progress = (select '{"format":1,' || substr(((`+change+`) - 'format')::text, 2))::json where aggregate_id = $1`, id)
+		w.tryCard(id, "paid")
+		w.await(id, "done mismatch")
+		w.wantEffects(id, "done()")
+	}
+}
+
+func TestPaymentThatTookItsStepIsGivenBackOnlyWithUndoInLate(t *testing.T) {
+	w, before, after := newWorld(t), define(cardStep, chargeStep), define(cardStep.UndoInLate(), chargeStep)
+	stop := w.handleWithLate(before)
+	refuse := func(id, want string) {
+		w.answer(id, 1, flowstate.TypeRefused, `{"reason":"no"}`)
+		w.await(id, want)
+	}
+	for _, id := range []string{"without", "deployed"} {
+		w.start(before, id, "book")
+		w.tryCard(id, "paid")
+	}
+	w.start(before, "waiting", "book")
+	refuse("without", "undone")
+	w.wantEffects("without", "undone(charge: no)")
+
+	stop()
+	w.handleWithLate(after)
+	refuse("deployed", "undone mismatch")
+	for _, id := range []string{"refused", "done", "erased"} {
+		w.start(after, id, "book")
+	}
+	for _, id := range []string{"waiting", "refused"} {
+		w.tryCard(id, "60", "40")
+		refuse(id, "undone")
+		w.wantEffects(id, "undone(charge: no) late(card 60) late(card 40)")
+	}
+	w.tryCard("done", "paid")
+	w.answer("done", 1, flowstate.TypeReplied, `"R"`)
+	w.wantEffects("done", "done(R)")
+	w.tryCard("erased", "paid")
+	w.act("erased", flowstate.ActionErase)
+	w.wantCount(`mesh.flow where progress::text like '%"taken"%'`, 0)
+}
+
+// Release 0.4 writes progress without the fields that it does not know, and records flow.skipped as a foreign event.
+func TestFourthReleaseCanChangeOnlyTheFlowsThatItUnderstands(t *testing.T) {
+	w := databaseOnly(t)
+	w.start(define(cardStep), "old", "book")
+	conn, err := w.Pool.Acquire(t.Context())
+	w.check(err)
+	defer conn.Release()
+	w.check(outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 34, true))
+	w.check(outbox.Migrate(t.Context(), conn.Conn()))
+	w.start(define(cardStep.UndoInLate()), "new", "book")
+
+	const rewrite = `update mesh.flow set progress = replace(progress::text, '"revision":1,', '')::json where aggregate_id = `
+	w.exec(rewrite + `'old'`)
+	for _, statement := range []string{rewrite + `'new'`, `update mesh.flow set history = '[{"kind":"foreign","text":"flow.skipped"}]'`} {
+		if _, err := w.Pool.Exec(t.Context(), statement); err == nil || !strings.Contains(err.Error(), "needs a newer release") {
+			t.Errorf("%s: got %v, want a refusal", statement, err)
+		}
+	}
+	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn.Conn(), 34, true); err == nil {
+		t.Error("the migration was reverted under a flow that needs it")
+	}
+}
+
+// skip skips the only unsettled event of a type, and returns its id.
+func (w *world) skip(op outbox.Operator, eventType string) (id string) {
+	w.t.Helper()
+	unsettled := `mesh.outbox where status in ('pending', 'dispatching') and event_type = '` + eventType + `'`
+	w.awaitRows(unsettled, 1)
+	id = query[string](w, `select id::text from `+unsettled)
+	_, err := op.Skip(w.Context(), id, outbox.Action{})
+	w.check(err)
+	return id
+}
+
+func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep, cardStep)
+	other := worldOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), w.NC))
+	op := outbox.Operator{DB: other.Pool, Mesh: other.NewMesh()}
+	stop := w.handleWithLate(def)
+	w.start(def, "reply", "book")
+	w.start(def, "event", "book")
+	w.answer("event", 0, flowstate.TypeReplied, `"R"`)
+	other.awaitRows("mesh.topic_subscriber", 1)
+	stop()
+
+	other.Write(answer("reply", flowstate.TypeReplied, w.row("reply").Steps[0].Key, `"R"`))
+	other.skip(op, flowstate.TypeReplied)
+	other.check(other.inTx(func(tx pgx.Tx) error { return outbox.Publish(t.Context(), tx, cardTried, "event", "paid") }))
+	event := other.skip(op, cardTried.Type)
+	w.handleWithLate(def)
+	other.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 2)
+	for _, id := range []string{"reply", "event"} {
+		w.fire(id)
+		w.await(id, "undoing charge")
+		w.answer(id, 0, flowstate.TypeUndone, `{}`)
+		w.await(id, "undone mismatch")
+	}
+
+	_, err := op.Replay(t.Context(), event, outbox.Action{})
+	w.check(err)
+	w.await("event", "undone")
+	w.wantEffects("event", "undone(card.tried: no answer within 1h0m0s) late(card paid)")
+}
+
+func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
+	w := newWorld(t)
+	m, stop := w.Handle(mesh.Handle(cardTried.Subscriber("flow-meter", mesh.FromOldest), func(context.Context, mesh.Delivery[string]) error { return nil }))
+	w.tryCard("A", "paid")
+	stop()
+	w.check(w.inTx(func(tx pgx.Tx) error { return outbox.Publish(t.Context(), tx, cardTried, "A", "paid") }))
+	w.skip(outbox.Operator{DB: w.Pool, Mesh: m}, cardTried.Type)
+	w.wantCount("mesh.outbox", 2)
+}
