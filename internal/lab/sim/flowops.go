@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/flow"
@@ -17,10 +18,16 @@ import (
 
 func startFlow(w *world, l line) bool {
 	r, state := &flowRecord{mark: l.target(), order: cmp.Or(l.arg("order"), "1"), script: l.arg("script"), began: time.Now()}, stateOf[flowState](w)
+	lag, _ := time.ParseDuration(l.arg("lag")) // of the handler that starts the flow
+	r.caused = r.began.Add(-lag)
+	r.reusesID = slices.ContainsFunc(state.flows, func(earlier *flowRecord) bool { return earlier.order == r.order })
 	state.flows = append(state.flows, r)
 	exists, data := false, shipment{Mark: r.mark, Script: r.script, Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
 		ctx = mesh.WithTraceID(ctx, r.mark)
+		if lag > 0 {
+			ctx = lineage.Handling(ctx, lineage.Cause{}, lineage.Origin{ID: r.mark, Age: time.Since(r.caused)})
+		}
 		if w.settings["field"] != "cents" {
 			err = shipping[renamed](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, renamed(data))
 		} else {

@@ -19,6 +19,8 @@ type flowState struct {
 type flowRecord struct {
 	mark, order, script string
 	began, committed    time.Time // of the transaction that starts it
+	caused              time.Time // when the event happened whose handler starts it, or else began
+	reusesID            bool      // an earlier flow may have had the parcels since then
 	retried             time.Time
 	cancelled, tooLate  bool // what Cancel has answered
 }
@@ -75,6 +77,9 @@ func checkFlows(w *world, f *facts) {
 			w.fail("cancel", "flow", "%s was done %d times, although Cancel has said that it was too late: %t", r.mark, done, r.tooLate)
 		default:
 			checkEnd(w, f, r, late || f.balance("late "+shipped.Type, r.mark) > 0)
+			if !late {
+				checkParcels(w, f, r)
+			}
 		}
 	}
 }
@@ -82,15 +87,13 @@ func checkFlows(w *world, f *facts) {
 // checkEnd: a flow is done by its own parcel, and misses no deadline without a reason.
 func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 	state := stateOf[flowState](w)
-	shippedBy := func(t time.Time) bool {
-		return slices.ContainsFunc(state.parcels, func(p *parcel) bool { return p.order == r.order && p.committed.After(r.began) && p.committed.Before(t) })
-	}
+	shippedBetween := func(from, to time.Time) bool { return state.countParcels(r.order, from, to) > 0 }
 	for _, e := range f.effectsOf("done", r.mark) {
-		if !shippedBy(e.At.Add(time.Millisecond)) && !w.history.has("tx") {
+		if !shippedBetween(r.caused, e.At.Add(time.Millisecond)) && !w.history.has("tx") {
 			// The commit of an event that waited for a relay has no known time, and clocks may differ by a second.
 			if !slices.ContainsFunc(state.parcels, func(p *parcel) bool {
-				return p.order == r.order && (w.mayBeLoggedAfter(p.outbox, r.began) || r.began.Sub(p.committed) < 2*time.Second ||
-					r.began.Sub(p.committed) < 10*time.Second && !w.calmSince(p.committed))
+				return p.order == r.order && (w.mayBeLoggedAfter(p.outbox, r.caused) || r.caused.Sub(p.committed) < 2*time.Second ||
+					r.caused.Sub(p.committed) < 10*time.Second && !w.calmSince(p.committed))
 			}) {
 				w.fail("foreign-event", "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
 			}
@@ -100,7 +103,11 @@ func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 		}
 	}
 	reserved := slices.Concat(f.effectsOf("money", r.mark), f.effectsOf("stock", r.mark))
-	if len(f.effectsOf("timeout of "+shipped.Type, r.mark)) > 0 && shippedBy(reserved[0].At.Add(stepWithin-time.Second)) && !toldOfParcel &&
+	since := r.caused
+	if r.reusesID {
+		since = r.began
+	}
+	if len(f.effectsOf("timeout of "+shipped.Type, r.mark)) > 0 && shippedBetween(since, reserved[0].At.Add(stepWithin-time.Second)) && !toldOfParcel &&
 		r.committed.Sub(r.began) < time.Minute && state.disturbed[anyMark].IsZero() && state.disturbed[r.mark].IsZero() {
 		w.fail("ignored-event", "flow", "the order of %s was shipped in time, but the flow was undone, and nobody is told", r.mark)
 	}
@@ -110,6 +117,23 @@ func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 			w.fail("timeout", "flow", "%s has missed the %s without a reason", r.mark, e.Reader)
 		}
 	}
+}
+
+// checkParcels: each parcel that is shipped while a flow is open takes its step or reaches Late.
+func checkParcels(w *world, f *facts, r *flowRecord) {
+	state := stateOf[flowState](w)
+	end := slices.Concat(f.effectsOf("done", r.mark), f.effectsOf("undone", r.mark))[0].At
+	if w.troubled(r.began, end.Add(time.Minute)) || len(state.disturbed) > 0 || w.history.has("erase") {
+		return // the parcel may have arrived after the flow's purge
+	}
+	parcels, accounted := state.countParcels(r.order, r.committed, end), f.balance("done", r.mark)+f.balance("late "+shipped.Type, r.mark)
+	if parcels > accounted {
+		w.fail("ignored-event", "flow", "%s has accounted for %d of its %d parcels", r.mark, accounted, parcels)
+	}
+}
+
+func (s *flowState) countParcels(order string, from, to time.Time) int {
+	return len(filter(s.parcels, func(p *parcel) bool { return p.order == order && p.committed.After(from) && p.committed.Before(to) }))
 }
 
 // expectsAttention reports that the runbook leaves something for which the overview rightly asks for a person.

@@ -26,7 +26,7 @@ var flows = feature{
 		"late":  "flag call",
 	},
 	ops: []op{
-		{"flow {new} order={1|2|3} script={||decline|later|later|fail|keep|free|nap|unbilled} tx={tx}", 6, startFlow},
+		{"flow {new} order={1|2|3} script={||decline|later|later|fail|keep|free|nap|unbilled} lag={|||5s|90s} tx={tx}", 6, startFlow},
 		{"cancel-flow {mark} tx={tx}", 2, cancelFlow},
 		{"mislay {1|2|3} in={outbox}", 1, mislay},
 		{"ship {1|2|3} of={|||return} in={outbox} tx={tx}", 5, ship},
