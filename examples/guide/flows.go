@@ -86,3 +86,24 @@ var CoolingOff = []flow.Step[Purchase]{
 	flow.Sleep[Purchase](30 * time.Minute),
 	flow.NoReturn[Purchase](),
 }
+
+// A customer's own transfer is paid or declined.
+var (
+	Paid     = mesh.Topic[Payment]{Type: "transfer.paid", AggregateType: "order"}
+	Declined = mesh.Topic[Payment]{Type: "transfer.declined", AggregateType: "order"}
+)
+
+// Prepaid returns a runner whose flows wait for a transfer.
+func Prepaid(box outbox.Client[pgx.Tx], giveBack func(context.Context, pgx.Tx, mesh.Event) error) flow.Runner[Purchase, pgx.Tx] {
+	refuse := func(Purchase, Payment) error { return flow.Refused("declined") }
+	runner := flow.New(box, flow.Definition[Purchase]{Name: "prepaid", Steps: []flow.Step[Purchase]{
+		flow.Await[Purchase](Paid).Or(flow.Await[Purchase](Declined).Check(refuse)).UndoInLate(),
+	}})
+	runner.Late = func(ctx context.Context, tx pgx.Tx, f flow.Flow[Purchase], late flow.Late) error {
+		if late.Event.Type == Paid.Type {
+			return giveBack(ctx, tx, late.Event)
+		}
+		return nil
+	}
+	return runner
+}
