@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/obs/logging"
 )
 
 // A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. In an Ordered subscription it
@@ -29,7 +30,13 @@ type BatchDelivery[T any] struct {
 //
 // If outbox.FirstDelivery has noted the event in a transaction that is still open, Fail rolls that transaction back. The
 // batch's other events then run again without spending an attempt, and later calls of Fail do not count.
-func (d BatchDelivery[T]) Fail(err error) { d.state.seat.Fail(err) }
+func (d BatchDelivery[T]) Fail(err error) {
+	if earlier := d.state.seat.Failure(); err == nil && earlier != nil && logging.IsNew("Fail(nil)", d.Subscription) {
+		d.state.log.Warn().Str("event_id", d.ID).AnErr("removed", earlier).
+			Msg("Fail(nil) has removed a failure, so the event counts as handled: call Fail only with an error")
+	}
+	d.state.seat.Fail(err)
+}
 
 // Context returns the context of this event, with its trace and the handler's deadline. An event that is written with
 // this context names d as its cause. The handler's own context belongs to no single event, and names no cause.

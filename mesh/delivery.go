@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
@@ -26,6 +28,7 @@ type Delivery[T any] struct {
 
 // attemptState connects a [Delivery] to the engine.
 type attemptState struct {
+	log         *zerolog.Logger
 	note        *string                 // receives the text given to Note
 	inbox       *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery
 	seat        *gather.Seat            // nil unless the event is in a batch
@@ -70,7 +73,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 		e.Headers = maps.Clone(e.Headers) // a split batch and a dead letter need the original
 		return h(ctx, Delivery[[]byte]{
 			Event: e, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
-			state: attemptState{note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
+			state: attemptState{log: c.Log, note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}
 }

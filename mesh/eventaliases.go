@@ -48,7 +48,8 @@ type PostponedError = event.PostponedError
 // Postpone wraps a handler's error to delay the event without counting an attempt. Use it when no event can be handled
 // now, as when a dependency is paused or down. The event is redelivered after d, which is clamped to between 0 and 24
 // hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as failed with
-// err. Postpone(d, nil) is nil.
+// err. In an Ordered subscription or a tap it waits in the stream: err is then only logged, and Attempt does not rise.
+// [Permanent] around a postponement cancels it. Postpone(d, nil) is nil.
 func Postpone(d time.Duration, err error) error { return event.Postpone(d, err) }
 
 // RetryAfter wraps a handler's error to retry after d instead of the backoff. d is clamped to between 0 and 24 hours.

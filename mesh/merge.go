@@ -173,7 +173,7 @@ func (s *merged) complete() error {
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)
-	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap between the base and 1000h", s.Backoff)
+	require(s.Backoff.Validate() == nil, "backoff", "positive, with a cap (default 10m) between the base and 1000h", s.Backoff)
 	require(s.Tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)
 	require(!s.HoldOnFailure || s.Ordered, "ordered", "true if HoldOnFailure is set", false)

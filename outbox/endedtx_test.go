@@ -76,6 +76,9 @@ func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
 				return row.Status == outbox.StatusDispatched || row.Status == outbox.StatusFailed && row.NextRetryAt == nil
 			})
 			c := cases[i]
+			if c.attempts == 1 {
+				requireReplayFails(t, env, id)
+			}
 			if row.RetryCount != c.attempts || (row.Status == outbox.StatusDispatched) != (c.attempts == 0) || !strings.Contains(row.ErrorMessage, c.text) {
 				t.Errorf("%+v: the event is %s after %d failures: %s", c, row.Status, row.RetryCount, row.ErrorMessage)
 			}
@@ -110,5 +113,19 @@ func TestCommitInABatchFailsItsUnhandledEventsToo(t *testing.T) {
 		env.Relay(outbox.RelayConfig{})
 		env.Write(countedEvents(4)...)
 		env.AwaitCount(outbox.StatusFailed, 4)
+	})
+}
+
+func requireReplayFails(t *testing.T, env *meshtest.Env, id string) {
+	t.Helper()
+	if _, err := (outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}).Replay(t.Context(), id, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the replay to fail", func() bool {
+		row, _ := env.Row(id)
+		if row.Status == outbox.StatusDispatched {
+			t.Fatal("the replay has succeeded without a call of the handler")
+		}
+		return strings.Contains(row.ErrorMessage, "a replay does not call the handler")
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -69,8 +70,11 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			return s.whyNotWritten(ctx, d, e)
 		}
 		written[i].Row = *r
-		written[i].Differs = r.Consumer != e.Consumer || r.Type != e.Type || r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID ||
-			r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
+		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader]
+		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
+		if otherAggregate && logging.IsNew("shared key", e.Type) {
+			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
+		}
 	}
 	return nil
 }

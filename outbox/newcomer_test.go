@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -62,6 +64,14 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 			awaitAcked(t, env, "orders", uint64(6+i))
 		}
 		requireEffects(t, env, "1 2 4 5")
+
+		for i, outboxOf := range []*meshtest.Env{env, other} { // and one key and aggregate id of two tenants
+			e := withSharedKey("a", fmt.Sprint(8+i))
+			e.IdempotencyKey = "k:2"
+			e.Headers = map[string]string{"tenant": fmt.Sprint("t", i)}
+			outboxOf.AwaitStatus(outboxOf.Write(e)[0].Row.ID, outbox.StatusDispatched)
+		}
+		requireEffects(t, env, "1 2 4 5 8 9")
 	}
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()
@@ -226,4 +236,74 @@ func TestHeadersThatAHandlerChangesDoNotReachItsNextRun(t *testing.T) {
 	e.Headers = map[string]string{"hops": "1"}
 	env.Write(e, e)
 	env.AwaitCount(outbox.StatusDispatched, 2)
+}
+
+func TestPermanentEndsAPostponement(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	later := mesh.Postpone(time.Hour, errors.New("not paid yet"))
+	results := []error{mesh.Permanent(later), errors.Join(later, mesh.Permanent(errors.New("too old"))), mesh.Postpone(time.Hour, mesh.Permanent(errors.New("down")))}
+	env.Handle(mesh.On("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[int]) error { return results[d.Data] }))
+	env.Relay(outbox.RelayConfig{})
+	for i, w := range env.Write(countedEvents(3)...) {
+		if row := env.AwaitStatus(w.Row.ID, outbox.StatusFailed); (row.NextRetryAt == nil) != (i < 2) {
+			t.Errorf("after result %d the next retry is at %v", i, row.NextRetryAt)
+		}
+	}
+}
+
+func TestHungBatchSpendsOneAttemptOfItsEvents(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := effects(t)
+		var calls atomic.Int64
+		sub := inFullBatches(3, pgxBatches(env.Pool)(func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
+			if calls.Add(1) == 1 {
+				time.Sleep(2 * time.Minute)
+			}
+			return insertEffects(ctx, tx, b)
+		}))
+		sub.Timeout = 3 * time.Second
+		sub.MaxAttempts = 3
+		env.Handle(quick(sub))
+		env.Relay(outbox.RelayConfig{})
+		env.Write(countedEvents(3)...)
+		time.Sleep(3 * time.Minute)
+		requireEffects(t, env, "0 1 2")
+	})
+}
+
+func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
+	t.Parallel()
+	env, log := meshtest.New(t), new(logtest.Log)
+	env.Log = zerolog.New(log)
+	ctx := env.Log.WithContext(t.Context())
+	name := fmt.Sprint("quiet", time.Now().UnixNano()) // a process warns once for each name
+	sub := mesh.HandleBatch(mesh.RawRoute(name, mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error {
+		b[0].Fail(errors.New("the first step failed"))
+		b[0].Fail(nil)
+		return mesh.Postpone(time.Hour, errors.New("not paid yet"))
+	})
+	sub.Ordered = true
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	for _, tenant := range []string{"east", "west"} {
+		e := withSharedKey("a", "1")
+		e.Consumer = name
+		e.Type = name
+		e.Headers = map[string]string{"tenant": tenant}
+		err := outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error {
+			written, err := outbox.New(nil).Write(ctx, tx, e)
+			if err == nil && written[0].Differs != (tenant == "west") {
+				t.Errorf("Differs is %v for %s", written[0].Differs, tenant)
+			}
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	meshtest.Await(t, "three lines", func() bool {
+		return log.Has("another aggregate or tenant") && log.Has("has postponed", "not paid yet") && log.Has("Fail(nil)", "the first step failed")
+	})
 }

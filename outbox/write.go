@@ -19,7 +19,7 @@ type Written struct {
 	// Existed reports that an event with this idempotency key or id was already there. Row is that event, and nothing
 	// was written.
 	Existed bool
-	// Differs reports that the existing event has a different payload, content type, consumer, type or aggregate.
+	// Differs reports that the existing event has a different payload, content type, consumer, type, aggregate or tenant.
 	Differs bool
 	// Replaced reports that a debounced event has replaced the one that waited under its key. Row has that event's id.
 	Replaced bool

@@ -67,7 +67,8 @@ func (e *PostponedError) Unwrap() error { return e.Err }
 // Postpone wraps a handler's error to delay the event without counting an attempt. Use it when no event can be handled
 // now, as when a dependency is paused or down. The event is redelivered after d, which is clamped to between 0 and 24
 // hours, and may be postponed any number of times. It waits in its outbox, not in the stream, and shows as failed with
-// err. Postpone(d, nil) is nil.
+// err. In an Ordered subscription or a tap it waits in the stream: err is then only logged, and Attempt does not rise.
+// [Permanent] around a postponement cancels it. Postpone(d, nil) is nil.
 func Postpone(d time.Duration, err error) error {
 	if err == nil {
 		return nil

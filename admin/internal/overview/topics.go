@@ -26,14 +26,14 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 	if known == nil {
 		return
 	}
-	for _, p := range known.WrittenOnly(snap.Processes) {
-		add(p, "Consumer "+p.Consumer+": "+p.Text)
-	}
 	var durables []mesh.Durable
 	for _, s := range snap.Subscriptions {
 		if s.Durable != nil {
 			durables = append(durables, *s.Durable)
 		}
+	}
+	for _, p := range known.WrittenOnly(durables, snap.Processes) {
+		add(p, "Consumer "+p.Consumer+": "+p.Text)
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
 		if p.Reason != topicwatch.Unsubscribed && p.Reason != topicwatch.DeclaresLess { // these have no waiting events to report

@@ -58,7 +58,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		return findings, err
 	}
 	listed, more := map[string]int{}, 0
-	for _, p := range append(e.topics.Problems(durables, processes, e.m.Now()), e.topics.WrittenOnly(processes)...) {
+	for _, p := range append(e.topics.Problems(durables, processes, e.m.Now()), e.topics.WrittenOnly(durables, processes)...) {
 		f := problemFinding(p)
 		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error

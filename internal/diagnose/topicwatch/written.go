@@ -6,11 +6,12 @@ import (
 	"slices"
 
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/mesh"
 )
 
-// WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it. That may be
-// meant, if another service writes the type for it.
-func (m *Mesh) WrittenOnly(processes []roster.Process) (problems []Problem) {
+// WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it, and whose
+// subscription has never had an event. If it has, some service probably writes the type for it.
+func (m *Mesh) WrittenOnly(durables []mesh.Durable, processes []roster.Process) (problems []Problem) {
 	published := map[string]bool{}
 	for _, r := range m.Reports {
 		for eventType, t := range r.Types {
@@ -23,12 +24,16 @@ func (m *Mesh) WrittenOnly(processes []roster.Process) (problems []Problem) {
 			registered[[2]string{s.Consumer, eventType}] = true
 		}
 	}
+	unused := map[string]bool{}
+	for _, d := range durables {
+		unused[d.Subscription] = d.Deliveries == 0 && d.Pending == 0 && d.AckFloor == 0
+	}
 	missed := map[string][]string{}
 	for _, p := range processes {
 		for _, s := range p.Subscriptions {
 			for consumer, types := range s.Routes {
 				for _, eventType := range types {
-					if published[eventType] && !registered[[2]string{consumer, eventType}] && !m.unreadable.Has(consumer) {
+					if unused[s.Name] && published[eventType] && !registered[[2]string{consumer, eventType}] && !m.unreadable.Has(consumer) {
 						missed[consumer] = append(missed[consumer], eventType)
 					}
 				}

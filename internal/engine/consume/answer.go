@@ -85,6 +85,7 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
 	source := d.source()
 	if source == "" || d.ordered != nil {
+		d.logPostponement(o)
 		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
 		return
 	}

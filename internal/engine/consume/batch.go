@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh/event"
 )
@@ -120,7 +121,7 @@ func (r *runner) newGatherer() *gather.Gatherer {
 			}
 			now := int64(time.Since(r.began))
 			next := warnAgain.Load()
-			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && !errors.As(result.Err, new(*event.PostponedError))
+			failed := result.Err != nil && !errors.Is(result.Err, gather.ErrUndone) && invoke.Postponement(result.Err) == nil
 			if failed && split && now >= next && warnAgain.CompareAndSwap(next, now+int64(splitWarnInterval)) {
 				r.log.Warn().Int("events", len(seats)).Str("error", bounds.Clip(result.Err.Error(), bounds.MaxErrorText)).
 					Msg("a batch failed and was split to find the event at fault")

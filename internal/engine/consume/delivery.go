@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -165,6 +166,9 @@ func (d *delivery) call(handlers context.Context) {
 		}
 		return
 	}
+	if r := d.record; r != nil && len(r.Attempts) > 0 && r.Attempts[len(r.Attempts)-1].ErrorCode == sibling.CodeCommittedEarly {
+		handlers = sibling.AfterEarlyCommit(handlers)
+	}
 	last := d.lastAttempt() // once there is a deadline, abandon may change the record
 	d.startedAt = time.Now()
 	d.deadline.Store(int64(time.Since(d.r.began) + d.r.sub.Timeout + abandonAfter))
@@ -184,7 +188,7 @@ func (d *delivery) call(handlers context.Context) {
 	defer d.finishRun()
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
-			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus,
+			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus, Log: &d.r.log,
 			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})

@@ -7,6 +7,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh/meshtype"
 )
@@ -21,6 +22,16 @@ func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
 		level = zerolog.WarnLevel
 	}
 	d.withFailure(ctx, d.r.log.WithLevel(level), rec).Time("next_try", rec.NextRetryAt).Msg("handler failed, the event will be retried")
+}
+
+// logPostponement logs the reason of an event that waits in the stream, since no row shows it.
+func (d *delivery) logPostponement(o wire.Outcome) {
+	if d.failure == nil || !d.failure.Postponed || d.r.sub.Budget != nil { // webhook endpoints report their own states
+		return
+	}
+	d.r.postponements.Do(func() {
+		d.r.log.Info().Str("event_id", d.event.ID).Str("type", d.event.Type).Str(zerolog.ErrorFieldName, o.Message).Msg("handler has postponed an event")
+	})
 }
 
 // logDeadLetter logs every dead letter, even in a flood: each one needs an operator.

@@ -33,11 +33,12 @@ func (h *hungHandlers) remove(d *delivery) {
 	delete(h.running, d)
 }
 
-func (h *hungHandlers) has(eventID string) bool {
+// hasAlone reports whether a handler hangs on this event and no other.
+func (h *hungHandlers) hasAlone(eventID string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for d := range h.running {
-		if d.event.ID == eventID {
+		if d.event.ID == eventID && (d.seat == nil || d.seat.Alone()) {
 			return true
 		}
 	}
@@ -46,12 +47,12 @@ func (h *hungHandlers) has(eventID string) bool {
 
 // failIfBlockedByHungHandler handles a run that timed out before its handler was called, while it waited for another
 // run of the same event to release the inbox note. Such a run is normally postponed without counting an attempt. If the
-// other run is a hung handler in this process, the event itself is at fault. f is then changed to an ordinary failure,
-// so that the event uses up its retries and ends as a dead letter.
+// other run is a handler in this process that hangs on this event alone, the event is at fault. f is then changed to an
+// ordinary failure, so that the event uses up its retries and ends as a dead letter.
 func (d *delivery) failIfBlockedByHungHandler(f *invoke.Failure) {
 	switch {
 	case f == nil || !f.NotCalled:
-	case d.r.hung.has(d.event.ID):
+	case d.r.hung.hasAlone(d.event.ID):
 		f.Postponed = false
 		f.Delay = -1
 	default:

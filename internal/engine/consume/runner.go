@@ -69,6 +69,8 @@ type runner struct {
 	busy       atomic.Pointer[roster.Busy]
 	starvation starvation
 	delayed    delayedMessages
+
+	postponements rate.Sometimes // paces their log
 }
 
 // newBindOnlyRunner returns a runner that can only bind the subscription's durable. Use newRunner for a runner that
@@ -83,6 +85,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.outdated = make(chan struct{}, 1)
 	r.began = time.Now()
 	r.meters = pool.meters.forSubscription(sub)
+	r.postponements.Interval = time.Minute
 	r.slots.r = r
 	r.slots.freed = make(chan struct{}, 1)
 	r.heartbeats.ackWait = sub.AckWait

@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine/readers"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/sibling"
@@ -50,6 +52,7 @@ type Handler func(context.Context, Call) error
 
 // A Call describes one attempt to handle an event. Package mesh builds the handler's Delivery from it.
 type Call struct {
+	Log          *zerolog.Logger // of the subscription
 	Event        *event.Event
 	Subscription string
 	Attempt      int

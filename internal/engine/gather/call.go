@@ -10,6 +10,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/mesh/event"
 )
@@ -82,7 +83,7 @@ func withoutEvent(ctx context.Context) context.Context {
 	return lineage.Handling(ctx, lineage.Cause{}, nil)
 }
 
-func isPostponement(err error) bool { return errors.As(err, new(*event.PostponedError)) }
+func isPostponement(err error) bool { return invoke.Postponement(err) != nil }
 
 // conclude gives each seat its result, after the handler has returned err. It reports whether some events run again.
 func conclude(seats []*Seat, err error, timedOut bool) (split bool) {

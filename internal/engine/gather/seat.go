@@ -100,5 +100,12 @@ func (s *Seat) Abandon() {
 	}
 }
 
+// Alone reports whether the handler was called with this event alone.
+func (s *Seat) Alone() bool {
+	s.batch.g.mu.Lock()
+	defer s.batch.g.mu.Unlock()
+	return len(s.batch.called) == 1
+}
+
 // Half returns the batch in which the event must run again, or nil if the result of [Call] counts.
 func (s *Seat) Half() *Half { return s.half }

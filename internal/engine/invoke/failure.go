@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,7 +57,7 @@ func classify(err error) *Failure {
 	if after := (*event.RetryAfterError)(nil); errors.As(err, &after) {
 		f.Delay = after.Delay
 	}
-	if postponed := (*event.PostponedError)(nil); errors.As(err, &postponed) {
+	if postponed := Postponement(err); postponed != nil {
 		f.Delay = postponed.Delay
 		f.Postponed = true
 		f.Permanent = false
@@ -68,6 +69,31 @@ func classify(err error) *Failure {
 		f.Code = event.CodeTimeout
 	}
 	return f
+}
+
+// Postponement returns the postponement in a handler's error, or nil. A handler that gives up on a postponed event
+// wraps that error in Permanent, so there is none if a permanent error lies around it or beside it.
+func Postponement(err error) *event.PostponedError {
+	postponed, found := errors.AsType[*event.PostponedError](err)
+	if !found || givesUp(err) {
+		return nil
+	}
+	return postponed
+}
+
+// givesUp reports whether err has a permanent error outside any postponement.
+func givesUp(err error) bool {
+	switch err := err.(type) {
+	case *event.PermanentError:
+		return true
+	case *event.PostponedError:
+		return false
+	case interface{ Unwrap() error }:
+		return givesUp(err.Unwrap())
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(err.Unwrap(), givesUp)
+	}
+	return false
 }
 
 // errorCoder lets a handler's error choose its own error code.

@@ -58,6 +58,19 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose Timeout ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called within its timeout")
 
+// CodeCommittedEarly is the error code of a handler that has committed its event's inbox note, and then failed.
+const CodeCommittedEarly = "committed_early"
+
+type committedEarlyKey struct{}
+
+// AfterEarlyCommit marks the context of an event whose last attempt failed with [CodeCommittedEarly].
+func AfterEarlyCommit(ctx context.Context) context.Context {
+	return context.WithValue(ctx, committedEarlyKey{}, true)
+}
+
+// FollowsEarlyCommit reports whether ctx comes from [AfterEarlyCommit].
+func FollowsEarlyCommit(ctx context.Context) bool { return ctx.Value(committedEarlyKey{}) != nil }
+
 type ownTransactionKey struct{}
 
 // OwnTransaction marks the context of a transaction that is meant to commit apart from a handler's.

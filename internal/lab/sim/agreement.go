@@ -30,7 +30,7 @@ func checkRows(w *world, f *facts) {
 	case needsPerson >= 0 && overview.State == client.OverviewStateOk:
 		f.expect("silent", "overview", "%s, but it says %q", f.waiting[needsPerson], overview.Verdict)
 	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention() && !w.namesOnlyLosses(f, overview):
-		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, overview.Causes[0].Text)
+		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, causeTexts(overview))
 	}
 	checkHealth(w, f)
 	if needsPerson >= 0 && len(f.unmet) == 0 && len(f.findings()) == 0 {
@@ -111,5 +111,13 @@ func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
 		"subscription_missed": slices.ContainsFunc(w.events, func(e *event) bool { return w.mayHaveGap(f, e) }),
 		"check_admin.backup":  w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
 	}
-	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return !explained[c.ErrorCode] })
+	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.NeedsPerson && !explained[c.ErrorCode] })
+}
+
+func causeTexts(o client.Overview) string {
+	var texts []string
+	for _, c := range o.Causes {
+		texts = append(texts, c.Text)
+	}
+	return strings.Join(texts, " ")
 }

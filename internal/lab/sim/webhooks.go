@@ -37,10 +37,12 @@ var webhooks = feature{
 	},
 	start:  startWebhooks,
 	booted: createEndpoint,
-	repair: func(w *world) {
+	heal: func(w *world) {
 		if w.reader("hook") != nil && w.wipedSince(w.began) {
-			_ = w.applyQueues() // the next repair tries again
+			check(w.applyQueues())
 		}
+	},
+	repair: func(w *world) {
 		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
 			w.switchEndpoint(w.admin(w.databases[0]), true)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -29,7 +30,9 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			db.noteIfSuperseded(&b[i].Event, b[i].Note)
 		}
 		notes := notesOf(db.Schema, b)
+		var unnoted []Note
 		splittable, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+			unnoted = fresh
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
 				superseded := !run.Takes(&d.Event)
 				if superseded {
@@ -42,9 +45,12 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 			}
 			return undoIfFailed(ctx, conn, b, fn(ctx, tx, events))
 		})
-		if !splittable {
-			for _, d := range b {
+		for i, d := range b {
+			isOfEvent := func(n Note) bool { return n.Event == &b[i].Event }
+			if !splittable {
 				d.Fail(err)
+			} else if err == nil && sibling.FollowsEarlyCommit(d.Context()) && !slices.ContainsFunc(unnoted, isOfEvent) {
+				d.Fail(errStillNoted)
 			}
 		}
 		return err
@@ -60,7 +66,7 @@ func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
 	}
 	actions := make([]keyed, len(b))
 	for i := range b {
-		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID}, "\x00"), i}
+		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID, b[i].Headers[store.TenantHeader]}, "\x00"), i}
 	}
 	slices.SortFunc(actions, func(a, b keyed) int { return cmp.Or(strings.Compare(a.key, b.key), a.index-b.index) })
 	actions = slices.CompactFunc(actions, func(a, b keyed) bool { return a.key == b.key })
@@ -112,7 +118,7 @@ func undoIfFailed[T any](ctx context.Context, tx anydriver.Conn, b mesh.Batch[T]
 		case len(b) == 1 || isOwn(failure) || !isConflict(failure) && !broken():
 			own = gather.ErrUndone
 		default:
-			d.Fail(nil)
+			meshaccess.Private.Seat(d).Fail(nil)
 			shared = cmp.Or(shared, failure)
 		}
 	}

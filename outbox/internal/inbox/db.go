@@ -138,6 +138,8 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return failure
 		})
 		switch {
+		case known && sibling.FollowsEarlyCommit(ctx):
+			return errStillNoted
 		case err == nil && !ended, known: // an earlier run has committed, whatever becomes of this transaction
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure

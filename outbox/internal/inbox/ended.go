@@ -8,10 +8,23 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/mesh"
 )
 
 const leaveTxOpen = "remove its Commit and Rollback, since jetmesh ends tx"
+
+// An earlyCommit is the failure of an event whose note was committed, although its work may be incomplete.
+type earlyCommit string
+
+var errStillNoted = mesh.Permanent(earlyCommit("a replay does not call the handler"))
+
+func (e earlyCommit) ErrorCode() string { return sibling.CodeCommittedEarly }
+
+func (e earlyCommit) Error() string {
+	return "outbox: the handler committed tx and then failed. Finish the event by hand and skip it, " +
+		"or mark it as done and repeat it with `jetmesh subs refill --owner --forget-notes`; " + string(e)
+}
 
 // isClosed reports whether err says that a transaction had already ended.
 func isClosed(err error) bool {
@@ -35,7 +48,7 @@ func (db *DB[Tx]) resultOfEnded(ctx context.Context, n Note, failure error) (los
 	case committed && failure == nil:
 		return false, nil
 	case committed:
-		return true, mesh.Permanent(fmt.Errorf("outbox: the handler committed tx and then failed, so the inbox counts the event as handled; %s: %s", leaveTxOpen, failure.Error()))
+		return true, mesh.Permanent(earlyCommit(leaveTxOpen + ". It failed with: " + failure.Error()))
 	case failure != nil:
 		return false, failure
 	case err != nil:

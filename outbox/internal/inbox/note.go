@@ -31,9 +31,10 @@ func Key(e *mesh.Event) string {
 	return "#" + e.ID
 }
 
-// Aggregate returns a digest of the event's aggregate, which the note stores in place of its type and id.
+// Aggregate returns a digest of the event's aggregate, which the note stores in place of its type and id. Two tenants
+// may use one id.
 func Aggregate(e *mesh.Event) string {
-	sum := sha256.Sum256([]byte(e.AggregateType + "\x00" + e.AggregateID))
+	sum := sha256.Sum256([]byte(e.AggregateType + "\x00" + e.AggregateID + "\x00" + e.Headers[store.TenantHeader]))
 	return strconv.FormatInt(int64(binary.BigEndian.Uint64(sum[:])), 10)
 }
 

@@ -111,13 +111,14 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	}
 }
 
-// sameAction reports whether two events have the same idempotency key, consumer, type and aggregate.
+// sameAction reports whether two events have the same idempotency key, consumer, type, aggregate and tenant.
 func sameAction(a, b *mesh.Event) bool {
 	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && sameTarget(a, b)
 }
 
 func sameTarget(a, b *mesh.Event) bool {
-	return a.Consumer == b.Consumer && a.Type == b.Type && a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID
+	return a.Consumer == b.Consumer && a.Type == b.Type && a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
+		a.Headers[store.TenantHeader] == b.Headers[store.TenantHeader]
 }
 
 // skipDuplicate settles a row whose action another outbox has published.
