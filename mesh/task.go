@@ -37,12 +37,23 @@ func checkTasks(subs []Subscription) error {
 	return errors.Join(errs...)
 }
 
-// runWithTasks runs the handlers and the tasks until one of them ends. The mesh has started when all have.
+// runWithTasks runs the handlers and the tasks until one of them ends. The mesh has started when all have. The
+// tasks wait for the handlers, so that a process that refuses to start changes no schedule.
 func (m *Mesh) runWithTasks(ctx context.Context, handlers func(ctx context.Context, started func()) error) error {
-	parts := []func(context.Context, func()) error{handlers}
+	handling := make(chan struct{})
+	parts := []func(context.Context, func()) error{func(ctx context.Context, started func()) error {
+		return handlers(ctx, sync.OnceFunc(func() { close(handling); started() }))
+	}}
 	for _, s := range m.subs {
 		if s.task != nil {
-			parts = append(parts, func(ctx context.Context, started func()) error { return s.task.run(ctx, m.Logger(), started) })
+			parts = append(parts, func(ctx context.Context, started func()) error {
+				select {
+				case <-handling:
+					return s.task.run(ctx, m.Logger(), started)
+				case <-ctx.Done():
+					return nil
+				}
+			})
 		}
 	}
 	if len(parts) == 1 {

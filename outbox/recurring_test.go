@@ -137,6 +137,8 @@ func TestRollingDeployChangesAScheduleOnce(t *testing.T) {
 	}
 	declare(old, false, old) // a rollback
 	declare(next, false, old)
+	declare(next, true, next) // the second try
+	declare(old, true, next)
 }
 
 func TestWrongScheduleIsRefusedAtStartWithItsName(t *testing.T) {

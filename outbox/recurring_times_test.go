@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
 )
 
 // farCron is a daily time half a day away, so that none becomes due during a test.
@@ -196,4 +197,80 @@ func TestPauseDuringAnOutageKeepsTheEarlierTimes(t *testing.T) {
 			t.Errorf("three minutes before the pause and one after it have %d events", n)
 		}
 	})
+}
+
+func TestPauseKeepsOverdueTimesThroughAChangeAndBeforeAnyRelay(t *testing.T) {
+	t.Parallel()
+	for _, seen := range []string{"null", "to_timestamp(ceil(extract(epoch from now()) / 3600) * 3600) - interval '3 h'"} {
+		env := meshtest.New(t)
+		const declare = `select mesh.recur('job', 'orders', 'a', 'a', '1', '7', every => $1::text::interval, missed => 'all')`
+		exec(t, env, declare, "1 h")
+		exec(t, env, `update mesh.recurring set since = now() - interval '3 h', next_at = `+seen)
+		before := scan[time.Time](t, env, `select now()`)
+		schedules := recurring.Store{DB: readcommitted.DB{Pool: env.Pool}, Schema: outbox.DefaultSchema}
+		for _, every := range []string{"10 min", "5 min"} {
+			_, err := schedules.Pause(t.Context(), "job")
+			requireNoError(t, err)
+			exec(t, env, declare, every)
+			_, err = schedules.Resume(t.Context(), "job")
+			requireNoError(t, err)
+		}
+		env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the missed times", func() bool {
+			return scan[bool](t, env, `select (next_at > now()) is true and not exists (select from mesh.scheduled) from mesh.recurring`)
+		})
+		if n := scan[int](t, env, `select count(*) from mesh.outbox where occurred_at < '`+before.Format(time.RFC3339Nano)+`'`); n != 3 {
+			t.Errorf("with the next time %s, three hours have %d events", seen, n)
+		}
+	}
+}
+
+func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		version := func(every time.Duration) mesh.Subscription {
+			return outbox.New(env.Pool).Recur(outbox.Recurring{Name: "job", Every: every, Missed: outbox.MissedAll, Event: tick.For("orders").New("1", 1)})
+		}
+		sub, got := ticks(tick.For("orders"))
+		env.Relay(outbox.RelayConfig{})
+		env.Handle(sub, version(20*time.Second))
+		last := take(t, got).Time
+
+		refused := env.NewMesh()
+		sub.Ordered = true
+		refused.Handle(sub, version(2*time.Hour))
+		if err := refused.Run(t.Context()); err == nil || !scan[bool](t, env, `select every = '20 s' from mesh.recurring`) {
+			t.Errorf("a start that ended with %v has changed the schedule", err)
+		}
+
+		_, stop := env.Handle(version(10000 * time.Hour))
+		time.Sleep(2 * time.Second)
+		stop()
+		time.Sleep(6 * time.Minute)
+		if n := scan[int](t, env, `select count(*) from mesh.outbox`); n < 1+int(time.Since(last)/(20*time.Second))-1 {
+			t.Errorf("%s have %d events", time.Since(last), n)
+		}
+	})
+}
+
+func TestCopyOfARetiredSubscriberKeepsItsScheduleFlagged(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	sub, _ := ticks(tick.Subscriber("audit", mesh.FromOldest))
+	m, stop := env.Handle(sub)
+	requireNoError(t, m.WaitStarted(t.Context()))
+	stop()
+	env.Relay(outbox.RelayConfig{})
+	exec(t, env, `select mesh.recur('job', null, 'clock.ticked', 'clock', '1', '7', every => '1 s', skip_unsettled => true)`)
+	meshtest.Await(t, "a skipped time", func() bool {
+		return scan[bool](t, env, `select skipped > 0 and exists (select from mesh.outbox) from mesh.recurring`)
+	})
+	_, err := topics.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Unsubscribe(t.Context(), "audit", tick.Type)
+	requireNoError(t, err)
+	meshtest.Await(t, "the relay to know", func() bool { return scan[bool](t, env, `select removed from mesh.topic_subscriber`) })
+	exec(t, env, `update mesh.recurring set last_at = now() - interval '11 min'`)
+	if got := troubles(t, env); got != "job skipping" {
+		t.Errorf("the trouble is %q", got)
+	}
 }

@@ -68,13 +68,14 @@ const (
 
 	selectFromSQL = `select coalesce(min(name), '') from ` + declared + ` d join {{schema}}.recurring r using (name) where r.version is null`
 
+	// A version that is rolled back does not become a former one, so that its next deploy applies at once.
 	takeOver = `
 insert into {{schema}}.recurring as r (name, version, declared_at, ` + definitionColumns + `)
 select name, version, now(), ` + definitionColumns + ` from ` + declared + ` d
 where not exists (select from {{schema}}.recurring r where r.name = d.name
 	and (r.version is null or r.version = d.version or ` + isDeclared + ` and (not $2::boolean or d.version = any(r.former))))
 on conflict (name) do update set (` + definitionColumns + `) = (select ` + definitionColumns + ` from (select excluded.*) d),
-	former = (array_remove(r.version || array_remove(r.former, excluded.version), null))[:64],
+	former = case when excluded.version = any(r.former) then array_remove(r.former, excluded.version) else (array_remove(r.version || r.former, null))[:64] end,
 	version = excluded.version, declared_at = now(), changed_at = now()`
 
 	// renew writes each row about once a minute, however many processes declare it.

@@ -44,8 +44,8 @@ type Schedule struct {
 }
 
 const lastIsUnsettled = `exists (select from {{schema}}.outbox o where o.id = r.last_event_id and o.status not in ('dispatched', 'skipped'))
-	or exists (select from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) where e.id = r.last_event_id and not s.removed
-		and (s.place < e.position or (select status not in ('dispatched', 'skipped') from {{schema}}.outbox where id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run))))`
+	or exists (select from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) where e.id = r.last_event_id
+		and (not s.removed and s.place < e.position or (select status not in ('dispatched', 'skipped') from {{schema}}.outbox where id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run))))`
 
 const troubleSQL = `case when r.paused then '' when r.problem is not null then '` + Wrong + `'
 	when least(r.check_at, r.next_at - r.ahead) < now() - interval '1 minute' then '` + Late + `'
@@ -103,13 +103,15 @@ func (s Store) Get(ctx context.Context, name string) (Schedule, error) {
 // Pause stops a schedule's occurrences. It lasts through deploys. Times that are overdue become a [Former] timing.
 func (s Store) Pause(ctx context.Context, name string) (Schedule, error) {
 	return s.one(ctx, `update {{schema}}.recurring r set paused = true, check_at = null,
-		former_timings = former_timings || case when check_at is not null and next_at <= now() + ahead then jsonb_build_object(
-			'cron', cron, 'zone', zone, 'every_ms', (extract(epoch from every) * 1000)::bigint, 'since', since, 'until', now() + ahead) else '[]' end
+		former_timings = case when check_at is null then former_timings when next_at > now() + ahead then '[]'
+			else case when next_at is not null or (former_timings -> -1 ->> 'until')::timestamptz = since then former_timings else '[]' end || jsonb_build_object(
+				'cron', cron, 'zone', zone, 'every_ms', (extract(epoch from every) * 1000)::bigint, 'since', since, 'until', now() + ahead) end
 		where name = $1 returning `+scheduleColumns, name)
 }
 
-// pausedWhileOverdue is the SQL condition that a paused schedule has times from before its pause.
-const pausedWhileOverdue = `paused and next_at <= (former_timings -> -1 ->> 'until')::timestamptz`
+// pausedWhileOverdue is the SQL condition that a paused schedule may have times from before its pause. The trigger
+// recurring_retimed has the same.
+const pausedWhileOverdue = `paused and coalesce(next_at <= (former_timings -> -1 ->> 'until')::timestamptz, since = (former_timings -> -1 ->> 'since')::timestamptz)`
 
 // Resume continues a paused schedule, and leaves out the times of the pause: they become a [Former] timing without
 // occurrences. It also has the relay try a wrong schedule again.

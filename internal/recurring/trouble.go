@@ -39,7 +39,7 @@ func (s Schedule) Explain() (what, advice string) {
 		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active and reaches NATS, and that no transaction has locked the table recurring"
 	case Skipping:
 		return fmt.Sprintf("has skipped %d of its times, because event %s is unsettled", s.Skipped, s.LastEventID),
-			"see `jetmesh trace " + s.LastEventID + "`, and replay or skip the event"
+			"see `jetmesh trace " + s.LastEventID + "`, and replay or skip the unsettled events that it lists"
 	case Undeclared:
 		return "still makes events, but no process declares it", "start its service, or run `jetmesh recurring rm " + s.Name + "`"
 	case Contested:

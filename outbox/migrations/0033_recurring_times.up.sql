@@ -5,11 +5,17 @@ alter table {{schema}}.recurring add column if not exists former_timings jsonb n
 create or replace function {{schema}}.recurring_retimed() returns trigger language plpgsql as $$
 declare
     moment timestamptz := now() + old.ahead;
+    last jsonb := old.former_timings -> -1;
 begin
+    new.problem := null;
+    new.check_at := case when not new.paused then now() end;
+    if old.paused and coalesce(old.next_at <= (last ->> 'until')::timestamptz, old.since = (last ->> 'since')::timestamptz) then
+        return new; -- the pause has stored the timing of its overdue times
+    end if;
     if old.check_at is null or old.next_at > moment then
         new.former_timings := '[]';
     else
-        if old.next_at is null and (old.former_timings -> -1 ->> 'until')::timestamptz is distinct from old.since then
+        if old.next_at is null and (last ->> 'until')::timestamptz is distinct from old.since then
             new.former_timings := '[]'; -- they are from before a pause
         end if;
         new.former_timings := new.former_timings || jsonb_build_object('cron', old.cron, 'zone', old.zone,
@@ -19,8 +25,10 @@ begin
         new.since := moment;
         new.next_at := null;
     end if;
-    new.problem := null;
-    new.check_at := case when not new.paused then now() end;
+    -- After a rollback, the former version waits for minutes until the newer one is surely gone. Its times meanwhile count as missed.
+    if new.version = any(old.former) and old.check_at is not null and old.next_at > moment then
+        new.since := least(moment, greatest(old.declared_at + old.ahead, old.last_at, old.since, moment - interval '5 minutes'));
+    end if;
     return new;
 end $$;
 
