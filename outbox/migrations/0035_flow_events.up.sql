@@ -19,23 +19,23 @@ create index if not exists flow_kept_age on {{schema}}.flow_kept (committed_by);
 alter table {{schema}}.flow_kept alter column payload set statistics 0;
 
 -- flow_take_kept() schedules the events that are kept for a flow, if it exists. The flow decides which of them count. It also gets
--- those of the minute before it began, so that its history explains a near miss.
+-- those from before it began, so that it can report a near miss, unless they are from the time of an earlier flow with its id.
 create or replace function {{schema}}.flow_take_kept(flow_definition text, flow_id text) returns void language plpgsql as $$
 declare
-    began timestamptz;
+    free_since timestamptz;
 begin
     if not exists (select from {{schema}}.flow_kept where aggregate_id = flow_id and definition = flow_definition and kind <> 'purged') then
         return;
     end if;
-    select coalesce((replace(progress::text, '\u0000', '\u0020')::json ->> 'beganAt')::timestamptz, '-infinity') into began
-    from {{schema}}.flow where aggregate_id = flow_id and definition = flow_definition;
-    if not found then
+    if not exists (select from {{schema}}.flow where aggregate_id = flow_id and definition = flow_definition) then
         return;
     end if;
+    select coalesce(max(committed_by), '-infinity') into free_since
+    from (select committed_by from {{schema}}.flow_kept where aggregate_id = flow_id and definition = flow_definition and kind = 'purged' offset 0) k;
     -- The case expression keeps the planner from reading the index of ages.
     with taken as (
         delete from {{schema}}.flow_kept where aggregate_id = flow_id and definition = flow_definition
-            and case when kind <> 'purged' then committed_by >= began - interval '1 minute' end
+            and case when kind <> 'purged' then committed_by >= free_since end
         returning *
     )
     insert into {{schema}}.scheduled (id, not_before, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, headers)

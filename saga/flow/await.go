@@ -43,7 +43,11 @@ func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
 }
 
 // If makes the step optional; see [AskStep.If].
-func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] { s.def.If = ofData(fn); return s }
+func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
+	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
+	s.def.If = ofData(fn)
+	return s
+}
 
 // UndoInLate passes every event of the step to [Runner].Late if the flow is undone, including the one that took or
 // refused the step. So Late can give back a payment whether it came in time or not. Without UndoInLate, an event that
@@ -52,6 +56,7 @@ func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true;
 
 // Apply sets a function that updates the flow's data from the event. It runs even if the event refuses the step.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
+	warnOfReplacement(s.event.Apply != nil && fn != nil, s.def.Name, "Apply")
 	s.event.Apply = applier(fn, s.decode)
 	return s
 }
@@ -59,6 +64,7 @@ func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 // Check sets a function that judges the event. If it returns [Refused], the step is refused. Any other error stalls the
 // flow. Without [AwaitStep.UndoInLate], an undone flow assumes that a refused event leaves nothing to undo.
 func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
+	warnOfReplacement(s.event.Refuses != nil && fn != nil, s.def.Name, "Check")
 	s.event.Refuses = nil
 	if fn == nil {
 		return s

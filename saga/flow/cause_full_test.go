@@ -50,7 +50,7 @@ func TestFlowOfALaggingHandlerGetsTheEventsSinceItsCause(t *testing.T) {
 
 	w.signedUp("before", 2*time.Hour)
 	w.signedUp("not kept", 26*time.Hour)
-	for id, want := range map[string]string{"before": "undone", "not kept": "undone mismatch"} {
+	for id, want := range map[string]string{"before": "undone mismatch", "not kept": "undone mismatch"} {
 		w.fire(id)
 		w.await(id, want)
 	}

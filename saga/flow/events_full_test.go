@@ -222,3 +222,50 @@ func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
 	w.skip(outbox.Operator{DB: w.Pool, Mesh: m}, cardTried.Type)
 	w.wantCount("mesh.outbox", 2)
 }
+
+func TestFlowThatFailsBesideAnIgnoredEventIsFlagged(t *testing.T) {
+	w, before, after := newWorld(t), define(shippedStep), define(shippedStep.Or(flow.Await[order](cardTried)))
+	w.handleWithLate(after)
+	for _, id := range []string{"undone", "done"} {
+		w.start(before, id, "book")
+		w.tryCard(id, "paid")
+	}
+	w.fire("undone")
+	w.await("undone", "undone mismatch")
+	w.ship("done")
+	w.await("done", "done")
+
+	w.start(after, "case", "book")
+	e := cardTried.New("case", "paid")
+	e.AggregateType = "Card"
+	w.publish(e)
+	w.fire("case")
+	w.await("case", "undone mismatch")
+}
+
+func TestFlowThatFailsAfterItsEventsSwappedIsFlagged(t *testing.T) {
+	w, def := newWorld(t), define(flow.Await[order](cardTried).Named("deposit"), cardStep)
+	w.handleWithLate(def)
+	for id, want := range map[string]string{"declined": "undone mismatch", "paid": "done"} {
+		w.start(def, id, "book")
+		w.tryCard(id, "100")
+		w.exec(`update mesh.flow set progress = regexp_replace(progress::text, '"eventAt":"[0-9]{4}', '"eventAt":"9999')::json where aggregate_id = $1`, id)
+		w.tryCard(id, id)
+		w.await(id, want)
+	}
+}
+
+func TestLateGetsTheIDOfEachEvent(t *testing.T) {
+	w, def := newWorld(t), define(cardStep)
+	r := w.runner(def)
+	r.Late = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order], l flow.Late) error {
+		return effect(ctx, tx, f.ID, l.Event.ID)
+	}
+	w.Handle(r.Subscription())
+	w.start(def, "A", "book")
+	w.tryCard("A", "60")
+	second := cardTried.New("A", "40")
+	second.ID = "0190a1b2-0000-7000-8000-000000000001"
+	w.publish(second)
+	w.wantEffects("A", "done() "+second.ID)
+}

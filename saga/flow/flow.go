@@ -54,8 +54,8 @@ type Cause struct {
 // A Late is an event or a successful request that the flow's result does not account for; see [Runner].Late.
 type Late struct {
 	Step string
-	// Event has the Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that
-	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON.
+	// Event has the ID, Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that
+	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON. The ID is empty if 0.4 stored the event.
 	Event mesh.Event
 }
 

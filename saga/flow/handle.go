@@ -102,7 +102,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 		a.appWork = "Late"
 		l := r.Late[i]
 		err = h.Late(ctx, tx, f, Late{Step: l.Step, Event: mesh.Event{
-			Type: l.Answer.Type, AggregateType: r.Flow.AggregateTypeOf(l), AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
+			ID: l.Answer.ID, Type: l.Answer.Type, AggregateType: r.Flow.AggregateTypeOf(l), AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
 		}})
 	}
 	return err
@@ -192,6 +192,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		_ = json.Unmarshal(d.Data, &r)
 		m.Reason = r.Reason
 	case flowstate.TypeKept:
+		m.Kept = true
 		m.Type = d.Headers[flowstate.HeaderKeptType]
 		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
 		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])

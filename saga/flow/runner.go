@@ -75,6 +75,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		return err
 	}
 	failed := func(err error) error { return fmt.Errorf("flow: start %s %.80q: %w", def.Name, id, err) }
+	warnOfUnexported[S](ctx, def.Name)
 	encoded, err := json.Marshal(&data)
 	if err == nil {
 		_, err = decodeData[S](encoded) // every later step reads it back

@@ -61,7 +61,11 @@ func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 }
 
 // If makes the step optional. The flow calls fn when it reaches the step, and skips the step if fn returns false.
-func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] { s.def.If = ofData(fn); return s }
+func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] {
+	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
+	s.def.If = ofData(fn)
+	return s
+}
 
 // Undo sets the event that undoes the request. It is sent with the request's payload. Give an undo to every request
 // that has an effect, even in the last step: without one, a request that timed out may still take effect.
@@ -81,6 +85,7 @@ func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
 // Apply sets a function that updates the flow's data from the reply. It may run more than once, and must have no side
 // effects.
 func (s AskStep[S, Q, R]) Apply(fn func(data *S, reply R)) AskStep[S, Q, R] {
+	warnOfReplacement(s.def.Apply != nil && fn != nil, s.def.Name, "Apply")
 	s.def.Apply = applier(fn, func(a flowstate.Answer) (reply R, err error) {
 		err = json.Unmarshal(a.Payload, &reply)
 		return reply, err
@@ -126,7 +131,11 @@ func (s SleepStep[S]) Until(fn func(data S) time.Time) SleepStep[S] {
 }
 
 // If makes the step optional; see [AskStep.If].
-func (s SleepStep[S]) If(fn func(data S) bool) SleepStep[S] { s.def.If = ofData(fn); return s }
+func (s SleepStep[S]) If(fn func(data S) bool) SleepStep[S] {
+	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
+	s.def.If = ofData(fn)
+	return s
+}
 
 func (s SleepStep[S]) define(*S) (flowstate.StepDefinition, error) {
 	if s.def.Within == 0 && s.def.Until != nil {

@@ -1,6 +1,7 @@
 package flowstate
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -36,7 +37,7 @@ func (t *transition) acceptAnswer(s *Step, kind string) {
 }
 
 func (t *transition) answer() *Answer {
-	return &Answer{Type: t.m.Type, AggregateType: t.m.AggregateType, ContentType: t.m.Answer.ContentType, Payload: t.m.Answer.Payload}
+	return &Answer{ID: cmp.Or(t.m.PublishedID, t.m.EventID), Type: t.m.Type, AggregateType: t.m.AggregateType, ContentType: t.m.Answer.ContentType, Payload: t.m.Answer.Payload}
 }
 
 // handleReply handles a participant's reply that it has carried out a request.

@@ -20,6 +20,8 @@ type LooseEnd struct {
 	// Key keeps a Mismatch from being added twice. For a reply to a request that the flow has no record of sending, it
 	// is the request's key.
 	Key string `json:"key,omitempty"`
+	// IfUndone means that a Mismatch does no harm to a flow that gets done.
+	IfUndone bool `json:"ifUndone,omitempty"`
 }
 
 const maxLooseEnds = 20
@@ -110,6 +112,8 @@ func (t *transition) end() {
 	t.dropReceivedSkips()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
+		case l.IfUndone && t.Cause == nil:
+			return true
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)
 			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step

@@ -69,6 +69,7 @@ func (t *transition) stepOfEvent() (found *Step, needed bool) {
 func (t *transition) handleEvent() {
 	s, needed := t.stepOfEvent()
 	if t.ignoresEvent(s) {
+		t.noteNearMiss(s, needed)
 		return
 	}
 	if doubt := t.doubtAboutEvent(needed); doubt != "" {
@@ -80,6 +81,10 @@ func (t *transition) handleEvent() {
 	t.noteFirstOfType(s)
 	if t.m.PublishedID != "" {
 		t.Seen = append(slices.Clip(t.Seen), t.m.PublishedID)
+	}
+	if needed {
+		t.noteIfOvertaken(s)
+		s.EventAt = t.m.CommittedBy
 	}
 	switch {
 	case t.acceptsAnswer(s):
@@ -167,6 +172,10 @@ func (t *transition) takeSpareEvent(s *Step) bool {
 
 // flagMissedEvents adds a loose end if the event of a step that has timed out may have come before the flow could get it.
 func (t *transition) flagMissedEvents(s *Step) {
+	if s.NearMiss != "" {
+		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but has ignored %s: check whether that was meant for it", s.Name, s.NearMiss)})
+		return
+	}
 	if s.Awaits != "" && (t.m.Unwatched || t.wasTooOld(t.BeganAt)) {
 		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but not all events since %s were kept for the flow: "+
 			"check whether its event has happened", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})

@@ -133,6 +133,9 @@ type Step struct {
 	Undo      Undo            `json:"undo,omitzero"`
 	Rechecked bool            `json:"rechecked,omitempty"` // its undo was sent again after a failover
 	Had       []string        `json:"had,omitempty"`       // the message types seen for this step, including late ones
+
+	EventAt  time.Time `json:"eventAt,omitzero"`   // when the event that took the step had committed
+	NearMiss string    `json:"nearMiss,omitempty"` // describes an ignored event that may have been meant for the step
 }
 
 // The kinds of steps that neither ask nor await.
@@ -153,6 +156,7 @@ func (s *Step) asks() bool { return s.Awaits == "" && s.Kind == "" }
 
 // An Answer is the payload of a reply or of an awaited event.
 type Answer struct {
+	ID            string `json:"id,omitempty"`            // of the published event or the reply; empty if release 0.4 stored it
 	Type          string `json:"type,omitempty"`          // empty if release 0.3 stored it
 	AggregateType string `json:"aggregateType,omitempty"` // empty if release 0.4 stored it
 	ContentType   string `json:"contentType,omitempty"`

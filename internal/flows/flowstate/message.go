@@ -152,6 +152,7 @@ type Message struct {
 	Answer  Answer
 	Timer   int
 	Repeat  bool // see HeaderRepeat
+	Kept    bool // the event found no flow when it first arrived
 	Skipped bool // the message only reports that an operator has skipped the event, and has no Answer
 
 	// These fields are set for a timer. Expected means that kept events are on their way to the flow. Unwatched means that
