@@ -145,7 +145,7 @@ func recordDecides(t *testing.T, e *env, redelivered bool) {
 			if n := h.count(); n != c.calls {
 				t.Errorf("%d calls, want %d", n, c.calls)
 			} else if n == 1 {
-				if d := h.of(ev.ID)[0]; d.Attempt != c.attempt || d.Redelivered != redelivered {
+				if d := h.of(ev.ID)[0]; d.Attempt != c.attempt || d.Redelivered != (redelivered || c.attempt > 1) {
 					t.Errorf("attempt %d, redelivered %v", d.Attempt, d.Redelivered)
 				}
 			}

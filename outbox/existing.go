@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -72,6 +73,9 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 		written[i].Row = *r
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader]
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
+		if e.ID == lineage.FromContext(ctx).ID && logging.IsNew("own event", e.Type) {
+			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
+		}
 		if otherAggregate && logging.IsNew("shared key", e.Type) {
 			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
 		}

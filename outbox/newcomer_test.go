@@ -307,3 +307,50 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 		return log.Has("another aggregate or tenant") && log.Has("has postponed", "not paid yet") && log.Has("Fail(nil)", "the first step failed")
 	})
 }
+
+func TestEveryRepeatIsRedelivered(t *testing.T) {
+	t.Parallel()
+	env, runs := meshtest.New(t), make(chan bool, 10)
+	var calls atomic.Int64
+	sub := inFullBatches(2, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: mesh.AnyType}, func(_ context.Context, b mesh.Batch[int]) error {
+		if b[0].Data != 0 {
+			return nil
+		}
+		runs <- b[0].Redelivered
+		return []error{errors.New("split"), mesh.Postpone(time.Millisecond, errors.New("later")), mesh.Permanent(errors.New("no")), nil}[calls.Add(1)-1]
+	}))
+	sub.BatchWait = time.Second
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	id := env.Write(countedEvents(2)...)[0].Row.ID
+	meshtest.Await(t, "the event to be exhausted", func() bool {
+		row, _ := env.Row(id)
+		return row.Status == outbox.StatusFailed && row.NextRetryAt == nil
+	})
+	_, err := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Replay(t.Context(), id, outbox.Action{})
+	requireNoError(t, err)
+	if got := []bool{take(t, runs), take(t, runs), take(t, runs), take(t, runs)}; !slices.Equal(got, []bool{false, true, true, true}) {
+		t.Errorf("Redelivered was %v", got)
+	}
+}
+
+func TestNilFromAHandlerThatShutdownCancelledIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env, runs := meshtest.New(t), make(chan bool, 2)
+		handle := func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+			runs <- true
+			if !d.Redelivered {
+				<-ctx.Done()
+			}
+			return nil
+		}
+		_, stop := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle))
+		env.Relay(outbox.RelayConfig{})
+		env.Write(meshtest.Event("orders"))
+		take(t, runs)
+		stop()
+		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle))
+		take(t, runs)
+	})
+}

@@ -189,9 +189,32 @@ func (d *delivery) call(handlers context.Context) {
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus, Log: &d.r.log,
-			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.meta.NumDelivered > 1, Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
+			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
 		})
 	})
+	if d.failure == nil {
+		d.doubtSuccess(handlers)
+	}
+}
+
+// mayHaveRun reports whether a handler may have been called for the event before.
+func (d *delivery) mayHaveRun() bool {
+	sentAgain := d.event.Republished || d.publishedAt().IsZero()
+	return d.meta.NumDelivered > 1 || d.attempt > 1 || sentAgain || d.half != nil
+}
+
+// doubtSuccess deals with a handler that returns nil after its context has ended, and so may have stopped early. After a
+// timeout that still counts, because a handler that is always a little slow would otherwise exhaust its events.
+func (d *delivery) doubtSuccess(handlers context.Context) {
+	if handlers.Err() != nil {
+		d.failure = invoke.Failed(event.CodeError, "the handler was cancelled")
+		return
+	}
+	if time.Since(d.startedAt) >= d.r.sub.Timeout && len(d.r.sub.Databases) == 0 {
+		d.r.lateSuccesses.Do(func() {
+			d.r.log.Warn().Str("event_id", d.event.ID).Msg("handler returned nil after its Timeout, so the event counts as handled: if it stopped early, return ctx.Err()")
+		})
+	}
 }
 
 // tooLarge returns a permanent failure if e is a stand-in for an event whose payload was too large to cross a leaf

@@ -70,7 +70,7 @@ type runner struct {
 	starvation starvation
 	delayed    delayedMessages
 
-	postponements rate.Sometimes // paces their log
+	postponements, lateSuccesses rate.Sometimes // pace their log
 }
 
 // newBindOnlyRunner returns a runner that can only bind the subscription's durable. Use newRunner for a runner that
@@ -86,6 +86,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.began = time.Now()
 	r.meters = pool.meters.forSubscription(sub)
 	r.postponements.Interval = time.Minute
+	r.lateSuccesses.Interval = time.Minute
 	r.slots.r = r
 	r.slots.freed = make(chan struct{}, 1)
 	r.heartbeats.ackWait = sub.AckWait
