@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/admin/client"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/private/meshaccess"
@@ -143,4 +145,30 @@ func TestPushBeyondTheLimitIsRefused(t *testing.T) {
 		t.Errorf("got %s, want 409 with the remedy", r)
 	}
 	answer[client.ContractService](t, push("huge"))
+}
+
+func TestCheckDoubtsAnotherAggregateTypeForOrderedReaders(t *testing.T) {
+	w := newContractWorld(t)
+	ordered := readerOf[inCents]("loyalty", "order.placed")
+	ordered.Ordered = true
+	w.env.Handle(ordered, readerOf[inCents]("mail", "order.placed"))
+	writer := writerOf[inCents]("order.placed")
+	writer.AggregateType = "order"
+	w.push(fileOf("shop", nil, writer))
+	writer.AggregateType = "Order"
+	w.awaitCheck(checking(fileOf("shop", nil, writer)), "cannot_tell",
+		`order.placed: loyalty is ordered, but events of the aggregate types "order" and "Order" arrive in any order: keep the first`)
+}
+
+func TestCheckDoubtsHistoryThatAResetWouldDeliver(t *testing.T) {
+	w := newContractWorld(t)
+	w.env.Relay(outbox.RelayConfig{})
+	topic := mesh.Topic[inCents]{Type: "order.placed", AggregateType: "order"}
+	w.env.Handle(outbox.OnReset(outbox.New(w.env.Pool), "loyalty", func(context.Context, pgx.Tx) error { return nil }),
+		outbox.Subscribe(w.env.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[inCents]) error { return nil }))
+	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', '{"cents":1}')`)
+	w.env.AwaitCount(outbox.StatusDispatched, 1)
+	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
+	w.awaitCheck(reading(readerOf[inAmount]("loyalty", "order.placed")), "cannot_tell", `order.placed: loyalty reads "amount" (integer), which the payload lacks, `+
+		"and a reset of its read model would deliver these events again: keep reading their form [1 in shop]")
 }

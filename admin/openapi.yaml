@@ -4048,6 +4048,7 @@ components:
         subscription: {type: string, description: 'the owner of the consumer; if absent, the events wait until there is one'}
         known: {type: boolean, description: an outbox has published the type}
         purged: {type: array, items: {$ref: '#/components/schemas/TopicPurge'}}
+        repeatsUntil: {type: string, format: date-time, description: 'when it was unsubscribed, if that is after the start; it may handle the events up to then again'}
     TopicUnsubscribeAction:
       type: object
       additionalProperties: false

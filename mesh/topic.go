@@ -22,8 +22,8 @@ type Topic[T any] struct {
 	AggregateType string
 	Codec         *Codec // encodes and decodes the payload, see [NewCodec] and [Raw]; default JSON
 	// Retention is the least time for which every outbox keeps the topic's events, whatever its operators have set: at
-	// least a minute, or [Forever]. It applies once a subscriber of the topic has started. A lower value applies
-	// only after `jetmesh topics retain`, so that a rollback purges nothing.
+	// least a minute, or [Forever]. It applies once a subscriber has started with it, and has no effect in a program
+	// that only publishes. A lower value applies only after `jetmesh topics retain`, so that a rollback purges nothing.
 	Retention time.Duration
 }
 

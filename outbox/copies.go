@@ -3,10 +3,13 @@ package outbox
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
@@ -53,4 +56,27 @@ func (s Schema) readCopies(ctx context.Context, db Querier, rows ...*Row) (super
 func errSuperseded(op string, row Row) error {
 	return &StateError{Op: op, EventID: row.ID, Status: row.Status, Reason: "a rebuild of " + row.Consumer + " has taken its place: " +
 		"`jetmesh published show " + row.Headers[mesh.PublishedIDHeader] + "` names the present copy"}
+}
+
+// markSkippedCopies notes the subscribers whose copies an operator is about to skip or mark as done, because a rebuild
+// would deliver those events again.
+func (o Operator) markSkippedCopies(ctx context.Context, todo []*targetState) error {
+	if sibling.IsClearingAway(ctx) {
+		return nil
+	}
+	var consumers []string
+	for _, r := range todo {
+		skips := r.op == OpSkip || r.op == OpDispatch
+		if skips && r.row.Headers[mesh.PublishedIDHeader] != "" && !slices.Contains(consumers, r.row.Consumer) {
+			consumers = append(consumers, r.row.Consumer)
+		}
+	}
+	return o.markSkipped(ctx, consumers...)
+}
+
+func (o Operator) markSkipped(ctx context.Context, consumers ...string) error {
+	if err := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names).MarkSkipped(ctx, consumers, o.Mesh.Now()); err != nil {
+		return fmt.Errorf("outbox: note the skip for later rebuilds: %w", err)
+	}
+	return nil
 }

@@ -140,6 +140,9 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err == nil && firstFailed > 0 {
 		_, _, err = sweep.run(ctx, firstFailed, lastFailed, true)
 	}
+	if done.Published+done.Unpublished > 0 && check.Consumer(u.Consumer) == nil {
+		err = cmp.Or(err, o.markSkipped(ctx, u.Consumer))
+	}
 	return done, err
 }
 

@@ -143,7 +143,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 		}
 	}
 	admitted := slices.Concat(owned, following)
-	if err := o.tellFlows(ctx, admitted); err != nil {
+	if err := errors.Join(o.markSkippedCopies(ctx, admitted), o.tellFlows(ctx, admitted)); err != nil {
 		failAll(admitted, err)
 		return nil
 	}

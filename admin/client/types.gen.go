@@ -3649,6 +3649,9 @@ type TopicSubscribed struct {
 	Known  bool         `json:"known"`
 	Purged []TopicPurge `json:"purged"`
 
+	// RepeatsUntil when it was unsubscribed, if that is after the start; it may handle the events up to then again
+	RepeatsUntil time.Time `json:"repeatsUntil,omitempty,omitzero"`
+
 	// Start absent: from the oldest event
 	Start time.Time `json:"start,omitempty,omitzero"`
 

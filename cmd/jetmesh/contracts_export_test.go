@@ -139,3 +139,15 @@ func TestWebhookCatalogUsesShapesOfListedTypesOnly(t *testing.T) {
 		}
 	}
 }
+
+func TestExportOfAServiceHasAllOfItsFile(t *testing.T) {
+	t.Parallel()
+	o := describedMesh(t)
+	file := shape.File{Service: "store",
+		Writers: []shape.Writer{{Type: "order.placed"}},
+		Readers: []shape.Reader{{Type: "order.audited", Consumer: "audit", Subscription: "audit"}},
+	}
+	command := "contracts export --service store " + settingsFile(t, string(file.Encode()))
+	o.expect(exitOK, "store.send.order.placed", "", command)
+	o.expect(exitOK, "store.receive.order.audited", "", command)
+}

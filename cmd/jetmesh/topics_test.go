@@ -45,9 +45,10 @@ func TestTopicsCommands(t *testing.T) {
 	in.expect(exitUsage, "at least 1m", "topics", "retain", "order.placed", "0")
 	stopRelay()
 	stopHandler()
-	in.expect(operate.ExitPartial, "stays paused", "topics", "rebuild", "loyalty", "--from", "now", "--wait", "1ms")
+	in.expect(operate.ExitPartial, "stays paused. To continue", "topics", "rebuild", "loyalty", "--from", "now", "--wait", "1ms")
 	in.expect(exitOK, "jetmesh topics unsubscribe loyalty order.placed", "subs", "rm", "loyalty", "--yes", "--force")
 	in.expect(exitOK, "loyalty is unsubscribed", "topics", "unsubscribe", "loyalty", "order.placed")
+	in.expect(exitOK, "Warning: it subscribed until", "topics", "subscribe", "loyalty", "order.placed", "--from", "oldest")
 	in.expect(exitOK, "fax subscribes", "topics", "subscribe", "fax", "order.placed", "--from", "1h")
 	in.expect(exitOK, "fax is unsubscribed from 1 type", "subs", "give-up", "fax", "--yes")
 

@@ -71,6 +71,9 @@ func ForgetOutbox(ctx context.Context, m *mesh.Mesh, source string, confirm func
 		}
 		return ForgetOutbox(ctx, m, source, nil) // check again: a relay may have started in the meantime
 	}
+	if err := reports.MarkRetired(ctx, report); err != nil {
+		return 0, err
+	}
 	if err := stream.Purge(ctx, jetstream.WithPurgeSubject(m.Names.OutcomeSubject(source))); err != nil {
 		return 0, fmt.Errorf("mesh: purge the outcomes of %s: %w", source, err)
 	}

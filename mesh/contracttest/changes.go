@@ -18,6 +18,10 @@ func changes(committed, now shape.File) (lines []string) {
 		if !slices.ContainsFunc(now.Writers, successor) {
 			lines = append(lines, title(old.Type, old.Consumer, old.Reply)+": would no longer be written")
 		}
+		if changed := now.NewAggregateType(old); changed != "" {
+			lines = append(lines, fmt.Sprintf("%s: its aggregate type %q would become %q, so Ordered readers would get old and new events in any order",
+				title(old.Type, old.Consumer, old.Reply), old.AggregateType, changed))
+		}
 		for _, w := range now.Writers {
 			if successor(w) && !has(committed.Writers, w) && (w.Consumer == old.Consumer || !has(now.Writers, old)) {
 				lines = append(lines, writerChanges(old, w)...)

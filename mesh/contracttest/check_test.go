@@ -90,6 +90,8 @@ func TestBreakingChangeFailsAndKeepsTheFileUntilAccepted(t *testing.T) {
 			writes(contracttest.Written[order]("mail", "order.placed")), writes(contracttest.Written[order]("post", "order.placed"))},
 		`order.placed for mail: a reader of the committed version reads "cents"`: {
 			writes(contracttest.Written[order]("mail", "order.placed")), publishes[smaller]()},
+		`its aggregate type "order" would become "Order"`: {
+			writes(mesh.Topic[order]{Type: "order.placed", AggregateType: "order"}), writes(mesh.Topic[order]{Type: "order.placed", AggregateType: "Order"})},
 		"was written as JSON, and would be written as application/x-order": {
 			publishes[order](), writes(mesh.Topic[order]{Type: "order.placed", Codec: codec})},
 		`order.placed: loyalty reads "amount" (integer), which is not written`: {reads[order](plain), reads[renamed](plain)},

@@ -76,7 +76,11 @@ func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscri
 // assessReset fills in what a reset would lose or repeat, and returns an error if the reset must not go ahead. A reset
 // is refused if one of the consumer's processes would not respect it, or if there are warnings and force is false.
 func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, owner mesh.Durable, force bool, deadline time.Time) error {
-	handled, err := o.handledTypes(ctx, result)
+	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+	if err != nil {
+		return err
+	}
+	handled, err := handledTypes(processes, result)
 	if err != nil {
 		return err
 	}
@@ -85,7 +89,13 @@ func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscriber
 		return err
 	}
 	repeats, err := o.repeatWarnings(ctx, result, owner)
-	if owner.Paused {
+	if two := roster.DifferentBuilds(processes, owner.Subscription, o.Mesh.Now()); two != nil {
+		repeats = append(repeats, "Processes "+strings.Join(two, " and ")+" run different builds, and each would fill a part of the read model: finish the deploy first.")
+	}
+	switch {
+	case owner.Paused && s.AwaitsEmptying():
+		repeats = append(repeats, "A rebuild without a reset has paused the subscription: run `jetmesh subs resume "+owner.Subscription+"` only after `--reset --force`.")
+	case owner.Paused:
 		repeats = append(repeats, "Subscription "+owner.Subscription+" is paused, so the read model stays empty until it is resumed.")
 	}
 	result.Warnings = append(losses, repeats...)
@@ -96,12 +106,8 @@ func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscriber
 }
 
 // handledTypes returns the event types that the consumer's processes handle. It returns an error if no process runs the
-// consumer, or if a process runs it without the read model's guard.
-func (o Operator) handledTypes(ctx context.Context, result *Rebuilt) (types []string, err error) {
-	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
-	if err != nil {
-		return nil, err
-	}
+// consumer, or if [roster.CheckReadModel] refuses them.
+func handledTypes(processes []roster.Process, result *Rebuilt) (types []string, err error) {
 	if err := roster.CheckReadModel(processes, result.Subscription, result.Consumer); err != nil {
 		return nil, &mesh.ChangeError{Reason: err.Error()}
 	}

@@ -21,7 +21,7 @@ import (
 )
 
 // repeatWarnings returns the warnings that apply with or without Reset: taps and webhook endpoints get the events
-// again, operators' edits are lost, and events from several outboxes may arrive in another order.
+// again, operators' edits and skips are lost, and events from several outboxes may arrive in another order.
 func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
 	listeners, err := o.listeners(ctx, result.Consumer)
 	if err != nil {
@@ -36,6 +36,9 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))
+	}
+	if at := stored[0].Marks.SkippedAt; at.After(result.Start) {
+		warnings = append(warnings, fmt.Sprintf("Events that an operator has skipped or marked as done, the last on %s, are delivered again.", at.Format(time.DateOnly)))
 	}
 	reports, err := o.store().NamedReports(ctx)
 	sources := map[string][]string{} // by aggregate type
@@ -103,6 +106,11 @@ func (o Operator) lossWarnings(ctx context.Context, result *Rebuilt, s subscribe
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if result.Written > 0 {
 		warn("Events that were written for %s are not sent again: at least %d.", result.Consumer, result.Written)
+	} else if hasPurgedWritten(s, reports) {
+		warn("Events that were written for %s are not sent again. Their rows were purged, so their number is unknown.", result.Consumer)
+	}
+	if s.Marks.Retired > s.Marks.Emptied {
+		warn("An outbox that published events for %s was retired or forgotten, so its events are not sent again.", result.Consumer)
 	}
 	if unsent := slices.DeleteFunc(handled, func(t string) bool { return slices.Contains(result.Types, t) }); len(unsent) > 0 {
 		warn("It handles %s without subscribing, so those events are not sent again.", joinFirstFew(unsent, ", "))
@@ -129,6 +137,16 @@ func (o Operator) lossWarnings(ctx context.Context, result *Rebuilt, s subscribe
 		warn("These outboxes have no relay that could count what is lost: %s.", joinFirstFew(names, ", "))
 	}
 	return warnings, nil
+}
+
+// hasPurgedWritten reports whether the read model may hold written events whose rows are purged. A reset has removed
+// those from before it.
+func hasPurgedWritten(s subscribers.Subscriber, reports []subscribers.Report) bool {
+	var emptiedAt time.Time
+	if s.Reset.Run > 0 && s.Reset.Run > s.Marks.Lost {
+		emptiedAt = s.Reset.AskedAt()
+	}
+	return slices.ContainsFunc(reports, func(r subscribers.Report) bool { return r.Consumers[s.Consumer].Loss.PurgedWritten.After(emptiedAt) })
 }
 
 // surveyWait is the longest wait for an outbox's count.

@@ -76,13 +76,15 @@ func (r *Retention) UnmarshalText(text []byte) (err error) {
 
 const setRetention = `
 insert into {{schema}}.topic (event_type, retention, keep_forever, declared_since) values ($1, nullif($2::float8, 0) * interval '1 s', $3, (
-	select jsonb_object_agg(consumer, marks #> array['keep', event_type, 'at']) from {{schema}}.topic_subscriber where event_type = $1))
+	select jsonb_object_agg(consumer, marks #> array['keep', event_type, 'at'])
+		|| coalesce(jsonb_object_agg(consumer || ' removed', changed_at) filter (where removed), '{}')
+	from {{schema}}.topic_subscriber where event_type = $1))
 on conflict (event_type) do update set retention = excluded.retention, keep_forever = excluded.keep_forever, declared_since = excluded.declared_since`
 
 // SetRetention sets how long the outbox in o.DB keeps the events of a type, which need not have been published yet.
 // Its relay purges older events within minutes, except those that a subscriber still needs or declares a longer
-// retention for. A retention that the code no longer declares ends with this call. Other outboxes that publish the
-// type keep their own setting.
+// retention for. A retention that the code no longer declares, or that an unsubscribed consumer declared, ends with
+// this call. Other outboxes that publish the type keep their own setting.
 func (o Operator) SetRetention(ctx context.Context, eventType string, r Retention) error {
 	schema := cmp.Or(o.Schema, outbox.DefaultSchema)
 	if err := errors.Join(schema.Check(), check.Type("eventType", eventType)); err != nil {

@@ -119,3 +119,21 @@ func TestRetentionsThatRelease04StoredSurviveTheMigrationAndARollback(t *testing
 	e.relay()
 	e.awaitRetentions(true, "90d")
 }
+
+func TestDeclaredRetentionOutlastsUnsubscribing(t *testing.T) {
+	t.Parallel()
+	e, ctx := newEnv(t), t.Context()
+	e.relay()
+	e.publish(1, 1)
+	e.declare(mesh.Forever)
+	for range 2 {
+		e.awaitRetentions(false, "forever")
+		_, err := e.op.Unsubscribe(ctx, "loyalty", placed.Type)
+		e.check(err)
+		e.awaitRetentions(true, "forever")
+		e.check(e.op.SetRetention(ctx, placed.Type, topics.DefaultRetention))
+		e.awaitRetentions(false, "7d")
+		_, err = e.op.Subscribe(ctx, "loyalty", placed.Type, mesh.FromNow)
+		e.check(err)
+	}
+}

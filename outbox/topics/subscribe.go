@@ -25,6 +25,9 @@ type Subscribed struct {
 	Subscription string  `json:"subscription,omitempty"`
 	Known        bool    `json:"known"`  // an outbox has published this type, so the name is not a typo
 	Purged       []Purge `json:"purged"` // purged events after the start, which the subscriber misses
+	// RepeatsUntil is set if the consumer had subscribed before, and now starts before it was unsubscribed at this time.
+	// It may handle the events up to then again, because their copies and inbox notes may have been purged.
+	RepeatsUntil time.Time `json:"repeatsUntil,omitzero"`
 }
 
 // Subscribe makes every outbox copy the events of a type to a consumer, beginning at from. It also resubscribes a
@@ -52,6 +55,10 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	stored, err := o.store().Update(ctx, []string{consumer}, func(s *subscribers.Subscriber) bool {
 		entry, known := s.Topics[eventType]
 		result.Changed = !known || entry.Removed
+		result.RepeatsUntil = time.Time{}
+		if entry.Removed && from != mesh.FromNow && start.Before(entry.ChangedAt) {
+			result.RepeatsUntil = entry.ChangedAt
+		}
 		switch {
 		case !known && len(reports) == 0:
 			// NATS may have lost a subscriber that no relay has written back yet. Do not record this as an operator's
@@ -109,6 +116,7 @@ type Unsubscribed struct {
 }
 
 // Unsubscribe stops the copying of a type to a consumer, and lets outboxes purge the events that it has not received.
+// A retention that its code has declared holds until [Operator.SetRetention].
 // Copies that exist are still delivered. A handler that still declares the subscription does not renew it. If the
 // consumer has never subscribed to the type, the error is [ErrNotSubscribed].
 func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (Unsubscribed, error) {

@@ -74,6 +74,7 @@ type state struct {
 	instances     map[string]bool     // the listed processes
 	subscribed    map[route]bool      // false once an operator has unsubscribed the consumer
 	stored        map[string]bool     // the types of which an outbox has events
+	resettable    map[string]bool     // the consumers that run with OnReset
 	services      []service
 }
 
@@ -116,7 +117,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		consumers: map[string][]string{}, shapes: map[string]shape.Shape{}, outboxes: []client.OutboxAnswer{},
 		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
 		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
-		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{},
+		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
 	}
 	infos := map[string][]roster.SubscriptionInfo{}
 	running := readers.Running(processes)
@@ -125,6 +126,9 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		s.instances[p.Instance] = true
 		for _, info := range p.Subscriptions {
 			infos[info.Name] = append(infos[info.Name], info)
+			for _, consumer := range info.ReadModels {
+				s.resettable[consumer] = true
+			}
 		}
 	}
 	ofEndpoints := s.addEndpoints(hooks)

@@ -168,13 +168,17 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 	}
 	for _, f := range trial.History {
 		f.Outbox = outbox
-		if slices.ContainsFunc(changes, func(ch *change) bool { return ch.mayGetHistory && ch.has(f) }) {
-			f.Verdict = client.ContractCannotTell
+		switch {
+		case slices.ContainsFunc(changes, func(ch *change) bool { return ch.mayGetHistory && ch.has(f) }):
 			f.Detail += ", and the file does not tell whether it starts before these events"
-			c.out.Findings = append(c.out.Findings, f)
-		} else {
+		case c.state.resettable[f.Consumer] && c.state.subscribed[route{f.Consumer, f.EventType}]:
+			f.Detail += ", and a reset of its read model would deliver these events again: keep reading their form"
+		default:
 			c.out.History = append(c.out.History, f)
+			continue
 		}
+		f.Verdict = client.ContractCannotTell
+		c.out.Findings = append(c.out.Findings, f)
 	}
 	for _, f := range trial.Findings {
 		f.Outbox = outbox

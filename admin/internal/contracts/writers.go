@@ -32,6 +32,7 @@ func (c *check) checkWriters() {
 		c.addCannotTell("NATS has lost its store at %s: for a day, readers that have neither started since nor pushed their file may be unknown",
 			c.storeLostAt.UTC().Format(time.RFC3339))
 	}
+	c.checkAggregateTypes()
 	c.checkDroppedTypes(c.base, true)
 	// Dropping a type of the pushed file is a break only if the new file also adds a type, which suggests a rename.
 	// Otherwise the verdict is "cannot tell". Removing a handler is a break while its type is still written, so if
@@ -88,6 +89,23 @@ func (c *check) addUnlessExisting(w shape.Writer, r shape.Reader, judge func(sha
 			c.out.Existing = append(c.out.Existing, findingOf(r, f))
 		} else {
 			c.add(r, shape.Result{f}, "")
+		}
+	}
+}
+
+// checkAggregateTypes reports the ordered readers of types whose aggregate type changes. The verdict is "cannot tell",
+// because the change is harmless if the old events are handled first, and never delivered again.
+func (c *check) checkAggregateTypes() {
+	for _, old := range slices.Concat(c.base.Writers, c.pushed.Writers) {
+		changed := c.file.NewAggregateType(old)
+		if changed == "" {
+			continue
+		}
+		for _, r := range c.state.readersOf(old.Type) {
+			sub := c.state.subscriptions[r.Subscription]
+			if old.Reaches(r.Reader) && sub != nil && sub.Durable != nil && sub.Durable.Ordered {
+				c.addFinding(r.Reader, shape.CannotTell, "is ordered, but events of the aggregate types %.80q and %.80q arrive in any order: keep the first", old.AggregateType, changed)
+			}
 		}
 	}
 }

@@ -38,6 +38,8 @@ func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.Non
 		return handler.Out{}, err
 	}
 	m, service := out.Body.(client.MeshMap), r.Body.Service
+	m.Types = slices.Clone(m.Types) // other requests may share the map
+	m.Services = slices.Clone(m.Services)
 	types, err := readUsages(ctx, s.Deps)
 	if err != nil {
 		return handler.Out{}, err
@@ -52,7 +54,11 @@ func (s *Handlers) ExportContracts(ctx context.Context, r handler.In[handler.Non
 		if err != nil {
 			return handler.Out{}, &mesh.FieldError{Field: fmt.Sprintf("files[%d]", i), Reason: "cannot be read: " + err.Error()}
 		}
-		addWriters(&m, types, file)
+		isAsked := service != "" && file.Service == service
+		addWriters(&m, types, file, isAsked)
+		if isAsked {
+			addReaders(&m, types, file)
+		}
 	}
 	if service != "" && m.Complete && !hasService(m, types, service) {
 		return handler.Out{}, problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("the map has no service named %q: see `jetmesh map`", service))
@@ -76,7 +82,8 @@ func hasService(m client.MeshMap, types usages, service string) bool {
 }
 
 // addWriters adds the writers of a contracts file to the usages, and to the map where it has no writer of their type.
-func addWriters(m *client.MeshMap, types usages, file shape.File) {
+// If the export is of the file's service, it adds them all, because the map names a writer after its outbox.
+func addWriters(m *client.MeshMap, types usages, file shape.File, isAsked bool) {
 	if file.Service != "" {
 		m.Services = append(m.Services, client.MapService{Name: file.Service})
 	}
@@ -88,13 +95,33 @@ func addWriters(m *client.MeshMap, types usages, file shape.File) {
 			u.written = append(u.written, w.Shape)
 			types[w.Type] = u
 		}
-		i := slices.IndexFunc(m.Types, func(t client.MapType) bool { return t.EventType == w.Type })
-		if i < 0 {
-			i = len(m.Types)
-			m.Types = append(m.Types, client.MapType{EventType: w.Type})
-		}
-		if t := &m.Types[i]; len(t.Writers) == 0 && file.Service != "" {
-			t.Writers = []client.MapWriter{{Service: file.Service, Consumer: w.Consumer}}
+		t := typeOn(m, w.Type)
+		if isAsked || len(t.Writers) == 0 && file.Service != "" {
+			t.Writers = append(slices.Clip(t.Writers), client.MapWriter{Service: file.Service, Consumer: w.Consumer})
 		}
 	}
+}
+
+// addReaders adds the readers of a contracts file to the usages, and to the map as handlers of the file's service.
+func addReaders(m *client.MeshMap, types usages, file shape.File) {
+	for _, r := range file.Readers {
+		if r.Reply {
+			continue
+		}
+		u := types[r.Type]
+		u.addReader(reader{subscription: r.Subscription, consumer: r.Consumer, shape: r.Shape}, r.Unknown)
+		types[r.Type] = u
+		t := typeOn(m, r.Type)
+		t.Handlers = append(slices.Clip(t.Handlers), client.MapHandler{Service: file.Service, Consumer: r.Consumer})
+	}
+}
+
+// typeOn returns the map's entry for an event type, which it adds if there is none.
+func typeOn(m *client.MeshMap, eventType string) *client.MapType {
+	i := slices.IndexFunc(m.Types, func(t client.MapType) bool { return t.EventType == eventType })
+	if i < 0 {
+		i = len(m.Types)
+		m.Types = append(m.Types, client.MapType{EventType: eventType})
+	}
+	return &m.Types[i]
 }

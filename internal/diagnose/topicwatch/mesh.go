@@ -114,7 +114,7 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 	for _, registered := range m.Subscribers {
 		s := subscriber{Subscriber: registered, mesh: m, now: now, owner: owners[registered.Consumer], tapped: tapped[registered.Consumer]}
 		s.running = running[s.owner.Subscription]
-		checks := []func() Problem{s.corrupt, s.unsubscribed}
+		checks := []func() Problem{s.corrupt, s.unsubscribed, s.leftRetention}
 		if len(s.Active()) > 0 {
 			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess, s.rebuilding)
 		}

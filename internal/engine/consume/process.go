@@ -30,6 +30,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 // handler has returned, because commands that change a subscription wait only for listed processes.
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
+	p.Build = version.Build()
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.Routes {

@@ -2,6 +2,7 @@ package subscribers
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -21,6 +22,10 @@ type Marks struct {
 	Lost    int `json:"lost,omitempty"`
 	// EditedAt is when an operator last edited one of the subscriber's copies.
 	EditedAt time.Time `json:"editedAt,omitzero"`
+	// SkippedAt is when an operator last skipped one of the copies, or marked it as done. Release 0.4 drops it.
+	SkippedAt time.Time `json:"skippedAt,omitzero"`
+	// Retired is the first run that lacks the events of the outbox that was last retired. Release 0.4 drops it.
+	Retired int `json:"retired,omitempty"`
 	// Keep holds the retentions that the subscriber's code has declared; see [Keep] for the keys. Do not modify the
 	// map: replace it with a changed copy.
 	Keep map[string]Keep `json:"keep,omitempty"`
@@ -28,13 +33,13 @@ type Marks struct {
 
 // Merge combines other into m, and reports whether m changed.
 func (m *Marks) Merge(other Marks) (changed bool) {
-	for ours, theirs := range map[*int]int{&m.Paused: other.Paused, &m.Resumed: other.Resumed, &m.Emptied: other.Emptied, &m.Lost: other.Lost} {
+	for ours, theirs := range map[*int]int{&m.Paused: other.Paused, &m.Resumed: other.Resumed, &m.Emptied: other.Emptied, &m.Lost: other.Lost, &m.Retired: other.Retired} {
 		if theirs > *ours {
 			*ours = theirs
 			changed = true
 		}
 	}
-	for ours, theirs := range map[*time.Time]time.Time{&m.PausedAt: other.PausedAt, &m.EditedAt: other.EditedAt} {
+	for ours, theirs := range map[*time.Time]time.Time{&m.PausedAt: other.PausedAt, &m.EditedAt: other.EditedAt, &m.SkippedAt: other.SkippedAt} {
 		if theirs.After(*ours) {
 			*ours = theirs
 			changed = true
@@ -60,5 +65,37 @@ func (s Store) AwaitingEmptying(ctx context.Context, consumers ...string) (waiti
 // Mark merges marks into a consumer's document.
 func (s Store) Mark(ctx context.Context, consumer string, marks Marks) error {
 	_, err := s.Update(ctx, []string{consumer}, func(sub *Subscriber) bool { return sub.Marks.Merge(marks) })
+	return err
+}
+
+// MarkSkipped sets SkippedAt for those of the consumers that are subscribers. It ignores corrupt registrations.
+func (s Store) MarkSkipped(ctx context.Context, consumers []string, now time.Time) error {
+	if len(consumers) == 0 {
+		return nil
+	}
+	_, err := s.Update(ctx, consumers, func(sub *Subscriber) bool {
+		return len(sub.Topics) > 0 && sub.Marks.Merge(Marks{SkippedAt: now.UTC()})
+	})
+	_, err = SplitUnreadable(err)
+	return err
+}
+
+// MarkRetired sets Retired for the subscribers that may have got events from the report's outbox. It ignores corrupt
+// registrations.
+func (s Store) MarkRetired(ctx context.Context, r Report) error {
+	index, _, err := s.Index(ctx)
+	if err != nil || len(index.Consumers) == 0 {
+		return err
+	}
+	_, err = s.Update(ctx, slices.Collect(maps.Keys(index.Consumers)), func(sub *Subscriber) bool {
+		for eventType, topic := range sub.Topics {
+			t, listed := r.Types[eventType]
+			if t.Published > 0 && !t.Newest.Before(topic.Start) || !listed && r.OmittedTypes > 0 {
+				return sub.Marks.Merge(Marks{Retired: sub.Run + 1})
+			}
+		}
+		return false
+	})
+	_, err = SplitUnreadable(err)
 	return err
 }

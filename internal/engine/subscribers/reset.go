@@ -55,6 +55,8 @@ type Loss struct {
 	Survey  string `json:"survey"`
 	Written int64  `json:"written,omitempty"` // outbox rows of events that were written directly to the consumer
 	Earlier int64  `json:"earlier,omitempty"` // logged events from before the start, or of unsubscribed types
+	// PurgedWritten is a time by which the written events without a row had been settled; zero if there are none.
+	PurgedWritten time.Time `json:"purgedWritten,omitzero"`
 }
 
 // Restart begins the given run, in which the events of all subscribed types are delivered again from start.

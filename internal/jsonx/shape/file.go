@@ -113,6 +113,24 @@ type File struct {
 	Flows []Reader `json:"flows,omitempty"`
 }
 
+// NewAggregateType returns the aggregate type with which the file writes the events of an earlier writer, or "" if it
+// is the same or unknown.
+func (f File) NewAggregateType(old Writer) (changed string) {
+	if old.AggregateType == "" {
+		return ""
+	}
+	for _, w := range f.Writers {
+		if !w.Reaches(Reader{Type: old.Type, Consumer: old.Consumer, Reply: old.Reply}) {
+			continue
+		}
+		if w.AggregateType == old.AggregateType {
+			return ""
+		}
+		changed = cmp.Or(changed, w.AggregateType)
+	}
+	return changed
+}
+
 // Encode returns the file as indented JSON, in the current version. The order of its entries, and duplicates, do not
 // change the result.
 func (f File) Encode() []byte {

@@ -21,6 +21,7 @@ type Process struct {
 	Instance      string             `json:"instance"`
 	Version       string             `json:"version"`           // jetmesh version
 	Program       string             `json:"program,omitempty"` // main module path, which identifies the service
+	Build         string             `json:"build,omitempty"`   // identifies the executable; empty before 0.5
 	StartedAt     time.Time          `json:"startedAt"`
 	SeenAt        time.Time          `json:"seenAt"`
 	Stopping      bool               `json:"stopping,omitempty"` // draining: takes no new events and waits for its handlers

@@ -96,7 +96,7 @@ func (m *Model) Enter(ctx context.Context, tx anydriver.Conn) (Run, error) {
 	case run < known.emptied:
 		m.lost.Store(int64(known.emptied))
 		return 0, mesh.Postpone(30*time.Second, fmt.Errorf("the database of read model %s has lost rebuild %d, as in a failover or a restore: "+
-			"run `jetmesh topics rebuild %[1]s --reset` again", m.Consumer, known.emptied))
+			"run `jetmesh topics rebuild %[1]s --from oldest --reset` again", m.Consumer, known.emptied))
 	}
 	return Run(run), nil
 }

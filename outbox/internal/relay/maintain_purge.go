@@ -81,6 +81,9 @@ func (p *purger) recordInterval() time.Duration {
 //
 // The statement locks and deletes rows by ctid, which saves two index searches per row. A row that is updated meanwhile
 // gets a new ctid, and so is not deleted.
+//
+// It notes the consumers that lose written events, so that a reset can still warn of them. It rounds the time up, so
+// that few statements update table meta.
 const purgeRows = `
 with looked as materialized (
 	select ctid, seq, status in ('dispatched', 'skipped') and settled_at < now() - $3::float8 * interval '1 s' and ` + noOpenCommand + ` as due,
@@ -98,7 +101,15 @@ held as materialized (
 	for update skip locked
 ),
 gone as (
-	delete from {{schema}}.outbox o where o.ctid = any(array(select ctid from held)) returning o.id
+	delete from {{schema}}.outbox o where o.ctid = any(array(select ctid from held))
+	returning o.id, o.consumer, o.settled_at, o.status = 'dispatched' and ` + store.IsWritten + ` as written
+),
+noted as (
+	update {{schema}}.meta m set purged_written = m.purged_written || later.times from (
+		select jsonb_object_agg(consumer, date_trunc('hour', settled_at) + interval '1 hour') as times
+		from (select consumer, max(settled_at) as settled_at from gone where written group by consumer) g
+		where settled_at >= coalesce((select (purged_written ->> g.consumer)::timestamptz from {{schema}}.meta), '-infinity')) later
+	where later.times is not null
 ),
 attempts as (
 	delete from {{schema}}.outbox_attempt a where a.event_id = any(array(select id from gone))

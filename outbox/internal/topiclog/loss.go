@@ -3,9 +3,10 @@ package topiclog
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // noteSurvey stores a subscriber's survey if it is new, and wakes the runs loop to answer it. A survey is an operator's
@@ -22,17 +23,18 @@ func (l *Log) noteSurvey(asked subscribers.Subscriber) {
 
 // countLoss counts the events of consumer $1 that a rebuild starting at time $2 would not deliver again. The first
 // count is of events written directly to the outbox. The second is of published events from before $2, or of types that
-// the consumer no longer subscribes to. The statement reads all of the consumer's outbox rows.
+// the consumer no longer subscribes to. The statement reads all of the consumer's outbox rows. Its last value is
+// [subscribers.Loss].PurgedWritten.
 const countLoss = `
 select (
-	select count(*) from (select status, headers from {{schema}}.outbox where consumer >= $1::text and consumer <= $1::text order by consumer, seq offset 0) o
-	where status <> 'skipped' and not headers ? '` + mesh.PublishedIDHeader + `'
+	select count(*) from (select status, headers, log_position from {{schema}}.outbox where consumer >= $1::text and consumer <= $1::text order by consumer, seq offset 0) o
+	where status <> 'skipped' and ` + store.IsWritten + `
 ), (
 	select count(*) from {{schema}}.topic_subscriber s, lateral (
 		select from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > 0 and ` + isWanted + `
 			and e.numbered_at < case when s.removed then s.changed_at else $2::timestamptz end offset 0) e
 	where s.consumer = $1
-)`
+), (select (purged_written ->> $1::text)::timestamptz from {{schema}}.meta)`
 
 func (l *Log) answerSurveys(ctx context.Context) error {
 	open := map[string]subscribers.Survey{}
@@ -45,9 +47,11 @@ func (l *Log) answerSurveys(ctx context.Context) error {
 	l.mu.Unlock()
 	for consumer, survey := range open {
 		loss := subscribers.Loss{Survey: survey.ID}
-		if err := l.read(ctx, countLoss, []any{consumer, survey.Start}, []any{&loss.Written, &loss.Earlier}, nil); err != nil {
+		var purged *time.Time
+		if err := l.read(ctx, countLoss, []any{consumer, survey.Start}, []any{&loss.Written, &loss.Earlier, &purged}, nil); err != nil {
 			return fmt.Errorf("count what a rebuild of %s would lose: %w", consumer, err)
 		}
+		loss.PurgedWritten = orZero(purged).UTC()
 		l.mu.Lock()
 		if s := l.all[consumer]; s != nil {
 			s.loss = loss

@@ -87,11 +87,13 @@ func (l *Log) subscribed() func(eventType string) bool {
 
 // retentionOf is the SQL expression for the retention of the event type in row t of table topic. $1 is the default in
 // seconds. The result is at least the longest retention that a subscriber has declared since an operator set the
-// type's; see [subscribers.Keep]. It is null if the type's events are kept forever.
+// type's; see [subscribers.Keep]. That includes one that was unsubscribed since. It is null if the type's events are
+// kept forever.
 const retentionOf = `case when not t.keep_forever then greatest(` + latestRetention + `, (
 	select max((k.value ->> 'for')::bigint) / 1000000000 * interval '1 s'
 	from {{schema}}.topic_subscriber s, jsonb_each(s.marks -> 'keep') k
-	where s.event_type = t.event_type and not s.removed and starts_with(k.key, s.event_type || ' ')
+	where s.event_type = t.event_type and starts_with(k.key, s.event_type || ' ')
+		and (not s.removed or s.changed_at is distinct from (t.declared_since ->> (s.consumer || ' removed'))::timestamptz)
 		and (k.value ->> 'at')::timestamptz >= coalesce((t.declared_since ->> s.consumer)::timestamptz, '-infinity'))) end`
 
 // latestRetention counts only the latest declaration of each subscriber.

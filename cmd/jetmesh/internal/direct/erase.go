@@ -56,7 +56,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
 				case errors.Is(err, admin.ErrUnfinished):
-					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet.\n--dry-run lists the ids. Wait, or skip them with --skip-unfinished",
+					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet. --dry-run lists the ids. Wait, or skip them with --skip-unfinished",
 						operate.Count(len(report.Unfinished), "event or command is", "events or commands are")))
 				case report.Places == nil:
 					return err

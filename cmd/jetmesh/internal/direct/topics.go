@@ -117,7 +117,10 @@ func newTopicsSubscribe(s *settings.Settings) *cobra.Command {
 
 Use it for handlers that do not subscribe in their code, such as HTTP owners, and for a consumer
 that was unsubscribed. Deploy the handler for the type first. If the consumer already subscribes,
-nothing changes: jetmesh topics rebuild delivers events again. A tap cannot subscribe.`,
+nothing changes: jetmesh topics rebuild delivers events again. A tap cannot subscribe.
+
+A consumer that was unsubscribed handles the events from --from again, unless their copies or
+inbox notes are still kept. To avoid that, start near the time at which it was unsubscribed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := parseFromFlag(fromText)
 			if err != nil {
@@ -154,6 +157,9 @@ func subscribedLines(done topics.Subscribed) []string {
 	if done.Subscription == "" {
 		lines = append(lines, fmt.Sprintf("No subscription owns consumer %s yet: its events wait for one. Taps do not count.", done.Consumer))
 	}
+	if !done.RepeatsUntil.IsZero() {
+		lines = append(lines, fmt.Sprintf("Warning: it subscribed until %s. It handles those events again if their copies and inbox notes were purged.", operate.Time(done.RepeatsUntil)))
+	}
 	return append(lines, purgeWarnings(done.Purged)...)
 }
 
@@ -181,7 +187,8 @@ On a terminal the command asks for confirmation.`,
 				case !done.Changed:
 					return c.print(cmd, done, fmt.Sprintf("%s was already unsubscribed from %s", done.Consumer, done.Type))
 				}
-				return c.print(cmd, done, fmt.Sprintf("%s is unsubscribed from %s; copies that exist are still delivered", done.Consumer, done.Type))
+				return c.print(cmd, done, fmt.Sprintf("%s is unsubscribed from %s; copies that exist are still delivered", done.Consumer, done.Type),
+					"If you subscribe it again, start near this time: an earlier start can repeat its effects.")
 			})
 		}}
 	c.register(cmd)

@@ -65,9 +65,9 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 				if from != mesh.FromNow && !done.Start.IsZero() { // suggest an absolute time: a relative --from would move with each run
 					fromText = done.Start.Format(time.RFC3339Nano)
 				}
-				again := "\nTo continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + flag + "`"
+				again := " To continue, run `jetmesh topics rebuild " + args[0] + " --from " + fromText + flag + "`"
 				if opts.Reset {
-					again += "\nTo call it off, run `jetmesh topics rebuild " + args[0] + " --cancel`"
+					again += ". To call it off, run `jetmesh topics rebuild " + args[0] + " --cancel`"
 				}
 				switch {
 				case err == nil:
@@ -79,7 +79,7 @@ continues the same rebuild. On a terminal it asks for confirmation.`,
 				case errors.Is(err, topics.ErrUnfinished) && opts.Reset:
 					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+"."+again)))
 				case errors.Is(err, topics.ErrUnfinished):
-					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+".\nSubscription "+done.Subscription+" stays paused."+again)))
+					return cmp.Or(c.print(cmd, done), error(operate.Partial(err.Error()+". Subscription "+done.Subscription+" stays paused."+again)))
 				case ctx.Err() != nil:
 					return operate.Interrupted("interrupted: the rebuild may have begun." + again)
 				}
@@ -109,7 +109,7 @@ func cancelReset(s *settings.Settings, cmd *cobra.Command, c topicChange, consum
 func rebuiltLines(done topics.Rebuilt) []string {
 	lines := []string{fmt.Sprintf("%s will get %s again from %s (run %d)", done.Consumer, strings.Join(done.Types, ", "), startText(done.Start), done.Run)}
 	if done.Reset {
-		return slices.Concat(lines, warningLines(done), []string{"Its read model was emptied. `jetmesh topics ls` shows how far it is."})
+		return slices.Concat(lines, warningLines(done), []string{"Its read model fills again. `jetmesh topics ls` shows how far it is."})
 	}
 	return append(slices.Concat(lines, purgeWarnings(done.Purged), warningLines(done)),
 		fmt.Sprintf("Subscription %s is paused, and none of its handlers runs. Next:", done.Subscription),

@@ -1,0 +1,151 @@
+//go:build full
+
+package topics_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/topics"
+)
+
+func plainReset(e *env) mesh.Subscription { return e.onReset() }
+
+func (e *env) expectUnsafe(text string) {
+	e.t.Helper()
+	done, err := e.rebuild(topics.RebuildOptions{Reset: true})
+	if !errors.Is(err, topics.ErrUnsafe) || len(done.Warnings) != 1 || !strings.Contains(done.Warnings[0], text) {
+		e.t.Fatalf("got the warnings %q and error %v, want a refusal for %q alone", done.Warnings, err, text)
+	}
+}
+
+func TestResetDuringADeployNeedsForce(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	registry := meshaccess.Engine(e.op.Mesh).Registry
+	processes, err := registry.Processes(t.Context())
+	e.check(err)
+	old := processes[0]
+	old.Instance = "old"
+	old.Build = "" // as in release 0.4
+	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("old"), old))
+	e.expectUnsafe("different builds")
+	old.Stopping = true
+	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("old"), old))
+	e.expectReset(1, topics.RebuildOptions{})
+}
+
+func TestResetIsRefusedWhileProcessesHandleDifferentTypes(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	paid := mesh.Topic[int]{Type: "order.paid", AggregateType: "order"}
+	e.serve(e.onReset(), outbox.Subscribe(e.Pool, "loyalty", paid, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+	_, err := e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
+	expectRefusal(t, err, "different types")
+}
+
+func TestResetAfterARetiredOutboxNeedsForceOnce(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	forget := func(eventType string) {
+		const gone = "0198c0de-0000-7000-8000-000000000001"
+		report := subscribers.Report{Source: gone, Name: "gone", Types: map[string]subscribers.TypeReport{eventType: {Published: 1, Newest: time.Now()}}}
+		e.check(subscribers.Open(e.op.Mesh.JetStream(), e.op.Mesh.Names).PutReport(t.Context(), report))
+		_, err := upkeep.ForgetOutbox(t.Context(), e.op.Mesh, gone, nil)
+		e.check(err)
+	}
+	forget(placed.Type)
+	e.expectUnsafe("retired")
+	e.expectReset(1, topics.RebuildOptions{Force: true})
+	forget("other")
+	e.expectReset(2, topics.RebuildOptions{})
+}
+
+func TestResetNeedsForceOnceForWrittenEventsThatWerePurged(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	stop := e.relay()
+	e.serve(e.loyalty(mesh.FromOldest), e.onReset())
+	purge := func(rows int) {
+		e.AwaitCount(outbox.StatusDispatched, rows)
+		stop()
+		e.exec(`update mesh.outbox set created_at = now() - interval '1 year', settled_at = now() - interval '1 year'`)
+		stop = e.relay()
+		meshtest.Await(t, "the purge", func() bool { return e.count("mesh.outbox") == 0 })
+	}
+	e.publish(1, 1)
+	purge(1)
+	if e.count("mesh.meta where purged_written = '{}'") != 1 {
+		t.Fatal("a purged copy counts as written")
+	}
+	e.Write(placed.For("loyalty").New("0", 2))
+	purge(1)
+	e.expectUnsafe("rows were purged")
+	e.expectReset(1, topics.RebuildOptions{Force: true})
+	e.expectReset(2, topics.RebuildOptions{})
+}
+
+func TestResetDoesNotTakeErasedCopiesForWrittenEvents(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	e.AwaitCount(outbox.StatusDispatched, 3)
+	e.exec(`update mesh.outbox set payload = '', headers = '{}', content_type = '` + mesh.ErasedContentType + `'`)
+	e.expectReset(1, topics.RebuildOptions{})
+}
+
+func TestResetAfterASkipNeedsForce(t *testing.T) {
+	t.Parallel()
+	for _, how := range []string{outbox.OpSkip, outbox.OpDispatch, "give up"} {
+		t.Run(how, func(t *testing.T) {
+			t.Parallel()
+			e, ctx := newEnv(t), t.Context()
+			e.relay()
+			e.serve(e.onReset(), outbox.Subscribe(e.Pool, "loyalty", placed, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error {
+				return mesh.Permanent(errors.New("bogus"))
+			}))
+			e.publish(1, 1)
+			e.AwaitCount(outbox.StatusFailed, 1)
+			e.expectReset(1, topics.RebuildOptions{})
+			var id string
+			meshtest.Await(t, "the new copy to fail", func() bool {
+				return e.Pool.QueryRow(ctx, `select id::text from mesh.outbox where status = 'failed'
+					and exists (select from mesh.outbox where status = 'skipped')`).Scan(&id) == nil
+			})
+			if at := e.registration().Marks.SkippedAt; !at.IsZero() {
+				t.Fatalf("the relay's own skip is marked, at %s", at)
+			}
+			op := outbox.Operator{DB: e.Pool, Mesh: e.op.Mesh}
+			if how == "give up" {
+				_, err := op.GiveUp(ctx, outbox.Unwanted{Consumer: "loyalty", Before: time.Now()}, outbox.Action{})
+				e.check(err)
+			} else {
+				e.check(op.DecideMany(ctx, how, []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err)
+			}
+			e.expectUnsafe("has skipped")
+		})
+	}
+}
+
+func TestResetAfterARebuildByHandNamesTheWayOut(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	e.awaitPublished(3)
+	e.expectRebuilt(1)
+	e.expectUnsafe("--reset --force")
+	_, err := e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
+	e.check(err)
+	e.resume()
+	e.expectSeen([2]int{1, 3})
+}
