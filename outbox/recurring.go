@@ -130,15 +130,21 @@ func (r Recurring) definition() (recurring.Definition, error) {
 func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, definitions string, started func()) error {
 	for starting, failures := true, 0; ; {
 		declaring, cancel := context.WithTimeout(ctx, recurring.DeclareInterval)
-		var late string
+		var late, replaced string
 		err := c.inbox().Transact(declaring, func(_ Tx, tx anydriver.Conn) error {
 			err := recurring.Declare(declaring, tx, c.schema, definitions, starting)
 			if err == nil && !starting { // a relay may be starting too
 				late, err = recurring.FirstLate(declaring, tx, c.schema, definitions)
 			}
+			if err == nil {
+				replaced, err = recurring.FirstReplaced(declaring, tx, c.schema, definitions)
+			}
 			return err
 		})
 		cancel()
+		if replaced != "" {
+			log.Warn().Str("name", replaced).Msg("another process has replaced the event of a schedule: finish the deploy, or give each schedule its own name")
+		}
 		if late != "" {
 			log.Warn().Str("name", late).Msg("a recurring event is late: run a relay for its database")
 		}

@@ -244,11 +244,12 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 			t.Errorf("a start that ended with %v has changed the schedule", err)
 		}
 
-		_, stop := env.Handle(version(10000 * time.Hour))
+		_, stop := env.Handle(version(3 * time.Minute))
 		time.Sleep(2 * time.Second)
 		stop()
 		time.Sleep(6 * time.Minute)
-		if n := scan[int](t, env, `select count(*) from mesh.outbox`); n < 1+int(time.Since(last)/(20*time.Second))-1 {
+		want := 1 + int(time.Since(last)/(20*time.Second))
+		if n := scan[int](t, env, `select count(*) from mesh.outbox`); max(n-want, want-n) > 1 {
 			t.Errorf("%s have %d events", time.Since(last), n)
 		}
 	})
@@ -272,5 +273,25 @@ func TestCopyOfARetiredSubscriberKeepsItsScheduleFlagged(t *testing.T) {
 	exec(t, env, `update mesh.recurring set last_at = now() - interval '11 min'`)
 	if got := troubles(t, env); got != "job skipping" {
 		t.Errorf("the trouble is %q", got)
+	}
+}
+
+func TestScheduledEventOutlivesTheUseOfItsKeyByAnotherTenant(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	for _, call := range []string{`mesh.publish('a', 'a', '1', '1', idempotency_key => 'k:1', headers => '{"tenant": "%s"}')`,
+		`mesh.write('orders', 'a', 'a', '1', '1', idempotency_key => 'k:2', headers => '{"tenant": "%s"}')`} {
+		exec(t, env, `select `+fmt.Sprintf(call, "west"))
+	}
+	exec(t, env, `insert into mesh.topic_scheduled (id, not_before, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id)
+		select gen_random_uuid(), now(), event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, '{"tenant": "east"}', trace_id from mesh.topic_event`)
+	exec(t, env, `insert into mesh.scheduled (id, not_before, consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, headers, trace_id)
+		select gen_random_uuid(), now(), consumer, event_type, aggregate_type, aggregate_id, idempotency_key, payload, content_type, '{"tenant": "east"}', trace_id from mesh.outbox`)
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the events' time", func() bool {
+		return scan[bool](t, env, `select not exists (select from mesh.topic_scheduled) and not exists (select from mesh.scheduled where blocked_by is null)`)
+	})
+	if !scan[bool](t, env, `select (select count(*) from mesh.topic_event) = 2 and exists (select from mesh.scheduled where blocked_by = 'key')`) {
+		t.Error("the event of the other tenant was dropped")
 	}
 }

@@ -112,3 +112,12 @@ func FirstLate(ctx context.Context, tx anydriver.Conn, schema Schema, definition
 	err = anydriver.QueryRow(ctx, tx, schema.SQL(selectLate), []any{definitions}, &name)
 	return name, err
 }
+
+// FirstReplaced returns the name of a declared schedule that another process declares with another type or aggregate,
+// or "".
+func FirstReplaced(ctx context.Context, tx anydriver.Conn, schema Schema, definitions string) (name string, err error) {
+	const selectReplaced = `select coalesce(min(name), '') from ` + declared + ` d join {{schema}}.recurring r using (name)
+		where (r.event_type, r.aggregate_type, r.aggregate_id) <> (d.event_type, d.aggregate_type, d.aggregate_id)`
+	err = anydriver.QueryRow(ctx, tx, schema.SQL(selectReplaced), []any{definitions}, &name)
+	return name, err
+}

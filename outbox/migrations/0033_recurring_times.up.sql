@@ -26,8 +26,10 @@ begin
         new.next_at := null;
     end if;
     -- After a rollback, the former version waits for minutes until the newer one is surely gone. Its times meanwhile count as missed.
+    -- A time that both versions have makes one event, since its id is the same. That needs the same consumer and type.
     if new.version = any(old.former) and old.check_at is not null and old.next_at > moment then
-        new.since := least(moment, greatest(old.declared_at + old.ahead, old.last_at, old.since, moment - interval '5 minutes'));
+        new.since := least(moment, greatest(old.declared_at + old.ahead, old.since, moment - interval '5 minutes',
+            case when (old.consumer, old.event_type) <> (new.consumer, new.event_type) then old.last_at end));
     end if;
     return new;
 end $$;

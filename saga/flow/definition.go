@@ -93,7 +93,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		}
 		require(err == nil, "step %d: %w", i+1, err)
 		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)
-		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named", i+1, s.Name)
+		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named; if one of the two is deployed, name the other", i+1, s.Name)
 		require(s.Request == nil || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
 		noReturn = noReturn || s.Kind == flowstate.KindNoReturn
 		if undoable == "" && s.Undo.To.Type != "" && !noReturn {

@@ -269,3 +269,45 @@ func TestLateGetsTheIDOfEachEvent(t *testing.T) {
 	w.publish(second)
 	w.wantEffects("A", "done() "+second.ID)
 }
+
+func TestEventAfterItsDeadlineIsLateEvenIfItsStepHasNotBegun(t *testing.T) {
+	w, def := newWorld(t), define(flow.Sleep[order](time.Hour), cardStep.Until(func(order) time.Time { return time.Now().Add(-time.Minute) }))
+	w.handleWithLate(def)
+	w.start(def, "A", "book")
+	w.tryCard("A", "60")
+	w.fire("A")
+	w.await("A", "running card.tried")
+	w.fire("A")
+	w.await("A", "undone")
+}
+
+func TestFlowThatDoneStartsGetsNoEventOfTheFirst(t *testing.T) {
+	w, deposit, balance := newWorld(t), define(chargeStep, cardStep), define(cardStep)
+	balance.Name = "balance"
+	r := w.runner(deposit)
+	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
+		return w.runner(balance).Start(ctx, tx, f.ID, f.Data)
+	}
+	w.Handle(r.Subscription())
+	w.start(deposit, "A", "book")
+	w.tryCard("A", "60")
+	w.answer("A", 1, flowstate.TypeReplied, `"R"`)
+	w.awaitRows(`mesh.flow where definition = 'balance' and json_array_length(progress -> 'seen') = 2`, 1) // the reply and the payment
+}
+
+func TestUndoThatCannotUndoASuccessFlagsTheFlow(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep, cardStep)
+	w.handleWithLate(def)
+	w.Handle(w.participants()...)
+	w.Relay(outbox.RelayConfig{})
+	for id, change := range map[string]string{
+		"moved":   `delete from mesh.barrier where $1 <> ''`,
+		"no undo": `update mesh.flow set progress = (select '{"format":1,' || substr(((progress::jsonb #- '{steps,0,undo}') - 'format')::text, 2))::json where aggregate_id = $1`,
+	} {
+		w.start(def, id, "book")
+		w.await(id, "running card.tried")
+		w.exec(change, id)
+		w.check(w.cancel(def, id))
+		w.await(id, "undone mismatch")
+	}
+}

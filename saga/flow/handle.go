@@ -75,6 +75,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 		return err
 	}
 	warnOfDistantDeadline(ctx, &result.Flow)
+	ctx = context.WithValue(ctx, callingFlowKey{}, &result.Flow)
 	return h.call(mesh.WithTraceID(ctx, row.TraceID), own, a, result)
 }
 

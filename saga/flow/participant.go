@@ -108,7 +108,7 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 		case err != nil:
 			return err
 		case !first && undo:
-			return c.reply(ctx, tx, None{})
+			return c.confirmUndo(ctx, tx)
 		case !first:
 			d.Note("no effect: the request is a duplicate, was undone, or has expired")
 			return c.repeatAnswer(ctx, tx)

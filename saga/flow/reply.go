@@ -173,6 +173,20 @@ func (c Caller) repeatAnswer(ctx context.Context, tx flowstore.Tx) error {
 	return tx.Write(ctx, e)
 }
 
+const selectUndoneFirst = `select exists (select from {{schema}}.barrier where key = $1 and op = 'forward' and by = 'compensate')`
+
+// confirmUndo answers an undo that the barrier has stopped: it is a duplicate, or its request had no effect.
+func (c Caller) confirmUndo(ctx context.Context, tx flowstore.Tx) error {
+	var noRequest bool
+	if err := anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectUndoneFirst), []any{c.Key}, &noRequest); err != nil {
+		return flowstore.Explain("read the barrier", err)
+	}
+	if noRequest {
+		return c.reply(ctx, tx, json.RawMessage(flowstate.UndoneWithoutRequest))
+	}
+	return c.reply(ctx, tx, None{})
+}
+
 const selectBarrier = `select {{schema}}.flow_barrier($1, $2, nullif($3, '')::timestamptz)`
 
 // passBarrier records the request or its undo in the barrier, and reports whether the handler should run.

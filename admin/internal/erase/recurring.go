@@ -8,6 +8,13 @@ import (
 	"jetmesh/internal/pg/anydriver"
 )
 
+// removeRecurring leaves an empty row for a paused schedule from code, so that it returns paused.
+const removeRecurring = `
+with emptied as (
+	update {{schema}}.recurring set aggregate_id = 'erased', payload = '', headers = '{}', version = 'erased', former = null, declared_at = null
+	where name = $1 and paused and version is not null returning name)
+delete from {{schema}}.recurring where name = $1 and not exists (select from emptied)`
+
 // recurring removes the aggregate's recurring events. One from code returns while a process declares it.
 func (x *erasure) recurring(ctx context.Context) (steps []func() error, err error) {
 	var names []string
@@ -25,7 +32,7 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 	for _, name := range names {
 		x.unfinished[name] = true
 		steps = append(steps, func() error {
-			_, err := x.db().Exec(ctx, x.Schema.SQL(`delete from {{schema}}.recurring where name = $1`), name)
+			_, err := x.db().Exec(ctx, x.Schema.SQL(removeRecurring), name)
 			return err
 		})
 	}

@@ -13,7 +13,7 @@ import (
 
 // The reasons why a due event is still waiting. The overview reports them as the errorCode of a cause.
 const (
-	KeyTaken = "scheduled_key_taken" // an event with another consumer or type has the same key or id
+	KeyTaken = "scheduled_key_taken" // an event with another consumer, type, aggregate or tenant has the same key or id
 	KeyHeld  = "scheduled_key_held"  // an open transaction has written the same key or id
 	NotMoved = "scheduled_not_moved" // no relay has moved the event yet
 )
@@ -55,7 +55,7 @@ explained as (
 		select * from (
 			select id, consumer, event_type from {{schema}}.outbox where id = due.id union all
 			select id, consumer, event_type from {{schema}}.outbox where idempotency_key = due.idempotency_key offset 0) o
-		where (o.consumer, o.event_type) <> (due.consumer, due.event_type) limit 1) holder (holder_id, holder_consumer, holder_type) on true
+		where due.blocked_by = 'key' or (o.consumer, o.event_type) <> (due.consumer, due.event_type) limit 1) holder (holder_id, holder_consumer, holder_type) on true
 )
 select distinct on (reason) reason, count(*) over same, max(counted) over same = $1, id::text, consumer, event_type, not_before,
 	(extract(epoch from now() - not_before) * 1e9)::bigint, coalesce(holder_id::text, ''), coalesce(holder_consumer, ''), coalesce(holder_type, '')

@@ -76,6 +76,9 @@ func (t *transition) runStep(i int) (goOn bool) {
 	if def.If != nil && s.Status == StepPending {
 		needed, err = def.If(t.Data)
 	}
+	if err == nil && needed {
+		err = t.setAsideIfTooLate(s, def)
+	}
 	switch {
 	case err != nil:
 	case !needed:
@@ -90,6 +93,18 @@ func (t *transition) runStep(i int) (goOn bool) {
 		t.stall(CodeFailed, fmt.Sprintf("step %s: %v", s.Name, err))
 	}
 	return goOn
+}
+
+// setAsideIfTooLate makes a loose end of an event that came before its step began, but after the step's deadline.
+func (t *transition) setAsideIfTooLate(s *Step, def *StepDefinition) error {
+	if s.Answer == nil || s.Status != StepPending || def.Until == nil || t.pastNoReturn() {
+		return nil
+	}
+	until, err := def.Until(t.Data)
+	if err == nil && !until.IsZero() && s.EventAt.Sub(until) > time.Second { // EventAt may be a second late
+		t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
+	}
+	return err
 }
 
 func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits) }

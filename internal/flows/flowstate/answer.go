@@ -127,6 +127,11 @@ func (t *transition) handleUndoReply() {
 		// The barrier may have forgotten the request. The participant would then confirm the undo without undoing
 		// anything.
 	default:
+		replied := slices.ContainsFunc(t.History, func(e Entry) bool { return e.Kind == EntryReplied && e.Step == s.Name })
+		if replied && string(t.m.Answer.Payload) == UndoneWithoutRequest {
+			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had succeeded, but consumer %s has no record of it, and has undone nothing: "+
+				"check its effect, and that the undo uses the request's database", s.Name, s.To.Consumer)})
+		}
 		s.Status = StepUndone
 		t.log(Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID})
 		t.advance()

@@ -108,6 +108,7 @@ func (t *transition) end() {
 		t.call = t.State
 		t.log(Entry{Kind: string(t.State)})
 		t.giveBackEvents()
+		t.flagUndosThatCameTooLate()
 	}
 	t.dropReceivedSkips()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
@@ -127,6 +128,17 @@ func (t *transition) end() {
 		return t.def.HasLate
 	})
 	t.schedulePurgeOrFlag()
+}
+
+// flagUndosThatCameTooLate adds a loose end for each step of an undone flow that got its undo in a later deploy.
+func (t *transition) flagUndosThatCameTooLate() {
+	for i := range t.Steps {
+		s := &t.Steps[i]
+		def := t.def.find(s)
+		if t.Cause != nil && s.Status == StepDone && s.Key != "" && s.Undo == (Undo{}) && def != nil && def.Undo != (Undo{}) {
+			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect before it had an undo: undo it by hand", s.Name)})
+		}
+	}
 }
 
 // isHarmlessRefusal reports whether a late event would have refused its step, in a flow that is undone anyway. Such an

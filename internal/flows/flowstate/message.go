@@ -31,6 +31,9 @@ const (
 	HeaderKeptTime = "flow-event-time"
 )
 
+// UndoneWithoutRequest is the payload of a [TypeUndone] whose request never passed the participant's barrier.
+const UndoneWithoutRequest = `{"noRequest":true}`
+
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
 func Consumer(definition string) string { return "flow-" + definition }
 

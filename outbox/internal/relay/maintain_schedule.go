@@ -74,8 +74,8 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 // selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions
 // from choosing another index: a plan made for a small outbox would read all events of the consumer.
 const selectKeyConflicts = `select from (
-	select consumer, event_type from {{schema}}.outbox where id = s.id union all
-	select consumer, event_type from {{schema}}.outbox where idempotency_key = s.idempotency_key offset 0) o`
+	select consumer, event_type, true as same_aggregate from {{schema}}.outbox where id = s.id union all
+	select consumer, event_type, ` + store.SameAggregate + ` from {{schema}}.outbox e where idempotency_key = s.idempotency_key offset 0) o`
 
 // copyDueEvents copies the head of the queue into the outbox. It stores the ids that it has processed in the setting
 // jetmesh.copied. It stores the ids whose keys an open transaction has written in jetmesh.held.
@@ -127,7 +127,7 @@ end $$`
 // event that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
 const finishDueEvents = `
 with copied as materialized (
-	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type) as arrived
+	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type and o.same_aggregate) as arrived
 	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])
 ),
 deleted as (

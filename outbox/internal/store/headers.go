@@ -35,6 +35,11 @@ func WithoutOwnHeaders(headers map[string]string) map[string]string {
 // TenantHeader names the customer that an event belongs to.
 const TenantHeader = "tenant"
 
+// SameAggregate is the SQL condition that the events e and s are about one aggregate of one tenant. An erased event e
+// has lost its tenant.
+const SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, s.aggregate_id)
+	and (e.headers ->> 'tenant' is not distinct from s.headers ->> 'tenant' or e.content_type = '` + mesh.ErasedContentType + `'))`
+
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.
 func WarnOfTenantHeader(e *mesh.Event, log func() *zerolog.Logger) {

@@ -49,8 +49,8 @@ const selectDue = `select id::text from {{schema}}.topic_scheduled where not_bef
 
 // enterLog moves those of the scheduled events $1 that are still due into the log. If the log already has an event of
 // the same type with the same key or id, the scheduled event counts as published and is dropped. If an event of another
-// type has the key, the scheduled event gets a digest key instead. It cannot wait for the key to become free, because
-// the log may keep the other event forever.
+// type, aggregate or tenant has the key, the scheduled event gets a digest key instead. It cannot wait for the key to become
+// free, because the log may keep the other event forever.
 const enterLog = `
 with due as (
 	delete from {{schema}}.topic_scheduled where id = any(array(
@@ -59,10 +59,11 @@ with due as (
 	returning *
 ),
 checked as materialized (
-	select s.*, (select e.event_type = s.event_type from {{schema}}.topic_event e where e.idempotency_key = s.idempotency_key) as key_held,
+	select s.*, case when e.id is not null then e.event_type = s.event_type and ` + store.SameAggregate + ` end as key_held,
 		(select e.event_type = s.event_type from {{schema}}.topic_event e where e.id = s.id) as id_held,
-		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key, 'UTF8')), 'hex'), 32) as digest
-	from due s
+		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key || case when e.event_type = s.event_type
+			then jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> 'tenant')::text else '' end, 'UTF8')), 'hex'), 32) as digest
+	from due s left join lateral (select * from {{schema}}.topic_event e where e.idempotency_key = s.idempotency_key offset 0) e on true
 ),
 entering as materialized (
 	select * from checked s where key_held is not true and id_held is not true
