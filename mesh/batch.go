@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -35,6 +36,9 @@ func (d BatchDelivery[T]) Fail(err error) {
 		d.state.log.Warn().Str("event_id", d.ID).AnErr("removed", earlier).
 			Msg("Fail(nil) has removed a failure, so the event counts as handled: call Fail only with an error")
 	}
+	if err != nil && d.state.seat.HasResult() {
+		d.state.log.Error().Str("event_id", d.ID).Err(err).Msg("Fail came after the batch's handler had returned, and does not count: wait for your goroutines")
+	}
 	d.state.seat.Fail(err)
 }
 
@@ -68,6 +72,9 @@ func gathering[T any](fn func(context.Context, Batch[T]) error) func(context.Con
 		for i, seat := range seats {
 			batch[i] = *seat.Value.(*BatchDelivery[T])
 			batch[i].state.seat = seat
+			if raw, ok := any(&batch[i].Data).(*[]byte); ok { // a split batch needs the original
+				*raw = bytes.Clone(*raw)
+			}
 		}
 		each := func(i int) context.Context { return seats[i].Value.(*BatchDelivery[T]).ctx }
 		return fn(lineage.HandlingBatch(ctx, len(seats), each), batch)

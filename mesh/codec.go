@@ -47,7 +47,7 @@ func NewCodec[M any](contentType string, marshal func(M) ([]byte, error), unmars
 }
 
 // Raw is the codec of a payload that stays a []byte. It reads every content type. It writes application/octet-stream,
-// unless you set the event's ContentType.
+// unless you set the event's ContentType. A handler must not change the bytes, because a dead letter is built from them.
 var Raw = NewCodec("application/octet-stream",
 	func(data *[]byte) ([]byte, error) { return *data, nil },
 	func(payload []byte, into *[]byte) error { *into = payload; return nil })

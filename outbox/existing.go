@@ -73,7 +73,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 		written[i].Row = *r
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader]
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
-		if e.ID == lineage.FromContext(ctx).ID && logging.IsNew("own event", e.Type) {
+		if r.ID == lineage.FromContext(ctx).ID && logging.IsNew("own event", e.Type) {
 			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
 		}
 		if otherAggregate && logging.IsNew("shared key", e.Type) {

@@ -24,7 +24,8 @@ import (
 // transaction cannot commit, or if it does not reach COMMIT within the subscription's Timeout. [mesh.Permanent] and
 // [mesh.RetryAfter] work as usual. If the reply to a commit is lost, the next attempt finds the note and succeeds.
 //
-// If one event runs twice at the same time, the second run waits for the first, which costs no attempt. It then succeeds
+// If one event runs twice at the same time, the second run waits for the first, which costs no attempt unless the first
+// hangs past its Timeout in the same process. It then succeeds
 // without calling fn, or calls fn if the first run rolled back. The transaction has the database's default
 // isolation level.
 //

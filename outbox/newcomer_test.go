@@ -218,13 +218,14 @@ func TestEventThatIsForwardedUnderItsIDIsDelivered(t *testing.T) {
 	}
 }
 
-func TestHeadersThatAHandlerChangesDoNotReachItsNextRun(t *testing.T) {
+func TestHeadersAndBytesThatAHandlerChangesDoNotReachItsNextRun(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Handle(inFullBatches(2, mesh.HandleBatch(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error {
-		if b[0].Headers["hops"] != "1" {
-			t.Errorf("the headers are %v", b[0].Headers)
+		if b[0].Headers["hops"] != "1" || b[0].Data[0] == 0 {
+			t.Errorf("the headers are %v, and the payload is %q", b[0].Headers, b[0].Data)
 		}
+		clear(b[0].Data)
 		b[0].Headers["hops"] = "2"
 		if len(b) > 1 {
 			return errors.New("split it")
@@ -353,4 +354,31 @@ func TestNilFromAHandlerThatShutdownCancelledIsNoSuccess(t *testing.T) {
 		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), handle))
 		take(t, runs)
 	})
+}
+
+func TestMistakesThatLoseWorkAreLogged(t *testing.T) {
+	t.Parallel()
+	env, log := meshtest.New(t), new(logtest.Log)
+	env.Log = zerolog.New(log)
+	box, returned := outbox.New(env.Pool), make(chan mesh.Batch[[]byte], 1)
+	slow := mesh.Handle(mesh.RawRoute("slow", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return nil })
+	slow.Timeout = 30
+	env.Handle(slow,
+		mesh.HandleBatch(mesh.RawRoute("hasty", mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error { returned <- b; return nil }),
+		outbox.Handle(box, mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			_, err := box.Write(env.Log.WithContext(ctx), tx, mesh.Event{
+				Consumer: d.Consumer, Type: d.Type, AggregateType: d.AggregateType, AggregateID: d.AggregateID, IdempotencyKey: d.IdempotencyKey, Payload: d.Data})
+			return err
+		}))
+	env.Relay(outbox.RelayConfig{})
+	own := withSharedKey("a", "1")
+	own.Type = fmt.Sprint("own", time.Now().UnixNano()) // a process warns once for each type
+	env.Write(meshtest.Event("slow"), meshtest.Event("hasty"), own)
+	env.AwaitCount(outbox.StatusDispatched, 3)
+	take(t, returned)[0].Fail(errors.New("too late"))
+	for _, line := range []string{"under a millisecond", "nil after its Timeout", "its own event again", "Fail came after"} {
+		if !log.Has(line) {
+			t.Errorf("the log lacks %q", line)
+		}
+	}
 }

@@ -284,6 +284,7 @@ func TestEventAfterItsDeadlineIsLateEvenIfItsStepHasNotBegun(t *testing.T) {
 func TestFlowThatDoneStartsGetsNoEventOfTheFirst(t *testing.T) {
 	w, deposit, balance := newWorld(t), define(chargeStep, cardStep), define(cardStep)
 	balance.Name = "balance"
+	deposit.Done, deposit.Undone = nil, nil
 	r := w.runner(deposit)
 	r.Done = func(ctx context.Context, tx pgx.Tx, f flow.Flow[order]) error {
 		return w.runner(balance).Start(ctx, tx, f.ID, f.Data)
@@ -291,7 +292,7 @@ func TestFlowThatDoneStartsGetsNoEventOfTheFirst(t *testing.T) {
 	w.Handle(r.Subscription())
 	w.start(deposit, "A", "book")
 	w.tryCard("A", "60")
-	w.answer("A", 1, flowstate.TypeReplied, `"R"`)
+	w.answer("A", 0, flowstate.TypeReplied, `"R"`)
 	w.awaitRows(`mesh.flow where definition = 'balance' and json_array_length(progress -> 'seen') = 2`, 1) // the reply and the payment
 }
 

@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -80,4 +81,13 @@ func (pool *Pool) missingPermission(ctx context.Context, subs []*Subscription) (
 		}
 	}
 	return false, missing
+}
+
+// warnOfMissingUnits finds durations such as Per: 60, which are nanoseconds.
+func (r *runner) warnOfMissingUnits() {
+	for name, d := range map[string]time.Duration{"Timeout": r.sub.Timeout, "Limit.Per": r.sub.Limit.Per, "Backoff.Cap": r.sub.Backoff.Cap, "DrainTimeout": r.pool.cfg.DrainTimeout} {
+		if d > 0 && d < time.Millisecond {
+			r.log.Warn().Str("setting", name).Stringer("value", d).Msg("a duration is under a millisecond: multiply it by a unit, such as time.Second")
+		}
+	}
 }

@@ -96,6 +96,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.recall = r.newRecall()
 	r.gate = newPauseGate(r)
 	r.warnOfSharedConnection()
+	r.warnOfMissingUnits()
 	if sub.Limit != (meshtype.Limit{}) {
 		r.limiter = newLimiter(r)
 	}

@@ -100,6 +100,16 @@ func (s *Seat) Abandon() {
 	}
 }
 
+// HasResult reports whether the handler has returned.
+func (s *Seat) HasResult() bool {
+	select {
+	case <-s.batch.done:
+		return true
+	default:
+		return false
+	}
+}
+
 // Alone reports whether the handler was called with this event alone.
 func (s *Seat) Alone() bool {
 	s.batch.g.mu.Lock()
