@@ -8,10 +8,12 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -127,5 +129,24 @@ func requireReplayFails(t *testing.T, env *meshtest.Env, id string) {
 			t.Fatal("the replay has succeeded without a call of the handler")
 		}
 		return strings.Contains(row.ErrorMessage, "a replay does not call the handler")
+	})
+}
+
+func TestHandlerThatCommitsAndThenTimesOutIsExhausted(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		sub := outbox.Once(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
+			err := tx.Commit(ctx)
+			<-ctx.Done()
+			return errors.Join(err, ctx.Err())
+		})
+		sub.Timeout = time.Second
+		env.Handle(sub)
+		env.Relay(outbox.RelayConfig{})
+		row := env.AwaitStatus(env.Write(countedEvents(1)...)[0].Row.ID, outbox.StatusFailed)
+		if row.NextRetryAt != nil || row.ErrorCode != "committed_early" {
+			t.Errorf("the event has failed with %s, and is retried at %v", row.ErrorCode, row.NextRetryAt)
+		}
 	})
 }

@@ -119,8 +119,11 @@ func (s Store) Resume(ctx context.Context, name string) (Schedule, error) {
 	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()),
 		since = case when check_at is null then now() + ahead else since end, next_at = case when check_at is not null or `+pausedWhileOverdue+` then next_at end,
 		former_timings = former_timings || case when `+pausedWhileOverdue+` then jsonb_build_object('until', now() + ahead) else '[]' end
-		where name = $1 returning `+scheduleColumns, name)
+		where name = $1 and `+hasEvent+` returning `+scheduleColumns, name)
 }
+
+// hasEvent is false for the empty row that an erasure leaves of a paused schedule, until a process declares it again.
+const hasEvent = `version is distinct from 'erased'`
 
 // Run makes an extra event now, whatever the schedule's state.
 func (s Store) Run(ctx context.Context, name string) (Schedule, error) {
@@ -129,7 +132,7 @@ func (s Store) Run(ctx context.Context, name string) (Schedule, error) {
 		return Schedule{}, err
 	}
 	return s.one(ctx, `
-with changed as (update {{schema}}.recurring set last_at = now() + ahead, last_event_id = $2, skipped = 0 where name = $1 returning *),
+with changed as (update {{schema}}.recurring set last_at = now() + ahead, last_event_id = $2, skipped = 0 where name = $1 and `+hasEvent+` returning *),
 occurrences as (select name, last_event_id as id, last_at as at, 0 as missed, null::text as zone from changed), `+InsertEvents+`
 select `+scheduleColumns+` from changed r`, name, id.String())
 }

@@ -128,7 +128,7 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	}()
 	err := handler(limited)
 	f := classify(err) // inside the recover, because an error's methods may panic too
-	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) {
+	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) && f.Code != sibling.CodeCommittedEarly {
 		f.Code = event.CodeTimeout
 		f.Text = fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text)
 		f.Postponed = false

@@ -144,12 +144,13 @@ func (s *Step) removeAnswer() *Answer {
 // later event, which moves on likewise. The event that is left over becomes a loose end.
 func (t *transition) passEventOn(i int) {
 	from := &t.Steps[i]
-	event := from.removeAnswer()
+	event, at := from.removeAnswer(), from.EventAt
 	for j := i + 1; j < len(t.Steps) && event != nil; j++ {
 		if next := &t.Steps[j]; t.awaits(next, event) {
 			displaced := next.removeAnswer()
 			next.Had = []string{event.Type}
 			next.Answer = event
+			next.EventAt, at = at, next.EventAt
 			from, event = next, displaced
 		}
 	}

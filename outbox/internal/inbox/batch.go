@@ -173,7 +173,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 				db.markRunning(ctx, t, notes[0].Subscription)
 				anyFresh = fresh[0]
 				failure = fn(tx, t.AnyDriver(), fresh, run)
-				ended = t.Ended() || failure != nil && hasEnded(ctx, t)
+				ended = failure == nil && t.Ended() || failure != nil && hasEnded(ctx, t)
 			}
 			done = failure == nil
 			return failure

@@ -132,7 +132,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			} else if first {
 				db.markRunning(ctx, t, n.Subscription)
 				failure = fn(tx)
-				ended = t.Ended() || failure != nil && hasEnded(ctx, t)
+				ended = failure == nil && t.Ended() || failure != nil && hasEnded(ctx, t)
 			}
 			done = failure == nil
 			return failure

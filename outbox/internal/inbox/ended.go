@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -31,11 +32,18 @@ func isClosed(err error) bool {
 	return errors.Is(err, pgx.ErrTxClosed) || errors.Is(err, sql.ErrTxDone)
 }
 
+// withGrace lets a check run after the handler's timeout, well within the time after which the handler is abandoned.
+func withGrace(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(context.WithoutCancel(ctx), 500*time.Millisecond)
+}
+
 // hasEnded reports whether a handler that failed has ended its transaction. Its notes have given an open one an id.
 func hasEnded[Tx any](ctx context.Context, t Transaction[Tx]) bool {
-	if ctx.Err() != nil {
-		return false
-	}
+	ctx, cancel := withGrace(ctx)
+	defer cancel()
 	open, err := t.AnyDriver().Exec(ctx, `select 1 where pg_current_xact_id_if_assigned() is not null`)
 	return isClosed(err) || err == nil && open == 0
 }
@@ -59,6 +67,8 @@ func (db *DB[Tx]) resultOfEnded(ctx context.Context, n Note, failure error) (los
 
 // hasNote finds out by an insert, because a handler's user may not read the inbox.
 func (db *DB[Tx]) hasNote(ctx context.Context, n Note) (bool, error) {
+	ctx, cancel := withGrace(ctx)
+	defer cancel()
 	t, err := db.Begin(ctx)
 	if err != nil {
 		return false, err

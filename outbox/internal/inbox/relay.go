@@ -2,6 +2,7 @@ package inbox
 
 import (
 	"context"
+	"fmt"
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
@@ -18,6 +19,11 @@ from {{schema}}.meta`
 
 // RelayState implements [sibling.Database].
 func (db *DB[Tx]) RelayState(ctx context.Context) (s sibling.RelayState, err error) {
+	defer func() {
+		if p := recover(); p != nil { // of a wrapper's Begin
+			err = fmt.Errorf("panic: %v", p)
+		}
+	}()
 	t, err := db.Begin(ctx)
 	if err != nil {
 		return s, err

@@ -99,7 +99,10 @@ const (
 	takeTurn = `select pg_try_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1::text || ' reset')),
 		set_config('idle_in_transaction_session_timeout', '1min', true)`
 	awaitHandlers = `select pg_advisory_xact_lock('{{schema}}.read_model'::regclass::oid::int, hashtext($1)), ` + readcommitted.DurableCommitSQL
-	beginRun      = `update {{schema}}.read_model set run = $2, last_run = $2, request = $3, registration = $4::text::jsonb where consumer = $1`
+	// Postgres cancels an autovacuum only for a statement that has waited for deadlock_timeout.
+	outwaitVacuum = `select set_config('lock_timeout', (setting::int + 250)::text, true) from pg_settings
+		where name = 'deadlock_timeout' and exists (select from pg_stat_progress_vacuum where datname = current_database())`
+	beginRun = `update {{schema}}.read_model set run = $2, last_run = $2, request = $3, registration = $4::text::jsonb where consumer = $1`
 )
 
 func setLockTimeout(ctx context.Context, tx anydriver.Conn, d time.Duration) error {
@@ -133,6 +136,9 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 		return r, err
 	}
 	if err := setLockTimeout(ctx, tx, lockPatience); err != nil {
+		return r, err
+	}
+	if _, err := tx.Exec(ctx, outwaitVacuum); err != nil {
 		return r, err
 	}
 	err = empty()
