@@ -137,7 +137,7 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 // you write an event that they must not follow, such as the deletion of their aggregate.
 //
 // Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
-// a key, it names those about its aggregate, whatever their keys, and with the header tenant only that tenant's.
+// a key, it names those about its aggregate, whatever their keys, and with the header tenant no other tenant's.
 // Its other fields are ignored.
 //
 // An event whose transaction has not committed is not found, so lock the aggregate's row in both transactions.

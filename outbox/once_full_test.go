@@ -132,7 +132,7 @@ func TestFailedRunLeavesNothingBehind(t *testing.T) {
 		}, mesh.CodeError, "commit the handler's transaction", false},
 		"transaction that the handler has ended": {func(ctx context.Context, tx pgx.Tx) error {
 			return tx.Rollback(ctx)
-		}, mesh.CodeError, "commit the handler's transaction", false},
+		}, mesh.CodeError, "rolled tx back and returned nil", false},
 	} {
 		cases++
 		consumer := fmt.Sprint("orders-", cases)

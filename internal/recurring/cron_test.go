@@ -34,6 +34,7 @@ func TestMisleadingExpressions(t *testing.T) {
 	for expression, want := range map[string]string{
 		"*/90 * * * *": "every 90 minutes", "*/45 * * * *": "every 45 minutes", "0 */36 * * *": "every 36 hours", "0 0 */14 * *": "every 14 days",
 		"0 9 1-7 * */7": "also on", "0 9 8-14 * mon": "also on", "0 9 */2 * 1": "also on", "* 3 * * *": "every minute",
+		"* */2 * * *": "every minute", "* 9,17 * * *": "every minute", "*/1 3 * * *": "every minute", "* * 1 * *": "every minute",
 		"@daily": "", "* * * * *": "", "*/15 9-17 * * 1-5": "", "*/60 */24 * */3 *": "", "0 9 1,15 * 5": "", "0 9 1-7 * *": "", "0 9 * * */7": "", "* 9-17 * * *": "",
 	} {
 		if got := Misleads(expression); !strings.Contains(got, want) || want == "" && got != "" {

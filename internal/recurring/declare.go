@@ -113,11 +113,11 @@ func FirstLate(ctx context.Context, tx anydriver.Conn, schema Schema, definition
 	return name, err
 }
 
-// FirstReplaced returns the name of a declared schedule that another process declares with another type or aggregate,
-// or "".
+// FirstReplaced returns the name of a declared schedule that another process declares with another consumer, type or
+// aggregate, or "".
 func FirstReplaced(ctx context.Context, tx anydriver.Conn, schema Schema, definitions string) (name string, err error) {
 	const selectReplaced = `select coalesce(min(name), '') from ` + declared + ` d join {{schema}}.recurring r using (name)
-		where (r.event_type, r.aggregate_type, r.aggregate_id) <> (d.event_type, d.aggregate_type, d.aggregate_id)`
+		where (r.consumer, r.event_type, r.aggregate_type, r.aggregate_id) <> (d.consumer, d.event_type, d.aggregate_type, d.aggregate_id)`
 	err = anydriver.QueryRow(ctx, tx, schema.SQL(selectReplaced), []any{definitions}, &name)
 	return name, err
 }

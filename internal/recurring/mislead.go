@@ -24,13 +24,22 @@ func Misleads(expression string) string {
 			}
 		}
 	}
-	if parts[minute] == "*" && fields[hour].value(parts[hour]) >= 0 {
-		return "it runs in every minute of that hour: give one minute, or write 0-59"
+	if runsOnceByIntent(parts) && (parts[minute] == "*" || parts[minute] == "*/1") {
+		return "it runs in every minute of its hours: give one minute, or write 0-59"
 	}
 	if seemsToMeanBoth(parts[day], parts[weekday]) {
 		return "it runs on each of its days and also on each of its weekdays: keep one of the two, and let the handler check the other"
 	}
 	return ""
+}
+
+// runsOnceByIntent reports whether an expression picks single hours or days, and not a range such as working hours.
+func runsOnceByIntent(parts []string) bool {
+	picked := parts[hour]
+	if picked == "*" {
+		picked = parts[day]
+	}
+	return picked != "*" && picked != "?" && picked != "*/1" && !strings.Contains(picked, "-")
 }
 
 // isUneven reports whether the last step through a field is at most half as long as the others.
