@@ -73,7 +73,7 @@ func TestRecipes(t *testing.T) {
 			env.Settle()
 			mend()
 			id = env.Copy(env.Published("")[1].ID, "loyalty")
-			exec(t, env.Pool, `update mesh.inbox set key = coalesce(o.idempotency_key, '#' || o.id), event_id = o.id
+			exec(t, env.Pool, `update mesh.inbox set key = coalesce(o.idempotency_key, '#' || o.id), event_id = o.id, aggregate = null
 				from mesh.outbox o where o.status = 'failed'`)
 			env.Replay(id)
 			env.Settle()
