@@ -90,9 +90,10 @@ func stacks(state *regexp.Regexp) (list []stack) {
 }
 
 // blockedTest returns the name of the test that this goroutine runs, or "". It also returns "" if the test is waiting
-// for its turn, its subtests, or a command: on a busy machine the compiler takes minutes.
+// for its turn, its subtests, or a command: on a busy machine the compiler takes minutes. So may a long sleep on fake
+// time, whose clock package faketime watches.
 func (g stack) blockedTest() (test string) {
-	if !strings.Contains(g.text, "\ntesting.tRunner") {
+	if !strings.Contains(g.text, "\ntesting.tRunner") || strings.HasPrefix(g.state, "sleep (durable)") {
 		return ""
 	}
 	frames := strings.Split(g.text, "\n")

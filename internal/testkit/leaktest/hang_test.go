@@ -55,3 +55,12 @@ func TestStacksShowThisModulesFrames(t *testing.T) {
 		t.Errorf("%q, want %q", got, want)
 	}
 }
+
+func TestSleepOnFakeTimeIsNoHang(t *testing.T) {
+	frames := "time.Sleep()\n\tx.go:1\n" + version.Module + "/mesh_test.TestA()\n\tx.go:1\ntesting.tRunner()\n\tx.go:1"
+	for state, hangs := range map[string]bool{"sleep, 1 minutes": true, "sleep (durable), 1 minutes, synctest bubble 1": false} {
+		if got := (stack{state, frames}).blockedTest(); (got != "") != hangs {
+			t.Errorf("%s: %q", state, got)
+		}
+	}
+}
