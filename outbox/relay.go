@@ -56,6 +56,9 @@ type RelayConfig struct {
 	// TopicRetention is how long the log keeps a published event, unless its type has a retention of its own; default 7
 	// days, 1 min to 10 years. An event stays until every subscriber has its copy.
 	TopicRetention time.Duration
+	// Gather is how long the relay lets new events collect under load, which trades latency for CPU time; default 10ms,
+	// at most 100ms. It waits only while that time is expected to hold three events. A negative value turns it off.
+	Gather time.Duration
 }
 
 const (
@@ -104,6 +107,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, *m.Logger())
 	cfg.PollInterval = cmp.Or(cfg.PollInterval, time.Second)
+	cfg.Gather = cmp.Or(cfg.Gather, 10*time.Millisecond)
 	growReads := cfg.BatchSize == 0
 	cfg.BatchSize = cmp.Or(cfg.BatchSize, 1000)
 	cfg.Grace = cmp.Or(cfg.Grace, 10*time.Second)
@@ -122,6 +126,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 		}
 	}
 	check(cfg.PollInterval >= 10*time.Millisecond && cfg.PollInterval <= 10*time.Minute, "relay.pollInterval", "between 10ms and 10m", cfg.PollInterval)
+	check(cfg.Gather <= 100*time.Millisecond, "relay.gather", "at most 100ms", cfg.Gather)
 	check(cfg.BatchSize >= 1 && cfg.BatchSize <= 10_000, "relay.batchSize", "between 1 and 10,000", cfg.BatchSize)
 	check(cfg.Grace >= time.Second && cfg.Grace <= time.Minute, "relay.grace", "between 1s and 1m", cfg.Grace)
 	check(cfg.MaxAttempts >= 1 && cfg.MaxAttempts <= 100, "relay.maxAttempts", "between 1 and 100", cfg.MaxAttempts)
@@ -141,6 +146,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 	engine := relay.New(db, m, host, relay.Config{
 		Schema:          store.Schema(cfg.Schema),
 		PollInterval:    cfg.PollInterval,
+		Gather:          cfg.Gather,
 		BatchSize:       cfg.BatchSize,
 		GrowBatchSize:   growReads,
 		Grace:           cfg.Grace,

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"sync"
 	"time"
 
@@ -20,7 +19,7 @@ import (
 
 // Outcomes are stored in batches, whose size is limited by maxOutcomeBatch and the server's max_payload. A batch waits
 // outcomeWait for more outcomes. If at least minOutcomesToKeepWaiting arrive in that time it waits again, up to
-// maxOutcomeWait in total. Under steady load, a batch in which every settlement has mayWait set waits the whole
+// maxOutcomeWait in total. While the pool gathers, a batch in which every settlement has mayWait set waits the whole
 // maxOutcomeWait, unless it fills up first.
 const (
 	maxOutcomeBatch          = 500
@@ -29,9 +28,6 @@ const (
 	minOutcomesToKeepWaiting = 10
 	maxBatchesInFlight       = 8 // the most batches that may be published and not yet acked
 
-	// The load is steady if steadyOutcomes have arrived in about steadyTime.
-	steadyOutcomes = 20
-	steadyTime     = 250 * time.Millisecond
 	// The ack of a payload above maxWaitingPayload is not held back for a fuller batch. The payload's memory counts
 	// until the ack, so a delay could keep the subscription from pulling.
 	maxWaitingPayload = 16 << 10
@@ -130,13 +126,9 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	gathered = map[batchKey]*batch{}
 	size, n, before := 0, 0, 0
 	began := time.Now()
-	pool.recentOutcomes *= math.Exp(-float64(began.Sub(pool.lastBatch)) / float64(steadyTime))
-	defer func() {
-		pool.recentOutcomes += float64(n)
-		pool.lastBatch = began
-	}()
+	defer func() { pool.gatherer.Add(time.Now(), n) }()
 	wait := outcomeWait
-	if pool.recentOutcomes >= steadyOutcomes {
+	if pool.gatherer.Gathers(began) {
 		wait = maxOutcomeWait
 	}
 	tick := time.NewTicker(wait)

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"jetmesh/internal/engine/traffic"
 )
 
 // A batch costs a message of the outcomes stream and a share of a transaction, whatever it holds; an event that comes alone
@@ -26,7 +28,7 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := &Pool{outcomes: make(chan settlement)}
+				pool := &Pool{outcomes: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
 				over := make(chan struct{})
 				var handlers sync.WaitGroup
 				handlers.Go(func() {
@@ -65,7 +67,7 @@ func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := &Pool{outcomes: make(chan settlement)}
+				pool := &Pool{outcomes: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
 				go func() {
 					defer close(pool.outcomes)
 					for i := range 400 {

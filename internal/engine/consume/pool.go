@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/obs/logging"
 )
 
@@ -32,20 +33,17 @@ type Pool struct {
 	dead     *deadletter.Store
 	cfg      Config
 
-	flood    logging.FailureLimiter
-	decided  *ledger.DecisionWatcher
-	outcomes chan settlement
-	// recentOutcomes is an exponentially decaying count of outcomes, as of the time lastBatch. Only the outcome writer
-	// uses these two fields.
-	recentOutcomes float64
-	lastBatch      time.Time
-	binding        *semaphore.Weighted // bounds concurrent binds to maxBinds
-	readingAhead   *semaphore.Weighted // bounds concurrent reads to maxReadAhead
-	recalls        *recall.Board
-	registrar      *subscriberRegistrar
-	meters         meters
-	handlers       handlerCache
-	notices        map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
+	flood        logging.FailureLimiter
+	decided      *ledger.DecisionWatcher
+	outcomes     chan settlement
+	gatherer     traffic.Gatherer    // only the outcome writer uses it
+	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
+	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
+	recalls      *recall.Board
+	registrar    *subscriberRegistrar
+	meters       meters
+	handlers     handlerCache
+	notices      map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -64,6 +62,7 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),
 		outcomes:     make(chan settlement, maxOutcomeBatch),
+		gatherer:     traffic.Gatherer{Window: maxOutcomeWait},
 		binding:      semaphore.NewWeighted(maxBinds),
 		readingAhead: semaphore.NewWeighted(maxReadAhead),
 		registrar:    newSubscriberRegistrar(b),

@@ -16,6 +16,7 @@ type Values struct {
 	NATSOutage time.Duration
 
 	TrackInterval     time.Duration // between sweeps over the rows that are still unsettled
+	StrandedRest      time.Duration // between searches for overlooked rows while no event arrives
 	ListInterval      time.Duration // between full listings of the durables
 	PayloadInterval   time.Duration // between checks for a new max_payload
 	ReclaimInterval   time.Duration // between checks for lost messages
@@ -56,6 +57,7 @@ func Default() Values {
 		NATSOutage:    15 * time.Second,
 
 		TrackInterval:     15 * time.Second,
+		StrandedRest:      time.Minute,
 		ListInterval:      time.Minute,
 		PayloadInterval:   time.Minute,
 		ReclaimInterval:   time.Minute,

@@ -17,7 +17,7 @@ var basics = feature{
 	name: "basics",
 	settings: map[string]string{
 		"handlers": "1 1 2 3", "relays": "1 1 2", "admins": "1 1 1 2", "driver": "pgx sql", "pool": "8 8 4",
-		"poll": "5s 1s 20s", "read": "1000 2", "lag": "100000 100000 2", "claim": "30s 5s", "ack-wait": "30s 5s", "dedupe": "2m 2m 10s",
+		"poll": "5s 1s 20s", "gather": "10ms 100ms -1ms", "read": "1000 2", "lag": "100000 100000 2", "claim": "30s 5s", "ack-wait": "30s 5s", "dedupe": "2m 2m 10s",
 	},
 	words: map[string]string{
 		"moment": "10ms 300ms 1s 2s 6s", "consumer": "orders orders mail", "subscription": "orders mail", "outbox": "_",

@@ -23,7 +23,7 @@ func (db *database) runRelay(ctx context.Context, i *instance) error {
 		}
 		s := i.settings
 		relay := must(outbox.NewRelay(i.pools[db], m, outbox.RelayConfig{
-			PollInterval: s.duration("poll"), BatchSize: number(s["read"]), MaxLag: number(s["lag"]), ClaimTimeout: s.duration("claim"),
+			PollInterval: s.duration("poll"), Gather: s.duration("gather"), BatchSize: number(s["read"]), MaxLag: number(s["lag"]), ClaimTimeout: s.duration("claim"),
 			Retention: s.duration("retention"), InboxRetention: s.inboxRetention(), StreamRetention: s.duration("stream-retention"),
 			TopicRetention: s.duration("topic-retention"), Logger: i.log,
 		}))

@@ -7,7 +7,7 @@
 // next session rebuilds its state from the table. The loops call one another and share the session, so they are one
 // package. A file's prefix names its loop:
 //
-//	session_   the lease, wake-ups by NOTIFY or polls, clock jumps, readiness
+//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, readiness
 //	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
 //	route_     tracks the durables and their publish credit; hands unowned events to a new owner
 //	publish_   the publish pipeline: acks, atomic batches, order, held events, retries, duplicates

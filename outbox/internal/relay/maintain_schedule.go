@@ -12,21 +12,20 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// scheduleInterval is the pause between polls for due events. A poll reads the first entries of three indexes.
-const scheduleInterval = 500 * time.Millisecond
-
 // scheduleLoop moves due scheduled events into the outbox, and creates the events of recurring schedules. It inserts
 // rows like any other writer, so it need not check the lease.
 //
 // The scheduled events without a retry_at form the queue. An event whose idempotency key is in use is blocked: it gets
 // a retry_at and so leaves the queue. That way it keeps its not_before time and delays no other event. Blocked events
-// return to the queue in small batches: one batch per scheduleInterval, or more often while none is blocked again.
+// return to the queue in small batches: one batch per [store.DueAgainPause], or more often while none is blocked again.
+//
+// The loop sleeps until the next event is due. The probe wakes it for an event that was scheduled meanwhile.
 func (s *session) scheduleLoop(ctx context.Context) error {
 	s.scheduling.Store(true)
 	defer s.scheduling.Store(false)
 	var nextRequeue, nextRecur time.Time
-	for {
-		pause := scheduleInterval
+	for ctx.Err() == nil {
+		var pause time.Duration
 		requeue := time.Now().After(nextRequeue)
 		m, err := s.moveDue(ctx, requeue)
 		if m.recurring && time.Now().After(nextRecur) {
@@ -46,22 +45,32 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 				s.wake.signal()
 			}
 			if requeue && m.blocked > 0 {
-				nextRequeue = time.Now().Add(scheduleInterval)
+				nextRequeue = time.Now().Add(store.DueAgainPause)
 			}
 			pause = 10 * time.Millisecond
 		}
-		if retry.Sleep(ctx, pause) != nil {
-			return nil
+		if pause > 0 {
+			_ = retry.Sleep(ctx, pause) // the loop checks ctx
+		} else {
+			s.wakeSchedule.Wait(ctx, store.PauseUntilDue(m.next))
 		}
 	}
+	return nil
 }
 
-// selectAnyDue reports whether the queue has a due event, whether a blocked event is due for another try, and whether a
-// recurring event is due.
-const selectAnyDue = `select coalesce((select not_before <= now() from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1), false),
-	exists (select from unnest(array['key', 'transaction']) reason
-		where (select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1) <= now()),
-	coalesce((select min(check_at) <= now() from {{schema}}.recurring), false)`
+// dueTimes is a row with the earliest time of the queue, of the blocked events, and of the recurring events. It reads the
+// first entries of three indexes.
+const dueTimes = `(select
+	(select not_before from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1) as queued,
+	(select min((select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1))
+		from unnest(array['key', 'transaction']) reason) as blocked,
+	(select min(check_at) from {{schema}}.recurring) as recurring
+	offset 0) due`
+
+// nextDue is the seconds until the earliest of dueTimes, or null.
+const nextDue = `date_part('epoch', least(queued, blocked, recurring)) - date_part('epoch', now())`
+
+const selectAnyDue = `select (queued <= now()) is true, (blocked <= now()) is true, (recurring <= now()) is true, ` + nextDue + ` from ` + dueTimes
 
 // requeueBlocked returns up to 100 blocked events per reason to the queue. The limit is per reason so that many events
 // with taken keys cannot delay an event that only waited for a transaction.
@@ -147,13 +156,14 @@ from copied where blocked_by is distinct from 'key' and id in (select id from ta
 // A dueBatch counts the scheduled events that one batch moved to the outbox, and the ones it found blocked.
 type dueBatch struct {
 	moved, blocked int
-	recurring      bool // a recurring event is due
+	recurring      bool     // a recurring event is due
+	next           *float64 // nextDue before the batch
 }
 
 // moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events.
 func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
 	var due, blocked bool
-	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked, &m.recurring); err != nil {
+	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked, &m.recurring, &m.next); err != nil {
 		return m, err
 	}
 	requeue = requeue && blocked
@@ -172,7 +182,7 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	batch.Queue(r.cfg.Schema.SQL(copyDueEvents))
 	batch.Queue(r.cfg.Schema.SQL(finishDueEvents)).QueryRow(func(row pgx.Row) error { return row.Scan(&m.moved, &m.blocked, &newlyTaken, &example) })
 	if err := r.db.Send(ctx, batch); err != nil {
-		return dueBatch{recurring: m.recurring}, err
+		return dueBatch{recurring: m.recurring, next: m.next}, err
 	}
 	if newlyTaken > 0 {
 		r.log.Warn().Int("events", newlyTaken).Str("event_id", example).Msg("scheduled events are blocked: other events have their keys")

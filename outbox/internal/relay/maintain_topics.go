@@ -87,6 +87,8 @@ func (t *topics) Arrived(numbered int) {
 	t.s.wake.signal()
 }
 
+func (t *topics) PollPause() (time.Duration, bool) { return t.s.wake.copyPause() }
+
 func (t *topics) TapsOnly(consumer string) bool {
 	t.routes.mu.Lock()
 	defer t.routes.mu.Unlock()

@@ -11,11 +11,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
-	"jetmesh/outbox/internal/traffic"
 )
 
 // A publisher keeps a window of publishes to the events stream in flight. A publish without an ack may or may not be

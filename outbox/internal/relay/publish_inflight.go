@@ -90,13 +90,6 @@ func (p *publisher) unsettledCount() int {
 	return len(p.byID)
 }
 
-// outcomeRate returns the outcomes applied per second.
-func (p *publisher) outcomeRate() float64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.outcomes.PerSecond(time.Now())
-}
-
 // settledRows updates the in-flight rows after their outcomes have been committed.
 func (p *publisher) settledRows(rows *settleColumns) {
 	p.mu.Lock()

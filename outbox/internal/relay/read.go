@@ -54,6 +54,7 @@ type reader struct {
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
 	gapPacer := queryPacer{maxPause: r.cfg.PollInterval}
+	resting := false
 	for ctx.Err() == nil {
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
@@ -66,6 +67,13 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		if resting && !waiting {
+			if resting, err = r.sleep(ctx, &gapPacer); err != nil {
+				return err
+			}
+			continue
+		}
+		resting = false
 		arrived, more, err := r.readNext(ctx)
 		if err != nil {
 			return err
@@ -98,22 +106,29 @@ func (r *reader) read(ctx context.Context) error {
 		if more || decided {
 			continue
 		}
-		maxWait := r.cfg.PollInterval
-		if !r.seqGaps.empty() {
-			maxWait = gapPacer.wait()
-		}
-		if at, waiting := r.publisher.nextRepeat(); waiting {
-			maxWait = min(maxWait, max(time.Until(at), time.Millisecond))
-		}
-		if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
-			maxWait = min(maxWait, max(time.Until(r.replays.next), time.Millisecond))
-		}
-		if err := r.wake.wait(ctx, maxWait); err != nil {
+		if resting, err = r.sleep(ctx, &gapPacer); err != nil {
 			return err
 		}
-		r.publisher.idle()
 	}
 	return nil
+}
+
+// sleep waits until there may be work. resting is the result of [waker.wait].
+func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool, err error) {
+	maxWait := r.cfg.PollInterval
+	gaps := !r.seqGaps.empty()
+	if gaps {
+		maxWait = gapPacer.wait()
+	}
+	if at, waiting := r.publisher.nextRepeat(); waiting {
+		maxWait = min(maxWait, max(time.Until(at), time.Millisecond))
+	}
+	if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
+		maxWait = min(maxWait, max(time.Until(r.replays.next), time.Millisecond))
+	}
+	resting, err = r.wake.wait(ctx, maxWait)
+	r.publisher.idle()
+	return resting && !gaps && !r.replays.skipped, err // the probe does not see late commits
 }
 
 // A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds

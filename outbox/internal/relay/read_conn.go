@@ -8,16 +8,22 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// readSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
-// transaction. It skips settings that an older Postgres lacks. It sets nothing behind a proxy, which may hand the session
-// to other clients; a proxy shows by a backend pid other than $1.
-const readSettings = `
+// sessionSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
+// transaction. It skips settings that an older Postgres lacks.
+const sessionSettings = `
 select set_config(name, value, false) from (values
 	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
 	('statement_timeout', '1min'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
 	('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('jit', 'off'),
 	('plan_cache_mode', 'force_generic_plan')
-) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
+) s (name, value) where current_setting(name, true) is not null`
+
+// readSettings sets nothing behind a proxy, which may hand the session to other clients; a proxy shows by a backend pid
+// other than $1.
+const readSettings = sessionSettings + ` and pg_backend_pid() = $1::bigint`
+
+// listenSettings has short timeouts, because notifications wait while the listener runs a probe.
+const listenSettings = sessionSettings + `; select set_config('lock_timeout', '100ms', false), set_config('statement_timeout', '2s', false)`
 
 // openReadConn takes a connection out of the pool for reading new rows. On it a read is one statement instead of five,
 // which lowers the latency of every event. Behind a proxy it returns nil, and reads use the pool.
@@ -36,16 +42,21 @@ func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 		return nil, nil
 	}
 	if err == nil {
-		// After a failover the pool may still hold connections to the former primary, which never shows a new row.
-		check := l.fenced(l.renewInterval())
-		check.Queue("commit")
-		err = fenceError(conn.SendBatch(ctx, check).Close())
+		err = l.checkServer(ctx, conn)
 	}
 	if err != nil {
 		closeConn(conn)
 		return nil, fmt.Errorf("set up the connection for reading: %w", err)
 	}
 	return conn, nil
+}
+
+// checkServer fails unless a connection leads to the server that has the lease. After a failover the pool may still hold
+// connections to the former primary, which never shows a new row.
+func (l *lease) checkServer(ctx context.Context, conn *pgx.Conn) error {
+	check := l.fenced(l.renewInterval())
+	check.Queue("commit")
+	return fenceError(conn.SendBatch(ctx, check).Close())
 }
 
 func closeConn(conn *pgx.Conn) {

@@ -34,6 +34,7 @@ const (
 type Config struct {
 	Schema          store.Schema
 	PollInterval    time.Duration
+	Gather          time.Duration
 	BatchSize       int
 	GrowBatchSize   bool // true if BatchSize was not configured, and may grow with the latency to Postgres
 	Grace           time.Duration

@@ -17,7 +17,7 @@ import (
 // restart identity`, by setval, and in a copy of the database that lacks its value. Writers then take seqs that already
 // exist, and new rows appear behind the cursor.
 //
-// The active relay notices a reset within strandedInterval and ends its session. The next session repairs the sequence.
+// The active relay's probe notices a reset, which ends the session. The next session repairs the sequence.
 // After a truncate the relay reads no row until then, so that no row overtakes one with a lower seq.
 //
 // Statements here name the table before the sequence, because a truncate locks them in that order.
@@ -27,7 +27,8 @@ import (
 type strandedSearch struct {
 	*session
 	*readProgress
-	routes *routes
+	routes  *routes
+	suspect retry.Signal // the sequence may have been reset
 }
 
 // errSequenceReset ends a session, because new rows may lie behind its cursor.
@@ -78,19 +79,29 @@ func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err e
 	return drawn + sequenceMargin/10, nil // writers may have taken seqs between the read and the setval
 }
 
-// checkSequence returns errSequenceReset if the sequence is behind the rows or the reader, or if its filenode has
-// changed, as it does after a truncate.
+// sequenceState is a row with the columns of a [sequence].
+const sequenceState = `(select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq') as filenode
+	from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s) sequence`
+
+// A sequence is the state of the outbox's sequence, with the highest seq of a row.
+type sequence struct {
+	last, highest int64
+	filenode      uint32 // a truncate changes it
+}
+
+// wasReset needs the reader's progress from before the query, because the reader and the sequence keep advancing.
+func (s *strandedSearch) wasReset(q sequence, progress int64) bool {
+	return q.last < max(progress, q.highest) || q.filenode != s.sequenceFile
+}
+
+// checkSequence returns errSequenceReset if the sequence was reset.
 func (s *strandedSearch) checkSequence(ctx context.Context) error {
-	progress := s.progress.Load() // load before the query, because the reader and the sequence keep advancing
-	var last, highest int64
-	var filenode uint32
-	err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`
-		select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq')
-		from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s`)).Scan(&last, &highest, &filenode)
-	if err != nil {
+	progress := s.progress.Load()
+	var q sequence
+	if err := s.db.QueryRow(ctx, s.cfg.Schema.SQL(`select * from `+sequenceState)).Scan(&q.last, &q.highest, &q.filenode); err != nil {
 		return fmt.Errorf("read the outbox's sequence: %w", err)
 	}
-	if last < max(progress, highest) || filenode != s.sequenceFile {
+	if s.wasReset(q, progress) {
 		return errSequenceReset
 	}
 	return nil
@@ -102,7 +113,7 @@ func (s *strandedSearch) checkSequence(ctx context.Context) error {
 //
 // One pass takes 50 minutes for 10,000,000 rows, and 3 seconds for 10,000. The load is the same at any size: every 3
 // seconds, one statement reads at most 10,000 rows through the index on seq. On Postgres 15 with 2 cores that took 6 to
-// 14 ms with the pages in memory, and 40 to 110 ms without.
+// 14 ms with the pages in memory, and 40 to 110 ms without. While no event arrives, the passes are Tuning.StrandedRest apart.
 const (
 	strandedInterval = 3 * time.Second
 	strandedBatch    = 10_000
@@ -162,17 +173,33 @@ func (s *strandedSearch) findStranded(ctx context.Context, from int64) (next, fo
 
 // strandedLoop checks for a reset of the sequence, and searches for rows that the reader has missed, until ctx ends.
 func (s *strandedSearch) strandedLoop(ctx context.Context) error {
-	for range retry.Every(ctx, strandedInterval) {
-		err := s.checkSequence(ctx)
+	searchAt := time.Now().Add(strandedInterval)
+	var restUntil time.Time
+	var restingLow int64 // the watermark at the latest search
+	for {
+		suspect := s.suspect.Wait(ctx, time.Until(searchAt))
+		if ctx.Err() != nil {
+			return nil
+		}
+		var err error
+		if suspect {
+			err = s.checkSequence(ctx)
+		}
 		if errors.Is(err, errSequenceReset) {
 			return err
 		}
-		if err == nil {
-			s.strandedCursor, _, err = s.findStranded(ctx, s.strandedCursor)
+		if now := time.Now(); !now.Before(searchAt) {
+			searchAt = now.Add(strandedInterval)
+			low := s.low.Load()
+			if err == nil && (s.strandedCursor != 0 || low != restingLow || now.After(restUntil)) {
+				restingLow = low
+				restUntil = now.Add(s.tuning.StrandedRest)
+				s.strandedCursor, _, err = s.findStranded(ctx, s.strandedCursor)
+			}
 		}
 		if err != nil && ctx.Err() == nil {
+			restUntil = time.Time{}
 			s.logFault(zerolog.WarnLevel, err).Msg("cannot check for stranded events, retrying")
 		}
 	}
-	return nil
 }

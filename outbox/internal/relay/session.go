@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
 )
@@ -24,6 +25,7 @@ type session struct {
 	leaseCtx      context.Context // ends when the lease is lost or no longer needed
 	cancelLease   context.CancelFunc
 	wake          *waker
+	wakeSchedule  retry.Signal
 	readConn      *pgx.Conn // dedicated connection for reading new rows; nil behind a proxy
 	sourceID      string
 	formerSources []string        // source ids that the outbox had before
@@ -60,6 +62,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	defer l.release()
 	defer func() { r.formerLease = l }()
 	s := &session{Relay: r, lease: l, applied: &appliedOutcomes{asked: make(chan time.Time, 1)}, stopping: func() bool { return ctx.Err() != nil }}
+	s.wakeSchedule = retry.NewSignal()
 	if s.wake, err = s.newWaker(ctx); err != nil {
 		return err
 	}
@@ -157,7 +160,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read table meta: %w", err)
 	}
-	stranded := &strandedSearch{session: s, readProgress: front, routes: routes}
+	stranded := &strandedSearch{session: s, readProgress: front, routes: routes, suspect: retry.NewSignal()}
 	if err := stranded.prepareSequence(ctx, low); err != nil {
 		return nil, err
 	}
@@ -202,10 +205,12 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	holds.publisher = publisher
 	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
+	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
+	settler.gatherer.Window = settleSpacing
 	return &loops{reader, watcher, map[string]func(context.Context) error{
-		"listen":       s.wake.listen,
+		"listen":       (&prober{session: s, stranded: stranded, topics: topics.log}).listenLoop,
 		"lapses":       s.wake.lapseLoop,
-		"settle":       (&settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}).settleLoop,
+		"settle":       settler.settleLoop,
 		"routes":       watcher.routesLoop,
 		"reclaim":      reclaimer.reclaimLoop,
 		"trim":         (&trimmer{s: s, routes: routes, routeWatcher: watcher, reclaimer: reclaimer, full: publisher.streamFull}).trimLoop,

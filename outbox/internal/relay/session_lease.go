@@ -10,10 +10,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/expiry"
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
-	"jetmesh/outbox/internal/traffic"
 )
 
 // A lease makes its holder the active relay. It is stored in table meta and expires by the database's clock. Each new

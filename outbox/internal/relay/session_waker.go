@@ -9,11 +9,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/pg/pooler"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
-	"jetmesh/outbox/internal/traffic"
 )
 
 // A waker decides when the reader queries for new rows.
@@ -23,13 +24,15 @@ import (
 // switch to polling without the reader, because the reader is blocked while NATS is down.
 //
 // Before it sleeps, the relay sets relay_asleep and queries once more. A commit that races with that update is found by
-// polls with doubling pauses, up to the poll interval.
+// polls with doubling pauses. Once these have reached the poll interval, the probe takes over; see [prober].
 type waker struct {
 	*session
 	listener  *pgx.Conn // nil behind a transaction pooler
-	notified  chan struct{}
+	notified  retry.Signal
 	topics    *topiclog.Log
 	published atomic.Int64 // events that were numbered since the latest read
+
+	lastNotified, lastChecked time.Time // only listen uses them
 
 	mu       slowlock.Mutex
 	meter    traffic.Meter
@@ -37,12 +40,11 @@ type waker struct {
 	nextPoll time.Duration
 }
 
-const pingInterval = 10 * time.Second
-
 // newWaker takes a connection out of the pool and runs LISTEN on it. Behind a transaction pooler, LISTEN would stay on a
 // session that other clients get, and no notification would arrive. There the relay only polls, and writers never notify.
 func (s *session) newWaker(ctx context.Context) (*waker, error) {
-	w := &waker{session: s, notified: make(chan struct{}, 1)}
+	w := &waker{session: s, notified: retry.NewSignal()}
+	w.meter.Gatherer.Window = s.cfg.Gather
 	pooled, err := s.db.Pool.Acquire(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
@@ -55,9 +57,10 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 		return w, nil
 	}
 	if err == nil {
-		// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
-		const stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
-		_, err = conn.Exec(ctx, stayOpen+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
+		_, err = conn.Exec(ctx, listenSettings+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
+	}
+	if err == nil {
+		err = s.lease.checkServer(ctx, conn)
 	}
 	if err != nil {
 		closeConn(conn)
@@ -73,64 +76,53 @@ func (w *waker) close() {
 	}
 }
 
-// listen turns notifications into wake-ups, and notices a connection that died silently.
-func (w *waker) listen(ctx context.Context) error {
-	var previous, checked time.Time
-	for w.listener != nil {
-		waiting, cancel := context.WithTimeout(ctx, pingInterval)
+// listen turns notifications into wake-ups, for the given time.
+func (w *waker) listen(ctx context.Context, length time.Duration) error {
+	waiting, cancel := context.WithTimeout(ctx, length)
+	defer cancel()
+	if w.listener == nil {
+		<-waiting.Done()
+		return nil
+	}
+	for {
 		notification, err := w.listener.WaitForNotification(waiting)
-		cancel()
-		switch {
-		case err == nil:
-			if notification.Payload == store.PublishedNotice {
-				w.topics.Notify()
-			} else {
-				w.signal()
-			}
-			now := time.Now()
-			queued := false
-			if now.Sub(previous) < time.Second && now.Sub(checked) > traffic.QueueCheckInterval { // skip the query for an isolated event
-				checked = now
-				queued = w.commitsAreQueued(ctx)
-			}
-			previous = now
-			if err := w.record(ctx, func(t *traffic.Meter) { t.Notified(now, queued) }); err != nil {
-				return err
-			}
-		case ctx.Err() != nil:
+		if errors.Is(err, context.DeadlineExceeded) {
 			return nil
-		case !errors.Is(err, context.DeadlineExceeded):
+		}
+		if err != nil {
 			return err
-		default:
-			pinging, cancel := context.WithTimeout(ctx, pingInterval/2)
-			err := w.listener.Ping(pinging)
-			cancel()
-			if err != nil {
-				return fmt.Errorf("ping: %w", err)
-			}
+		}
+		if notification.Payload == store.PublishedNotice {
+			w.topics.Notify()
+		} else {
+			w.signal()
+		}
+		now := time.Now()
+		queued := false
+		if now.Sub(w.lastNotified) < time.Second && now.Sub(w.lastChecked) > traffic.QueueCheckInterval { // skip the query for an isolated event
+			w.lastChecked = now
+			queued = w.commitsAreQueued(ctx)
+		}
+		w.lastNotified = now
+		if err := w.record(ctx, func(t *traffic.Meter) { t.Notified(now, queued) }); err != nil {
+			return err
 		}
 	}
-	return nil
 }
 
 // countQueued counts the commits that wait for NOTIFY's lock, in all databases of the server.
 const countQueued = `select count(*) from pg_locks where locktype = 'object' and classid = 'pg_database'::regclass and objid = 0 and not granted`
 
 // commitsAreQueued reports whether commits queue for NOTIFY's lock. It ignores errors: the user may not be allowed to read
-// pg_locks, and listen notices a broken connection.
+// pg_locks, and the probe notices a broken connection.
 func (w *waker) commitsAreQueued(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, pingInterval/2)
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	var n int
 	return w.listener.QueryRow(ctx, countQueued).Scan(&n) == nil && n >= traffic.LongQueue
 }
 
-func (w *waker) signal() {
-	select {
-	case w.notified <- struct{}{}:
-	default:
-	}
-}
+func (w *waker) signal() { w.notified.Send() }
 
 // recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
 func (w *waker) recordArrivals(ctx context.Context, written int) error {
@@ -179,20 +171,24 @@ func (w *waker) commitTime() time.Duration {
 	return w.lease.renewals.Median() - w.toPostgres.roundTrip()
 }
 
-// wait blocks until the reader should query again, for at most maxWait.
-func (w *waker) wait(ctx context.Context, maxWait time.Duration) error {
+// wait blocks until the reader should query again, for at most maxWait. resting means that the reader has slept through a
+// whole poll interval, so that neither a writer nor the probe has a row for it.
+func (w *waker) wait(ctx context.Context, maxWait time.Duration) (resting bool, err error) {
 	pause, err := w.nextPause(ctx)
 	if pause == 0 {
-		return err
+		return false, err
 	}
-	timer := time.NewTimer(min(pause, maxWait))
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-	case <-timer.C:
-	case <-w.notified:
-	}
-	return nil
+	pause = min(pause, maxWait)
+	woken := w.notified.Wait(ctx, pause)
+	return !woken && pause == w.cfg.PollInterval && !w.polls(), nil
+}
+
+// copyPause returns the time until the next poll for published events, and whether the relay gathers.
+func (w *waker) copyPause() (pause time.Duration, gathers bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	now := time.Now()
+	return w.meter.PollPause(now, traffic.Published), w.meter.Gatherer.Gathers(now)
 }
 
 // nextPause returns the time until the next poll. If the traffic has become light, it sets relay_asleep and returns 0,
@@ -210,7 +206,7 @@ func (w *waker) nextPause(ctx context.Context) (time.Duration, error) {
 		w.nextPoll = traffic.FirstPollPause
 		return 0, w.setAsleep(ctx, true)
 	default:
-		return w.meter.PollPause(now), nil
+		return w.meter.PollPause(now, traffic.Written), nil
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/engine/wire"
 )
 
@@ -24,6 +25,7 @@ type settler struct {
 
 	began    time.Time // when the session began, by the mesh's clock
 	gathered time.Time // when gather last returned
+	gatherer traffic.Gatherer
 }
 
 // settleLoop applies outcomes and acks them after the commit, marks unsettled rows as dispatching, and runs the sweep.
@@ -115,12 +117,9 @@ const (
 	maxGatherWait  = 100 * time.Millisecond
 )
 
-// At steadyRate outcomes per second or more, the settler keeps its statements at least settleSpacing apart, so that
-// each applies more outcomes. It waits only while further outcomes are expected.
-const (
-	steadyRate    = 80
-	settleSpacing = 40 * time.Millisecond
-)
+// While it gathers, the settler keeps its statements settleSpacing apart, so that each applies more outcomes. It waits
+// only while further outcomes are expected.
+const settleSpacing = 40 * time.Millisecond
 
 // gather decodes the outcomes that have arrived. In a backlog, and under steady load, it waits for more.
 func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []outcomeMsg) {
@@ -133,6 +132,7 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 		} else {
 			got = append(got, outcomeMsg{msg, batch, msg.Headers().Get(sibling.InboxHeader)})
 			n += len(batch.Outcomes)
+			s.gatherer.Add(time.Now(), len(batch.Outcomes))
 		}
 		var wait time.Duration
 		switch {
@@ -143,8 +143,8 @@ func (s *settler) gather(queue chan jetstream.Msg, msg jetstream.Msg) (got []out
 			continue
 		case len(batch.Outcomes) >= minGatherBatch && s.publisher.unsettledCount() >= n+minGatherBatch:
 			wait = maxGatherWait - time.Since(began)
-		case s.publisher.unsettledCount() > n && s.publisher.outcomeRate() >= steadyRate:
-			wait = settleSpacing - time.Since(s.gathered)
+		case s.publisher.unsettledCount() > n && s.gatherer.Gathers(time.Now()):
+			wait = s.gatherer.Window - time.Since(s.gathered)
 		}
 		if wait <= 0 {
 			return got

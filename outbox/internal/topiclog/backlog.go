@@ -21,7 +21,7 @@ const (
 func (l *Log) backlogLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if worked, pause := l.backlogStep(ctx); !worked {
-			l.wakeBacklog.wait(ctx, pause)
+			l.wakeBacklog.Wait(ctx, pause)
 		}
 	}
 }

@@ -22,7 +22,7 @@
 //	              it has reached the head, and has room
 //
 // The live loop numbers and copies in one transaction. It touches only the subscribers of the types that it numbered.
-// While events arrive one at a time, it uses a cheaper statement that numbers and copies a single event. The backlog
+// While few events wait, it uses one cheaper statement for both jobs; see copyFew. The backlog
 // loop serves the other subscribers in turn, and counts their unsettled copies. The place of a subscriber without room
 // does not advance, and the events after that place are not purged.
 //
@@ -31,6 +31,11 @@
 //
 // The places in table topic_subscriber decide which events are copied. The state in memory only decides when to copy,
 // and is reloaded after an error.
+//
+// # At rest
+//
+// No loop polls Postgres while the log is idle. The relay's probe includes [ProbeColumns], and wakes the loops that have
+// work.
 //
 // # Old snapshots
 //

@@ -8,28 +8,22 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/retry"
 )
 
-const (
-	maxNumbered = 1000 // events per transaction
+const maxNumbered = 1000 // events per transaction
 
-	// While writers do not notify, the live loop polls. The pause starts at minPoll and doubles while the loop finds
-	// nothing. After a step with several events, the loop waits about gatherPause to collect more, because a step costs
-	// little more for five events than for one.
-	minPoll     = 4 * time.Millisecond
-	gatherPause = 8 * time.Millisecond
-	maxBusyPoll = 16 * time.Millisecond
-)
+// untilWoken is the pause of a loop that relies on notifications and the relay's probe.
+const untilWoken = time.Hour
 
 // liveLoop numbers new events, and copies them for the subscribers that are at the head.
 func (l *Log) liveLoop(ctx context.Context) {
-	pause := minPoll
+	recheck := traffic.FirstPollPause
 	failures := 0
 	expected := false
-	several := true
+	round, lastRound := 0, 0 // events numbered since the latest pause, and between the two before
 	for ctx.Err() == nil {
-		began := time.Now()
 		found := l.published.Swap(false) || expected
 		var err error
 		if !found || l.floor.due() {
@@ -43,11 +37,11 @@ func (l *Log) liveLoop(ctx context.Context) {
 				// One subscriber's copy may have caused the failure, so only number. The backlog loop then copies, and
 				// isolates that subscriber.
 				kind = numberOnly
-			} else if !several && l.notifies.Load() {
-				kind = numberAndCopyOne
+			} else if round == 0 && lastRound < maxFew {
+				kind = numberAndCopyFew
 			}
 			numbered, more, err = l.liveStep(ctx, kind)
-			several = more || numbered > 1
+			round += numbered
 			l.floor.recordStep(numbered)
 			l.pacer.unsampled += numbered
 		}
@@ -59,29 +53,31 @@ func (l *Log) liveLoop(ctx context.Context) {
 			}
 			continue
 		}
-		notifies := l.notifies.Load()
 		failures = 0
-		expected = more || numbered > 0 && !notifies
-		switch {
-		case more:
+		expected = more
+		if more {
 			continue
-		case notifies || !l.topicsInUse.Load():
-			pause = retry.Next(pause, minPoll, l.PollInterval)
-		case numbered > 1:
-			pause = max(gatherPause-time.Since(began)/2, minPoll) // the step itself has already delayed the copies
-		case numbered > 0:
-			pause = minPoll
-		default:
-			pause = retry.Next(pause, minPoll, maxBusyPoll)
+		}
+		lastRound = round
+		round = 0
+		if l.switched.Swap(false) {
+			recheck = traffic.FirstPollPause
+		}
+		pause := untilWoken
+		switch {
+		case !l.topicsInUse.Load():
+		case !l.notifies.Load():
+			var gathers bool
+			pause, gathers = l.session.PollPause()
+			expected = gathers && numbered > 0
+		case recheck < l.PollInterval: // a transaction that commits just as notifications are switched on sends none
+			pause = recheck
+			recheck *= 2
 		}
 		if spacing := l.pacer.pause(); numbered > 0 && spacing > 0 {
 			_ = retry.Sleep(ctx, spacing) // the loop checks ctx
 		}
-		// A transaction that commits just as notifications are switched on sends none. So after SetNotifying has woken
-		// the loop, start again with short polls.
-		if l.wakeLive.wait(ctx, pause) && !l.published.Load() && l.topicsInUse.Load() {
-			pause = minPoll
-		}
+		l.wakeLive.Wait(ctx, pause)
 	}
 }
 
@@ -138,48 +134,13 @@ where s.consumer <> all($1::text[])`
 
 var copyLive = copyStatements(liveConsumers)
 
-// copyOne does the work of numberEvents and the unchecked copyLive for a single event. It is faster because Postgres
-// sets up no sort, window or aggregate (measured: 0.7 instead of 1.9 ms). It copies for at most $4 consumers, leaving
-// out those in $1 and those that lag in any of their types according to the tables. It returns one row per consumer, or
-// a single row with an empty consumer if there is none.
-var copyOne = `
-with event as (
-	update {{schema}}.topic_event e set position = $2::bigint + 1, numbered_at = greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz),
-		ordinal = 1 + coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
-	where id = (select id from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit 1)
-	returning *
-),
-types as (
-	insert into {{schema}}.topic (event_type, published, last_position, last_at) select event_type, ordinal, position, numbered_at from event
-	on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
-),
-copies as materialized (
-	select s.consumer, e.event_type, e.position, s.run, e.id, e.idempotency_key, ` + isWanted + ` as made
-	from event e, lateral (select * from {{schema}}.topic_subscriber where event_type = e.event_type and not removed offset 0) s
-	where s.consumer <> all($1::text[]) and not exists (
-		select from {{schema}}.topic_subscriber o where o.consumer = s.consumer and not o.removed
-			and o.place < (select last_position from {{schema}}.topic t where t.event_type = o.event_type) offset 0)
-	limit $4::int
-),
-inserted as (` + insertCopies + `
-	from event e, (
-		select consumer, {{schema}}.topic_copy_id(id, consumer, run) as copy_id, ` + CopyKey + ` as key from copies e where made) c
-),
-moved as (
-	insert into {{schema}}.topic_subscriber (consumer, event_type, place) select consumer, event_type, position from copies
-	on conflict (consumer, event_type) do update set place = excluded.place
-)
-select e.event_type, e.position, e.numbered_at, octet_length(e.payload), coalesce(c.consumer, ''), c.made is true,
-	(select seq from {{schema}}.topic_event where position is null and seq >= e.seq order by seq offset 1 limit 1) is not null
-from event e left join copies c on true`
-
 // A stepKind says what one transaction of the live loop does.
 type stepKind int
 
 const (
 	numberOnly       stepKind = iota // number events, and leave the copying to the backlog loop
 	numberAndCopy                    // number events, and copy them for the live loop's subscribers
-	numberAndCopyOne                 // like numberAndCopy, but faster if only one event is expected
+	numberAndCopyFew                 // like numberAndCopy, but faster if few events are expected
 )
 
 // A liveResult is what one transaction of the live loop has done.
@@ -211,24 +172,6 @@ func (l *Log) queueNumber(batch *pgx.Batch, head int64, headTime time.Time, r *l
 	})
 }
 
-// queueCopyOne adds the statement copyOne to a batch.
-func (l *Log) queueCopyOne(batch *pgx.Batch, others []string, head int64, headTime time.Time, r *liveResult) {
-	var m move
-	var made bool
-	l.queue(batch, copyOne, []any{others, head, headTime, maxConsumers, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds()},
-		[]any{&m.eventType, &m.place, &r.headTime, &m.bytes, &m.consumer, &made, &r.more}, func() {
-			r.heads[m.eventType] = m.place
-			r.numbered = 1
-			m.copies = 1
-			if !made {
-				m.copies, m.bytes = 0, 0
-			}
-			if m.consumer != "" {
-				r.moves = append(r.moves, m)
-			}
-		})
-}
-
 // liveStep runs one transaction of the live loop. It returns how many events it numbered, and whether more unnumbered
 // events may remain.
 func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more bool, err error) {
@@ -244,7 +187,8 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 	for consumer := range l.backlog {
 		others = append(others, consumer)
 	}
-	if len(l.byType) == 0 {
+	fanOut := l.fanOut
+	if fanOut == 0 {
 		kind = numberOnly
 	}
 	l.mu.Unlock()
@@ -254,8 +198,8 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 		r = liveResult{heads: map[string]int64{}}
 		batch := l.begin(copyLockTimeout, liveLock)
 		l.sample(batch, func() {
-			if kind == numberAndCopyOne && !check {
-				l.queueCopyOne(batch, others, head, headTime, &r)
+			if kind == numberAndCopyFew && !check && l.mayCopyFew(fanOut) {
+				l.queueCopyFew(batch, others, fanOut, head, headTime, &r)
 				return
 			}
 			l.queueNumber(batch, head, headTime, &r)
@@ -288,7 +232,7 @@ func (l *Log) liveStep(ctx context.Context, kind stepKind) (numbered int, more b
 		for _, s := range l.byType[eventType] {
 			if s.places[eventType] < position {
 				l.toBacklog(s)
-				l.wakeBacklog.send()
+				l.wakeBacklog.Send()
 			} else if !s.unsettled.counted || !l.mayCopy(s) {
 				l.toBacklog(s)
 			}

@@ -31,6 +31,9 @@ type Session interface {
 	Commit(ctx context.Context, batch *pgx.Batch) error
 	// Arrived tells the relay that a step has committed, and how many events it numbered. It wakes the relay's reader.
 	Arrived(numbered int)
+	// PollPause is the time between two searches for published events while writers do not notify. If the relay
+	// gathers, the next search is likely to find some.
+	PollPause() (pause time.Duration, gathers bool)
 	// TapsOnly reports whether a consumer has taps and no owner. The log makes no copies for such a consumer, because
 	// the relay would settle them although no owner has handled them.
 	TapsOnly(consumer string) bool
@@ -70,6 +73,7 @@ type Log struct {
 	mu       sync.Mutex
 	all      map[string]*subscriber   // every subscriber, by consumer
 	byType   map[string][]*subscriber // by event type: its subscribers, except removed ones
+	fanOut   int                      // the most subscribers of one type
 	backlog  map[string]*subscriber   // the subscribers of the backlog loop, by consumer
 	heads    map[string]int64         // by type: the highest position
 	head     int64                    // the highest position of all
@@ -80,10 +84,14 @@ type Log struct {
 	topicsInUse atomic.Bool // this outbox has a published event, or the mesh has a subscriber
 	notifies    atomic.Bool // writers notify, so the live loop need not poll
 
+	bloated atomic.Bool // the latest search from seq 0 was slow, as while an old snapshot is open
+
 	collidedAt atomic.Pointer[time.Time] // when inserting a copy last caused a unique violation
 
-	wakeLive, wakeBacklog, wakeRuns, wakeSync signal
-	published                                 atomic.Bool // a notification has announced an event
+	wakeLive, wakeBacklog, wakeRuns, wakeSync, wakeSchedule retry.Signal
+
+	published atomic.Bool // a notification or a probe has announced an event
+	switched  atomic.Bool // writers have started or stopped to notify since the live loop last looked
 
 	floor         floor
 	pacer         pacer
@@ -96,7 +104,8 @@ type Log struct {
 func New(session Session, cfg Config) *Log {
 	return &Log{
 		Config: cfg, session: session, store: subscribers.Open(cfg.Mesh.JetStream(), cfg.Mesh.Names),
-		wakeLive: newSignal(), wakeBacklog: newSignal(), wakeRuns: newSignal(), wakeSync: newSignal(),
+		wakeLive: retry.NewSignal(), wakeBacklog: retry.NewSignal(), wakeRuns: retry.NewSignal(), wakeSync: retry.NewSignal(),
+		wakeSchedule: retry.NewSignal(),
 	}
 }
 
@@ -147,13 +156,14 @@ const recoverTimeout = 20 * time.Second
 // Notify tells the log that a transaction has published an event.
 func (l *Log) Notify() {
 	l.published.Store(true)
-	l.wakeLive.send()
+	l.wakeLive.Send()
 }
 
 // SetNotifying tells the log whether writers notify from now on.
 func (l *Log) SetNotifying(on bool) {
 	l.notifies.Store(on)
-	l.wakeLive.send()
+	l.switched.Store(true)
+	l.wakeLive.Send()
 }
 
 // plannerSettings sets the planner's options for the rest of a transaction. The statistics of a queue table are stale
@@ -260,29 +270,4 @@ func (l *Log) logFailure(ctx context.Context, task string, err error) bool {
 		logging.Retry(l.Logger, err).Str("task", task).Msg("work on topics failed, retrying")
 	}
 	return true
-}
-
-// A signal wakes one loop. Signals that arrive while the loop works count as one.
-type signal chan struct{}
-
-func newSignal() signal { return make(signal, 1) }
-
-func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
-
-// wait blocks until the signal arrives, the pause is over, or ctx ends. It reports whether the signal arrived.
-func (s signal) wait(ctx context.Context, pause time.Duration) bool {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-s:
-		return true
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-	return false
 }

@@ -17,7 +17,7 @@ func (l *Log) noteSurvey(asked subscribers.Subscriber) {
 	if s := l.all[asked.Consumer]; s != nil && s.survey.ID != asked.Survey.ID {
 		s.survey = asked.Survey
 		s.loss = subscribers.Loss{}
-		l.wakeRuns.send()
+		l.wakeRuns.Send()
 	}
 }
 
@@ -58,7 +58,7 @@ func (l *Log) answerSurveys(ctx context.Context) error {
 		}
 		l.mu.Unlock()
 		l.reports.urgent.Store(true)
-		l.wakeSync.send()
+		l.wakeSync.Send()
 	}
 	return nil
 }

@@ -25,7 +25,7 @@ const (
 func (l *Log) runsLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		l.logFailure(ctx, "rebuild", errors.Join(l.endRuns(ctx), l.noticeResumes(ctx), l.answerSurveys(ctx)))
-		l.wakeRuns.wait(ctx, runsInterval)
+		l.wakeRuns.Wait(ctx, runsInterval)
 	}
 }
 
@@ -146,8 +146,8 @@ func (l *Log) endRun(ctx context.Context, consumer string, run int) error {
 		s.unsettled.nextCount = time.Time{}
 	}
 	l.reports.urgent.Store(true)
-	l.wakeSync.send()
-	l.wakeBacklog.send()
+	l.wakeSync.Send()
+	l.wakeBacklog.Send()
 	return nil
 }
 

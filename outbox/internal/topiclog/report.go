@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 // reports is the state that the sync loop keeps between two reports.
@@ -18,6 +19,9 @@ type reports struct {
 	stored       *subscribers.Report // the latest stored report, with At unset so that it can be compared
 	statusReadAt time.Time
 	urgent       atomic.Bool // report without waiting for ReportInterval
+	changed      atomic.Bool // table topic may have changed since statusReadAt
+	typesVersion int64       // the latest [Findings].TypesVersion; only the probe uses it
+	steady       bool        // the latest status was read while no subscriber could lag
 }
 
 // A logStatus is the state of the log at one moment. The report, the metrics and the purge use it.
@@ -28,16 +32,19 @@ type logStatus struct {
 }
 
 // report stores the outbox's report if it has changed, or if NATS has lost it.
-func (l *Log) report(ctx context.Context) error {
+func (l *Log) report(ctx context.Context) (err error) {
 	r := &l.reports
 	listed := l.registrations.listed
 	missing := !slices.Contains(listed, l.Source)
 	unused := len(listed) == 0 && !l.topicsInUse.Load()
 	prompt := r.urgent.Swap(false) || r.stored == nil || r.stored.Index != l.registrations.index
-	if !prompt && (!missing || unused) && time.Since(r.statusReadAt) < l.Tuning.ReportInterval {
+	if !prompt && (!missing || unused) && time.Since(r.statusReadAt) < l.reportInterval() {
 		return nil
 	}
 	r.statusReadAt = time.Now()
+	r.changed.Store(false)
+	r.steady = !l.hasBacklog()
+	defer func() { r.steady = r.steady && err == nil }()
 	s, err := l.readStatus(ctx)
 	if err == nil {
 		l.Metrics.status.Store(s)
@@ -69,6 +76,21 @@ func (l *Log) report(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// reportInterval returns the time between two readings of the status. While nothing changes, only the purge needs one,
+// to learn which events have expired.
+func (l *Log) reportInterval() time.Duration {
+	if !l.reports.steady || l.reports.changed.Load() || l.hasBacklog() {
+		return l.Tuning.ReportInterval
+	}
+	return max(l.Tuning.ReportInterval, store.PurgeInterval(l.Retention, l.Tuning.LogPurgeInterval))
+}
+
+func (l *Log) hasBacklog() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.backlog) > 0
 }
 
 // maxReportBytes leaves room for the envelope and the headers of the report's message.

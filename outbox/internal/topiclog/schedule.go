@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	scheduleInterval = 500 * time.Millisecond
-	maxDue           = 500 // events per transaction
+	maxDue = 500 // events per transaction
 
 	// A scheduled event is blocked if an open transaction has published an event with the same key. It is tried again
 	// after blockedPause.
@@ -27,10 +26,15 @@ const (
 // scheduleLoop moves due events from table topic_scheduled into the log.
 func (l *Log) scheduleLoop(ctx context.Context) {
 	s := scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}}
-	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
-		pause = scheduleInterval
-		if more, err := s.step(ctx); !l.logFailure(ctx, "schedule", err) && more {
-			pause = time.Millisecond
+	for ctx.Err() == nil {
+		more, err := s.step(ctx)
+		switch {
+		case l.logFailure(ctx, "schedule", err):
+			_ = retry.Sleep(ctx, store.DueAgainPause) // the loop checks ctx
+		case more:
+			_ = retry.Sleep(ctx, time.Millisecond)
+		default:
+			l.wakeSchedule.Wait(ctx, s.pause)
 		}
 	}
 }
@@ -42,10 +46,14 @@ type scheduler struct {
 	*Log
 	batch   int
 	blocked map[string]time.Time // by id: when to try again
+	pause   time.Duration        // until the next step, if the latest left nothing to do now
 }
 
 const selectDue = `select id::text from {{schema}}.topic_scheduled where not_before <= now() and id <> all($1::uuid[])
 	order by not_before, write_order limit $2::int`
+
+// selectNextDue returns the seconds until the first scheduled event is due, or null.
+const selectNextDue = `(select extract(epoch from not_before - now())::float8 from {{schema}}.topic_scheduled order by not_before, write_order limit 1)`
 
 // enterLog moves those of the scheduled events $1 that are still due into the log. If the log already has an event of
 // the same type with the same key or id, the scheduled event counts as published and is dropped. If an event of another
@@ -96,7 +104,13 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	for id := range s.blocked {
 		blocked = append(blocked, id)
 	}
-	if err := s.read(ctx, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) }); err != nil || len(ids) == 0 {
+	var next *float64
+	read := beginRead()
+	s.queue(read, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) })
+	s.queue(read, `select `+selectNextDue, nil, []any{&next}, nil)
+	err = s.send(ctx, read)
+	s.pause = store.PauseUntilDue(next)
+	if err != nil || len(ids) == 0 {
 		return false, err
 	}
 	s.topicsInUse.Store(true)

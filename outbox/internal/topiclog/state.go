@@ -49,7 +49,7 @@ func (l *Log) mayCopy(s *subscriber) bool {
 func (l *Log) toBacklog(s *subscriber) {
 	if l.backlog[s.Consumer] == nil {
 		l.backlog[s.Consumer] = s
-		l.wakeBacklog.send()
+		l.wakeBacklog.Send()
 	}
 }
 
@@ -150,6 +150,7 @@ func (l *Log) load(ctx context.Context, changes []change, marked map[string]subs
 // in-memory state, such as its counts and failures.
 func (l *Log) setSubscribers(all map[string]*subscriber) {
 	l.byType = map[string][]*subscriber{}
+	l.fanOut = 0
 	l.backlog = map[string]*subscriber{}
 	for consumer, s := range all {
 		if known := l.all[consumer]; known != nil {
@@ -159,9 +160,10 @@ func (l *Log) setSubscribers(all map[string]*subscriber) {
 		}
 		for eventType := range s.places {
 			l.byType[eventType] = append(l.byType[eventType], s)
+			l.fanOut = max(l.fanOut, len(l.byType[eventType]))
 		}
 		if s.mayHaveSupersededCopies() {
-			l.wakeRuns.send()
+			l.wakeRuns.Send()
 		}
 		if l.lags(s) || !l.mayCopy(s) {
 			l.toBacklog(s)

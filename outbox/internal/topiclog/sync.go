@@ -44,7 +44,7 @@ func (l *Log) syncLoop(ctx context.Context) {
 		more, err := purger.step(ctx)
 		l.logFailure(ctx, "purge", err)
 		if !more {
-			l.wakeSync.wait(ctx, interval)
+			l.wakeSync.Wait(ctx, interval)
 		}
 		l.logFailure(ctx, "sync subscribers", l.sync(ctx))
 	}

@@ -1,6 +1,7 @@
 package serve
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"runtime"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
@@ -65,6 +67,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 			if err := roles.complete(s); err != nil {
 				return err
 			}
+			cfg.Gather = cmp.Or(cfg.Gather, -1) // in a RelayConfig, 0 means the default
 			openPool := s.Pool
 			if roles.enabled[roleAdmin] { // operators need the admin API during an outage
 				openPool = func(ctx context.Context, minSize int32) (*pgxpool.Pool, error) { return s.LazyPool(ctx, minSize, log) }
@@ -118,6 +121,7 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	s.NATS.RegisterRoleKeys(flags, map[string]mesh.Role{roleCommands: mesh.RoleHandler, roleWebhook: mesh.RoleWebhook, roleAdmin: mesh.RoleAdmin})
 	settings.RegisterTopology(flags, &topology)
 	flags.DurationVar(&cfg.PollInterval, settings.OutboxFlagPrefix+"poll-interval", 0, "how often the relay polls for events in case it missed a wake-up (default 1s)")
+	flags.DurationVar(&cfg.Gather, "gather", 10*time.Millisecond, "how long the relay lets events collect under load; up to 100ms saves CPU time, and 0 gives the lowest latency")
 	flags.DurationVar(&cfg.Grace, settings.OutboxFlagPrefix+"grace", 0, "how long the relay waits for NATS's ack before it sends an event again (default 10s)")
 	flags.IntVar(&cfg.BatchSize, settings.OutboxFlagPrefix+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
 	flags.IntVar(&cfg.MaxAttempts, settings.OutboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")

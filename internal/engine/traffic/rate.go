@@ -25,6 +25,12 @@ func (r *Rate) Add(now time.Time, n int) {
 	*r = Rate{r.PerSecond(now) + float64(n)/rateDecaySeconds, now}
 }
 
+// addUpTo is Add with a limit on the average, so that a backlog is soon forgotten.
+func (r *Rate) addUpTo(now time.Time, n int, limit float64) {
+	r.Add(now, n)
+	r.value = min(r.value, limit)
+}
+
 // Recent keeps the last five durations of a repeated operation. It is safe for concurrent use.
 type Recent struct {
 	mu     sync.Mutex

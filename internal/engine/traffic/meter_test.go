@@ -57,12 +57,49 @@ func TestAfterAQueueOnlyAnIdleRelaySleepsForAWhile(t *testing.T) {
 	}
 }
 
-func TestPollsFollowTheRate(t *testing.T) {
-	for perSecond, want := range map[int]time.Duration{0: maxPollPause, 5: maxPollPause, 100: 5 * time.Millisecond, 1000: gatherPause} {
-		var tr Meter
-		if got := tr.PollPause(offer(&tr.written, time.Now(), perSecond)).Round(time.Millisecond); got != want {
-			t.Errorf("pause at %d events a second: %s, want %s", perSecond, got, want)
+func TestPollsFollowTheRateUntilTheWindowHoldsThreeEvents(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct {
+		window    time.Duration
+		perSecond int
+		pause     time.Duration
+		heavy     bool
+	}{
+		{10 * ms, 5, maxPollPause, false}, {10 * ms, 100, 5 * ms, false}, {10 * ms, 250, 2 * ms, false}, {10 * ms, 320, 10 * ms, true},
+		{40 * ms, 50, 10 * ms, false}, {40 * ms, 100, 40 * ms, true},
+		{-1, 500, ms, true},
+	} {
+		tr := Meter{Gatherer: Gatherer{Window: c.window}}
+		now := time.Now()
+		for range 5 * c.perSecond {
+			now = now.Add(time.Second / time.Duration(c.perSecond))
+			tr.Arrived(now, 0, 1)
 		}
+		pause, heavy := tr.PollPause(now, Published).Round(ms), tr.Heavy(now, 0)
+		if pause != c.pause || heavy != c.heavy || heavy && tr.Light(now, 0) {
+			t.Errorf("%+v: pause %s, heavy %t", c, pause, heavy)
+		}
+		if other := tr.PollPause(now, Written); other < maxPollPause {
+			t.Errorf("%+v: polls for written events every %s, although none comes", c, other)
+		}
+	}
+}
+
+func TestGatheringEndsAQuarterBelowItsStart(t *testing.T) {
+	g := Gatherer{Window: 10 * time.Millisecond}
+	now := time.Now()
+	for _, step := range []struct {
+		perSecond int
+		gathers   bool
+	}{{280, false}, {320, true}, {240, true}, {210, false}, {280, false}} {
+		now = offer(&g.rate, now, step.perSecond)
+		if got := g.Gathers(now); got != step.gathers {
+			t.Errorf("at %d events a second: gathers %t", step.perSecond, got)
+		}
+	}
+	g.Add(now, 1_000_000)
+	if !g.Gathers(now) || g.Gathers(now.Add(time.Second)) {
+		t.Error("want gathering after a backlog, for less than a second")
 	}
 }
 

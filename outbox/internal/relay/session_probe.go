@@ -1,0 +1,115 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/topiclog"
+)
+
+// A prober finds out with one statement which loops have work, and wakes those. So an idle relay asks Postgres for little
+// else, and writers need not announce a scheduled event.
+//
+// The probe runs on the listener's connection, which it thereby checks. If it fails, as for want of a grant or while a
+// table is locked, every loop is woken to ask for itself.
+type prober struct {
+	*session
+	stranded *strandedSearch
+	topics   *topiclog.Log
+
+	failedAt time.Time
+	polledAt time.Time // when the probe last stood in for the poll of new events
+}
+
+const (
+	// maxProbeInterval leaves time to send a scheduled event within a second.
+	maxProbeInterval = 900 * time.Millisecond
+	probeTimeout     = 5 * time.Second
+	failedProbePause = 10 * time.Second // Postgres logs each failure
+)
+
+const probeSQL = `
+select sequence.*, (` + nextDue + ` < 1) is true,
+	exists (select from unnest(array['replay', 'retry', 'republish', 'redeliver']) t (status) where (
+		select seq from {{schema}}.outbox r where (r.tracked_status, r.seq) > (t.status, 0) and r.tracked_status <= t.status
+		order by r.tracked_status, r.seq limit 1) is not null),` + topiclog.ProbeColumns + `
+from ` + sequenceState + `, ` + dueTimes
+
+// findings say which loops may have work.
+type findings struct {
+	rows     bool // new rows, or rows to be sent again
+	due      bool // a scheduled or recurring event is due within a second
+	sequence bool // the sequence was reset
+	topics   topiclog.Findings
+}
+
+// listenLoop takes turns between listening and probing, until ctx ends.
+func (p *prober) listenLoop(ctx context.Context) error {
+	interval := min(p.cfg.PollInterval, maxProbeInterval)
+	p.polledAt = time.Now()
+	for ctx.Err() == nil {
+		if err := p.wake.listen(ctx, interval); err != nil {
+			return err
+		}
+		found, err := p.probe(ctx)
+		if err != nil {
+			return err
+		}
+		poll := time.Since(p.polledAt)+interval > p.cfg.PollInterval
+		if poll {
+			p.polledAt = time.Now()
+		}
+		if poll && found.rows {
+			p.wake.signal()
+		}
+		if found.due {
+			p.wakeSchedule.Send()
+		}
+		if found.sequence {
+			p.stranded.suspect.Send()
+		}
+		p.topics.Probed(found.topics, poll)
+	}
+	return nil
+}
+
+// probe returns an error only if the listener's connection is lost.
+func (p *prober) probe(ctx context.Context) (findings, error) {
+	unknown := findings{rows: true, due: true, sequence: true}
+	if time.Since(p.failedAt) < failedProbePause {
+		return unknown, nil
+	}
+	progress := p.stranded.progress.Load()
+	var f findings
+	var q sequence
+	var again bool
+	err := p.ask(ctx, &q.last, &q.highest, &q.filenode, &f.due, &again, &f.topics.Unnumbered, &f.topics.TypesVersion, &f.topics.Due)
+	if err != nil && p.wake.listener != nil && p.wake.listener.IsClosed() {
+		return unknown, fmt.Errorf("probe: %w", err)
+	}
+	if err != nil {
+		p.log.Debug().Err(err).Msg("the probe failed; each loop asks for itself")
+		p.failedAt = time.Now()
+		return unknown, nil
+	}
+	f.rows = again || q.highest > progress
+	f.sequence = p.stranded.wasReset(q, progress)
+	return f, nil
+}
+
+func (p *prober) ask(ctx context.Context, dest ...any) error {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	statement := p.cfg.Schema.SQL(probeSQL)
+	if p.wake.listener != nil {
+		return p.wake.listener.QueryRow(ctx, statement, p.topics.Bloated()).Scan(dest...)
+	}
+	batch := readcommitted.NewBatch()
+	batch.Queue(forceGenericPlan + `, set_config('lock_timeout', '100ms', true)`)
+	batch.Queue(statement, p.topics.Bloated()).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
+	return p.db.Send(ctx, batch)
+}

@@ -1,0 +1,81 @@
+package topiclog
+
+import (
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// maxFew is the most events for copyFew, whose cost grows with their square.
+const maxFew = 64
+
+// copyFew does the work of numberEvents and the unchecked copyLive for up to $4 events. Most of a small step's cost is
+// for setting up its statements, so this one has no window, reads the log once, and looks up each type's subscribers once.
+//
+// It leaves out the consumers in $1, and those that lag in any of their types according to the tables. If several
+// payloads add up to more than $8 bytes, it copies nothing. The backlog loop serves all these.
+//
+// It returns a row for each place that it moved, and one with an empty consumer for each type.
+var copyFew = `
+with event as (
+	update {{schema}}.topic_event e set position = $2::bigint + f.nth,
+		numbered_at = (select greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz)),
+		ordinal = cardinality(array_positions(f.types[:f.nth], e.event_type))
+			+ coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
+	from (
+		select unnest(ids), generate_subscripts(ids, 1), types from (
+			select array_agg(id), array_agg(event_type)
+			from (select id, event_type from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit $4::int) e) e (ids, types)
+	) f (id, nth, types)
+	where e.id = f.id
+	returning e.*
+),
+types as (
+	insert into {{schema}}.topic (event_type, published, last_position, last_at)
+	select event_type, max(ordinal), max(position), max(numbered_at) from event group by event_type
+	on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
+	returning event_type, last_position, last_at
+),
+moves as (
+	insert into {{schema}}.topic_subscriber (consumer, event_type, place)
+	select s.consumer, t.event_type, t.last_position
+	from types t, lateral (select consumer from {{schema}}.topic_subscriber where event_type = t.event_type and not removed offset 0) s
+	where s.consumer <> all($1::text[]) and (select count(*) = 1 or sum(octet_length(payload)) <= $8::bigint from event) and not exists (
+		select from {{schema}}.topic_subscriber o where o.consumer = s.consumer and not o.removed
+			and o.place < (select last_position from {{schema}}.topic t where t.event_type = o.event_type) offset 0)
+	on conflict (consumer, event_type) do update set place = excluded.place
+	returning consumer, event_type, place, run, start_at
+),
+inserted as (` + insertCopies + `
+	from (select * from event order by position offset 0) e, lateral (
+		select s.consumer, {{schema}}.topic_copy_id(e.id, s.consumer, s.run) as copy_id,
+			(select ` + CopyKey + ` from (select s.consumer, s.run, e.idempotency_key) e) as key
+		from moves s where s.event_type = e.event_type and ` + isWanted + ` offset 0) c
+	returning consumer, event_type, octet_length(payload) as size
+)
+select event_type, consumer, max(place), (select last_at from types limit 1), count(size), coalesce(sum(size), 0) from (
+	select event_type, '', last_position, null::int from types
+	union all select event_type, consumer, place, null from moves
+	union all select event_type, consumer, null, size from inserted
+) r (event_type, consumer, place, size) group by event_type, consumer`
+
+// mayCopyFew reports whether copyFew suits the log's state. It reads a type's row once for each event, which is slow while
+// the pacer pauses.
+func (l *Log) mayCopyFew(fanOut int) bool {
+	return l.caughtUp.Load() && l.pacer.pause() == 0 && fanOut <= maxConsumers
+}
+
+// queueCopyFew adds the statement copyFew to a batch. fanOut is the most subscribers of one type.
+func (l *Log) queueCopyFew(batch *pgx.Batch, others []string, fanOut int, head int64, headTime time.Time, r *liveResult) {
+	var m move
+	limit := min(maxFew, l.Tuning.CopyBatch, maxStepRows/fanOut)
+	args := []any{others, head, headTime, limit, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds(), maxStepBytes / fanOut}
+	l.queue(batch, copyFew, args, []any{&m.eventType, &m.consumer, &m.place, &r.headTime, &m.copies, &m.bytes}, func() {
+		r.heads[m.eventType] = m.place
+		r.numbered = max(r.numbered, int(m.place-head))
+		r.more = r.numbered >= limit
+		if m.consumer != "" {
+			r.moves = append(r.moves, m)
+		}
+	})
+}
