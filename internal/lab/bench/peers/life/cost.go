@@ -3,49 +3,86 @@ package main
 import (
 	"context"
 	"fmt"
+	"os"
 	"reflect"
 	"slices"
-	"strings"
 )
 
-// compareCost runs all contenders at one rate, several times in turn, and returns each one's medians.
+// compareCost runs the contenders with their yardsticks, and returns each one's medians.
 func compareCost(ctx context.Context, s settings) ([]result, error) {
-	names := []string{"floor", "river"}
-	for name := range strings.SplitSeq(s.only, ",") {
-		if contenders[name] == nil {
-			return nil, fmt.Errorf("-only must list once, topic or batch, not %q", name)
-		}
-		if !slices.Contains(names, name) {
-			names = append(names, name)
+	chosen, err := parseEntries("only", s.only, s.rate)
+	if err != nil {
+		return nil, err
+	}
+	var entries []entry
+	for _, e := range chosen {
+		floor, river := e.yardsticks()
+		for _, needed := range []entry{floor, river, e} {
+			if !slices.ContainsFunc(entries, needed.equal) {
+				entries = append(entries, needed)
+			}
 		}
 	}
-	s.trial = 0
-	s.hold = s.length
-	s.attempts = 1
-	runs := make([][]result, len(names))
+	runs, err := alternate(ctx, s, entries)
+	if err != nil {
+		return nil, err
+	}
+	for i, e := range entries {
+		floor, river := e.yardsticks()
+		floors := runs[slices.IndexFunc(entries, floor.equal)]
+		rivers := runs[slices.IndexFunc(entries, river.equal)]
+		for run := range s.runs {
+			r := &runs[i][run]
+			r.LibraryCPU = r.CPU - floors[run].CPU
+			r.Share = float64(r.LibraryCPU) / float64(max(rivers[run].CPU-floors[run].CPU, 1))
+		}
+	}
+	return allMedians(runs), nil
+}
+
+// compareLatency runs the contenders without yardsticks, and returns each one's medians.
+func compareLatency(ctx context.Context, s settings) ([]result, error) {
+	entries, err := parseEntries("latency", s.latency, s.rate)
+	if err != nil {
+		return nil, err
+	}
+	runs, err := alternate(ctx, s, entries)
+	return allMedians(runs), err
+}
+
+// alternate returns each entry's runs. Every second run goes backwards, so that a drift of the machine's speed favours nobody.
+func alternate(ctx context.Context, s settings, entries []entry) ([][]result, error) {
+	runs := make([][]result, len(entries))
 	for run := range s.runs {
-		for i, name := range names {
-			r, err := measureLife(ctx, s, entry{name, s.rate})
+		fmt.Fprintf(os.Stderr, "life: run %d of %d\n", run+1, s.runs)
+		order := slices.All(entries)
+		if run%2 == 1 {
+			order = slices.Backward(entries)
+		}
+		for i, e := range order {
+			r, err := measureLife(ctx, s, e, func(m *measurement, ctx context.Context) (result, error) {
+				return m.tryToHold(ctx, e.rate, s.length, false)
+			})
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", name, err)
+				return nil, fmt.Errorf("%s: %w", e.name, err)
 			}
 			runs[i] = append(runs[i], r)
 		}
-		floor, river := runs[0][run].CPU, runs[1][run].CPU
-		for _, of := range runs[1:] {
-			of[run].Share = float64(of[run].CPU-floor) / float64(river-floor)
-		}
 	}
-	results := make([]result, len(names))
-	for i := range results {
-		results[i] = medians(runs[i])
+	return runs, nil
+}
+
+func allMedians(runs [][]result) (results []result) {
+	for _, of := range runs {
+		results = append(results, medians(of))
 	}
-	return results, nil
+	return results
 }
 
 // medians returns the median of each figure. The rate has held if it held in every run.
 func medians(runs []result) result {
 	m := runs[0]
+	m.Runs = runs
 	m.Held = !slices.ContainsFunc(runs, func(r result) bool { return !r.Held })
 	for _, r := range runs {
 		m.Shares = append(m.Shares, r.Share)

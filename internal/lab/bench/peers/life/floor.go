@@ -7,18 +7,21 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// newFloor runs the two business transactions with only a channel between them.
+// newFloor runs the business transactions with only a channel between them.
 func newFloor(_ context.Context, on *servers, s settings) (contender, error) {
-	placed := make(chan int, 1<<20)
+	type task struct{ number, subscriber int32 }
+	placed := make(chan task, 1<<20)
 	commit := func(ctx context.Context, o order) error {
 		if err := pgx.BeginFunc(ctx, on.writers, func(tx pgx.Tx) error { return insertOrder(ctx, tx, o) }); err != nil {
 			return err
 		}
-		placed <- o.Number
+		for subscriber := range s.subscribers {
+			placed <- task{int32(o.Number), int32(subscriber)}
+		}
 		return nil
 	}
-	bill := func(ctx context.Context, number int) error {
-		return pgx.BeginFunc(ctx, on.handlers, func(tx pgx.Tx) error { return insertInvoices(ctx, tx, number) })
+	bill := func(ctx context.Context, t task) error {
+		return pgx.BeginFunc(ctx, on.handlers, func(tx pgx.Tx) error { return insertInvoices(ctx, tx, int(t.subscriber), int(t.number)) })
 	}
 	run := func(ctx context.Context) error {
 		group, ctx := errgroup.WithContext(ctx)
@@ -28,8 +31,8 @@ func newFloor(_ context.Context, on *servers, s settings) (contender, error) {
 					select {
 					case <-ctx.Done():
 						return nil
-					case number := <-placed:
-						err = bill(context.WithoutCancel(ctx), number)
+					case t := <-placed:
+						err = bill(context.WithoutCancel(ctx), t)
 					}
 				}
 				return err

@@ -21,19 +21,22 @@ const consumer, eventType = "billing", "order.placed"
 
 func newOnce(ctx context.Context, on *servers, s settings) (contender, error) {
 	sub := outbox.Once(on.handlers, consumer, eventType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
-		return insertInvoices(ctx, tx, d.Data.Number)
+		return insertInvoices(ctx, tx, 0, d.Data.Number)
 	})
 	sub.Concurrency = s.handlers
-	return newJetmesh(ctx, on, sub, writeOrder)
+	return newJetmesh(ctx, on, s, []mesh.Subscription{sub}, writeOrder)
 }
 
 func newTopic(ctx context.Context, on *servers, s settings) (contender, error) {
 	placed := mesh.Topic[order]{Type: eventType, AggregateType: "order"}
-	sub := outbox.Subscribe(on.handlers, consumer, placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
-		return insertInvoices(ctx, tx, d.Data.Number)
-	})
-	sub.Concurrency = s.handlers
-	return newJetmesh(ctx, on, sub, func(ctx context.Context, tx pgx.Tx, o order) error {
+	subs := make([]mesh.Subscription, s.subscribers)
+	for i := range subs {
+		subs[i] = outbox.Subscribe(on.handlers, consumer+strconv.Itoa(i), placed, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[order]) error {
+			return insertInvoices(ctx, tx, i, d.Data.Number)
+		})
+		subs[i].Concurrency = s.handlers
+	}
+	return newJetmesh(ctx, on, s, subs, func(ctx context.Context, tx pgx.Tx, o order) error {
 		return outbox.Publish(ctx, tx, placed, strconv.Itoa(o.Number), o)
 	})
 }
@@ -44,10 +47,10 @@ func newOnceBatch(ctx context.Context, on *servers, s settings) (contender, erro
 		for i := range b {
 			numbers[i] = b[i].Data.Number
 		}
-		return insertInvoices(ctx, tx, numbers...)
+		return insertInvoices(ctx, tx, 0, numbers...)
 	})
 	sub.BatchSize, sub.BatchWait = s.batchSize, s.batchWait
-	return newJetmesh(ctx, on, sub, writeOrder)
+	return newJetmesh(ctx, on, s, []mesh.Subscription{sub}, writeOrder)
 }
 
 func writeOrder(ctx context.Context, tx pgx.Tx, o order) error {
@@ -61,8 +64,8 @@ func writeOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	return err
 }
 
-// newJetmesh makes a relay and the subscription's process, each with its own connection to NATS.
-func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
+// newJetmesh makes a relay and the subscriptions' process, each with its own connection to NATS.
+func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscription, send func(context.Context, pgx.Tx, order) error) (contender, error) {
 	err := on.library.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
 		return contender{}, fmt.Errorf("make the tables: %w", err)
@@ -85,12 +88,15 @@ func newJetmesh(ctx context.Context, on *servers, sub mesh.Subscription, send fu
 	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return contender{}, err
 	}
-	if err := handling.Place(ctx, sub); err != nil {
-		return contender{}, err
+	for _, sub := range subs {
+		if err := handling.Place(ctx, sub); err != nil {
+			return contender{}, err
+		}
+		handling.Handle(sub)
 	}
-	handling.Handle(sub)
 	relay, err := outbox.NewRelay(on.library, relaying, outbox.RelayConfig{
 		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second, TopicRetention: retention,
+		// Gather: s.gather,
 	})
 	if err != nil {
 		return contender{}, err

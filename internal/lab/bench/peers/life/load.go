@@ -17,18 +17,20 @@ const (
 
 // A load commits events in stages, each at a fixed rate, and times their effects.
 type load struct {
-	commit  func(context.Context, order) error
-	writers int
-	written int // events of all finished stages
-	current atomic.Pointer[stage]
+	commit      func(context.Context, order) error
+	writers     int
+	subscribers int // effects of each event
+	written     int // events of all finished stages
+	current     atomic.Pointer[stage]
 }
 
 // A stage is a schedule of events at one rate.
 type stage struct {
 	first, rate int // the number of its first event, and events a second
 	began       time.Time
-	latencies   []atomic.Int64 // nanoseconds; 0 until the effect is committed
-	effects     atomic.Int64
+	latencies   []atomic.Int64 // nanoseconds; 0 until the last effect is committed
+	effects     []atomic.Int32 // of each event
+	finished    atomic.Int64   // events with all their effects
 }
 
 // An outcome sums up a stage.
@@ -43,12 +45,18 @@ func (s *stage) due(i int) time.Time {
 	return s.began.Add(time.Duration(i) * time.Second / time.Duration(s.rate))
 }
 
-// committed records effects. It ignores an event's second effect, which checkEffects finds.
+// committed records effects. checkEffects finds those that are too many.
 func (l *load) committed(numbers []int) {
 	s, now := l.current.Load(), time.Now()
 	for _, number := range numbers {
-		if i := number - s.first; i >= 0 && s.latencies[i].CompareAndSwap(0, max(int64(now.Sub(s.due(i))), 1)) {
-			s.effects.Add(1)
+		i := number - s.first
+		if i < 0 {
+			continue
+		}
+		effects := int(s.effects[i].Add(1))
+		if effects == l.subscribers {
+			s.latencies[i].Store(max(int64(now.Sub(s.due(i))), 1))
+			s.finished.Add(1)
 		}
 	}
 }
@@ -56,7 +64,7 @@ func (l *load) committed(numbers []int) {
 // run runs a stage and waits for its effects. With giveUp, it stops writing once the stage can no longer hold.
 func (l *load) run(ctx context.Context, rate int, length time.Duration, giveUp bool) (outcome, error) {
 	planned := int(float64(rate) * length.Seconds())
-	s := &stage{first: l.written, rate: rate, latencies: make([]atomic.Int64, planned), began: time.Now()}
+	s := &stage{first: l.written, rate: rate, latencies: make([]atomic.Int64, planned), effects: make([]atomic.Int32, planned), began: time.Now()}
 	l.current.Store(s)
 	var next atomic.Int64
 	var lost atomic.Bool
@@ -123,11 +131,11 @@ func (s *stage) tooManyLate(ctx context.Context) bool {
 func (s *stage) await(ctx context.Context, events int) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, drainTimeout, fmt.Errorf("not done within %s", drainTimeout))
 	defer cancel()
-	for int(s.effects.Load()) < events {
+	for int(s.finished.Load()) < events {
 		select {
 		case <-time.After(10 * time.Millisecond):
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %d of %d events have had their effect", context.Cause(ctx), s.effects.Load(), events)
+			return fmt.Errorf("%w: %d of %d events have had their effect", context.Cause(ctx), s.finished.Load(), events)
 		}
 	}
 	return nil

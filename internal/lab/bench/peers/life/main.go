@@ -9,8 +9,6 @@ import (
 	"os/signal"
 	"runtime/debug"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -21,11 +19,12 @@ import (
 type settings struct {
 	rate, runs              int
 	length                  time.Duration
-	only                    string
+	only, latency           string
 	highest, statements     bool
 	rates, output, profiles string
-	trial, hold             time.Duration
-	attempts                int
+	trial, aging, hold      time.Duration
+	gather                  time.Duration
+	subscribers             int // set for each contender
 	writers, handlers       int
 	riverWorkers            int
 	riverCooldown           time.Duration
@@ -40,13 +39,18 @@ func main() {
 	flag.IntVar(&s.rate, "rate", 400, "events a second at which the costs are compared")
 	flag.IntVar(&s.runs, "runs", 3, "how often the costs are compared")
 	flag.DurationVar(&s.length, "length", 15*time.Second, "how long each contender runs at -rate")
-	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's")
+	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's: once, batch, topic, topic3; with a wait: topic@40ms, once@off, river@1ms")
+	flag.StringVar(&s.latency, "latency", "", "run just these contenders, each at its own rate, such as once=200,river@1ms=200")
+	flag.Func("gather", "the relay's Gather: off, or 1ms to 100ms (default 10ms)", func(text string) (err error) {
+		s.gather, err = parseWait(text)
+		return err
+	})
 	flag.BoolVar(&s.statements, "statements", false, "print each SQL statement's calls and time for one event; this adds to the CPU time")
-	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -hold and -attempts imply it")
-	flag.StringVar(&s.rates, "rates", "river=800,once=1000,topic=1000,batch=1500", "the contenders in order, each with its starting rate in events a second")
-	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials and holds the starting rate")
-	flag.DurationVar(&s.hold, "hold", 5*time.Minute, "how long a rate must hold")
-	flag.IntVar(&s.attempts, "attempts", 6, "how many rates may try to hold; the last runs to its end, whatever its p99")
+	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -aging and -hold imply it")
+	flag.StringVar(&s.rates, "rates", "river=1200,once=1600,topic=1400", "the contenders in order, each with its starting rate in events a second")
+	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials")
+	flag.DurationVar(&s.aging, "aging", retention+5*time.Second, "how long the load runs before the first hold, so that purging has begun")
+	flag.DurationVar(&s.hold, "hold", time.Minute, "how long a rate must hold")
 	flag.IntVar(&s.writers, "writers", 16, "connections that commit events")
 	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
 	flag.IntVar(&s.riverWorkers, "river-workers", 2000, "River's MaxWorkers")
@@ -54,11 +58,11 @@ func main() {
 	flag.StringVar(&s.riverPlans, "river-plans", "force_generic_plan", "plan_cache_mode of River's Postgres; Postgres's default is auto")
 	flag.IntVar(&s.batchSize, "batch-size", 100, "BatchSize of OnceBatch")
 	flag.DurationVar(&s.batchWait, "batch-wait", 10*time.Millisecond, "BatchWait of OnceBatch")
-	flag.StringVar(&s.profiles, "profiles", "", "folder for a CPU profile of this process while each contender holds its rate")
+	flag.StringVar(&s.profiles, "profiles", "", "absolute path of a folder for CPU profiles of the writers, handlers and relay, one for each run")
 	flag.StringVar(&s.output, "o", "table", "table or json")
 	flag.Parse()
 	flag.Visit(func(f *flag.Flag) {
-		s.highest = s.highest || slices.Contains([]string{"rates", "trial", "hold", "attempts"}, f.Name)
+		s.highest = s.highest || slices.Contains([]string{"rates", "trial", "aging", "hold"}, f.Name)
 	})
 	debug.SetGCPercent(400) // as in jetmesh bench
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -74,6 +78,9 @@ func compare(ctx context.Context, s settings) error {
 		return err
 	}
 	measure := compareCost
+	if s.latency != "" {
+		measure = compareLatency
+	}
 	if s.highest {
 		measure = compareHighest
 	}
@@ -82,28 +89,6 @@ func compare(ctx context.Context, s settings) error {
 		err = errors.Join(err, formats[s.output](results))
 	}
 	return err
-}
-
-// compareHighest finds each contender's highest rate. If one fails, it still returns the others.
-func compareHighest(ctx context.Context, s settings) ([]result, error) {
-	entries, err := parseRates(s.rates)
-	if err != nil {
-		return nil, err
-	}
-	var results []result
-	var errs []error
-	for _, e := range entries {
-		r, err := measureLife(ctx, s, e)
-		if err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", e.name, err))
-		} else {
-			results = append(results, r)
-		}
-		if ctx.Err() != nil {
-			break
-		}
-	}
-	return results, errors.Join(errs...)
 }
 
 func (s settings) check() error {
@@ -115,10 +100,11 @@ func (s settings) check() error {
 	}
 	check(s.trial == 0 || s.trial >= time.Second && s.trial <= time.Minute, "trial", "0, or between 1s and 1m", s.trial)
 	check(s.hold >= time.Second && s.hold <= time.Hour, "hold", "between 1s and 1h", s.hold)
-	check(s.rate >= 1 && s.rate <= 100_000, "rate", "between 1 and 100000", s.rate)
+	check(s.rate >= 1 && s.rate <= maxRate, "rate", "between 1 and 100000", s.rate)
 	check(s.length >= time.Second && s.length <= time.Hour, "length", "between 1s and 1h", s.length)
 	check(s.runs >= 1, "runs", "at least 1", s.runs)
-	check(s.attempts >= 1, "attempts", "at least 1", s.attempts)
+	check(s.aging >= 0 && s.aging <= time.Hour, "aging", "between 0 and 1h", s.aging)
+	check(s.latency == "" || !s.highest, "latency", "left out in a search for the highest rate", s.latency)
 	check(s.writers >= 1 && s.writers <= 500, "writers", "between 1 and 500", s.writers)
 	check(s.handlers >= 1 && s.handlers <= 500, "handlers", "between 1 and 500", s.handlers)
 	check(formats[s.output] != nil, "o", "table or json", s.output)
@@ -126,23 +112,4 @@ func (s settings) check() error {
 		errs = append(errs, fmt.Errorf("unknown arguments %q", flag.Args()))
 	}
 	return errors.Join(errs...)
-}
-
-// An entry is a contender's name with its starting rate.
-type entry struct {
-	name string
-	rate int
-}
-
-func parseRates(list string) ([]entry, error) {
-	var entries []entry
-	for item := range strings.SplitSeq(list, ",") {
-		name, number, _ := strings.Cut(item, "=")
-		rate, err := strconv.Atoi(number)
-		if contenders[name] == nil || err != nil || rate < minRate || rate > 100_000 {
-			return nil, fmt.Errorf("-rates must list river, once, topic or batch with a rate between %d and 100000, such as once=2000, not %q", minRate, item)
-		}
-		entries = append(entries, entry{name, rate})
-	}
-	return entries, nil
 }

@@ -11,12 +11,15 @@ import (
 // result holds one contender's figures. Costs are for one event. Scripts read the JSON keys.
 type result struct {
 	Name          string    `json:"name"`
-	Rate          int       `json:"per_s"`       // the last rate that tried to hold
-	Held          bool      `json:"held"`        // whether its p99 was under 100 ms
-	TrialRate     int       `json:"trial_per_s"` // the highest rate that held in a trial
+	Rate          int       `json:"per_s"`
+	Seconds       float64   `json:"seconds"`                // for which that rate was offered
+	Held          bool      `json:"held"`                   // whether its p99 was under 100 ms
+	TrialRate     int       `json:"trial_per_s"`            // the highest rate that held in a trial
+	FailedRate    int       `json:"failed_per_s,omitempty"` // the lowest rate that failed in a search
 	P50           float64   `json:"p50_ms"`
 	P99           float64   `json:"p99_ms"`
 	CPU           int64     `json:"cpu_us"`
+	LibraryCPU    int64     `json:"library_cpu_us,omitempty"`    // beyond the floor's
 	Share         float64   `json:"share_over_river,omitempty"`  // of CPU time beyond the floor's
 	Shares        []float64 `json:"shares_over_river,omitempty"` // the same for each run
 	Commits       float64   `json:"commits"`
@@ -27,7 +30,8 @@ type result struct {
 	WAL           int64     `json:"wal_bytes"`
 	Tables        int64     `json:"table_bytes"`
 	Streams       int64     `json:"stream_bytes"`
-	OldestSeconds int       `json:"oldest_row_s"` // at the end; shows whether purging kept up
+	OldestSeconds int       `json:"oldest_row_s"`   // at the end; shows whether purging kept up
+	Runs          []result  `json:"runs,omitempty"` // of which the other figures are the medians
 }
 
 var formats = map[string]func([]result) error{"table": writeTable, "json": writeJSON}
@@ -49,11 +53,12 @@ func writeTable(results []result) error {
 		fmt.Fprintln(out)
 	}
 	row("", "%s", func(r result) any { return r.Name })
-	atOneRate := results[0].Shares != nil
-	if atOneRate {
+	searched := results[0].FailedRate > 0
+	if slices.ContainsFunc(results, func(r result) bool { return r.Share != 0 }) {
 		row("the library's share over River's", "%.2f", func(r result) any { return r.Share })
 		row("  lowest", "%.2f", func(r result) any { return slices.Min(r.Shares) })
 		row("  highest", "%.2f", func(r result) any { return slices.Max(r.Shares) })
+		row("  in µs", "%d", func(r result) any { return r.LibraryCPU })
 	}
 	row("events/s", "%v", func(r result) any {
 		if !r.Held {
@@ -61,13 +66,11 @@ func writeTable(results []result) error {
 		}
 		return r.Rate
 	})
-	if i := slices.IndexFunc(results, func(r result) bool { return r.Name == "river" && r.Held }); i >= 0 && !atOneRate {
-		row("  over River's", "%s", func(r result) any {
-			if !r.Held {
-				return ""
-			}
-			return fmt.Sprintf("%.2f", float64(r.Rate)/float64(results[i].Rate))
-		})
+	if searched {
+		row("  failed at", "%d", func(r result) any { return r.FailedRate })
+	}
+	if i := slices.IndexFunc(results, func(r result) bool { return r.Name == "river" }); i >= 0 && searched {
+		row("  over River's", "%.2f", func(r result) any { return float64(r.Rate) / float64(results[i].Rate) })
 	}
 	if results[0].TrialRate > 0 {
 		row("  in a short trial", "%d", func(r result) any { return r.TrialRate })

@@ -14,21 +14,26 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// Kind makes an order a River job.
-func (order) Kind() string { return "order" }
+// A job is an order for one subscriber.
+type job struct {
+	order
+	Subscriber int `json:"subscriber,omitempty"`
+}
+
+func (job) Kind() string { return "order" }
 
 // riverWorker commits an order's effect together with the completion of its job.
 type riverWorker struct {
-	river.WorkerDefaults[order]
+	river.WorkerDefaults[job]
 	db *pgxpool.Pool
 }
 
-func (w *riverWorker) Work(ctx context.Context, job *river.Job[order]) error {
+func (w *riverWorker) Work(ctx context.Context, j *river.Job[job]) error {
 	return pgx.BeginFunc(ctx, w.db, func(tx pgx.Tx) error {
-		if err := insertInvoices(ctx, tx, job.Args.Number); err != nil {
+		if err := insertInvoices(ctx, tx, j.Args.Subscriber, j.Args.Number); err != nil {
 			return err
 		}
-		_, err := river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, job)
+		_, err := river.JobCompleteTx[*riverpgxv5.Driver](ctx, tx, j)
 		return err
 	})
 }
@@ -58,7 +63,11 @@ func newRiver(ctx context.Context, on *servers, s settings) (contender, error) {
 			if err := insertOrder(ctx, tx, o); err != nil {
 				return err
 			}
-			_, err := client.InsertTx(ctx, tx, o, nil)
+			jobs := make([]river.InsertManyParams, s.subscribers)
+			for i := range jobs {
+				jobs[i].Args = job{o, i}
+			}
+			_, err := client.InsertManyTx(ctx, tx, jobs) // one statement; InsertTx is this with one job
 			return err
 		})
 	}

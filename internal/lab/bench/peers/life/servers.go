@@ -48,7 +48,11 @@ func (on *servers) start(ctx context.Context, s settings, planCacheMode string, 
 		server["shared_preload_libraries"] = "pg_stat_statements"
 		server["pg_stat_statements.track_planning"] = "on"
 	}
-	on.postgres, err = postgres.Start(ctx, postgres.Config{Dir: filepath.Join(on.dir, "postgres"), Durable: true, Settings: server})
+	data := filepath.Join(on.dir, "postgres")
+	if err := postgres.Prepare(ctx, data); err != nil {
+		return err
+	}
+	on.postgres, err = postgres.Start(ctx, postgres.Config{Dir: data, Durable: true, Settings: server})
 	if err != nil {
 		return err
 	}

@@ -24,10 +24,6 @@ type contender struct {
 	oldest string
 }
 
-var contenders = map[string]func(context.Context, *servers, settings) (contender, error){
-	"floor": newFloor, "river": newRiver, "once": newOnce, "topic": newTopic, "batch": newOnceBatch,
-}
-
 // order is the event, about 300 bytes of JSON.
 type order struct {
 	Number int    `json:"number"`
@@ -40,36 +36,36 @@ var note = strings.Repeat("a", 274)
 const createShop = `
 create schema shop;
 create table shop.orders (number bigint primary key, placed_at timestamptz not null default now());
-create table shop.invoices (id bigint generated always as identity primary key, number bigint not null)`
+create table shop.invoices (id bigint generated always as identity primary key, number bigint not null, subscriber int not null)`
 
 func insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	_, err := tx.Exec(ctx, `insert into shop.orders (number) values ($1)`, o.Number)
 	return err
 }
 
-// insertInvoices is the effect of events: one row for each.
-func insertInvoices(ctx context.Context, tx pgx.Tx, numbers ...int) (err error) {
+// insertInvoices is the effect of events: one row for each, in a subscriber's name.
+func insertInvoices(ctx context.Context, tx pgx.Tx, subscriber int, numbers ...int) (err error) {
 	if len(numbers) == 1 {
-		_, err = tx.Exec(ctx, `insert into shop.invoices (number) values ($1)`, numbers[0])
+		_, err = tx.Exec(ctx, `insert into shop.invoices (number, subscriber) values ($1, $2)`, numbers[0], subscriber)
 	} else {
-		_, err = tx.Exec(ctx, `insert into shop.invoices (number) select unnest($1::bigint[])`, numbers)
+		_, err = tx.Exec(ctx, `insert into shop.invoices (number, subscriber) select unnest($1::bigint[]), $2::int`, numbers, subscriber)
 	}
 	tx.Conn().PgConn().CustomData()[uncommitted] = numbers
 	return err
 }
 
 const countEffects = `
-select count(o.number), count(*) filter (where i.number is null), count(*) filter (where i.n > 1 or o.number is null)
-from shop.orders o full join (select number, count(*) as n from shop.invoices group by number) i using (number)`
+select count(o.number), count(*) filter (where coalesce(i.subscribers, 0) < $1), count(*) filter (where i.n > i.subscribers or o.number is null)
+from shop.orders o full join (select number, count(*) as n, count(distinct subscriber) as subscribers from shop.invoices group by number) i using (number)`
 
-// checkEffects fails unless all orders are stored, each with exactly one invoice.
-func checkEffects(ctx context.Context, db *pgxpool.Pool, written int) error {
+// checkEffects fails unless all orders are stored, each with exactly one invoice of each subscriber.
+func checkEffects(ctx context.Context, db *pgxpool.Pool, written, subscribers int) error {
 	var orders, missing, extra int
-	if err := db.QueryRow(ctx, countEffects).Scan(&orders, &missing, &extra); err != nil {
+	if err := db.QueryRow(ctx, countEffects, subscribers).Scan(&orders, &missing, &extra); err != nil {
 		return fmt.Errorf("count the effects: %w", err)
 	}
 	if orders != written || missing > 0 || extra > 0 {
-		return fmt.Errorf("of %d events, %d have a business row, %d have no effect, and %d have too many", written, orders, missing, extra)
+		return fmt.Errorf("of %d events, %d have a business row, %d lack an effect, and %d have too many", written, orders, missing, extra)
 	}
 	return nil
 }
