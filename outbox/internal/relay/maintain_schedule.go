@@ -64,7 +64,7 @@ const dueTimes = `(select
 	(select not_before from {{schema}}.scheduled where retry_at is null order by not_before, write_order limit 1) as queued,
 	(select min((select retry_at from {{schema}}.scheduled where blocked_by = reason order by retry_at limit 1))
 		from unnest(array['key', 'transaction']) reason) as blocked,
-	(select min(check_at) from {{schema}}.recurring) as recurring
+	(select check_at from {{schema}}.recurring where check_at is not null order by check_at limit 1) as recurring
 	offset 0) due`
 
 // nextDue is the seconds until the earliest of dueTimes, or null.

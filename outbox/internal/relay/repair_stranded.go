@@ -81,7 +81,7 @@ func (s *strandedSearch) repairSequence(ctx context.Context) (drawn int64, err e
 
 // sequenceState is a row with the columns of a [sequence].
 const sequenceState = `(select s.last_value, o.highest, pg_relation_filenode('{{schema}}.outbox_seq_seq') as filenode
-	from (select coalesce(max(seq), 0) as highest from {{schema}}.outbox) o, {{schema}}.outbox_seq_seq s) sequence`
+	from (select coalesce((select seq from {{schema}}.outbox order by seq desc limit 1), 0) as highest) o, {{schema}}.outbox_seq_seq s) sequence`
 
 // A sequence is the state of the outbox's sequence, with the highest seq of a row.
 type sequence struct {

@@ -17,18 +17,17 @@ const maxFew = 64
 //
 // It returns a row for each place that it moved, and one with an empty consumer for each type.
 var copyFew = `
-with event as (
-	update {{schema}}.topic_event e set position = $2::bigint + f.nth,
-		numbered_at = (select greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz)),
-		ordinal = cardinality(array_positions(f.types[:f.nth], e.event_type))
+with fresh as materialized (
+	select array_agg(id) as ids, array_agg(event_type) as types, greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz) as at
+	from (select id, event_type from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit $4::int) e
+),
+event as (
+	update {{schema}}.topic_event e set (position, numbered_at, ordinal) = (
+		select $2::bigint + array_position(ids, e.id), at, cardinality(array_positions(types[:array_position(ids, e.id)], e.event_type))
 			+ coalesce((select published from {{schema}}.topic t where t.event_type = e.event_type), 0)
-	from (
-		select unnest(ids), generate_subscripts(ids, 1), types from (
-			select array_agg(id), array_agg(event_type)
-			from (select id, event_type from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit $4::int) e) e (ids, types)
-	) f (id, nth, types)
-	where e.id = f.id
-	returning e.*
+		from fresh)
+	where id = any((select ids from fresh)::uuid[])
+	returning *
 ),
 types as (
 	insert into {{schema}}.topic (event_type, published, last_position, last_at)
@@ -53,7 +52,7 @@ inserted as (` + insertCopies + `
 		from moves s where s.event_type = e.event_type and ` + isWanted + ` offset 0) c
 	returning consumer, event_type, octet_length(payload) as size
 )
-select event_type, consumer, max(place), (select last_at from types limit 1), count(size), coalesce(sum(size), 0) from (
+select event_type, consumer, max(place), (select at from fresh), count(size), coalesce(sum(size), 0) from (
 	select event_type, '', last_position, null::int from types
 	union all select event_type, consumer, place, null from moves
 	union all select event_type, consumer, null, size from inserted

@@ -54,7 +54,7 @@ func TestManyPublishesStopTheNotifications(t *testing.T) {
 	await(e, true, `select relay_asleep from mesh.meta`)
 }
 
-// While writers notify, a single event is copied by the statement copyOne. It must behave like the general statement.
+// Few events are copied by the statement copyFew. It must behave like the general statement.
 func TestLoneEventsAreCopiedLikeABatch(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
@@ -88,4 +88,37 @@ func TestLoneEventsAreCopiedLikeABatch(t *testing.T) {
 	await(e, "1 1 2 2 3 4", `select string_agg(ordinal::text, ' ' order by position) from mesh.topic_event`)
 	await(e, 6, copiesOf, "c")
 	await(e, 0, copiesOf, "future")
+}
+
+func TestFewEventsOfSeveralTypesKeepTheirOrderAndCounts(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.subscribe("both", oldest, "a", "b")
+	e.subscribe("one", oldest, "b")
+	both, one := e.handle("both", "a", "b"), e.handle("one", "b")
+	e.relay()
+	e.awaitSynced()
+	e.publish("a", 1, 1)
+	both.expect(t, span(1, 1))
+
+	publishTogether := func(from int, types ...string) {
+		err := pgx.BeginFunc(t.Context(), e.Pool, func(tx pgx.Tx) error {
+			for i, eventType := range types {
+				e.publishIn(tx, eventType, from+i, from+i)
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	publishTogether(2, "b", "a", "a", "b", "a")
+	both.expect(t, span(1, 6))
+	publishTogether(7, "b", "unread", "b")
+	one.expect(t, []int{2, 5, 7, 9})
+	await(e, "1:1 2:1 3:2 4:3 5:2 6:4 7:3 8:1 9:4", `select string_agg(position || ':' || ordinal, ' ' order by seq) from mesh.topic_event`)
+	await(e, "a:4:6 b:4:9 unread:1:8", `select string_agg(concat_ws(':', event_type, published, last_position), ' ' order by event_type) from mesh.topic`)
+	await(e, "6 9 9", `select string_agg(place::text, ' ' order by consumer, event_type) from mesh.topic_subscriber`)
+	// One transaction numbered and copied each group.
+	await(e, 1, `select count(distinct created_at) from mesh.outbox where log_position between 2 and 6`)
 }

@@ -96,7 +96,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 	}
 	relay, err := outbox.NewRelay(on.library, relaying, outbox.RelayConfig{
 		Retention: retention, StreamRetention: retention, InboxRetention: retention + time.Second, TopicRetention: retention,
-		// Gather: s.gather,
+		Gather: s.gather,
 	})
 	if err != nil {
 		return contender{}, err
