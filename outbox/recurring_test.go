@@ -214,7 +214,7 @@ func TestIdleRelayReadsNoScheduleOrWaitingKey(t *testing.T) {
 				Pages int `json:"Shared Hit Blocks"`
 			}
 		}
-		err := tx.QueryRow(t.Context(), `explain (analyze, buffers, format json) `+outbox.DefaultSchema.SQL(relay.Probe), false).Scan(&plan)
+		err := tx.QueryRow(t.Context(), `explain (analyze, buffers, format json) `+outbox.DefaultSchema.SQL(relay.SelectAnyDue)).Scan(&plan)
 		if err == nil && plan[0].Plan.Pages > 20 {
 			t.Errorf("a poll reads %d pages", plan[0].Plan.Pages)
 		}

@@ -4,12 +4,14 @@ package outbox_test
 
 import (
 	"context"
-	"sync/atomic"
+	"fmt"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -18,15 +20,39 @@ import (
 )
 
 // transactionCounter counts single statements and batches, each of which is a transaction of the relay.
-type transactionCounter struct{ atomic.Int64 }
+type transactionCounter struct {
+	mu     sync.Mutex
+	counts map[string]int // by the start of the last statement
+}
 
-func (c *transactionCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceQueryStartData) context.Context {
-	c.Add(1)
+func (c *transactionCounter) count(statement string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.counts != nil {
+		c.counts[fmt.Sprintf("%.70q", statement)]++
+	}
+}
+
+// during returns the counts of a span of time.
+func (c *transactionCounter) during(d time.Duration) map[string]int {
+	counts := map[string]int{}
+	c.mu.Lock()
+	c.counts = counts
+	c.mu.Unlock()
+	time.Sleep(d)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.counts = nil
+	return counts
+}
+
+func (c *transactionCounter) TraceQueryStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceQueryStartData) context.Context {
+	c.count(data.SQL)
 	return ctx
 }
 
-func (c *transactionCounter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, _ pgx.TraceBatchStartData) context.Context {
-	c.Add(1)
+func (c *transactionCounter) TraceBatchStart(ctx context.Context, _ *pgx.Conn, data pgx.TraceBatchStartData) context.Context {
+	c.count(data.Batch.QueuedQueries[data.Batch.Len()-2].SQL) // before the commit
 	return ctx
 }
 
@@ -38,6 +64,7 @@ func (*transactionCounter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBa
 // gets the time at which each further event is handled.
 func restingRelay(t *testing.T, tracer pgx.QueryTracer) (*meshtest.Env, chan time.Time) {
 	env := meshtest.New(t)
+	env.Tuning = tuning.Default()
 	handled := make(chan time.Time, 1)
 	topic := mesh.Topic[int]{Type: "order.created", AggregateType: "order"}
 	env.Handle(mesh.Handle(topic.Subscriber("orders", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error {
@@ -56,11 +83,14 @@ func TestIdleRelayOnlyRenewsAndProbes(t *testing.T) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		var transactions transactionCounter
 		restingRelay(t, &transactions)
-		transactions.Store(0)
-		time.Sleep(time.Minute)
+		counts := transactions.during(time.Minute)
+		total := 0
+		for _, n := range counts {
+			total += n
+		}
 		const renewals, probes, upkeep = 48, 67, 10
-		if n := transactions.Load(); n > renewals+probes+upkeep {
-			t.Errorf("%d transactions in an idle minute", n)
+		if total > renewals+probes+upkeep {
+			t.Errorf("%d transactions in an idle minute: %v", total, counts)
 		}
 	})
 }
@@ -68,6 +98,8 @@ func TestIdleRelayOnlyRenewsAndProbes(t *testing.T) {
 func TestRestingRelayFindsWorkThatNobodyAnnounced(t *testing.T) {
 	t.Parallel()
 	const write, publish = `select mesh.write('orders', 'order.created', 'order', 'O-1', '1'`, `select mesh.publish('order.created', 'order', 'O-1', '1'`
+	const schedule = `insert into mesh.scheduled (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, not_before)
+		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', 't', now() + `
 	const soon, later = 100 * time.Millisecond, 5 * time.Second
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env, handled := restingRelay(t, nil)
@@ -77,9 +109,9 @@ func TestRestingRelayFindsWorkThatNobodyAnnounced(t *testing.T) {
 		}{
 			{write + `)`, 0, time.Second},
 			{publish + `)`, 0, time.Second},
-			{write + `, not_before => now() + '100ms')`, soon, time.Second},
+			{schedule + `'100ms')`, soon, time.Second},
 			{publish + `, not_before => now() + '100ms')`, soon, time.Second},
-			{write + `, not_before => now() + '5s')`, later, soon},
+			{schedule + `'5s')`, later, soon},
 			{publish + `, not_before => now() + '5s')`, later, soon},
 			{`update mesh.outbox set status = 'pending', tracked_status = 'replay', generation = 1 where seq = 1`, 0, time.Second},
 		} {

@@ -127,5 +127,5 @@ func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
 	return err
 }
 
-// Probe is the statement of an idle relay. Its parameter is false.
-const Probe = probeSQL
+// SelectAnyDue is the poll of an idle relay for scheduled and recurring events.
+const SelectAnyDue = selectAnyDue
