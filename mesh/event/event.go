@@ -89,10 +89,14 @@ type Event struct {
 	// replay and refill. Compare it only between events of one outbox. It follows the order of commits where the writer
 	// serialises the aggregate, as mesh.Subscription.Ordered requires. The mesh sets it; 0 means unknown, as when a relay
 	// before 0.3 sent the event. A published event's copies are numbered when they are made, so compare Position there.
+	// If the outbox's database loses commits, as in a restore, their numbers are used again.
 	Sequence int64
 	// Position tells older published events from newer ones, across all types, subscribers and rebuilds: it is the
 	// event's place in its outbox's log. Compare it only between events of one Source. LoggedAt is when the event entered
 	// that log, soon after its commit. Both are zero for a written event, and for a copy that a relay of release 0.3 has made.
+	//
+	// Positions have gaps. If the database loses commits, a relay of 0.5 skips their positions, unless NATS has lost its
+	// data too. An event that was being numbered then may arrive again with a higher one.
 	Position int64     `json:",omitempty"`
 	LoggedAt time.Time `json:",omitzero"`
 }

@@ -97,7 +97,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	}()
 	if outcomes == nil || r.hasAllWrites(earlier) {
 		r.lease.noDataLoss.Store(true)
-		return nil
+		return r.topics.log.SkipLostPositions(ctx, false) // a restore can look like a restart
 	}
 	if watcher.incomplete {
 		return errors.New("the database may lack its latest transactions, and some durables do not report their position")
@@ -120,6 +120,9 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 		return err
 	}
 	if err := r.recheckCommands(ctx, &d, outcomes); err != nil {
+		return err
+	}
+	if err := r.topics.log.SkipLostPositions(ctx, d.affectsEvents()); err != nil {
 		return err
 	}
 	var again int

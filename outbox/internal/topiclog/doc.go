@@ -57,4 +57,5 @@
 //
 // Copies and places commit together, so a standby or a backup has both or neither. The lost copies are made again with
 // the same ids and keys, and the relay treats them like rows whose status was lost. See [Log.Recover].
+// Lost positions are not used again; see [Log.SkipLostPositions].
 package topiclog

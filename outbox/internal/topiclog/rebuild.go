@@ -37,8 +37,7 @@ func (l *Log) runsLoop(ctx context.Context) {
 func (l *Log) EndMissedRuns(ctx context.Context) {
 	for began := time.Now(); ; {
 		err := l.endRunsIfUnlisted(ctx)
-		passing := bus.Unreachable(err) || anydriver.IsUnreachable(err) || store.SQLState(err) == "55P03" // lock_not_available
-		if passing && time.Since(began) < recoverTimeout && retry.Sleep(ctx, runsInterval) == nil {
+		if mayPass(err) && time.Since(began) < recoverTimeout && retry.Sleep(ctx, runsInterval) == nil {
 			continue
 		}
 		if l.topicsInUse.Load() {
@@ -46,6 +45,11 @@ func (l *Log) EndMissedRuns(ctx context.Context) {
 		}
 		return
 	}
+}
+
+// mayPass reports whether an error comes from an outage or a lock.
+func mayPass(err error) bool {
+	return bus.Unreachable(err) || anydriver.IsUnreachable(err) || store.SQLState(err) == "55P03" // lock_not_available
 }
 
 func (l *Log) endRunsIfUnlisted(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -118,6 +119,73 @@ func TestFailoverThatLosesCopiesAndARunRepeatsNoEffectAndLosesNone(t *testing.T)
 	j.expect(t, span(1, 5))
 	await(p.env, before, ids)
 	await(p.env, "50 50", `select count(*) || ' ' || count(distinct n) from effect`)
+}
+
+// positions subscribes a handler, and returns a function that waits for the position of a payload.
+func (e *env) positions(types ...string) func(payload int) int64 {
+	var seen sync.Map
+	var subs []mesh.Subscription
+	for _, eventType := range types {
+		subs = append(subs, mesh.Handle(mesh.Topic[int]{Type: eventType}.Subscriber("c", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[int]) error {
+			seen.Store(d.Data, d.Position)
+			return nil
+		}))
+	}
+	e.Handle(subs...)
+	return func(payload int) (position int64) {
+		meshtest.Await(e.t, fmt.Sprint("event ", payload), func() bool {
+			value, _ := seen.Load(payload)
+			position, _ = value.(int64)
+			return position > 0
+		})
+		return position
+	}
+}
+
+func TestPositionsOfLostEventsAreNotUsedAgain(t *testing.T) {
+	t.Parallel()
+	p := newPair(t)
+	positionOf := p.positions("a", "b")
+	stop := p.relay()
+	p.publish("a", 1, 1)
+	p.AwaitCount("dispatched", 1)
+	p.awaitReport("the event", func(r subscribers.Report) bool { return r.Types["a"].Published == 1 })
+	p.detach()
+	reports, err := p.store.Reports(t.Context())
+	p.publish("a", 2, 5)
+	lost := positionOf(5)
+	stop()
+	if err := errors.Join(err, p.store.PutReport(t.Context(), reports[0])); err != nil { // the last events are never reported
+		t.Fatal(err)
+	}
+	p.failOver()
+
+	stop = p.relay()
+	p.awaitReport("a new session", func(r subscribers.Report) bool { return r.Epoch > reports[0].Epoch })
+	stop() // before the next event
+	p.publish("b", 6, 6)
+	p.publish("a", 7, 7)
+	p.relay()
+	if next := positionOf(6); next <= lost || positionOf(7) != next+1 {
+		t.Errorf("got the positions %d and %d, want the first above %d, and no further gap", next, positionOf(7), lost)
+	}
+}
+
+func TestPositionsRiseAfterALossThatLooksLikeARestart(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	positionOf := e.positions("a")
+	for n := 1; n <= 3; n++ {
+		stop := e.relay()
+		e.publish("a", n, n)
+		if position := positionOf(n); n > 1 && position <= positionOf(n-1) {
+			t.Fatalf("event %d has the position %d, after %d", n, position, positionOf(n-1))
+		}
+		epoch := scan[int64](e, `select lease_epoch from mesh.meta`)
+		e.awaitReport("the event", func(r subscribers.Report) bool { return r.Epoch == epoch && r.Types["a"].Published == 1 })
+		stop()
+		e.exec(e.Pool, `truncate mesh.topic, mesh.topic_event, mesh.topic_subscriber`)
+	}
 }
 
 func TestTruncatedTablesStopNoSubscriber(t *testing.T) {

@@ -170,6 +170,10 @@ func (l *Log) readStatus(ctx context.Context) (*logStatus, error) {
 		return s, fmt.Errorf("survey the log: %w", err)
 	}
 	s.report.Index = l.registrations.index
+	s.report.DefaultRetention = l.Retention
+	l.mu.Lock()
+	s.report.Head = l.head
+	l.mu.Unlock()
 	s.report.Types = types
 	s.report.Consumers = progress
 	return s, nil
