@@ -172,3 +172,21 @@ func TestCheckDoubtsHistoryThatAResetWouldDeliver(t *testing.T) {
 	w.awaitCheck(reading(readerOf[inAmount]("loyalty", "order.placed")), "cannot_tell", `order.placed: loyalty reads "amount" (integer), which the payload lacks, `+
 		"and a reset of its read model would deliver these events again: keep reading their form [1 in shop]")
 }
+
+func TestCheckDoubtsAHandlerThatTakesOnlyWrittenEventsOfAPublishedType(t *testing.T) {
+	w := newContractWorld(t)
+	w.env.Relay(outbox.RelayConfig{})
+	handler, topic := handlerOf[inCents]("loyalty", "order.placed"), writerOf[inCents]("order.placed")
+	w.env.Handle(handler)
+	const remedy = ": if it should get them, make its handler with the topic's Subscriber"
+	w.push(fileOf("shop", nil, writtenFor[inCents]("loyalty", "order.placed")))
+	w.awaitCheck(checking(fileOf("shop", nil, topic)), "cannot_tell", "order.placed: loyalty takes only written events, and would get no published ones"+remedy)
+
+	w.push(fileOf("shop", nil, topic))
+	w.awaitCheck(reading(handler), "safe") // the topic may be written with For
+	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', '{"cents":1}')`)
+	w.awaitCheck(reading(handler), "cannot_tell", "order.placed: loyalty takes only written events, and gets none of the published ones"+remedy)
+	w.awaitCheck(reading(readerOf[inCents]("loyalty", "order.placed")), "safe")
+	w.deliver(`{"cents":1}`)
+	w.awaitCheck(reading(handler), "safe")
+}

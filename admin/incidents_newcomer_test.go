@@ -91,6 +91,28 @@ func TestHandlerOfAPublishedTypeThatDoesNotSubscribeIsNamed(t *testing.T) {
 	})
 }
 
+func TestHandlerThatMissesAPublishedTypeIsNamedBesideWorkingOnes(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		o.Handle(mesh.Handle(signedUp.For("mail"), func(context.Context, mesh.Delivery[int]) error { return nil }))
+		write := func() {
+			o.AwaitStatus(o.Write(signedUp.For("mail").New("1", 1))[0].Row.ID, outbox.StatusDispatched)
+			time.Sleep(70 * time.Second)
+		}
+		write()
+		if _, err := o.Pool.Exec(t.Context(), `select mesh.publish('user.signed_up', 'user', '2', '2')`); err != nil { // the writer has switched
+			t.Fatal(err)
+		}
+		time.Sleep(70 * time.Second)
+		o.expectCause("mail: it gets no published events of user.signed_up", "Subscriber")
+		o.expectFinding("warning", "topics.unsubscribed", "takes only written ones")
+		write() // the type is both published and written
+		if causes := look[client.Overview](o, "/overview").Causes; len(causes) > 0 {
+			t.Errorf("got %+v, want no cause", causes)
+		}
+	})
+}
+
 func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})

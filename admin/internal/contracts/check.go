@@ -35,6 +35,8 @@ func (h *Handlers) CheckContracts(ctx context.Context, r handler.In[handler.None
 	}
 	c.findDeployed()
 	c.checkWriters()
+	c.checkSwitchToTopics()
+	c.checkUnsubscribedReaders()
 	if err := c.checkReaders(ctx); err != nil {
 		return handler.Out{}, err
 	}

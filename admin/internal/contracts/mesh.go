@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
@@ -76,6 +77,9 @@ type state struct {
 	stored        map[string]bool     // the types of which an outbox has events
 	resettable    map[string]bool     // the consumers that run with OnReset
 	services      []service
+
+	publishedAt map[string]time.Time // by type: its newest published event
+	writtenAt   map[route]time.Time  // the newest event in an outbox
 }
 
 // readState collects the mesh's readers and writers. It reads NATS for every request, because a cached reader could be
@@ -118,6 +122,7 @@ func readState(ctx context.Context, d *handler.Deps) (*state, error) {
 		hasSubscription: map[string]bool{endpoints.TopicsConsumer: true}, flowsWithoutShapes: map[string]string{},
 		subscriptions: map[string]*mesh.SubscriptionState{}, owners: map[string]*mesh.SubscriptionState{}, documents: documents,
 		instances: map[string]bool{}, subscribed: map[route]bool{}, stored: map[string]bool{}, resettable: map[string]bool{},
+		publishedAt: map[string]time.Time{}, writtenAt: map[route]time.Time{},
 	}
 	infos := map[string][]roster.SubscriptionInfo{}
 	running := readers.Running(processes)
@@ -279,9 +284,15 @@ func (s *state) addTraffic(a peers.Answer) {
 	for _, r := range t.Routes {
 		s.addReceiver(r.Consumer, r.EventType)
 		s.stored[r.EventType] = true
+		if key := (route{r.Consumer, r.EventType}); r.LastAt.After(s.writtenAt[key]) {
+			s.writtenAt[key] = r.LastAt
+		}
 	}
 	for _, topic := range t.Topics {
 		s.stored[topic.EventType] = true
+		if topic.LastAt.After(s.publishedAt[topic.EventType]) {
+			s.publishedAt[topic.EventType] = topic.LastAt
+		}
 	}
 	if t.Truncated {
 		s.truncated = append(s.truncated, o.Name)

@@ -32,7 +32,7 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 			durables = append(durables, *s.Durable)
 		}
 	}
-	for _, p := range known.WrittenOnly(durables, snap.Processes) {
+	for _, p := range known.WrittenOnly(durables, snap.Processes, snap.Topics.Unwritten) {
 		add(p, "Consumer "+p.Consumer+": "+p.Text)
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {

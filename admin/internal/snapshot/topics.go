@@ -21,13 +21,21 @@ type topics struct {
 	readAt time.Time
 	Mesh   *topicwatch.Mesh // nil until the subscribers have been read
 	err    error            // of the latest read
+
+	Unwritten map[topicwatch.Route]bool // see [topicwatch.Mesh.ReadUnwritten]
 }
 
-func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {
-	err = pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
+func (c *Cache) readByIndex(ctx context.Context, read func(pgx.Tx) error) error {
+	return pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, useIndexes); err != nil {
 			return err
 		}
+		return read(tx)
+	})
+}
+
+func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {
+	err = c.readByIndex(ctx, func(tx pgx.Tx) error {
 		log, err = topicwatch.ReadLog(ctx, tx, c.deps.Schema)
 		return err
 	})
@@ -46,4 +54,11 @@ func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
 	snap.Topics.readAt = time.Now()
 	defer c.readUsedRules(ctx, snap) // as seldom as the subscribers
 	snap.Topics.err = storeOnSuccess(&snap.Topics.Mesh)(topicwatch.ReadMesh(ctx, c.deps.Mesh))
+	if snap.Topics.err != nil {
+		return
+	}
+	unwritten, err := snap.Topics.Mesh.ReadUnwritten(ctx, c.readByIndex, c.deps.Schema, snap.Processes)
+	if err == nil { // the other queries tell whether Postgres is down
+		snap.Topics.Unwritten = unwritten
+	}
 }

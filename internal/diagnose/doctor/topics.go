@@ -57,8 +57,12 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	if err != nil {
 		return findings, err
 	}
+	var unwritten map[topicwatch.Route]bool
+	if e.sources.Source != "" {
+		unwritten, err = e.topics.ReadUnwritten(ctx, e.read, e.Schema, processes) // the other problems are still reported
+	}
 	listed, more := map[string]int{}, 0
-	for _, p := range append(e.topics.Problems(durables, processes, e.m.Now()), e.topics.WrittenOnly(durables, processes)...) {
+	for _, p := range append(e.topics.Problems(durables, processes, e.m.Now()), e.topics.WrittenOnly(durables, processes, unwritten)...) {
 		f := problemFinding(p)
 		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error
@@ -75,7 +79,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	if more > 0 {
 		findings = append(findings, ok("and %d more problems of subscribers", more).level(Warning, "`jetmesh topics ls` lists all subscribers"))
 	}
-	return findings, nil
+	return findings, err
 }}
 
 // unpublishedFindings names the subscribed types that have had no event. That is a warning only if a type looks misspelt.

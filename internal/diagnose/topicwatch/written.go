@@ -1,47 +1,120 @@
 package topicwatch
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
-// WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it, and whose
-// subscription has never had an event. If it has, some service probably writes the type for it.
-func (m *Mesh) WrittenOnly(durables []mesh.Durable, processes []roster.Process) (problems []Problem) {
+// WrittenWithin is how long a written event shows that a type is still written for its consumer, though also published.
+const WrittenWithin = 24 * time.Hour
+
+// A Route is a consumer's handler of one event type.
+type Route struct{ Consumer, Type string }
+
+// notSubscribed returns the routes of published types to which their consumers have never subscribed, each with the
+// subscriptions that run it.
+func (m *Mesh) notSubscribed(processes []roster.Process) map[Route][]string {
 	published := map[string]bool{}
 	for _, r := range m.Reports {
 		for eventType, t := range r.Types {
 			published[eventType] = published[eventType] || t.Kept > 0
 		}
 	}
-	registered := map[[2]string]bool{}
+	registered := map[Route]bool{}
 	for _, s := range m.Subscribers {
 		for eventType := range s.Topics {
-			registered[[2]string{s.Consumer, eventType}] = true
+			registered[Route{s.Consumer, eventType}] = true
 		}
 	}
-	unused := map[string]bool{}
-	for _, d := range durables {
-		unused[d.Subscription] = d.Deliveries == 0 && d.Pending == 0 && d.AckFloor == 0
-	}
-	missed := map[string][]string{}
+	routes := map[Route][]string{}
 	for _, p := range processes {
 		for _, s := range p.Subscriptions {
 			for consumer, types := range s.Routes {
 				for _, eventType := range types {
-					if unused[s.Name] && published[eventType] && !registered[[2]string{consumer, eventType}] && !m.unreadable.Has(consumer) {
-						missed[consumer] = append(missed[consumer], eventType)
+					if r := (Route{consumer, eventType}); published[eventType] && !registered[r] && !m.unreadable.Has(consumer) {
+						routes[r] = append(routes[r], s.Name)
 					}
 				}
 			}
 		}
 	}
+	return routes
+}
+
+// lastWrittenSQL skips through the index outbox_kind, to the newest event of each aggregate type.
+const lastWrittenSQL = `
+select r.consumer, r.event_type, (select source_id::text from {{schema}}.meta), coalesce((
+	with recursive kinds as (
+		(select aggregate_type, created_at from {{schema}}.outbox where consumer = any(array[r.consumer]) and event_type = r.event_type
+		order by consumer desc, aggregate_type desc, created_at desc limit 1)
+		union all
+		select o.* from kinds k, lateral (
+			select aggregate_type, created_at from {{schema}}.outbox
+			where consumer = any(array[r.consumer]) and event_type = r.event_type and aggregate_type < k.aggregate_type
+			order by consumer desc, aggregate_type desc, created_at desc limit 1) o)
+	select max(created_at) from kinds), 'epoch')
+from unnest($1::text[], $2::text[]) r (consumer, event_type)`
+
+// ReadUnwritten returns the routes that take only written events of a type that this outbox publishes, and does not
+// write for them. It calls read, which runs a function in a transaction, only if there may be such a route.
+func (m *Mesh) ReadUnwritten(ctx context.Context, read func(context.Context, func(pgx.Tx) error) error, schema outbox.Schema, processes []roster.Process) (map[Route]bool, error) {
+	var consumers, types []string
+	for r := range m.notSubscribed(processes) {
+		consumers = append(consumers, r.Consumer)
+		types = append(types, r.Type)
+	}
+	if len(types) == 0 {
+		return nil, nil
+	}
+	unwritten := map[Route]bool{}
+	err := read(ctx, func(tx pgx.Tx) error {
+		var r Route
+		var source string
+		var written time.Time
+		rows, _ := tx.Query(ctx, schema.SQL(lastWrittenSQL), consumers, types) // ForEachRow returns the error
+		_, err := pgx.ForEachRow(rows, []any{&r.Consumer, &r.Type, &source, &written}, func() error {
+			unwritten[r] = m.publishesInstead(source, r.Type, written)
+			return nil
+		})
+		return err
+	})
+	return unwritten, err
+}
+
+// publishesInstead reports whether an outbox publishes a type, and has stopped writing it: its last written event is
+// from before the published ones, or from long before the newest.
+func (m *Mesh) publishesInstead(source, eventType string, written time.Time) bool {
+	return slices.ContainsFunc(m.Reports, func(r subscribers.Report) bool {
+		t := r.Types[eventType]
+		return r.Source == source && t.Kept > 0 && (t.Oldest.Sub(written) > subscribers.ClockSlack || t.Newest.Sub(written) > WrittenWithin)
+	})
+}
+
+// WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it, unless some
+// service may write the type for it. None does if the route is unwritten, or its subscription has never had an event.
+func (m *Mesh) WrittenOnly(durables []mesh.Durable, processes []roster.Process, unwritten map[Route]bool) (problems []Problem) {
+	unused := map[string]bool{}
+	for _, d := range durables {
+		unused[d.Subscription] = d.Deliveries == 0 && d.Pending == 0 && d.AckFloor == 0
+	}
+	missed := map[string][]string{}
+	for r, subscriptions := range m.notSubscribed(processes) {
+		if unwritten[r] || slices.ContainsFunc(subscriptions, func(name string) bool { return unused[name] }) {
+			missed[r.Consumer] = append(missed[r.Consumer], r.Type)
+		}
+	}
 	for _, consumer := range slices.Sorted(maps.Keys(missed)) {
-		types := slices.Compact(slices.Sorted(slices.Values(missed[consumer])))
+		types := slices.Sorted(slices.Values(missed[consumer]))
 		problems = append(problems, Problem{
 			Reason: NotSubscribed, Consumer: consumer,
 			Text:   fmt.Sprintf("it gets no published events of %s, because its handler takes only written ones", joinFirstFew(types)),
