@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -49,6 +50,14 @@ func (o Operator) pauseAndRebuild(ctx context.Context, result *Rebuilt, owner me
 func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh.Durable, deadline time.Time) (err error) {
 	if result.Warnings, err = o.repeatWarnings(ctx, result, owner); err != nil {
 		return err
+	}
+	processes, err := meshaccess.Engine(o.Mesh).Registry.Processes(ctx)
+	if err != nil {
+		return err
+	}
+	// This is no refusal, because a deploy during the pause can still mend it.
+	if fault := roster.CheckRefill(processes, result.Subscription, result.Consumer, result.Types, o.Mesh.Now()); fault != nil {
+		result.Warnings = append(result.Warnings, "Do not empty the read model while "+fault.Error()+".")
 	}
 	if err := o.awaitOutboxes(ctx, result, deadline); err != nil {
 		return err

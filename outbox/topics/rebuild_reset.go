@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -80,7 +81,7 @@ func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscriber
 	if err != nil {
 		return err
 	}
-	handled, err := handledTypes(processes, result)
+	handled, err := handledTypes(processes, result, o.Mesh.Now())
 	if err != nil {
 		return err
 	}
@@ -106,9 +107,11 @@ func (o Operator) assessReset(ctx context.Context, result *Rebuilt, s subscriber
 }
 
 // handledTypes returns the event types that the consumer's processes handle. It returns an error if no process runs the
-// consumer, or if [roster.CheckReadModel] refuses them.
-func handledTypes(processes []roster.Process, result *Rebuilt) (types []string, err error) {
-	if err := roster.CheckReadModel(processes, result.Subscription, result.Consumer); err != nil {
+// consumer, or if [roster.CheckReadModel] or [roster.CheckRefill] refuses them.
+func handledTypes(processes []roster.Process, result *Rebuilt, now time.Time) (types []string, err error) {
+	err = cmp.Or(roster.CheckReadModel(processes, result.Subscription, result.Consumer),
+		roster.CheckRefill(processes, result.Subscription, result.Consumer, result.Types, now))
+	if err != nil {
 		return nil, &mesh.ChangeError{Reason: err.Error()}
 	}
 	for _, p := range processes {

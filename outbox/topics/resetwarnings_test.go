@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/upkeep"
@@ -148,4 +149,46 @@ func TestResetAfterARebuildByHandNamesTheWayOut(t *testing.T) {
 	e.check(err)
 	e.resume()
 	e.expectSeen([2]int{1, 3})
+}
+
+func TestResetIsRefusedWhileASubscribedTypeHasNoHandler(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	_, err := e.op.Subscribe(t.Context(), "loyalty", "order.paid", mesh.FromOldest)
+	e.check(err)
+	const remedy = "`jetmesh topics unsubscribe loyalty order.paid`"
+	_, err = e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
+	expectRefusal(t, err, remedy)
+
+	// A request that was made before the handler went away.
+	_, err = subscribers.Open(e.op.Mesh.JetStream(), e.op.Mesh.Names).Update(t.Context(), []string{"loyalty"}, func(s *subscribers.Subscriber) bool {
+		s.Reset = subscribers.Reset{ID: "earlier", From: "oldest", Until: time.Now().Add(time.Hour)}
+		return true
+	})
+	e.check(err)
+	meshtest.Await(t, "the process to refuse", func() bool { return strings.Contains(e.registration().Reset.Error, remedy) })
+	e.check(e.op.CancelReset(t.Context(), "loyalty"))
+
+	done, err := e.rebuild(topics.RebuildOptions{})
+	if err != nil || !strings.Contains(strings.Join(done.Warnings, " "), remedy) {
+		t.Errorf("got the warnings %q and error %v, want a rebuild by hand to name the type", done.Warnings, err)
+	}
+}
+
+func TestResetOfADividedSubscriptionIsRefused(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	registry := meshaccess.Engine(e.op.Mesh).Registry
+	var other roster.Process
+	meshtest.Await(t, "the process to tell its database", func() bool {
+		processes, err := registry.Processes(t.Context())
+		e.check(err)
+		other = processes[0]
+		return len(other.Subscriptions[0].Inboxes) > 0
+	})
+	other.Instance = "other"
+	other.Subscriptions[0].Inboxes["loyalty order.placed"] = roster.Inbox{ID: "elsewhere", Database: "billing.mesh"}
+	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("other"), other))
+	_, err := e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
+	expectRefusal(t, err, "billing.mesh (process other)")
 }

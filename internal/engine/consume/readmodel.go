@@ -32,7 +32,8 @@ type ReadModelMesh struct {
 	Store subscribers.Store
 	Now   func() time.Time
 	Log   zerolog.Logger
-	// CheckProcesses returns an error if a process runs the consumer without its read model's guard.
+	// CheckProcesses returns an error if a process runs the consumer without its read model's guard, or if the
+	// processes could not fill the read model again.
 	CheckProcesses func(context.Context) error
 }
 
@@ -48,10 +49,8 @@ func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 		if !slices.Contains(r.sub.Consumers(), consumer) {
 			continue
 		}
-		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, Log: r.log, CheckProcesses: func(ctx context.Context) error {
-			processes, err := r.registry.Processes(ctx)
-			return cmp.Or(err, roster.CheckReadModel(processes, r.sub.Name, consumer))
-		}}
+		check := func(ctx context.Context) error { return r.checkProcesses(ctx, consumer) }
+		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, Log: r.log, CheckProcesses: check}
 		err := model.Sync(ctx, mesh)
 		if err == nil && reset {
 			err = model.Reset(ctx, mesh)
@@ -60,6 +59,18 @@ func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 			bus.LogTransient(r.log, err).Str("consumer", consumer).Msg("cannot look after the read model, retrying")
 		}
 	}
+}
+
+func (r *runner) checkProcesses(ctx context.Context, consumer string) error {
+	processes, err := r.registry.Processes(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := r.pool.registrar.store.Get(ctx, consumer)
+	if err != nil {
+		return err
+	}
+	return cmp.Or(roster.CheckReadModel(processes, r.sub.Name, consumer), roster.CheckRefill(processes, r.sub.Name, consumer, stored[0].Active(), r.bus.Now()))
 }
 
 // keepReadModels syncs the read models and carries out reset requests every readModelInterval, until ctx ends.
