@@ -42,7 +42,7 @@ func FindUnpublished(types []string, published map[string]bool) (list []Unpublis
 	}
 	for _, eventType := range slices.Sorted(slices.Values(types)) {
 		if !published[eventType] {
-			list = append(list, Unpublished{eventType, spelling.Closest(eventType, others)})
+			list = append(list, Unpublished{eventType, spelling.ClosestType(eventType, others)})
 		}
 	}
 	return list
