@@ -3995,6 +3995,7 @@ components:
         newest: {type: string, format: date-time}
         purgedUntil: {type: string, format: date-time, description: events up to this time are gone}
         retention: {type: string, description: 'the one in force: forever, or a duration such as 7d or 36h'}
+        defaultRetention: {type: string, description: 'the setting of the relay, for types without their own; absent if the relay is from before 0.5'}
     TopicSubscriber:
       type: object
       required: [consumer, run, lag, waiting, paused]

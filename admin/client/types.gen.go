@@ -3513,9 +3513,11 @@ type TopicList struct {
 
 // TopicLog defines model for TopicLog.
 type TopicLog struct {
-	Kept   int64     `json:"kept"`
-	Newest time.Time `json:"newest,omitempty,omitzero"`
-	Oldest time.Time `json:"oldest,omitempty,omitzero"`
+	// DefaultRetention the setting of the relay, for types without their own; absent if the relay is from before 0.5
+	DefaultRetention string    `json:"defaultRetention,omitempty,omitzero"`
+	Kept             int64     `json:"kept"`
+	Newest           time.Time `json:"newest,omitempty,omitzero"`
+	Oldest           time.Time `json:"oldest,omitempty,omitzero"`
 
 	// Outbox its name
 	Outbox    string `json:"outbox"`

@@ -45,6 +45,8 @@ type Log struct {
 	Newest      time.Time `json:"newest,omitzero"`
 	PurgedUntil time.Time `json:"purgedUntil,omitzero"` // events up to this time were purged
 	Retention   Retention `json:"retention"`            // the effective retention, never DefaultRetention
+	// DefaultRetention is the relay's setting for types without their own retention; 0 if the relay is before 0.5.
+	DefaultRetention Retention `json:"defaultRetention,omitempty"`
 }
 
 // A Subscriber is one consumer's subscription to a [Topic].
@@ -148,7 +150,7 @@ func (t *Topic) addLog(r subscribers.Report, log subscribers.TypeReport) {
 	if log.Retention == 0 {
 		retention = Forever
 	}
-	t.Logs = append(t.Logs, Log{r.Source, r.Name, log.Published, log.Kept, log.Oldest, log.Newest, log.PurgedUntil, retention})
+	t.Logs = append(t.Logs, Log{r.Source, r.Name, log.Published, log.Kept, log.Oldest, log.Newest, log.PurgedUntil, retention, Retention(r.DefaultRetention)})
 	t.Published += log.Published
 	t.Kept += log.Kept
 	if t.Oldest.IsZero() || !log.Oldest.IsZero() && log.Oldest.Before(t.Oldest) {

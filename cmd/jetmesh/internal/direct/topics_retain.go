@@ -155,7 +155,7 @@ func checkType(list topics.Listing, eventType string, to topics.Retention, insis
 		return nil, nil
 	}
 	text := "no outbox has reported an event of type " + eventType + ", and nobody subscribes to it"
-	near := spelling.Closest(eventType, known)
+	near := spelling.ClosestType(eventType, known)
 	if near == "" {
 		return []string{operate.Printable("Warning: " + text + ".")}, nil
 	}
@@ -168,19 +168,29 @@ func checkType(list topics.Listing, eventType string, to topics.Retention, insis
 	return nil, unknown
 }
 
-// confirmPurge asks for confirmation if the new retention would purge existing events of the chosen outboxes. The relay's
-// own retention is unknown here, so its default of 7 days is assumed.
+// confirmPurge asks for confirmation if the new retention may purge existing events of the chosen outboxes.
 func confirmPurge(cmd *cobra.Command, list topics.Listing, chosen func(source string) bool, now time.Time, eventType string, to topics.Retention) error {
-	keep := time.Duration(to)
-	if to == topics.DefaultRetention {
-		keep = 7 * 24 * time.Hour
+	if to == topics.Forever {
+		return nil
 	}
+	logs := map[string]topics.Log{}
 	for _, t := range list.Topics {
 		for _, log := range t.Logs {
-			shorter := to != topics.Forever && (log.Retention == topics.Forever || keep < time.Duration(log.Retention))
-			if t.Type == eventType && chosen(log.Source) && shorter && log.Kept > 0 && now.Sub(log.Oldest) > keep {
-				return confirm(cmd, fmt.Sprintf("The oldest %s is from %s. Purge expired events permanently?", eventType, operate.Time(log.Oldest)))
+			if t.Type == eventType {
+				logs[log.Source] = log
 			}
+		}
+	}
+	for _, o := range list.Outboxes {
+		log, listed := logs[o.Source]
+		keep := cmp.Or(to, log.DefaultRetention) // 0 if the relay does not tell, so that any event counts
+		shorter := o.Stale || log.Retention == topics.Forever || keep < log.Retention
+		switch {
+		case !chosen(o.Source):
+		case !listed && o.OmittedTypes > 0:
+			return confirm(cmd, fmt.Sprintf("Outbox %s has too many types to report on %s. Purge expired events permanently?", operate.Printable(o.Name), eventType))
+		case shorter && log.Kept > 0 && now.Sub(log.Oldest) > time.Duration(keep):
+			return confirm(cmd, fmt.Sprintf("The oldest %s is from %s. Purge expired events permanently?", eventType, operate.Time(log.Oldest)))
 		}
 	}
 	return nil
