@@ -140,3 +140,12 @@ func TestMoreOpenFlowsThanAreTriedCannotTell(t *testing.T) {
 	w.awaitCheck(checking(flowFile(ordering(w, flow.Sleep[inCents](time.Hour)))), "cannot_tell",
 		"the data of open flows: flow-order has more open flows than the 100000 that were tried")
 }
+
+func TestSecondStepOfATypeNeedsBothNamesWhileFlowsAreOpen(t *testing.T) {
+	w := newContractWorld(t)
+	paid := flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"})
+	startFlow(w, ordering(w, paid), inCents{1})
+	w.awaitCheck(checking(flowFile(ordering(w, paid.Named("deposit"), paid.Named("paid")))), "safe")
+	w.awaitCheck(checking(flowFile(ordering(w, paid, paid.Named("balance")))), "breaks",
+		`open flows: flow-order would lack Named("paid") on the older of two steps of that type, at which they would stall [1 in shop]`)
+}

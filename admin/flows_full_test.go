@@ -8,15 +8,19 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/flowshop"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/flow"
 )
 
 func TestFlowsAreListedShownAndTraced(t *testing.T) {
@@ -221,4 +225,37 @@ func TestFlowsAreListedByTheirWait(t *testing.T) {
 			t.Errorf("%q: got %s; want 422 for %s", query, r, field)
 		}
 	}
+}
+
+func TestFlowShowsItsMovedDeadline(t *testing.T) {
+	t.Parallel()
+	env, shop := openFlowShop(t)
+	s := serve(t, env)
+	id := shop.Waiting("O-1")
+	timer := func() client.Event {
+		return answer[client.EventPage](t, s.ask("GET", base+"/scheduled-events?aggregateId="+id, "")).Items[0]
+	}
+	move := func(to time.Time) {
+		answer[client.Event](t, s.ask("POST", base+"/scheduled-events/"+timer().Id+"/move", `{"notBefore":"`+to.Format(time.RFC3339)+`"}`))
+	}
+	later := time.Now().Add(48 * time.Hour).Truncate(time.Second)
+	move(later)
+	if due := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+id, "")).DueAt; !due.Equal(later) || !timer().NotBefore.Equal(later) {
+		t.Errorf("the flow is due at %s, and its timer at %s; want %s", due, timer().NotBefore, later)
+	}
+	move(time.Now())
+	shop.Await(id, "dead") // the depot refuses its undo
+}
+
+func TestOverviewNamesAFlowThatIsUnsubscribed(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	def := flow.Definition[flow.None]{Name: "order", Steps: []flow.Step[flow.None]{flow.Await[flow.None](mesh.Topic[flow.None]{Type: "paid"})}}
+	m, _ := env.Handle(flow.New(outbox.New(env.Pool), def).Subscription())
+	meshtest.Await(t, "the subscriber to be removed", func() bool {
+		removed, err := subscribers.Open(m.JetStream(), m.Names).Remove(t.Context(), "flow-order", nil, m.Now())
+		return err == nil && len(removed) > 0
+	})
+	serve(t, env).awaitText(base+"/overview", "topic_unsubscribed")
 }

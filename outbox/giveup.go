@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -103,7 +103,8 @@ from looked`
 // error it is safe to run again.
 //
 // Unless u.Before is set, it first unsubscribes the consumer from the selected published types, in the whole mesh.
-// It refuses to take the deadlines and replies of running flows.
+// It refuses to take events from open flows. In an outbox without the definition's flows, it refuses while a process
+// runs the definition.
 func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenUp, err error) {
 	d := o.database()
 	if u.Consumer == "" {
@@ -207,19 +208,32 @@ func (o Operator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err
 	return int64(len(removed)), err
 }
 
+// selectFlows tells whether a definition has flows in this database, and open ones that need any event ($2) or a type of $3.
+const selectFlows = `
+select exists (select from {{schema}}.flow where definition = $1),
+	exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'undoing')
+		and ($2 or exists (select from unnest($3::text[]) t where strpos(progress::text, '"' || t || '"') > 0)))`
+
 func (o Operator) checkNoOpenFlow(ctx context.Context, u Unwanted) error {
 	definition, ofFlows := strings.CutPrefix(u.Consumer, flowstate.Consumer(""))
-	if !ofFlows || len(u.Types) > 0 && !slices.ContainsFunc(u.Types, func(t string) bool { return strings.HasPrefix(t, "flow.") }) {
+	if !ofFlows {
 		return nil
 	}
-	var open bool
-	err := o.db().QueryRow(ctx, o.schema().SQL(`select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'undoing'))`), definition).Scan(&open)
+	var here, open bool
+	err := o.db().QueryRow(ctx, o.schema().SQL(selectFlows), definition, flowstate.IncludesOwnTypes(u.Types), u.Types).Scan(&here, &open)
 	if err != nil && anydriver.SQLState(err) != "42P01" { // a schema before 0.3 has no flows
 		return fmt.Errorf("outbox: look for flows of %s: %w", definition, err)
 	}
+	list := "`jetmesh sagas flows --waiting 0s --name " + definition + "` lists them"
 	if open {
-		return &mesh.FieldError{Field: "consumer", Reason: "has flows that would never end without their deadlines: let them finish, or undo them. " +
-			"`jetmesh sagas flows --waiting 0s --name " + definition + "` lists them"}
+		return &mesh.FieldError{Field: "consumer", Reason: "has flows that need these events: let them finish, or undo them. " + list}
 	}
-	return nil
+	if here {
+		return nil
+	}
+	running, err := upkeep.RunsFlows(ctx, o.Mesh, u.Consumer, u.Types...)
+	if running {
+		return &mesh.FieldError{Field: "consumer", Reason: "may have open flows in another outbox: let them finish, and stop its processes. " + list}
+	}
+	return err
 }

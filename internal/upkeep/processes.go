@@ -2,8 +2,10 @@ package upkeep
 
 import (
 	"context"
+	"slices"
 
 	"jetmesh/internal/engine/readers"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
@@ -37,4 +39,18 @@ func TidyReaders(ctx context.Context, m *mesh.Mesh) error {
 		exists[subs[i].Name] = exists[subs[i].Name] || standing(&subs[i])
 	}
 	return readers.Tidy(ctx, checkpointBucket(m), func(name string) bool { return exists[name] }, m.Now())
+}
+
+// RunsFlows reports whether a process runs flows under this consumer that need one of the event types, or any if none is
+// given. Only the flows' own database knows whether some are open.
+func RunsFlows(ctx context.Context, m *mesh.Mesh, consumer string, types ...string) (bool, error) {
+	if !flowstate.IsConsumer(consumer) {
+		return false, nil
+	}
+	processes, err := Processes(ctx, m)
+	if err != nil || !roster.Handles(processes, consumer, mesh.AnyType) {
+		return false, err
+	}
+	awaits := func(eventType string) bool { return roster.Handles(processes, consumer, eventType) }
+	return flowstate.IncludesOwnTypes(types) || slices.ContainsFunc(types, awaits), nil
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -118,7 +119,8 @@ type Unsubscribed struct {
 // Unsubscribe stops the copying of a type to a consumer, and lets outboxes purge the events that it has not received.
 // A retention that its code has declared holds until [Operator.SetRetention].
 // Copies that exist are still delivered. A handler that still declares the subscription does not renew it. If the
-// consumer has never subscribed to the type, the error is [ErrNotSubscribed].
+// consumer has never subscribed to the type, the error is [ErrNotSubscribed]. It refuses a type that the definition of
+// a running flow handler awaits.
 func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (Unsubscribed, error) {
 	result := Unsubscribed{Consumer: consumer, Type: eventType}
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
@@ -133,6 +135,13 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	}
 	if _, known := stored[0].Topics[eventType]; !known {
 		return result, fmt.Errorf("%w: %s does not subscribe to %s; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, consumer, eventType)
+	}
+	awaited, err := upkeep.RunsFlows(ctx, o.Mesh, consumer, eventType)
+	if err != nil {
+		return result, err
+	}
+	if awaited && !stored[0].Topics[eventType].Removed {
+		return result, check.Errorf("eventType", "%s is awaited by the flows of %s: first deploy the definition without that Await, and let its flows finish", eventType, consumer)
 	}
 	removed, err := o.store().Remove(ctx, consumer, []string{eventType}, o.Mesh.Now())
 	result.Changed = len(removed) > 0

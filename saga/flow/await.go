@@ -30,8 +30,12 @@ func Await[S, T any](topic mesh.Topic[T]) AwaitStep[S, T] {
 		event: flowstate.EventDefinition{Type: topic.Type, AggregateType: topic.AggregateType}}
 }
 
-// Named sets the name under which flows store the step. Use it for a second step of the same type.
-func (s AwaitStep[S, T]) Named(name string) AwaitStep[S, T] { s.def.Name = name; return s }
+// Named sets the name under which flows store the step. Before you add a second step of a type, see [AskStep.Named].
+func (s AwaitStep[S, T]) Named(name string) AwaitStep[S, T] {
+	s.def.Name = name
+	s.def.Named = true
+	return s
+}
 
 // Within sets how long the step waits for its event; default [DefaultWithin]. Then the flow is undone.
 func (s AwaitStep[S, T]) Within(d time.Duration) AwaitStep[S, T] { s.def.Within = d; return s }
@@ -51,18 +55,20 @@ func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
 
 // UndoInLate passes every event of the step to [Runner].Late if the flow is undone, including the one that took or
 // refused the step. So Late can give back a payment whether it came in time or not. Without UndoInLate, an event that
-// took its step never reaches Late.
+// took its step never reaches Late. Late also gets the events that the step refuses after [NoReturn].
 func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
 
-// Apply sets a function that updates the flow's data from the event. It runs even if the event refuses the step.
+// Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 	warnOfReplacement(s.event.Apply != nil && fn != nil, s.def.Name, "Apply")
-	s.event.Apply = applier(fn, s.decode)
+	s.event.Apply = applier(s.def.Name, fn, s.decode)
 	return s
 }
 
-// Check sets a function that judges the event. If it returns [Refused], the step is refused. Any other error stalls the
-// flow. Without [AwaitStep.UndoInLate], an undone flow assumes that a refused event leaves nothing to undo.
+// Check sets a function that judges the event, before Apply. If it returns [Refused], the step is refused. Any other error
+// stalls the flow. Without [AwaitStep.UndoInLate], an undone flow assumes that a refused event leaves nothing to undo. It
+// is flagged instead if the event is late and an Apply lies between its step and the flow's end, and so is a flow that
+// refuses an event after [NoReturn].
 func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
 	warnOfReplacement(s.event.Refuses != nil && fn != nil, s.def.Name, "Check")
 	s.event.Refuses = nil

@@ -18,7 +18,7 @@ type callingFlowKey struct{}
 // and neither do the events of a flow whose Done, Undone or Late starts the new one.
 func beginAtCause(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition, f *flowstate.Flow, now time.Time) error {
 	cause, inHandler := lineage.OriginOf(ctx, f.AggregateID)
-	if !inHandler || !slices.ContainsFunc(def.Steps, func(s flowstate.StepDefinition) bool { return len(s.Events) > 0 }) {
+	if !inHandler || !awaitsEvents(def) {
 		return nil
 	}
 	since := now.Add(-cause.Age)
@@ -40,4 +40,8 @@ func beginAtCause(ctx context.Context, tx flowstore.Tx, def *flowstate.Definitio
 		f.Seen = append(f.Seen, former.Seen[max(len(former.Seen)-flowstate.MaxSteps, 0):]...)
 	}
 	return nil
+}
+
+func awaitsEvents(def *flowstate.Definition) bool {
+	return slices.ContainsFunc(def.Steps, func(s flowstate.StepDefinition) bool { return len(s.Events) > 0 })
 }

@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -32,6 +33,9 @@ func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMes
 	switch {
 	case d.Convert != nil && (renamed != "" || unreadable != nil):
 		data, err = d.convert(data, s)
+		if err == nil {
+			warnOfForgottenField[S](d.Name, drift, blank, data)
+		}
 	case renamed != "":
 		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
 	case unreadable != nil || len(drift.Added(blank)) == 0:
@@ -71,7 +75,7 @@ func ofData[S, T any](fn func(S) T) func(json.RawMessage) (T, error) {
 	}
 }
 
-func applier[S, A any](fn func(*S, A), decode func(flowstate.Answer) (A, error)) func(json.RawMessage, flowstate.Answer) (json.RawMessage, error) {
+func applier[S, A any](step string, fn func(*S, A), decode func(flowstate.Answer) (A, error)) func(json.RawMessage, flowstate.Answer) (json.RawMessage, error) {
 	if fn == nil {
 		return nil
 	}
@@ -94,6 +98,7 @@ func applier[S, A any](fn func(*S, A), decode func(flowstate.Answer) (A, error))
 		if err != nil {
 			return nil, err
 		}
+		warnOfLoss(context.Background(), step, &s)
 		return keepUnknown(data, known, changed), nil
 	}
 }

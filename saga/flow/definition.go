@@ -19,7 +19,8 @@ import (
 	"jetmesh/saga"
 )
 
-// A Definition describes a kind of flow, whose data has the type S and is stored as JSON.
+// A Definition describes a kind of flow, whose data has the type S and is stored as JSON. That loses unexported fields,
+// the zone of a time apart from its offset, and the type of a number in an any.
 type Definition[S any] struct {
 	// Name is 1 to 59 of A-Z a-z 0-9 _ -, and unique in the mesh. The flows' consumer is "flow-" followed by the name.
 	// Each flow stores the name, so after a rename keep the old definition running until its flows are purged.
@@ -31,8 +32,8 @@ type Definition[S any] struct {
 	// definition or its runner fails, or if the process does not know its step. The pauses double from 1 s to 5 min.
 	// Default 20, which takes about an hour.
 	MaxAttempts int
-	// Retention is how long a finished flow is kept; default 7 days. Its id cannot be reused until then. A dead flow is
-	// never purged.
+	// Retention is how long a finished flow is kept; default 7 days. Its id cannot be reused until then. An awaited
+	// event that comes later is dropped, and does not reach Late. A dead flow is never purged.
 	Retention time.Duration
 	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
 	// older request is dead, and Cancel refuses it. Allow for the deadlines that Until takes from the data. A participant
@@ -90,10 +91,14 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		if s.Kind == "" {
 			s.Within = cmp.Or(s.Within, DefaultWithin)
 			err = errors.Join(err, checkDuration("Within", s.Within))
+			require(!lacksUnit(s.Within), "step %d: Within is only %s: multiply it by a unit, such as time.Minute", i+1, s.Within)
+			warnOfMissingUnit(d.Name, "UndoWithin", s.Undo.Within)
+		} else {
+			warnOfMissingUnit(d.Name, "Sleep", s.Within)
 		}
 		require(err == nil, "step %d: %w", i+1, err)
 		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)
-		require(!names[s.Name], "step %d: another step is called %s: give it a name with Named; if one of the two is deployed, name the other", i+1, s.Name)
+		require(!names[s.Name], "step %d: another step is called %s: name both with Named, and let a deployed step keep that name", i+1, s.Name)
 		require(s.Request == nil || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
 		noReturn = noReturn || s.Kind == flowstate.KindNoReturn
 		if undoable == "" && s.Undo.To.Type != "" && !noReturn {
@@ -110,7 +115,28 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("flow: definition %.80q: %w", d.Name, err)
 	}
+	warnOfMissingUnit(d.Name, "Retention", def.Retention)
+	noteTwins(def.Steps)
 	return def, nil
+}
+
+// noteTwins sets the Twins of the steps that have their default name.
+func noteTwins(steps []flowstate.StepDefinition) {
+	for i := range steps {
+		s := &steps[i]
+		for j := range steps {
+			if other := &steps[j]; !s.Named && other.Named && defaultName(other) == s.Name {
+				s.Twins = append(s.Twins, other.Name)
+			}
+		}
+	}
+}
+
+func defaultName(s *flowstate.StepDefinition) string {
+	if len(s.Events) > 0 {
+		return s.Events[0].Type
+	}
+	return cmp.Or(s.To.Type, s.Kind)
 }
 
 func checkDuration(field string, d time.Duration) error {

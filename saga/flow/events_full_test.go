@@ -78,16 +78,6 @@ func TestEveryEventTakesAStepOrReachesLate(t *testing.T) {
 	w.wantEffects("free", "done() late(card 60) late(card 40)")
 }
 
-func TestEarlyPaymentFollowsAnEarlyRefusalPastThePointOfNoReturn(t *testing.T) {
-	w, def := newWorld(t), define(flow.NoReturn[order](), flow.Sleep[order](time.Hour), cardStep)
-	w.handleWithLate(def)
-	w.start(def, "A", "book")
-	w.tryCard("A", "declined", "paid")
-	w.fire("A")
-	w.await("A", "done")
-	w.wantEffects("A", "done()")
-}
-
 func TestClosingADeadFlowFlagsTheEventsThatItHolds(t *testing.T) {
 	w, def := newWorld(t), define(flow.NoReturn[order](), chargeStep, cardStep)
 	w.handleWithLate(def)
@@ -224,16 +214,12 @@ func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
 }
 
 func TestFlowThatFailsBesideAnIgnoredEventIsFlagged(t *testing.T) {
-	w, before, after := newWorld(t), define(shippedStep), define(shippedStep.Or(flow.Await[order](cardTried)))
+	w, before, after := newWorld(t), define(shippedStep), define(cardStep, shippedStep)
 	w.handleWithLate(after)
-	for _, id := range []string{"undone", "done"} {
-		w.start(before, id, "book")
-		w.tryCard(id, "paid")
-	}
-	w.fire("undone")
-	w.await("undone", "undone mismatch")
-	w.ship("done")
-	w.await("done", "done")
+	w.start(before, "older", "book")
+	w.tryCard("older", "paid")
+	w.fire("older")
+	w.await("older", "undone mismatch")
 
 	w.start(after, "case", "book")
 	e := cardTried.New("case", "paid")

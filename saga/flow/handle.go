@@ -113,7 +113,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 // flow may start later. It drops any other event. For a successful reply it also stores a flagged record, so that an
 // operator learns of the request's effect.
 func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx, d mesh.Delivery[[]byte], meshNow time.Time) error {
-	now, _, err := tx.Now(ctx)
+	now, err := tx.Now(ctx)
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 		return nil
 	}
 	meshNow := meshaccess.Private.Now(&d)
-	now, _, err := tx.Now(ctx)
+	now, err := tx.Now(ctx)
 	if err != nil {
 		return err
 	}

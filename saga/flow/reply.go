@@ -49,7 +49,8 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 // [ErrReplyLater], or in a handler that is not made with [Handle]. A handler that is not made with Handle must first
 // pass [saga.Barrier] with the [Caller]'s Key, or an undo can overtake its request.
 //
-// reply is sent as JSON, unless it is the result of [Refused]. A refused request must have left no effect: Answer marks
+// reply must have the reply type of the [Request]; only the flow can check that, and it stalls or is flagged otherwise.
+// It is sent as JSON, unless it is the result of [Refused]. A refused request must have left no effect: Answer marks
 // it as undone in the barrier, and its undo never runs. Refusing an undo makes the flow dead; do so in a transaction that
 // has not passed the barrier.
 //

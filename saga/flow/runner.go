@@ -56,7 +56,8 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
-// awaits: 1 to 255 bytes without control characters. Start takes three round trips, and four in a handler.
+// awaits: 1 to 255 bytes without control characters. Flows ignore the header "tenant", so id must be unique among all
+// tenants. Start takes three round trips, and up to five in a handler or above read committed.
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
 // to a day. If that event is older, the flow is flagged when an [Await] times out.
@@ -75,7 +76,6 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		return err
 	}
 	failed := func(err error) error { return fmt.Errorf("flow: start %s %.80q: %w", def.Name, id, err) }
-	warnOfUnexported[S](ctx, def.Name)
 	encoded, err := json.Marshal(&data)
 	if err == nil {
 		_, err = decodeData[S](encoded) // every later step reads it back
@@ -83,6 +83,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return failed(err)
 	}
+	warnOfLoss(ctx, def.Name, &data)
 	// This event is never written. It validates the aggregate and finds the trace id, which all events of the flow
 	// share.
 	e := mesh.Event{Consumer: "any", Type: "any", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
@@ -91,21 +92,24 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err := e.Validate(); err != nil {
 		return failed(err)
 	}
-	now, began, err := t.Now(ctx)
+	opening, err := t.Opening(ctx)
 	if err != nil {
 		return err
 	}
-	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded, BeganAt: began}
-	if err := beginAtCause(ctx, t, def, &f, now); err != nil {
+	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded, BeganAt: opening.Began}
+	if err := beginAtCause(ctx, t, def, &f, opening.Now); err != nil {
 		return err
 	}
-	result, err := flowstate.Start(def, f, now)
+	result, err := flowstate.Start(def, f, opening.Now)
 	if err != nil {
 		return failed(err)
 	}
 	inserted, err := t.Insert(ctx, result)
 	if err == nil && !inserted {
 		return fmt.Errorf("%w: %s %q", ErrExists, def.Name, id)
+	}
+	if err == nil && opening.TakeKept && awaitsEvents(def) {
+		err = t.TakeKept(ctx, def.Name, id)
 	}
 	warnOfDistantDeadline(ctx, &result.Flow)
 	return err

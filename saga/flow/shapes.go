@@ -12,8 +12,9 @@ import (
 // that the subscription's raw handler would report.
 func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
 	var steps []shape.Step
-	for _, step := range d.Steps {
-		steps = append(steps, outline(step))
+	def, _ := d.compile() // it has compiled before
+	for i, step := range d.Steps {
+		steps = append(steps, outline(def.Steps[i]))
 		r, w := step.shapes(flowstate.Consumer(d.Name))
 		readers = append(readers, r...)
 		writers = append(writers, w...)
@@ -25,9 +26,8 @@ func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers [
 	return append(readers, data), writers
 }
 
-func outline[S any](step Step[S]) shape.Step {
-	def, _ := step.define(nil) // the definition has compiled
-	s := shape.Step{Name: def.Name, Kind: def.Kind}
+func outline(def flowstate.StepDefinition) shape.Step {
+	s := shape.Step{Name: def.Name, Kind: def.Kind, Twins: def.Twins}
 	for _, e := range def.Events {
 		s.Awaits = append(s.Awaits, e.Type)
 	}

@@ -46,8 +46,14 @@ func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R]
 	return AskStep[S, Q, R]{def: def}
 }
 
-// Named sets the name under which flows store the step. Use it for a second step of the same type.
-func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] { s.def.Name = name; return s }
+// Named sets the name under which flows store the step, and by which they find it after a deploy. If you add a second
+// step of a type, name both, and give the deployed one the name that it has had: by default, its type. Otherwise open
+// flows cannot tell which is theirs, and stall; those that 0.4 has stored take the step without Named.
+func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
+	s.def.Name = name
+	s.def.Named = true
+	return s
+}
 
 // Within sets how long the step waits for its reply; default [DefaultWithin]. Then the flow is undone, this step
 // included.
@@ -83,13 +89,17 @@ func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
 }
 
 // Apply sets a function that updates the flow's data from the reply. It may run more than once, and must have no side
-// effects.
+// effects. A reply that is null, or has none of the fields of R, flags the flow.
 func (s AskStep[S, Q, R]) Apply(fn func(data *S, reply R)) AskStep[S, Q, R] {
 	warnOfReplacement(s.def.Apply != nil && fn != nil, s.def.Name, "Apply")
-	s.def.Apply = applier(fn, func(a flowstate.Answer) (reply R, err error) {
+	s.def.Apply = applier(s.def.Name, fn, func(a flowstate.Answer) (reply R, err error) {
 		err = json.Unmarshal(a.Payload, &reply)
 		return reply, err
 	})
+	s.def.IsOtherReply = nil
+	if fn != nil {
+		s.def.IsOtherReply = isOtherReply[R]
+	}
 	return s
 }
 
@@ -120,8 +130,12 @@ func Sleep[S any](d time.Duration) SleepStep[S] {
 	return SleepStep[S]{flowstate.StepDefinition{Name: "sleep", Kind: flowstate.KindSleep, Within: d}}
 }
 
-// Named sets the name under which flows store the step. Use it for a second sleep.
-func (s SleepStep[S]) Named(name string) SleepStep[S] { s.def.Name = name; return s }
+// Named sets the name under which flows store the step. Before you add a second sleep, see [AskStep.Named].
+func (s SleepStep[S]) Named(name string) SleepStep[S] {
+	s.def.Name = name
+	s.def.Named = true
+	return s
+}
 
 // Until takes the end of the sleep from the flow's data. If fn returns the zero time, the duration given to [Sleep]
 // applies, which may then be 0.

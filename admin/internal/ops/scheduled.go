@@ -30,6 +30,9 @@ func (s *Handlers) MoveScheduledEvent(ctx context.Context, r handler.In[client.M
 		return handler.Out{}, err
 	}
 	e.NotBefore = r.Body.NotBefore.UTC()
+	if e.EventType == flowstate.TypeTimer {
+		return handler.Out{Body: e}, s.Flows().MoveTimer(ctx, e.AggregateId, e.Id, e.NotBefore)
+	}
 	return handler.Out{Body: e}, s.Schema.Reschedule(ctx, s.DB, e.Id, e.NotBefore)
 }
 

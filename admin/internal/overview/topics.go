@@ -6,6 +6,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 )
 
@@ -36,7 +37,9 @@ func topicCauses(o *client.Overview, snap *snapshot.Snapshot) {
 		add(p, "Consumer "+p.Consumer+": "+p.Text)
 	}
 	for _, p := range known.Problems(durables, snap.Processes, snap.At) {
-		if p.Reason != topicwatch.Unsubscribed && p.Reason != topicwatch.DeclaresLess { // these have no waiting events to report
+		// These have no waiting events to report. But a flow gets no written events in place of the published ones.
+		harmless := p.Reason == topicwatch.DeclaresLess || p.Reason == topicwatch.Unsubscribed && !flowstate.IsConsumer(p.Consumer)
+		if !harmless {
 			add(p, subscriberPrefix+p.Consumer+": "+p.Text)
 		}
 	}

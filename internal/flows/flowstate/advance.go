@@ -67,9 +67,9 @@ func (t *transition) runStep(i int) (goOn bool) {
 		t.log(Entry{Kind: EntryNoReturn, Step: s.Name})
 		return true
 	}
-	def := t.def.find(s)
-	if def == nil || s.Answer != nil && s.Awaits != "" && def.event(s.answerType()) == nil {
-		t.stall(UnknownStep, fmt.Sprintf("definition %s has no step %s: run a process that has it, or undo the flow", t.Definition, s.Name))
+	def, lacks := t.def.match(&t.Flow, s)
+	if lacks != "" {
+		t.stall(UnknownStep, fmt.Sprintf("definition %s lacks %s: run a process that has it, or undo the flow", t.Definition, lacks))
 		return false
 	}
 	needed, err := true, error(nil)
@@ -139,6 +139,13 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	if def.UndoInLate && !t.pastNoReturn() {
 		s.Taken = event
 		t.Revision = 1
+	}
+	if refuses && t.pastNoReturn() {
+		t.keepRefusedEvent(s, def, *event)
+	}
+	if def.IsOtherReply != nil && def.IsOtherReply(event.Payload) {
+		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has applied an empty value, because its reply is null or of another type: "+
+			"check the result, and what consumer %s answers", s.Name, s.To.Consumer)})
 	}
 	t.Attempts = 0
 	if apply != nil {

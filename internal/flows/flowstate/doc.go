@@ -18,7 +18,7 @@
 // A message that the flow's result does not account for is a [LooseEnd], such as "parcel shipped" after the order was
 // refunded. The flow deals with its loose ends when it ends. A finished flow reopens if another loose end arrives.
 // So every awaited event takes a step, reaches Late or flags the flow. Only the same event again is a duplicate, and only
-// a refusal for a flow that is undone anyway needs nobody's attention.
+// a certain refusal for a flow that is undone anyway needs nobody's attention.
 //
 // A flow stalls if the process does not know its step, cannot read its data, or if a function of the application fails.
 // A stalled flow keeps the answers that it has received, and tries again when its timer fires. After MaxAttempts it is

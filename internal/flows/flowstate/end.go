@@ -13,6 +13,8 @@ import (
 type LooseEnd struct {
 	Step   string `json:"step,omitempty"`
 	Answer Answer `json:"answer,omitzero"` // the awaited event, or the reply
+	// Refused means that the step has refused the event, so no step may take it again.
+	Refused bool `json:"refused,omitempty"`
 
 	// Mismatch describes a disagreement with a participant, or a missed message, that only an operator can settle. It
 	// is set instead of Answer.
@@ -111,6 +113,7 @@ func (t *transition) end() {
 		t.flagUndosThatCameTooLate()
 	}
 	t.dropReceivedSkips()
+	t.settleRefusals()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
 		case l.IfUndone && t.Cause == nil:
@@ -118,9 +121,6 @@ func (t *transition) end() {
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)
 			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step
-		case t.isHarmlessRefusal(l):
-			t.log(Entry{Kind: EntryAgreed, Step: l.Step})
-			return true
 		case t.def.HasLate:
 			t.late = append(t.late, l)
 			t.log(Entry{Kind: EntryLateCall, Step: l.Step})
@@ -139,22 +139,6 @@ func (t *transition) flagUndosThatCameTooLate() {
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect before it had an undo: undo it by hand", s.Name)})
 		}
 	}
-}
-
-// isHarmlessRefusal reports whether a late event would have refused its step, in a flow that is undone anyway. Such an
-// event agrees with the flow's result. Only a step with UndoInLate passes it to Late, because the Late of a released
-// program may take any event of an undone flow for a payment.
-func (t *transition) isHarmlessRefusal(l LooseEnd) bool {
-	def := t.def.find(t.stepNamed(l.Step))
-	if def == nil || def.UndoInLate || t.Cause == nil {
-		return false
-	}
-	e := def.event(l.Answer.Type)
-	if e == nil || e.Refuses == nil {
-		return false
-	}
-	refuses, _, err := e.Refuses(t.Data, l.Answer)
-	return refuses && err == nil
 }
 
 // schedulePurgeOrFlag schedules the purge of a finished flow. If the flow has loose ends, it is flagged for an operator

@@ -161,7 +161,7 @@ func (t *transition) passEventOn(i int) {
 
 // takeSpareEvent gives a step the first of its events that are loose ends, and reports whether there was one.
 func (t *transition) takeSpareEvent(s *Step) bool {
-	i := slices.IndexFunc(t.LooseEnds, func(l LooseEnd) bool { return t.awaits(s, &l.Answer) })
+	i := slices.IndexFunc(t.LooseEnds, func(l LooseEnd) bool { return !l.Refused && t.awaits(s, &l.Answer) })
 	if i < 0 {
 		return false
 	}
@@ -178,8 +178,8 @@ func (t *transition) flagMissedEvents(s *Step) {
 		return
 	}
 	if s.Awaits != "" && (t.m.Unwatched || t.wasTooOld(t.BeganAt)) {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but not all events since %s were kept for the flow: "+
-			"check whether its event has happened", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})
+		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but the flow may have missed events since %s: "+
+			"check whether its event has happened, and that its consumer subscribes", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})
 	}
 }
 

@@ -69,6 +69,9 @@ type Flow struct {
 	Omitted       int    `json:"omitted,omitempty"`  // the number of entries left out of History
 	Erased        bool   `json:"erased,omitempty"`
 
+	// GuardsNames makes the flow stall at a step whose default name an added step may have taken; see
+	// [StepDefinition].Twins. It is false if release 0.4 has stored the flow, whose programs may rely on that name.
+	GuardsNames bool `json:"guardsNames,omitempty"`
 	// Blank lists the fields that are missing from Data only because they were empty. It is nil if release 0.3 was the
 	// last to store the flow.
 	Blank []string `json:"blank,omitzero"`

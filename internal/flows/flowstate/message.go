@@ -3,6 +3,7 @@ package flowstate
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -33,6 +34,14 @@ const (
 
 // UndoneWithoutRequest is the payload of a [TypeUndone] whose request never passed the participant's barrier.
 const UndoneWithoutRequest = `{"noRequest":true}`
+
+// IsConsumer reports whether a consumer is named like that of a definition.
+func IsConsumer(consumer string) bool { return strings.HasPrefix(consumer, Consumer("")) }
+
+// IncludesOwnTypes reports whether a selection of event types has one of the Type constants. An empty one has all.
+func IncludesOwnTypes(types []string) bool {
+	return len(types) == 0 || slices.ContainsFunc(types, func(t string) bool { return strings.HasPrefix(t, "flow.") })
+}
 
 // Consumer returns the consumer that gets the replies, timers and awaited events of a definition.
 func Consumer(definition string) string { return "flow-" + definition }
@@ -72,6 +81,10 @@ type StepDefinition struct {
 	Until      func(data json.RawMessage) (time.Time, error) // replaces Within, unless it is zero
 	Request    func(data json.RawMessage) (json.RawMessage, error)
 	Apply      func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
+
+	IsOtherReply func(payload []byte) bool // the reply gives Apply an empty value only because it has another type
+	Named        bool                      // the application has chosen Name
+	Twins        []string                  // the names of the other steps of its type, unless it is Named
 }
 
 // An EventDefinition is one of the events that a step awaits.
@@ -159,7 +172,7 @@ type Message struct {
 	Skipped bool // the message only reports that an operator has skipped the event, and has no Answer
 
 	// These fields are set for a timer. Expected means that kept events are on their way to the flow. Unwatched means that
-	// some events since the flow's BeganAt may not have been kept.
+	// some events since the flow's BeganAt may not have been delivered or kept.
 	Expected, Unwatched bool
 
 	// These fields are set for an awaited event. CommittedBy is the latest time at which the event can have committed,

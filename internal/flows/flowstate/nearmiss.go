@@ -20,8 +20,8 @@ func (t *transition) noteNearMiss(s *Step, needed bool) {
 		s.NearMiss = event + ", which is older than the flow"
 	case s != nil, older:
 	case t.noteOtherCase(event):
-	case t.def != nil && t.def.awaits(t.m.Type) && t.def.Concerns(t.m.Type, t.m.AggregateType) && !t.storesType(t.m.Type):
-		t.reportLooseEnd(LooseEnd{Key: "unknown " + t.m.Type, IfUndone: true, Mismatch: event + " has arrived, but the flow started before any step awaited its type"})
+	case t.def != nil && t.def.awaits(t.m.Type) && t.def.Concerns(t.m.Type, t.m.AggregateType):
+		t.reportLooseEnd(LooseEnd{Key: "unknown " + t.m.Type, IfUndone: !t.ownStepNowAwaits(), Mismatch: event + " has arrived, but the flow started before a step awaited it"})
 	}
 }
 
@@ -37,8 +37,12 @@ func (t *transition) noteOtherCase(event string) (found bool) {
 	return found
 }
 
-func (f *Flow) storesType(eventType string) bool {
-	return slices.ContainsFunc(f.Steps, func(s Step) bool { return slices.Contains(s.Events(), eventType) })
+// ownStepNowAwaits reports whether the message's event belongs to one of the flow's steps, not to an added step.
+func (t *transition) ownStepNowAwaits() bool {
+	return slices.ContainsFunc(t.Steps, func(s Step) bool {
+		def := t.def.find(&s)
+		return def != nil && def.event(t.m.Type) != nil
+	})
 }
 
 func (d *Definition) awaits(eventType string) bool {

@@ -25,6 +25,7 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.State = Running
 	f.StartedAt = now
 	f.Version = 1
+	f.GuardsNames = true
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
 		f.Steps = append(f.Steps, def.Steps[i].stored())

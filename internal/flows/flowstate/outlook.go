@@ -22,7 +22,7 @@ func (f *Flow) TooOldToUndo(at time.Time) string {
 }
 
 // Lacks describes the steps and awaited events that a flow may still need, and at which it would stall with this
-// definition. It reads only the names and kinds of the definition's steps, and the types of their events.
+// definition. It reads only the names, kinds and twins of the definition's steps, and the types of their events.
 func (d *Definition) Lacks(f *Flow) (lacks []string) {
 	if f.Cause != nil { // an undo needs no definition of its step
 		return nil
@@ -32,20 +32,35 @@ func (d *Definition) Lacks(f *Flow) (lacks []string) {
 		if s.Status == StepDone || s.Kind == KindNoReturn || sleeps {
 			continue
 		}
-		def := d.find(&s)
-		if def == nil {
-			lacks = append(lacks, fmt.Sprintf("the step %q", s.Name))
+		def, what := d.match(f, &s)
+		if what != "" {
+			lacks = append(lacks, what)
 			continue
 		}
-		events := s.Events()
-		if s.Answer != nil {
-			events = slices.DeleteFunc(events, func(eventType string) bool { return eventType != s.answerType() })
-		}
-		for _, eventType := range events {
-			if def.event(eventType) == nil {
-				lacks = append(lacks, fmt.Sprintf("the event %q of the step %q", eventType, s.Name))
+		for _, eventType := range s.Events() {
+			if s.Answer == nil && def.event(eventType) == nil {
+				lacks = append(lacks, describeEvent(eventType, &s))
 			}
 		}
 	}
 	return lacks
+}
+
+// match returns the definition with which a flow can run its step now, or else describes what d lacks for that.
+func (d *Definition) match(f *Flow, s *Step) (def *StepDefinition, lacks string) {
+	def = d.find(s)
+	isNew := func(name string) bool { return f.stepNamed(name).Name == "" }
+	switch {
+	case def == nil:
+		return nil, fmt.Sprintf("the step %q", s.Name)
+	case s.Answer != nil && s.Awaits != "" && def.event(s.answerType()) == nil:
+		return nil, describeEvent(s.answerType(), s)
+	case f.GuardsNames && slices.ContainsFunc(def.Twins, isNew): // the added step may be the one that has the default name
+		return nil, fmt.Sprintf("Named(%q) on the older of two steps of that type", s.Name)
+	}
+	return def, ""
+}
+
+func describeEvent(eventType string, s *Step) string {
+	return fmt.Sprintf("the event %q of the step %q", eventType, s.Name)
 }

@@ -39,14 +39,15 @@ func (tx Tx) TakeKept(ctx context.Context, definition, aggregateID string) error
 }
 
 // selectGaps tells whether kept events are on their way to a flow, and whether events of the types $3 since $4 may be
-// missing. They may if the handler subscribed later, or if a handler of release 0.4 has dropped some after a minute.
+// missing. They may if the consumer subscribed later or is unsubscribed, or if a handler of release 0.4 has dropped some
+// after a minute.
 const selectGaps = `
 with kept (consumer, types) as (select 'flow-' || $1::text, array['` + flowstate.TypeKept + `', '` + flowstate.TypeSkipped + `'])
 select exists (select from (select * from {{schema}}.scheduled where aggregate_id = $2 offset 0) s where s.consumer = kept.consumer and event_type = any(types))
 	or exists (select from (select * from {{schema}}.outbox where aggregate_id = $2 offset 0) o where o.consumer = kept.consumer and event_type = any(types)
 		and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)),
 	exists (select from {{schema}}.topic_subscriber s where s.consumer = kept.consumer and event_type = any(string_to_array($3, ' '))
-		and start_at > nullif($4, '')::timestamptz)
+		and (removed or start_at > nullif($4, '')::timestamptz))
 	or $5 and exists (select from {{schema}}.flow_dropped where definition = $1 and event_type = any(string_to_array($3, ' '))
 		and slot < ` + flowstate.FirstDroppedSlot + ` and last_at > nullif($4, '')::timestamptz)
 from kept`

@@ -184,15 +184,7 @@ func (e *StateError) Error() string { return "flow: " + e.Reason }
 // Act applies an action, and returns the changed flow. The error may be [ErrNotFound], [ErrChanged] or a [*StateError].
 // Work that needs the definition, such as calling Undone, follows within a second in the service's process.
 func (s Store) Act(ctx context.Context, id string, a Action) (changed Row, err error) {
-	box := outbox.New(s.DB).WithSchema(s.Schema)
-	err = box.InTx(ctx, func(ctx context.Context, pgTx pgx.Tx) error {
-		tx, err := Open(box, pgTx)
-		if err != nil {
-			return err
-		}
-		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
-			return Explain("change a flow", err)
-		}
+	err = s.change(ctx, func(ctx context.Context, tx Tx, _ pgx.Tx) error {
 		row, err := tx.LockID(ctx, id)
 		if err != nil {
 			return err
@@ -211,4 +203,19 @@ func (s Store) Act(ctx context.Context, id string, a Action) (changed Row, err e
 		return err
 	})
 	return changed, err
+}
+
+// change runs an operator's transaction.
+func (s Store) change(ctx context.Context, do func(context.Context, Tx, pgx.Tx) error) error {
+	box := outbox.New(s.DB).WithSchema(s.Schema)
+	return box.InTx(ctx, func(ctx context.Context, pgTx pgx.Tx) error {
+		tx, err := Open(box, pgTx)
+		if err != nil {
+			return err
+		}
+		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
+			return Explain("change a flow", err)
+		}
+		return do(ctx, tx, pgTx)
+	})
 }

@@ -104,11 +104,33 @@ func (tx Tx) LockID(ctx context.Context, id string) (Row, error) {
 
 func isUUID(id string) bool { return len(id) == 36 && uuid.Validate(id) == nil }
 
-// Now returns the database's time, and when the transaction began.
-func (tx Tx) Now(ctx context.Context) (now, began time.Time, err error) {
-	var micros [2]int64
-	err = anydriver.QueryRow(ctx, tx, `select `+nowMicros+`, (extract(epoch from now()) * 1000000)::bigint`, nil, &micros[0], &micros[1])
-	return time.UnixMicro(micros[0]).UTC(), time.UnixMicro(micros[1]).UTC(), Explain("read the time", err)
+// Now returns the database's time.
+func (tx Tx) Now(ctx context.Context) (time.Time, error) {
+	var micros int64
+	err := anydriver.QueryRow(ctx, tx, `select `+nowMicros, nil, &micros)
+	return time.UnixMicro(micros).UTC(), Explain("read the time", err)
+}
+
+// An Opening describes the transaction that starts a flow.
+type Opening struct {
+	Now, Began time.Time
+	// TakeKept means that it should call [Tx.TakeKept]. Above read committed, its commit only asks the flow's handler to
+	// do so, and a handler of release 0.4 drops that request.
+	TakeKept bool
+}
+
+const selectOpening = `select ` + nowMicros + `, (extract(epoch from now()) * 1000000)::bigint,
+	current_setting('transaction_isolation') <> 'read committed' and coalesce(has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'select')
+		and has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'delete')
+		and has_function_privilege(to_regprocedure('{{schema}}.flow_take_kept(text, text)'), 'execute'), false)`
+
+// Opening describes the transaction.
+func (tx Tx) Opening(ctx context.Context) (o Opening, err error) {
+	var now, began int64
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectOpening), nil, &now, &began, &o.TakeKept)
+	o.Now = time.UnixMicro(now).UTC()
+	o.Began = time.UnixMicro(began).UTC()
+	return o, Explain("read the time", err)
 }
 
 const insertFlow = `

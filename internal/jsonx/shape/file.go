@@ -67,6 +67,7 @@ type Step struct {
 	Name   string   `json:"name"`
 	Kind   string   `json:"kind,omitempty"`
 	Awaits []string `json:"awaits,omitempty"` // event types
+	Twins  []string `json:"twins,omitempty"`  // the other steps of its type, if it has its default name
 }
 
 // The values of Reader.From, which says where a new reader starts.

@@ -15,6 +15,7 @@ type Drift struct {
 	Unknown []string // stored and not empty, but not in the type
 	Missing []string // in the type, but not stored
 	Present []string // in the type, and stored with a value other than null
+	Filled  []string // in the type, and stored with a value that is not empty
 	Surplus bool     // an empty field is stored, but not in the type
 	// optional lists the missing fields that are tagged omitempty or omitzero.
 	optional []string
@@ -64,6 +65,9 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 			present[name] = true
 			if value != nil {
 				add(&d.Present, name)
+			}
+			if !isEmpty(value) {
+				add(&d.Filled, name)
 			}
 			d.value(s, value, n.Properties[name], join(path, name))
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/diagnose/topicwatch"
 )
 
 type flowState struct {
@@ -138,6 +139,10 @@ func (s *flowState) countParcels(order string, from, to time.Time) int {
 
 // expectsAttention reports that the runbook leaves something for which the overview rightly asks for a person.
 func (w *world) expectsAttention() bool {
+	overview, _ := w.admin(w.databases[0]).GetOverview(call())
+	if w.history.has("give-up") && slices.ContainsFunc(overview.Causes, func(c client.Cause) bool { return c.ErrorCode == topicwatch.Unsubscribed }) {
+		return true
+	}
 	list, _ := all(w.admin(w.databases[0]).Flows(call()))
 	return slices.ContainsFunc(list, func(s client.Flow) bool { return s.State == client.FlowDead || s.Problem != "" || s.Overdue })
 }

@@ -104,3 +104,10 @@ func DeleteStale(ctx context.Context, bucket *kv.Bucket, now time.Time) error {
 	}
 	return nil
 }
+
+// Handles reports whether a process has a handler for exactly this consumer and event type, which may be "*".
+func Handles(processes []Process, consumer, eventType string) bool {
+	return slices.ContainsFunc(processes, func(p Process) bool {
+		return slices.ContainsFunc(p.Subscriptions, func(s SubscriptionInfo) bool { return slices.Contains(s.Routes[consumer], eventType) })
+	})
+}
