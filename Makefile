@@ -1,7 +1,7 @@
 # Development targets. Those with two hash signs are the everyday ones, which `make` lists.
 # They add no compiler flags, so all of them and plain `go` commands share one build cache.
 
-.PHONY: help dev demo build test test-on check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: help dev demo build test test-on check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life failover postgres setup tools dist release-test release-changes dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -89,8 +89,9 @@ unmarked: setup # all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
-tools: # the tests of the program that builds releases, and of the manifests
+tools: # the tests of the program that builds releases, of the manifests, and of the program that writes the benchmarks
 	go -C tools test -vet=off -count 1 ./...
+	go -C $(PEERS) test -vet=off -count 1 ./...
 
 DURATION ?= 20m
 SEED ?= 1
@@ -120,8 +121,11 @@ EVENTS ?= 100000
 # A module of its own, so that jetmesh does not depend on the other libraries.
 PEERS := internal/lab/bench/peers
 
-peers: postgres # what others reach on this machine, for docs/reference/benchmarks.md: make peers RUNS=5 EVENTS=100000
-	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS)
+benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md and README.md, in about 25 minutes; some again: PARTS=cost,chart
+	go -C $(PEERS) run ./benchmarks -parts '$(or $(PARTS),all)' $(FLAGS)
+
+peers: postgres # what others reach on this machine: make peers RUNS=5 EVENTS=100000
+	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS) $(FLAGS)
 
 life: postgres # what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
 	go -C $(PEERS) run ./life $(FLAGS)

@@ -5,6 +5,7 @@ import (
 	_ "embed"
 	"fmt"
 	"html"
+	"path"
 	"regexp"
 	"strings"
 
@@ -55,8 +56,8 @@ func serveManual(c *fiber.Ctx) error {
 	if err != nil {
 		return fiber.ErrNotFound
 	}
-	if strings.HasSuffix(name, ".png") {
-		return c.Type("png").Send(text)
+	if strings.HasPrefix(name, "pictures/") {
+		return c.Type(path.Ext(name)).Send(text)
 	}
 	var body bytes.Buffer
 	markdown := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()))

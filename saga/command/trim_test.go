@@ -117,7 +117,7 @@ func TestFullBucketFinishesItsCommandsAndMakesRoom(t *testing.T) {
 	}
 }
 
-// docs/reference/benchmarks.md cites the sizes that this test logs. The bounds leave room for a long host name.
+// docs/operating/sizing.md cites the reduced size that this test logs. The bounds leave room for a long host name.
 func TestStoredSizeOfACommand(t *testing.T) {
 	t.Parallel()
 	e := sized(t, 1<<20)

@@ -34,6 +34,7 @@ func TestConsoleServesTheRunbookThatItLinksTo(t *testing.T) {
 	}
 	get("/docs/manual.css", 200, "text/css")
 	get("/docs/pictures/overview.png", 200, "image/png")
+	get("/docs/pictures/cost.svg", 200, "image/svg+xml")
 	get("/docs/missing.md", 404, "")
 	page := get("/docs/operating/runbook.md", 200, "text/html")
 	if !strings.Contains(page, "<table>") || strings.Contains(page, `href="../../examples`) {

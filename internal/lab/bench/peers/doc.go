@@ -2,6 +2,7 @@
 // LISTEN/NOTIFY loop. It is a separate module, so that jetmesh does not depend on these libraries.
 //
 //	make peers
+//	make peers FLAGS='-only jetmesh,river'
 //	go run . -runs 5 -o json    # in this folder: each run, for scripts
 //
 // Each run has a Postgres whose commits are on disk and a NATS server in this process, with file storage, reached over TCP
@@ -14,6 +15,16 @@
 //	latency                   one transaction per event at a steady rate, once the backlog is gone: from the return of
 //	                          the commit until the event is received, both on this process's monotonic clock. The first
 //	                          second does not count.
+//
+// The peers share a pool of 50 connections, and have empty handlers. Slow default polling is set faster.
+//
+//	raw        the ceiling for anything that ends in JetStream: 4,096 messages in flight, each with a message id.
+//	jetmesh    Write, without idempotency keys; the relay's defaults, and a Concurrency of 512.
+//	topic      the same with Publish and one subscriber.
+//	watermill  its rows have no status, retries or dead letters. A bare JetStream consumer receives the messages,
+//	           which flatters Watermill: its own subscriber does more.
+//	river      2,000 workers, a fetch cooldown of 2 ms and a poll of 20 ms, as in River's own benchmark. No broker.
+//	listen     one listener deletes rows with skip locked. No broker, retries, history or concurrent handlers.
 //
 // The ratios are over the raw publish of the same run. The command in folder life compares an event's whole life.
 package main

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"strconv"
@@ -17,56 +18,77 @@ import (
 
 // meshPeer is jetmesh: a relay and a subscription, each with its own connection to NATS.
 type meshPeer struct {
+	schema   outbox.Schema // also the prefix of its streams
+	publish  bool
 	relay    *outbox.Relay
 	handlers *mesh.Mesh
 	watch    *stopwatch // set before the handlers start
 }
 
-func (r *run) jetmesh(ctx context.Context, all *result) error {
-	err := r.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return outbox.DefaultSchema.Migrate(ctx, conn.Conn()) })
+func (r *run) jetmesh(ctx context.Context, all *result) (err error) {
+	p := &meshPeer{schema: outbox.DefaultSchema}
+	all.Jetmesh, err = r.measureMesh(ctx, p, mesh.Handle(mesh.RawRoute("peers", "event"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		return p.arrive(d.AggregateID)
+	}))
+	return err
+}
+
+func (r *run) topic(ctx context.Context, all *result) (err error) {
+	p := &meshPeer{schema: "topic", publish: true}
+	route := mesh.Topic[json.RawMessage]{Type: "event", AggregateType: "number"}.Subscriber("peers", mesh.FromOldest)
+	all.Topic, err = r.measureMesh(ctx, p, mesh.Handle(route, func(_ context.Context, d mesh.Delivery[json.RawMessage]) error {
+		return p.arrive(d.AggregateID)
+	}))
+	return err
+}
+
+func (r *run) measureMesh(ctx context.Context, p *meshPeer, sub mesh.Subscription) (figures, error) {
+	err := r.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return p.schema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
-		return fmt.Errorf("make the tables: %w", err)
+		return figures{}, fmt.Errorf("make the tables: %w", err)
 	}
 	log := zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)
-	p := &meshPeer{}
 	var relaying *mesh.Mesh
 	for _, m := range []**mesh.Mesh{&relaying, &p.handlers} {
 		nc, err := mesh.Connect(r.nats)
 		if err != nil {
-			return err
+			return figures{}, err
 		}
 		defer nc.Close()
-		if *m, err = mesh.New(nc, mesh.Config{Logger: log}); err != nil {
-			return err
+		if *m, err = mesh.New(nc, mesh.Config{Prefix: string(p.schema), Logger: log}); err != nil {
+			return figures{}, err
 		}
 	}
 	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
-		return err
+		return figures{}, err
 	}
-	sub := mesh.Handle(mesh.RawRoute("peers", "event"), p.handle)
 	sub.Concurrency = 512
 	if err := p.handlers.Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
-		return err
+		return figures{}, err
 	}
 	p.handlers.Handle(sub)
-	if p.relay, err = outbox.NewRelay(r.pool, relaying, outbox.RelayConfig{Logger: log}); err != nil {
-		return err
+	if p.relay, err = outbox.NewRelay(r.pool, relaying, outbox.RelayConfig{Schema: p.schema, Logger: log}); err != nil {
+		return figures{}, err
 	}
-	all.Jetmesh, err = r.measure(ctx, p)
-	return err
+	return r.measure(ctx, p)
 }
 
 func (p *meshPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
+	box := outbox.New(nil).WithSchema(p.schema)
+	send, consumer := box.Write, "peers"
+	if p.publish {
+		send, consumer = box.Publish, ""
+	}
 	var events []mesh.Event
 	for i := from; i < to; i++ {
-		events = append(events, mesh.Event{Consumer: "peers", Type: "event", AggregateType: "number", AggregateID: strconv.Itoa(i), Payload: payload})
+		events = append(events, mesh.Event{Consumer: consumer, Type: "event", AggregateType: "number", AggregateID: strconv.Itoa(i), Payload: payload})
 	}
-	_, err := outbox.New(nil).Write(ctx, tx, events...)
+	_, err := send(ctx, tx, events...)
 	return err
 }
 
-func (p *meshPeer) handle(_ context.Context, d mesh.Delivery[[]byte]) error {
-	number, err := strconv.Atoi(d.AggregateID)
+func (p *meshPeer) arrive(aggregateID string) error {
+	number, err := strconv.Atoi(aggregateID)
 	if err == nil {
 		p.watch.arrive(number)
 	}

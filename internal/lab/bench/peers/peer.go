@@ -47,7 +47,7 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	})
 	group.Go(func() error {
 		defer stop()
-		if err := w.await(ctx, r.events); err != nil {
+		if err := w.await(ctx, r.events); err != nil || r.rate == 0 {
 			return err
 		}
 		if err := r.writeOnSchedule(ctx, p, w); err != nil {
@@ -58,12 +58,12 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	if err := group.Wait(); err != nil {
 		return figures{}, err
 	}
-	latencies := w.latencies(r.events + r.rate)
-	return figures{
-		PerSecond: perSecond(r.events, w.last(r.events)),
-		P50:       measure.Milliseconds(percentile(latencies, 50)),
-		P99:       measure.Milliseconds(percentile(latencies, 99)),
-	}, nil
+	f := figures{PerSecond: perSecond(r.events, w.last(r.events))}
+	if latencies := w.latencies(r.events + r.rate); len(latencies) > 0 {
+		f.P50 = measure.Milliseconds(percentile(latencies, 50))
+		f.P99 = measure.Milliseconds(percentile(latencies, 99))
+	}
+	return f, nil
 }
 
 // writeOnSchedule commits the latency events at r.rate, and fails if it reaches less than 90 % of that rate. It uses

@@ -25,13 +25,14 @@ type result struct {
 	Watermill  figures `json:"watermill"`
 	River      figures `json:"river"`
 	Jetmesh    figures `json:"jetmesh"`
+	Topic      figures `json:"jetmesh_topic"`
 	Listen     figures `json:"listen_notify"`
 }
 
 // finish computes the ratios and rounds the results.
 func (r *result) finish() {
 	raw := r.RawPublish.PerSecond
-	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Listen} {
+	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Topic, &r.Listen} {
 		f.Ratio = round(f.PerSecond/raw, 3)
 		f.PerSecond = round(f.PerSecond, 0)
 		f.P50 = round(f.P50, 3)
@@ -55,7 +56,8 @@ func writeTable(results []result) error {
 	}{
 		{"raw publish", func(r result) figures { return r.RawPublish }},
 		{"raw consume", func(r result) figures { return r.RawConsume }},
-		{"jetmesh", func(r result) figures { return r.Jetmesh }},
+		{"jetmesh, Write", func(r result) figures { return r.Jetmesh }},
+		{"jetmesh, Publish", func(r result) figures { return r.Topic }},
 		{"Watermill", func(r result) figures { return r.Watermill }},
 		{"River", func(r result) figures { return r.River }},
 		{"LISTEN/NOTIFY", func(r result) figures { return r.Listen }},

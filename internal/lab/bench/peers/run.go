@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,15 +24,16 @@ var payload = []byte(`"` + strings.Repeat("a", 298) + `"`)
 
 // run holds the settings and servers that all measurements of one run share.
 type run struct {
-	events int // events in a backlog
-	rate   int // events per second, while latency is measured
+	events int      // events in a backlog
+	rate   int      // events per second, while latency is measured
+	only   []string // peers
 	pool   *pgxpool.Pool
 	nats   string // URL of the NATS server
 	js     jetstream.JetStream
 }
 
 // measureOnce runs every measurement once. It stops its servers before it returns, even if ctx ends early.
-func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
+func measureOnce(ctx context.Context, events, rate int, only []string) (_ result, err error) {
 	dir, err := disk.MakeFolder()
 	if err != nil {
 		return result{}, err
@@ -68,7 +70,7 @@ func measureOnce(ctx context.Context, events, rate int) (_ result, err error) {
 	if err != nil {
 		return result{}, fmt.Errorf("open JetStream: %w", err)
 	}
-	return (&run{events: events, rate: rate, pool: pool, nats: broker.URL(), js: js}).measureAll(ctx)
+	return (&run{events: events, rate: rate, only: only, pool: pool, nats: broker.URL(), js: js}).measureAll(ctx)
 }
 
 // measureAll measures the raw loops and each peer, one after the other.
@@ -77,7 +79,10 @@ func (r *run) measureAll(ctx context.Context) (result, error) {
 	for _, loop := range []struct {
 		name string
 		run  func(context.Context, *result) error
-	}{{"raw JetStream", r.raw}, {"jetmesh", r.jetmesh}, {"Watermill", r.watermill}, {"River", r.river}, {"LISTEN/NOTIFY", r.listen}} {
+	}{{"raw", r.raw}, {"jetmesh", r.jetmesh}, {"topic", r.topic}, {"watermill", r.watermill}, {"river", r.river}, {"listen", r.listen}} {
+		if loop.name != "raw" && !slices.Contains(r.only, loop.name) {
+			continue
+		}
 		for _, statement := range []string{"vacuum (analyze)", "checkpoint"} { // so that a peer does not pay for the previous peer's writes
 			if _, err := r.pool.Exec(ctx, statement); err != nil {
 				return result{}, fmt.Errorf("%s: %w", statement, err)

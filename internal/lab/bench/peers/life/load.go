@@ -10,17 +10,15 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-const (
-	maxP99       = 100 * time.Millisecond
-	drainTimeout = 2 * time.Minute // for the effects of a stage, after its last commit
-)
+const drainTimeout = 2 * time.Minute // for the effects of a stage, after its last commit
 
 // A load commits events in stages, each at a fixed rate, and times their effects.
 type load struct {
 	commit      func(context.Context, order) error
 	writers     int
-	subscribers int // effects of each event
-	written     int // events of all finished stages
+	subscribers int           // effects of each event
+	maxP99      time.Duration // of a stage that holds
+	written     int           // events of all finished stages
 	current     atomic.Pointer[stage]
 }
 
@@ -86,7 +84,7 @@ func (l *load) run(ctx context.Context, rate int, length time.Duration, giveUp b
 	}
 	if giveUp {
 		group.Go(func() error {
-			lost.Store(s.tooManyLate(writing))
+			lost.Store(s.tooManyLate(writing, l.maxP99))
 			return nil
 		})
 	}
@@ -104,11 +102,11 @@ func (l *load) run(ctx context.Context, rate int, length time.Duration, giveUp b
 	}
 	slices.Sort(sorted)
 	p50, p99 := sorted[(events-1)/2], sorted[(events*99+99)/100-1]
-	return outcome{rate, events, took, p50, p99, events == planned && p99 < maxP99}, nil
+	return outcome{rate, events, took, p50, p99, events == planned && p99 < l.maxP99}, nil
 }
 
 // tooManyLate follows the schedule, and returns true as soon as over 1 % of all planned events have missed maxP99.
-func (s *stage) tooManyLate(ctx context.Context) bool {
+func (s *stage) tooManyLate(ctx context.Context, maxP99 time.Duration) bool {
 	late := 0
 	for i := range s.latencies {
 		if wait := time.Until(s.due(i).Add(maxP99)); wait > 0 {

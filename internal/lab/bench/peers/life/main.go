@@ -23,7 +23,7 @@ type settings struct {
 	highest, statements     bool
 	rates, output, profiles string
 	trial, aging, hold      time.Duration
-	gather                  time.Duration
+	gather, maxP99          time.Duration
 	subscribers             int // set for each contender
 	writers, handlers       int
 	riverWorkers            int
@@ -51,6 +51,7 @@ func main() {
 	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials")
 	flag.DurationVar(&s.aging, "aging", retention+5*time.Second, "how long the load runs before the first hold, so that purging has begun")
 	flag.DurationVar(&s.hold, "hold", time.Minute, "how long a rate must hold")
+	flag.DurationVar(&s.maxP99, "p99", 100*time.Millisecond, "a rate holds if its 99th percentile is below this")
 	flag.IntVar(&s.writers, "writers", 16, "connections that commit events")
 	flag.IntVar(&s.handlers, "handlers", 16, "connections that commit effects")
 	flag.IntVar(&s.riverWorkers, "river-workers", 2000, "River's MaxWorkers")
@@ -102,6 +103,7 @@ func (s settings) check() error {
 	check(s.hold >= time.Second && s.hold <= time.Hour, "hold", "between 1s and 1h", s.hold)
 	check(s.rate >= 1 && s.rate <= maxRate, "rate", "between 1 and 100000", s.rate)
 	check(s.length >= time.Second && s.length <= time.Hour, "length", "between 1s and 1h", s.length)
+	check(s.maxP99 > 0, "p99", "positive", s.maxP99)
 	check(s.runs >= 1, "runs", "at least 1", s.runs)
 	check(s.aging >= 0 && s.aging <= time.Hour, "aging", "between 0 and 1h", s.aging)
 	check(s.latency == "" || !s.highest, "latency", "left out in a search for the highest rate", s.latency)

@@ -46,6 +46,7 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 		return result{}, err
 	}
 	m.load.commit = c.commit
+	m.load.maxP99 = s.maxP99
 	m.load.writers = s.writers
 	m.load.subscribers = s.subscribers
 	group, working := errgroup.WithContext(ctx)

@@ -13,7 +13,7 @@ type result struct {
 	Name          string    `json:"name"`
 	Rate          int       `json:"per_s"`
 	Seconds       float64   `json:"seconds"`                // for which that rate was offered
-	Held          bool      `json:"held"`                   // whether its p99 was under 100 ms
+	Held          bool      `json:"held"`                   // whether its p99 was under -p99
 	TrialRate     int       `json:"trial_per_s"`            // the highest rate that held in a trial
 	FailedRate    int       `json:"failed_per_s,omitempty"` // the lowest rate that failed in a search
 	P50           float64   `json:"p50_ms"`

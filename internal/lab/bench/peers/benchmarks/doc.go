@@ -1,0 +1,14 @@
+// Command benchmarks measures all figures of docs/reference/benchmarks.md and README.md, and writes their tables and
+// their chart. Run it on an idle machine.
+//
+//	make benchmarks                    # all parts; it first prints how long each takes
+//	make benchmarks PARTS=cost,chart   # these parts again
+//	make benchmarks PARTS=none         # only writes the pages and the chart
+//	make benchmarks FLAGS=-brief       # tries the command with single runs of a second
+//
+// Each part runs the program of `make life` or `make peers`. As soon as a part ends, its results go into
+// .cache/benchmarks.json, with its commit and machine. The pages are written once that file has all parts. If the parts
+// come from different commits or machines, the pages name those of each part.
+//
+// In a page, it replaces the text between <!-- measured: NAME --> and <!-- /measured -->.
+package main

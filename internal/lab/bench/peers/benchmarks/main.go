@@ -1,0 +1,140 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// Paths are relative to the repository.
+const (
+	module      = "internal/lab/bench/peers"
+	resultsFile = ".cache/benchmarks.json"
+	manualPage  = "docs/reference/benchmarks.md"
+	readme      = "README.md"
+	chartFile   = "docs/pictures/cost.svg"
+)
+
+func main() {
+	root := flag.String("root", "../../../..", "the repository's folder")
+	names := flag.String("parts", "all", "the parts to measure: all, none, or some of cost,latency,chart,backlog,highest")
+	brief := flag.Bool("brief", false, "try the command with single runs of a second; their figures mean nothing")
+	var p plan
+	flag.DurationVar(&p.cost, "cost", 4*time.Second, "length of a run of the part cost")
+	flag.DurationVar(&p.length, "length", 3*time.Second, "length of a run of the parts latency and chart")
+	flag.DurationVar(&p.hold, "hold", 30*time.Second, "how long the highest rate must hold")
+	flag.Parse()
+	p.costRuns, p.runs = 9, 3
+	p.trial, p.aging = 4*time.Second, 65*time.Second
+	p.p99 = 100 * time.Millisecond
+	p.backlog = 40_000
+	if *brief {
+		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000}
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+	if err := run(ctx, *root, *names, p.parts()); err != nil {
+		fmt.Fprintln(os.Stderr, "benchmarks:", err)
+		os.Exit(1)
+	}
+}
+
+func run(ctx context.Context, root, names string, parts []part) error {
+	if flag.NArg() > 0 {
+		return fmt.Errorf("unknown arguments %q: name parts with -parts", flag.Args())
+	}
+	chosen, err := choose(parts, names)
+	if err != nil {
+		return err
+	}
+	if err := os.Chdir(root); err != nil {
+		return err
+	}
+	all, err := loadResults()
+	if err != nil {
+		return err
+	}
+	if len(chosen) > 0 {
+		if err := measure(ctx, chosen, all); err != nil {
+			return err
+		}
+	}
+	var missing []string
+	for _, p := range parts {
+		if all[p.name] == nil {
+			missing = append(missing, p.name)
+		}
+	}
+	if len(missing) > 0 {
+		return fmt.Errorf("the pages are unchanged, since %s lacks parts: run make benchmarks PARTS=%s", resultsFile, strings.Join(missing, ","))
+	}
+	return writePages(all)
+}
+
+func choose(parts []part, names string) (chosen []part, _ error) {
+	switch names {
+	case "all":
+		return parts, nil
+	case "none":
+		return nil, nil
+	}
+	for name := range strings.SplitSeq(names, ",") {
+		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
+		if i < 0 {
+			return nil, fmt.Errorf("-parts must be all or none, or list cost, latency, chart, backlog or highest, not %q", name)
+		}
+		chosen = append(chosen, parts[i])
+	}
+	return chosen, nil
+}
+
+// measure runs the parts and saves each one's results. If a part fails, the others still run.
+func measure(ctx context.Context, parts []part, all results) error {
+	var total time.Duration
+	for _, p := range parts {
+		logf("%-8s about %4.1f min", p.name, p.estimate.Minutes())
+		total += p.estimate
+	}
+	logf("%-8s about %4.1f min", "in all", total.Minutes())
+	from, err := findOrigin(ctx)
+	if err != nil {
+		return err
+	}
+	// Both programs are built now, so that a later edit cannot reach a part.
+	programs, err := os.MkdirTemp("", "jetmesh-benchmarks-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(programs)
+	if _, err := output(ctx, "go", "-C", module, "build", "-o", programs, ".", "./life"); err != nil {
+		return err
+	}
+	var errs []error
+	for _, p := range parts {
+		began := time.Now()
+		printed, err := p.run(ctx, programs)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		if err != nil {
+			logf("%s failed: %v", p.name, err)
+			errs = append(errs, fmt.Errorf("the pages are unchanged, since a part failed: run make benchmarks PARTS=%s: %w", p.name, err))
+			continue
+		}
+		logf("%s took %.1f min", p.name, time.Since(began).Minutes())
+		all[p.name] = &record{from, p.args, printed}
+		if err := all.save(); err != nil {
+			return err
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "benchmarks: "+format+"\n", args...) }

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestPagesClaimOneCommitOnlyIfAllPartsHaveIt(t *testing.T) {
+	all := results{"cost": {origin: origin{Commit: "aaa"}}, "chart": {origin: origin{Commit: "aaa"}}}
+	if got := all.origins(); !strings.HasPrefix(got, "Measured at commit `aaa`,") {
+		t.Errorf("one commit: got %q", got)
+	}
+	all["chart"].Changed = true
+	all["latency"] = &record{origin: origin{Commit: "bbb"}}
+	for _, want := range []string{"- cost: at commit `aaa`,", "- chart: at commit `aaa` with uncommitted changes", "- latency: at commit `bbb`"} {
+		if got := all.origins(); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q in it", got, want)
+		}
+	}
+}
+
+func TestRateThatDidNotHoldIsNoResult(t *testing.T) {
+	r := report{results{"highest": {Output: []byte(`[{"name": "once", "per_s": 1359, "held": false}]`)}}, map[string]error{}}
+	r.highest("once")
+	if r.errs["highest"] == nil {
+		t.Error("got no error")
+	}
+}
+
+func TestFillReplacesOnlyItsBlock(t *testing.T) {
+	const second = "text\n<!-- measured: b -->\nkept\n<!-- /measured -->\n"
+	got, err := fill("<!-- measured: a -->\nold\n<!-- /measured -->\n"+second, "a", "new")
+	if want := "<!-- measured: a -->\n\nnew\n\n<!-- /measured -->\n" + second; err != nil || got != want {
+		t.Errorf("got %q, error %v; want %q", got, err, want)
+	}
+	for _, page := range []string{second, "<!-- measured: a -->\n" + second} {
+		if _, err := fill(page, "a", "new"); err == nil {
+			t.Errorf("%q lacks a marker, but got no error", page)
+		}
+	}
+}
