@@ -5,12 +5,17 @@ package mesh_test
 import (
 	"context"
 	"fmt"
+	"net"
+	"regexp"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -157,6 +162,64 @@ func TestIdleSubscriptionsDoNotAskWhetherTheyArePaused(t *testing.T) {
 		}
 		if msg, err := requests.NextMsg(pauseBound); err == nil {
 			t.Errorf("an idle process sent %s", msg.Subject)
+		}
+	})
+}
+
+// A pullDropper connects clients to a server, and loses one pull request for events once it is armed.
+type pullDropper struct {
+	server *faketime.Server
+	armed  atomic.Bool
+}
+
+func (d *pullDropper) InProcessConn() (net.Conn, error) {
+	conn, err := d.server.InProcessConn()
+	return pullDroppingConn{conn, d}, err
+}
+
+type pullDroppingConn struct {
+	net.Conn
+	dropper *pullDropper
+}
+
+var eventsPullFrame = regexp.MustCompile(`PUB \S+\.MSG\.NEXT\.MESH_EVENTS\.own_.*\n.*\n`)
+
+func (c pullDroppingConn) Write(p []byte) (int, error) {
+	sent := p
+	if eventsPullFrame.Match(p) && c.dropper.armed.Swap(false) {
+		sent = eventsPullFrame.ReplaceAll(p, []byte("PONG\r\n"))
+	}
+	_, err := c.Conn.Write(sent)
+	return len(p), err
+}
+
+func TestBacklogNeedsNoPauseChecksAfterALostPullRequest(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, nil, func(t *testing.T) {
+		dropper := &pullDropper{server: faketime.NATS(t, natsd.Config{})}
+		e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) {
+			return mesh.Connect("nats://in-process", append(opts, nats.InProcessServer(dropper))...)
+		})
+		var handled atomic.Int32
+		sub := orders(func(context.Context, mesh.Delivery[[]byte]) error {
+			time.Sleep(50 * time.Millisecond)
+			handled.Add(1)
+			return nil
+		})
+		sub.Concurrency = 1
+		e.bind(sub)
+		e.publishMany(400, "orders")
+		dropper.armed.Store(true)
+		e.handleOn(e.mesh(mesh.Config{CheckpointInterval: time.Hour}), sub)
+		await(t, "the backlog to move again", func() bool { return handled.Load() >= 100 })
+
+		requests, err := e.js.Conn().SubscribeSync("$JS.API.CONSUMER.INFO." + e.EventsStream() + ".*")
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(10 * time.Second)
+		if n, _, _ := requests.Pending(); n > 0 || dropper.armed.Load() {
+			t.Errorf("%d checks in 10 s, want none; a pull request was lost: %v", n, !dropper.armed.Load())
 		}
 	})
 }

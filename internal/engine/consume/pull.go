@@ -41,7 +41,6 @@ type puller struct {
 	requests          int
 	batch, maxBytes   int  // size of the current request
 	oversized         bool // the next message is larger than the last request allowed
-	unanswered        bool // a request was presumed lost, but its messages may wait in a stalled route
 	link              natsconn.Link
 	readable          int           // largest payload that can be read again without closing a leaf node's link
 	blocked           int           // consecutive requests that ended at a message too large for the link
@@ -58,6 +57,9 @@ type puller struct {
 	// requested is when the oldest request that may still bring messages was sent, in nanoseconds after the runner
 	// began.
 	requested atomic.Int64
+	// doubtful is positive while a request that was presumed lost may still bring messages, which may wait in a stalled
+	// route. Messages arrive in order, so the doubt ends with one more message than such requests could bring.
+	doubtful atomic.Int64
 }
 
 // pull receives messages from the bound durable. It returns an error if the durable must be bound again. It returns nil
@@ -146,6 +148,7 @@ func (p *puller) receive(handlers context.Context, msg *nats.Msg) {
 		}
 		p.r.taken.Add(1)
 		p.r.gate.delivered(msg, time.Duration(p.requested.Load()))
+		p.doubtful.Add(-1)
 		p.r.slots.take(handlers, msg)
 		if p.due.Add(-1) == 0 {
 			trySend(p.filled, struct{}{})
@@ -233,7 +236,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.oversized = false
 	p.due.Store(int64(batch))
 	p.markHeard()
-	if !p.unanswered {
+	if p.doubtful.Load() <= 0 {
 		p.requested.Store(int64(time.Since(p.r.began)))
 	}
 	p.silence = 2 * heartbeat
@@ -276,7 +279,7 @@ func (p *puller) await(ctx context.Context, reply string) error {
 		case <-silence.C:
 			// If the connection is only stalled, the request is still open, and another would bring too many messages.
 			if p.untilSilent() <= 0 && p.answersPing(ctx) && p.untilSilent() <= 0 {
-				p.unanswered = true
+				p.doubtful.Store(max(p.doubtful.Load(), 0) + max(p.due.Load(), 0) + 1)
 				p.r.recall.Interrupt()
 				return p.checkDurableExists(ctx)
 			}
@@ -302,7 +305,7 @@ func (p *puller) handleStatus(ctx context.Context, status, why string) error {
 	name := p.r.durableName()
 	switch {
 	case status == "408":
-		p.unanswered = false // the request expired; any messages of earlier requests arrived before this status
+		p.doubtful.Store(0) // the request expired; any messages of earlier requests arrived before this status
 		return nil
 	case strings.EqualFold(why, "leadership change"):
 		p.r.recall.Interrupt()
