@@ -11,11 +11,12 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The pause between two polls is a quarter of the youngest waiter's age, within these bounds. Polls take at most a
-// tenth of one connection's time.
+// The pause between two polls is a quarter of the youngest waiter's age, between minPause and maxPause. Slow polls
+// lengthen it, up to maxRest, so that they take a tenth of one connection's time.
 const (
 	minPause    = 5 * time.Millisecond
 	maxPause    = 250 * time.Millisecond
+	maxRest     = 10 * time.Second
 	pollTimeout = 10 * time.Second
 )
 
@@ -80,6 +81,7 @@ func (p *poller) wake() {
 }
 
 func (p *poller) run(key any, look Lookup) {
+	var took time.Duration
 	for {
 		mu.Lock()
 		waiters := slices.Collect(maps.Keys(p.waiters))
@@ -91,14 +93,35 @@ func (p *poller) run(key any, look Lookup) {
 		mu.Unlock()
 		began := time.Now()
 		pause, left := p.poll(look, waiters)
-		if left == 0 {
-			continue
+		before := took
+		took = time.Since(began)
+		if left > 0 {
+			p.sleep(restAfter(took, before), pause)
 		}
-		rest := min(max(9*time.Since(began), minPause), maxPause)
-		time.Sleep(rest)
+	}
+}
+
+// restAfter returns the shortest pause after a poll. Only two slow polls in a row lengthen it beyond maxPause, so that
+// a new connection or a single lock wait does not delay the results.
+func restAfter(took, before time.Duration) time.Duration {
+	limit := min(max(9*before, maxPause), maxRest)
+	return min(max(9*took, minPause), limit)
+}
+
+// sleep waits for the longer of rest and pause. A new waiter shortens that to rest, and the last one to leave ends it.
+func (p *poller) sleep(rest, pause time.Duration) {
+	rested, paused := time.After(rest), time.After(max(rest, pause))
+	for end := paused; ; end = rested {
 		select {
+		case <-end:
+			return
 		case <-p.joined:
-		case <-time.After(pause - rest):
+		}
+		mu.Lock()
+		left := len(p.waiters)
+		mu.Unlock()
+		if left == 0 {
+			return
 		}
 	}
 }
