@@ -7,7 +7,27 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/pooler"
 )
+
+// pollTimeout keeps one stalled connection from stopping all workers.
+const pollTimeout = 5 * time.Second
+
+// pollSagas also reports a moved database, which a worker must refuse if it is a copy.
+const pollSagas = `
+select coalesce((select min(due_at) from {{schema}}.saga where outcome in ('running', 'aborting')) <= now(), false)
+	or exists (select from {{schema}}.meta where home <> {{schema}}.home())`
+
+// mayHaveWork is the only query of an idle relay. It returns true after an error, which the worker then meets and reports.
+func (r *Relay) mayHaveWork(ctx context.Context) (due bool) {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	err := pooler.WithoutPing(ctx, func(ctx context.Context) error {
+		return r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(pollSagas)).Scan(&due)
+	})
+	return due || err != nil
+}
 
 // A claim is a saga that a relay has leased for one compensation pass.
 type claim struct {

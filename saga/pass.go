@@ -10,7 +10,8 @@ import (
 )
 
 // runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
-func (r *Relay) runNextPass(ctx context.Context) (Stats, error) {
+// It calls claimed before the pass.
+func (r *Relay) runNextPass(ctx context.Context, claimed func()) (Stats, error) {
 	if err := r.cfg.Schema.RefuseCopy(ctx, r.cfg.Pool); err != nil {
 		return Stats{}, err
 	}
@@ -18,6 +19,7 @@ func (r *Relay) runNextPass(ctx context.Context) (Stats, error) {
 	if c == nil {
 		return Stats{}, err
 	}
+	claimed()
 	working, done := r.drainContext(ctx)
 	defer done()
 	s := Stats{Claimed: 1}

@@ -151,7 +151,7 @@ func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	for range r.cfg.Concurrency {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				one, err := r.runNextPass(ctx)
+				one, err := r.runNextPass(ctx, func() {})
 				mu.Lock()
 				total.add(one)
 				errs = errors.Join(errs, err)
@@ -183,28 +183,55 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var away atomic.Bool // true during a Postgres outage, so that the outage is logged once
+	due := make(chan struct{}, 1)
+	wakeWorker := func() {
+		select {
+		case due <- struct{}{}:
+		default:
+		}
+	}
+	// work runs passes until no saga is due. Each claim wakes another worker for the next saga.
+	work := func() {
+		for ctx.Err() == nil {
+			one, err := r.runNextPass(ctx, wakeWorker)
+			var missing *pgconn.PgError
+			switch {
+			case errors.Is(err, outbox.ErrCopy):
+				cancel(err)
+			case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
+				cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
+			case err != nil && ctx.Err() == nil && !away.Swap(true):
+				r.cfg.Logger.Warn().Err(err).Msg("the saga relay failed, retrying")
+			case err == nil && away.Swap(false):
+				r.cfg.Logger.Info().Msg("the saga relay works again")
+			}
+			if err != nil {
+				retry.Sleep(ctx, r.cfg.Interval)
+			} else if one == (Stats{}) {
+				return
+			}
+		}
+	}
 	for range r.cfg.Concurrency {
 		wg.Go(func() {
-			for ctx.Err() == nil {
-				one, err := r.runNextPass(ctx)
-				var missing *pgconn.PgError
-				switch {
-				case errors.Is(err, outbox.ErrCopy):
-					cancel(err)
-				case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
-					cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
-				case err != nil && ctx.Err() == nil && !away.Swap(true):
-					r.cfg.Logger.Warn().Err(err).Msg("the saga relay failed, retrying")
-				case err == nil && away.Swap(false):
-					r.cfg.Logger.Info().Msg("the saga relay works again")
+			for {
+				select {
+				case <-ctx.Done():
+					return
+				case <-due:
+					work()
 				}
-				if err == nil && one != (Stats{}) {
-					continue
-				}
-				retry.Sleep(ctx, r.cfg.Interval)
 			}
 		})
 	}
+	wg.Go(func() {
+		wakeWorker()
+		for range retry.Every(ctx, r.cfg.Interval) {
+			if r.mayHaveWork(ctx) {
+				wakeWorker()
+			}
+		}
+	})
 	wg.Go(func() { r.keepAnnouncing(ctx) })
 	wg.Go(func() { r.purgeLoop(ctx) })
 	wg.Wait()

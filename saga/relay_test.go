@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -190,6 +191,45 @@ func TestOnePoisonedSagaHoldsUpNoOther(t *testing.T) {
 	if o := query[string](w, `select outcome from mesh.saga where name = $1`, poisoned.ID); o != saga.OutcomeCompensated {
 		t.Errorf("the compensation under way was not finished: %s", o)
 	}
+}
+
+func TestOnePollStartsAllWorkers(t *testing.T) {
+	t.Parallel()
+	const workers = 3
+	w := newWorld(t)
+	var started atomic.Int32
+	goOn := make(chan struct{})
+	reg := new(saga.Registry)
+	saga.MustRegister(reg, saga.Action[*order, thing, answer]{
+		Code:    "get-thing",
+		Forward: func(context.Context, saga.Key, *order, thing) (a answer, err error) { return a, err },
+		Compensate: func(context.Context, saga.Key, thing, *answer) error {
+			started.Add(1)
+			<-goOn
+			return nil
+		},
+		Timeout: time.Hour,
+	})
+	for range workers {
+		w.fail(undoFails)
+	}
+	w.expire()
+	r := w.relay(func(c *saga.RelayConfig) {
+		c.Registry = reg
+		c.Concurrency = workers
+		c.Interval = time.Hour
+	})
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := r.Run(ctx); err != nil {
+			t.Error(err)
+		}
+	})
+	defer running.Wait()
+	defer cancel()
+	defer close(goOn)
+	meshtest.Await(t, "all compensations to run at once", func() bool { return started.Load() == workers })
 }
 
 // A pass that is cut off at the end of the process does not count, and the saga is free at once. A schema without tables is an error.

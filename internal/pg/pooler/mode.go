@@ -54,6 +54,7 @@ func NewPool(ctx context.Context, cfg *pgxpool.Config) (*pgxpool.Pool, error) {
 	if hasDefaultMode(cfg.ConnConfig) {
 		adapt(cfg)
 	}
+	allowSkippingPings(cfg)
 	return pgxpool.NewWithConfig(ctx, cfg)
 }
 

@@ -126,3 +126,28 @@ func TestExhaustedTransactionPoolerIsNotTakenForSessionMode(t *testing.T) {
 		t.Errorf("got %v, %v; want false", got, err)
 	}
 }
+
+func TestPollPingsOnlyAfterABrokenConnection(t *testing.T) {
+	t.Parallel()
+	url, ctx, pings := pgtest.URL(t, nil), t.Context(), 0
+	cfg := must(pgxpool.ParseConfig(url))
+	cfg.ShouldPing = func(context.Context, pgxpool.ShouldPingParams) bool {
+		pings++
+		return true
+	}
+	pool := must(pooler.NewPool(ctx, cfg))
+	defer pool.Close()
+	var pid int
+	poll := func(ctx context.Context) error { return pool.QueryRow(ctx, `select pg_backend_pid()`).Scan(&pid) }
+	if err := pooler.WithoutPing(ctx, poll); err != nil || pings > 0 {
+		t.Fatalf("got %v after %d pings, want no error and no ping", err, pings)
+	}
+	other := must(pgx.Connect(ctx, url))
+	defer other.Close(ctx)
+	for ended := false; !ended; {
+		ended = must(other.Exec(ctx, `select pg_terminate_backend(pid) from pg_stat_activity where pid = $1`, pid)).RowsAffected() == 0
+	}
+	if err := pooler.WithoutPing(ctx, poll); err != nil || pings == 0 {
+		t.Errorf("got %v after %d pings, want no error and a ping", err, pings)
+	}
+}
