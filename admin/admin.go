@@ -41,12 +41,13 @@ import (
 type Admin struct {
 	Service *Service
 
-	cfg    Config
-	log    zerolog.Logger
-	server *server.Server
-	oidc   *oidclogin.Login // nil without a provider
-	peers  *peers.Peers
-	loops  []func(context.Context) error // the background loops that Run starts
+	cfg       Config
+	log       zerolog.Logger
+	server    *server.Server
+	oidc      *oidclogin.Login // nil without a provider
+	peers     *peers.Peers
+	snapshots *snapshot.Cache
+	loops     []func(context.Context) error // the background loops that Run starts
 
 	deps    *handler.Deps // the dependencies that all handlers share
 	started sync.Once
@@ -118,6 +119,7 @@ func (a *Admin) newHandlers() server.Handlers {
 	hooks := &webhooks.Handlers{Deps: a.deps}
 	snapshots := snapshot.NewCache(a.deps, hooks.All, a.log)
 	hooks.Snapshots = snapshots
+	a.snapshots = snapshots
 	h := server.Handlers{
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Bulk:     &bulk.Handlers{Deps: a.deps},
@@ -179,7 +181,7 @@ func (a *Admin) Run(ctx context.Context) error {
 	s, taps := a.Service, hooktaps.NewReconciler(a.deps, a.log)
 	parts := slices.Concat(a.loops, a.server.Loops(), []func(context.Context) error{
 		s.Tokens.Run, s.Failures.Run, s.CommandView.Run, s.Jobs.Run, s.Notifier.Run, s.Backup.Run,
-		sagadeaths.NewWatcher(a.deps, a.log).Run, taps.Run, taps.RefillQueues, a.reconcile,
+		a.watchDeaths, taps.Run, taps.RefillQueues, a.reconcile,
 	})
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -195,6 +197,10 @@ func (a *Admin) Run(ctx context.Context) error {
 	}
 	wg.Wait()
 	return errors.Join(errs...)
+}
+
+func (a *Admin) watchDeaths(ctx context.Context) error {
+	return sagadeaths.NewWatcher(a.deps, a.log).Run(ctx, a.snapshots)
 }
 
 // Serve handles requests on a listener until ctx ends, and then lets the requests in progress finish within their

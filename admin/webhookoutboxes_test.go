@@ -40,10 +40,10 @@ func TestEveryOutboxRefillsAnEndpointsGap(t *testing.T) {
 		o.Relay(outbox.RelayConfig{})
 		id := o.AwaitStatus(o.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched).ID
 		meshtest.Await(t, "the tap to get the event", func() bool { return h.times(id) == 1 })
-		own, err := o.OwnSources(ctx)
+		own, err := o.Outbox.Read(ctx)
 		must(err)
 		o.Bucket = bucket.New(m)
-		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own[0]}})
+		snapshot.NewCache(o.Deps, nil, o.Log).Register(ctx, &snapshot.Snapshot{Relay: client.Relay{Source: own.Source}, OwnID: own})
 		ids = append(ids, id)
 		taps = append(taps, hooktaps.NewReconciler(o.Deps, o.Log))
 	}

@@ -66,14 +66,19 @@ func (o *OwnOutbox) DisplayName() string {
 
 // Read returns the outbox's ids. It queries Postgres each time, because a relay's first start and an adoption change
 // them.
-func (o *OwnOutbox) Read(ctx context.Context) (id OutboxID, err error) {
+func (o *OwnOutbox) Read(ctx context.Context) (OutboxID, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
+	return o.ReadFrom(ctx, readcommitted.DB{Pool: o.db})
+}
+
+// ReadFrom is like Read, through the caller's transaction.
+func (o *OwnOutbox) ReadFrom(ctx context.Context, db readcommitted.Querier) (id OutboxID, err error) {
 	var home string
-	if err := (readcommitted.DB{Pool: o.db}).QueryRow(ctx, o.schema.SQL(`select {{schema}}.home()`)).Scan(&home); err != nil {
+	if err := db.QueryRow(ctx, o.schema.SQL(`select {{schema}}.home()`)).Scan(&home); err != nil {
 		return id, fmt.Errorf("admin: identify the outbox: %w", err)
 	}
-	if id.Sources, err = o.schema.Sources(ctx, o.db); err != nil {
+	if id.Sources, err = o.schema.Sources(ctx, db); err != nil {
 		return id, err
 	}
 	id.location = Digest(home, string(o.schema))

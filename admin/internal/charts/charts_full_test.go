@@ -40,8 +40,10 @@ func TestServersMergeTheirSamplesAndSlowEventsCount(t *testing.T) {
 	one, other := &Recorder{Store: s}, &Recorder{Store: s}
 	record := func(minute int, a, b *Failures) {
 		at := start.Add(time.Duration(minute) * time.Minute)
-		must(t, one.Record(ctx, at, a))
-		must(t, other.Record(ctx, at, b))
+		var lastSeq int64
+		must(t, s.DB.QueryRow(ctx, `select coalesce(max(seq), 0) from mesh.outbox`).Scan(&lastSeq))
+		must(t, one.Record(ctx, at, lastSeq, a))
+		must(t, other.Record(ctx, at, lastSeq, b))
 	}
 	record(0, &Failures{Retrying: 5}, &Failures{Retrying: 2, Exhausted: 1})
 	exec(t, s, `
@@ -71,11 +73,11 @@ func TestStorageIsBounded(t *testing.T) {
 	t.Parallel()
 	s, ctx, now := newStore(t), t.Context(), time.Now().Truncate(time.Minute)
 	old := now.Add(-Retention - time.Hour)
-	must(t, (&Recorder{Store: s}).Record(ctx, old, &Failures{}))
+	must(t, (&Recorder{Store: s}).Record(ctx, old, 0, &Failures{}))
 	for range 2 {
 		must(t, s.AddMarks(ctx, []Mark{{At: old, Kind: "replay"}, {At: now, Kind: "replay"}, {At: now.Add(time.Second), Kind: "replay"}}))
 	}
-	must(t, (&Recorder{Store: s}).Record(ctx, now, &Failures{}))
+	must(t, (&Recorder{Store: s}).Record(ctx, now, 0, &Failures{}))
 	if minutes, marks := exec(t, s, `select from mesh.chart_minute`), exec(t, s, `select from mesh.chart_mark`); minutes != 1 || marks != 1 {
 		t.Errorf("%d minutes and %d marks are left", minutes, marks)
 	}

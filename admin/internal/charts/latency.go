@@ -25,13 +25,9 @@ type latencySample struct {
 	weights map[int64]int64 // how many events each sampled event represents, by seq
 }
 
-// sample adds some of the events written since the last call to the cohort. It returns the latencies of the cohort's
-// events that have been handled, and removes them.
-func (c *latencySample) sample(ctx context.Context, s Store) (handled Histogram, err error) {
-	var last int64
-	if err := s.DB.QueryRow(ctx, s.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&last); err != nil {
-		return nil, fmt.Errorf("charts: read the last event: %w", err)
-	}
+// sample adds some of the events written since the previous call, up to seq last, to the cohort. It returns the
+// latencies of the cohort's events that have been handled, and removes them.
+func (c *latencySample) sample(ctx context.Context, s Store, last int64) (handled Histogram, err error) {
 	if !c.started {
 		*c = latencySample{started: true, lastSeq: last, weights: map[int64]int64{}}
 	}

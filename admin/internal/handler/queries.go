@@ -66,17 +66,23 @@ func (s *Deps) ErrorFilter(ctx context.Context, fingerprints, variants []string,
 
 // Relay reads the state of this outbox's relay and its backlog.
 func (s *Deps) Relay(ctx context.Context) (client.Relay, error) {
-	relay, _, err := s.RelayAndBacklog(ctx)
+	relay, _, err := s.RelayAndBacklog(ctx, s.DB)
 	return relay, err
 }
 
+// A Database is the pool, or a stand-in that runs all reads in one transaction.
+type Database interface {
+	outbox.Querier
+	outbox.SnapshotBeginner
+}
+
 // RelayAndBacklog also returns the backlog from which it took the figures.
-func (s *Deps) RelayAndBacklog(ctx context.Context) (relay client.Relay, b outbox.Backlog, err error) {
-	state, err := s.Schema.State(ctx, s.DB)
+func (s *Deps) RelayAndBacklog(ctx context.Context, db Database) (relay client.Relay, b outbox.Backlog, err error) {
+	state, err := s.Schema.State(ctx, db)
 	if err != nil {
 		return relay, b, err
 	}
-	b, err = s.Schema.Backlog(ctx, s.DB)
+	b, err = s.Schema.Backlog(ctx, db)
 	if err != nil {
 		return relay, b, err
 	}

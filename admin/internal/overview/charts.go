@@ -107,7 +107,7 @@ func (c *chartRecorder) run(ctx context.Context) error {
 func (c *chartRecorder) record(ctx context.Context, snap *snapshot.Snapshot) error {
 	ctx, cancel := context.WithTimeout(ctx, snapshot.IdleInterval)
 	defer cancel()
-	if err := c.recorder.Record(ctx, snap.At, c.s.failureCounts(snap)); err != nil || !snap.IsCurrent(snapshot.NATSServer) {
+	if err := c.recorder.Record(ctx, snap.At, snap.LastSeq, c.s.failureCounts(snap)); err != nil || !snap.IsCurrent(snapshot.NATSServer) {
 		return err
 	}
 	marks, next, err := c.newMarks(ctx)

@@ -19,7 +19,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/pg/readcommitted"
 )
 
 const (
@@ -66,17 +65,10 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	if at == r.lastMinute || !snap.IsCurrent(snapshot.PostgresServer, snapshot.NATSServer) {
 		return
 	}
-	m := minuteCounters{Outbox: snap.Relay.Source, Subs: map[string]subscriptionCounters{}}
+	m := minuteCounters{Outbox: snap.Relay.Source, Written: snap.LastSeq, Subs: map[string]subscriptionCounters{}}
 	ctx, cancel := context.WithTimeout(ctx, snapshot.QueryTimeout)
 	defer cancel()
-	if err := (readcommitted.DB{Pool: r.deps.DB}).QueryRow(ctx, r.deps.Schema.SQL(`select coalesce(max(seq), 0) from {{schema}}.outbox`)).Scan(&m.Written); err != nil {
-		return // the next snapshot reports the outage
-	}
-	own, err := r.deps.Outbox.Read(ctx)
-	if err != nil {
-		return
-	}
-	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, own.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
+	if _, err := r.deps.Bucket.Put(ctx, fmt.Sprintf("%s%d.%s", writtenKey, at, snap.OwnID.Current()), strconv.AppendInt(nil, m.Written, 10), 0, rateTTL); err != nil {
 		r.log.Debug().Err(err).Msg("a minute's last event was not stored; another server may have stored it")
 	}
 	m.Handled = r.handled.read(r.deps.Mesh, r.deps.Failures, at, snap.Subscriptions)

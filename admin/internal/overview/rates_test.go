@@ -30,6 +30,20 @@ func newRateHandlers(t *testing.T, env *meshtest.Env) *Handlers {
 	return &Handlers{Deps: d, rates: newRates(d, env.Log)}
 }
 
+// snapshotAt reads what the rates take from Postgres.
+func snapshotAt(t *testing.T, s *Handlers, at time.Time) *snapshot.Snapshot {
+	t.Helper()
+	id, err := s.Outbox.Read(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	snap := &snapshot.Snapshot{At: at, OwnID: id}
+	if err := s.DB.QueryRow(t.Context(), `select coalesce(max(seq), 0) from mesh.outbox`).Scan(&snap.LastSeq); err != nil {
+		t.Fatal(err)
+	}
+	return snap
+}
+
 func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
@@ -38,11 +52,11 @@ func TestRatesAreDifferencesOfMinutes(t *testing.T) {
 	env.Run("rates", r.run)
 	begin := time.Now().Add(-5 * time.Minute)
 	for i, answered := range []uint64{100, 160, 10} { // the durable was made again in the third one
-		seen := snapshot.Snapshot{At: begin.Add(time.Duration(i) * time.Minute)}
+		seen := snapshotAt(t, s, begin.Add(time.Duration(i)*time.Minute))
 		seen.Subscriptions = []mesh.SubscriptionState{
 			{Name: "mail", Durable: &mesh.Durable{Subscription: "mail", Deliveries: answered, Pending: 3}}, {Name: "search", Durable: &mesh.Durable{Subscription: "search", Deliveries: uint64(i)}}, {Name: "removed"},
 		}
-		r.record(t.Context(), &seen)
+		r.record(t.Context(), seen)
 		env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
 	}
 	list := func(subscription string) []client.Rate {
@@ -70,7 +84,7 @@ func TestRatesCountTheEventsOfTheOwnOutbox(t *testing.T) {
 		s := newRateHandlers(t, env)
 		env.Run("rates", s.rates.run)
 		for i := range 2 {
-			s.rates.record(t.Context(), &snapshot.Snapshot{At: begin.Add(time.Duration(i) * time.Minute)})
+			s.rates.record(t.Context(), snapshotAt(t, s, begin.Add(time.Duration(i)*time.Minute)))
 			for range n + 1 {
 				env.Write(meshtest.Event("mail"))
 			}

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/obs/logging"
@@ -44,7 +45,7 @@ const (
 	// The key without an id is shared by all outboxes: servers of release 0.1 use it, and an outbox without a checkpoint starts
 	// from it.
 	CheckpointKey = "saga-deaths"
-	pollInterval  = 5 * time.Second
+	pollInterval  = 5 * time.Second // the shortest time between polls
 	// overlap is how far each poll reaches back before the checkpoint, to catch transactions that commit late. It is
 	// shorter than every dedupe window.
 	overlap = 30 * time.Second
@@ -53,10 +54,10 @@ const (
 	pageSize = 1000
 )
 
-// Run polls every pollInterval until ctx ends.
-func (d *Watcher) Run(ctx context.Context) error {
+// Run polls once, and then after each snapshot that calls for it, until ctx ends. It repeats a failed poll.
+func (d *Watcher) Run(ctx context.Context, snapshots *snapshot.Cache) error {
 	failing := false
-	for range retry.NowAndEvery(ctx, pollInterval) {
+	for ctx.Err() == nil {
 		switch err := d.Poll(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
@@ -65,8 +66,27 @@ func (d *Watcher) Run(ctx context.Context) error {
 			failing = false
 			d.log.Info().Msg("notifications of dead sagas have resumed")
 		}
+		retry.Sleep(ctx, pollInterval)
+		if !failing {
+			d.awaitWork(ctx, snapshots)
+		}
 	}
 	return nil
+}
+
+// awaitWork returns once a snapshot cannot rule out a death, or the checkpoint is missing. Without a checkpoint, the
+// next death would go unreported.
+func (d *Watcher) awaitWork(ctx context.Context, snapshots *snapshot.Cache) {
+	for {
+		snap := snapshots.Next(ctx)
+		if ctx.Err() != nil || !snap.IsCurrent(snapshot.PostgresServer) || len(snap.DeadSagas.Items) > 0 || len(snap.Flows.Groups) > 0 {
+			return
+		}
+		checkpoint, _, err := d.Load(ctx, CheckpointKey+"."+snap.OwnID.Current())
+		if err != nil || checkpoint.IsZero() {
+			return
+		}
+	}
 }
 
 // Poll reports the sagas and flows that died since the last poll.

@@ -28,10 +28,10 @@ const MaxHeld = 200
 
 // readHeld reads the aggregates whose events wait behind a failed event. It must run after the failures were read,
 // because it sends no query if there are none.
-func (c *Cache) readHeld(ctx context.Context, snap *Snapshot) error {
+func (c *Cache) readHeld(ctx context.Context, tx sharedTx, snap *Snapshot) error {
 	if len(snap.Failures) == 0 {
 		snap.Held = nil
 		return nil
 	}
-	return storeOnSuccess(&snap.Held)(c.deps.Schema.HeldAggregates(ctx, c.deps.DB, MaxHeld))
+	return storeOnSuccess(&snap.Held)(c.deps.Schema.HeldAggregates(ctx, tx, MaxHeld))
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/admin/client"
+	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/diagnose/lasterror"
@@ -59,8 +60,10 @@ type Snapshot struct {
 	asOf        map[string]time.Time // when each server last answered all queries
 
 	Relay            client.Relay
-	NoRelaySince     time.Time                // zero while a relay is active, and if the time is unknown
-	RelayMissedAt    time.Time                // like NoRelaySince, but at the latest when this server first missed the relay
+	NoRelaySince     time.Time // zero while a relay is active, and if the time is unknown
+	RelayMissedAt    time.Time // like NoRelaySince, but at the latest when this server first missed the relay
+	OwnID            bucket.OutboxID
+	LastSeq          int64                    // of the outbox's newest row
 	OwnSources       []string                 // source ids of this outbox
 	WaitingConsumers []outbox.WaitingConsumer // consumers without an owner, or whose owner lags
 	DeadSagas        saga.Page
@@ -138,9 +141,21 @@ func (c *Cache) Latest(ctx context.Context) Snapshot {
 	case c.wake <- struct{}{}:
 	default:
 	}
+	return c.latestAfter(ctx, next)
+}
+
+// Next waits for the next refresh, or until ctx ends, and returns the latest snapshot. It does not speed up refreshes.
+func (c *Cache) Next(ctx context.Context) Snapshot {
+	c.mu.Lock()
+	next := c.refreshed
+	c.mu.Unlock()
+	return c.latestAfter(ctx, next)
+}
+
+func (c *Cache) latestAfter(ctx context.Context, refreshed <-chan struct{}) Snapshot {
 	select {
 	case <-ctx.Done():
-	case <-next:
+	case <-refreshed:
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -168,9 +183,9 @@ func (c *Cache) refresh(ctx context.Context) {
 	results := map[string]error{}
 	var wg sync.WaitGroup
 	var mu sync.Mutex
-	for server, queries := range map[string][]query{PostgresServer: c.postgresQueries(&snap), NATSServer: c.natsQueries(&snap)} {
+	for server, read := range map[string]func(context.Context, *Snapshot) error{PostgresServer: c.readPostgres, NATSServer: c.readNATS} {
 		wg.Go(func() {
-			err := runQueries(ctx, queries)
+			err := read(ctx, &snap)
 			if err != nil {
 				c.log.Debug().Err(err).Str("server", server).Msg("cannot read the state of the mesh")
 			}
@@ -204,7 +219,7 @@ type query func(context.Context) error
 
 // runQueries runs queries in order until one fails. Each has its own timeout, so that a slow server that answers them
 // all does not count as unreachable.
-func runQueries(ctx context.Context, queries []query) error {
+func runQueries(ctx context.Context, queries ...query) error {
 	for _, run := range queries {
 		ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
 		err := run(ctx)
@@ -216,34 +231,8 @@ func runQueries(ctx context.Context, queries []query) error {
 	return nil
 }
 
-func (c *Cache) postgresQueries(snap *Snapshot) []query {
-	return []query{
-		func(ctx context.Context) error { return c.readRelay(ctx, snap) },
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.OwnSources)(c.deps.OwnSources(ctx))
-		},
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.WaitingConsumers)(c.deps.Schema.WaitingConsumers(ctx, c.deps.DB))
-		},
-		func(ctx context.Context) error { return c.readFailures(ctx, snap) },
-		func(ctx context.Context) error { return c.readHeld(ctx, snap) },
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.errorsInTable)(subhealth.ErrorsInTable(ctx, c.deps.DB, c.deps.Schema))
-		},
-		func(ctx context.Context) error { return c.readUsed(ctx, snap) },
-		func(ctx context.Context) error { return c.readSchedules(ctx, snap) },
-		func(ctx context.Context) error { return storeOnSuccess(&snap.TopicLog)(c.readTopicLog(ctx)) },
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.DeadSagas)(c.deps.Sagas.List(ctx, saga.Filter{Outcome: saga.OutcomeDead}, 200, ""))
-		},
-		func(ctx context.Context) error {
-			return storeOnSuccess(&snap.Flows)(c.deps.Flows().Summary(ctx))
-		},
-	}
-}
-
-func (c *Cache) natsQueries(snap *Snapshot) []query {
-	return []query{
+func (c *Cache) readNATS(ctx context.Context, snap *Snapshot) error {
+	return runQueries(ctx,
 		func(ctx context.Context) error {
 			if !c.deps.Mesh.Conn().IsConnected() {
 				return problem.ErrUnavailable
@@ -266,7 +255,7 @@ func (c *Cache) natsQueries(snap *Snapshot) []query {
 		func(ctx context.Context) error {
 			return storeOnSuccess(&snap.errorsInNATS)(subhealth.ErrorsInNATS(ctx, c.deps.Mesh))
 		},
-	}
+	)
 }
 
 // ProcessesBySubscription returns, by subscription name, one entry for each process that runs the subscription.

@@ -175,11 +175,11 @@ func (s *Snapshot) Owners() map[string]string {
 }
 
 // readFailures reads this outbox's failure groups. If the list is truncated, it also sums up the remaining groups.
-func (c *Cache) readFailures(ctx context.Context, snap *Snapshot) error {
-	groups, more, err := c.deps.Schema.FailureGroups(ctx, c.deps.DB, outbox.GroupFilter{})
+func (c *Cache) readFailures(ctx context.Context, tx sharedTx, snap *Snapshot) error {
+	groups, more, err := c.deps.Schema.FailureGroups(ctx, tx, outbox.GroupFilter{})
 	var rest []outbox.FailureGroup
 	if err == nil && more {
-		rest, err = c.deps.Schema.FailureSummary(ctx, c.deps.DB, outbox.GroupFilter{})
+		rest, err = c.deps.Schema.FailureSummary(ctx, tx, outbox.GroupFilter{})
 	}
 	if err == nil {
 		snap.Failures = groups

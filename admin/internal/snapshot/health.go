@@ -67,8 +67,8 @@ func (c *Cache) readQueues(ctx context.Context, snap *Snapshot) error {
 }
 
 // readRelay also notes since when the outbox has had no active relay.
-func (c *Cache) readRelay(ctx context.Context, snap *Snapshot) error {
-	relay, backlog, err := c.deps.RelayAndBacklog(ctx)
+func (c *Cache) readRelay(ctx context.Context, tx sharedTx, snap *Snapshot) error {
+	relay, backlog, err := c.deps.RelayAndBacklog(ctx, tx)
 	if err != nil {
 		return err
 	}

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/diagnose/overdue"
-	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/recurring"
 )
 
@@ -16,18 +14,16 @@ const useIndexes = `set local enable_seqscan = off; set local enable_bitmapscan 
 
 // readSchedules finds scheduled events that are past their time, and recurring ones in trouble. If the database user may
 // not read them, it finds none, because the rest of the snapshot does not need them.
-func (c *Cache) readSchedules(ctx context.Context, snap *Snapshot) error {
+func (c *Cache) readSchedules(ctx context.Context, tx sharedTx, snap *Snapshot) error {
 	var late []overdue.Group
 	var troubled []recurring.Group
-	err := pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) (err error) {
-		if _, err = tx.Exec(ctx, useIndexes); err == nil {
-			late, err = overdue.Find(ctx, tx, c.deps.Schema)
-		}
-		if err == nil {
-			troubled, err = recurring.Troubles(ctx, tx, c.deps.Schema)
-		}
-		return err
-	})
+	_, err := tx.Exec(ctx, useIndexes)
+	if err == nil {
+		late, err = overdue.Find(ctx, tx, c.deps.Schema)
+	}
+	if err == nil {
+		troubled, err = recurring.Troubles(ctx, tx, c.deps.Schema)
+	}
 	if pg, ok := errors.AsType[*pgconn.PgError](err); err == nil || ok && pg.Code == "42501" { // insufficient_privilege
 		snap.Overdue = late
 		snap.Recurring = troubled

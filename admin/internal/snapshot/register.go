@@ -27,7 +27,7 @@ func (c *Cache) Register(ctx context.Context, snap *Snapshot) {
 	defer cancel()
 	// A database copy that no operator has adopted has no id of its own yet. It must not register its original's id, or
 	// an id that its first relay replaces.
-	if id, err := c.deps.Outbox.Read(ctx); err != nil || id.Source != snap.Relay.Source {
+	if snap.OwnID.Source != snap.Relay.Source {
 		return
 	}
 	own := client.Outbox{Source: snap.Relay.Source, ConsoleUrl: c.deps.Console.URL, SeenAt: time.Now().UTC(), Name: c.deps.Outbox.Name}

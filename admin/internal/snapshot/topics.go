@@ -4,10 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-
 	"jetmesh/internal/diagnose/topicwatch"
-	"jetmesh/internal/pg/readcommitted"
 )
 
 // topicsInterval is the minimum time between reads of the subscribers, which take one request each.
@@ -23,15 +20,11 @@ type topics struct {
 	err    error            // of the latest read
 }
 
-func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {
-	err = pgx.BeginTxFunc(ctx, c.deps.DB, readcommitted.ReadOnly, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, useIndexes); err != nil {
-			return err
-		}
-		log, err = topicwatch.ReadLog(ctx, tx, c.deps.Schema)
+func (c *Cache) readTopicLog(ctx context.Context, tx sharedTx, snap *Snapshot) error {
+	if _, err := tx.Exec(ctx, useIndexes); err != nil {
 		return err
-	})
-	return log, err
+	}
+	return storeOnSuccess(&snap.TopicLog)(topicwatch.ReadLog(ctx, tx, c.deps.Schema))
 }
 
 // readTopics keeps the previous result after an error; the other queries tell whether NATS is down.

@@ -1,10 +1,6 @@
 package snapshot
 
-import (
-	"context"
-
-	"jetmesh/internal/pg/readcommitted"
-)
+import "context"
 
 // used tells which features have stored something. A field that is set stays so.
 type used struct{ Scheduled, Sagas, Rules bool }
@@ -16,12 +12,12 @@ from pg_class c join pg_namespace n on n.oid = relnamespace
 where nspname = $1 and relname in ('scheduled', 'topic_scheduled', 'recurring', 'saga', 'flow')
 	and (relpages > 0 or pg_stat_get_tuples_inserted(c.oid) > 0)`
 
-func (c *Cache) readUsed(ctx context.Context, snap *Snapshot) error {
+func (c *Cache) readUsed(ctx context.Context, tx sharedTx, snap *Snapshot) error {
 	if snap.Used.Scheduled && snap.Used.Sagas {
 		return nil
 	}
 	var now used
-	err := readcommitted.DB{Pool: c.deps.DB}.QueryRow(ctx, usedSQL, string(c.deps.Schema)).Scan(&now.Scheduled, &now.Sagas)
+	err := tx.QueryRow(ctx, usedSQL, string(c.deps.Schema)).Scan(&now.Scheduled, &now.Sagas)
 	snap.Used.Scheduled = snap.Used.Scheduled || now.Scheduled
 	snap.Used.Sagas = snap.Used.Sagas || now.Sagas
 	return err

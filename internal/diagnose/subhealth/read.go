@@ -186,11 +186,16 @@ func ErrorsInNATS(ctx context.Context, m *mesh.Mesh) ([]lasterror.Report, error)
 
 // ErrorsInTable returns the reports of failing processes that reach only Postgres. It finds none without a pool, the
 // table or a grant on it, because the other facts need none of these.
-func ErrorsInTable(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema) (reports []lasterror.Report, err error) {
+func ErrorsInTable(ctx context.Context, db *pgxpool.Pool, schema outbox.Schema) ([]lasterror.Report, error) {
 	if db == nil {
 		return nil, nil
 	}
-	err = readcommitted.DB{Pool: db}.QueryRow(ctx, schema.SQL(lasterror.InTableSQL)).Scan(&reports)
+	return ReadErrorsInTable(ctx, readcommitted.DB{Pool: db}, schema)
+}
+
+// ReadErrorsInTable is like [ErrorsInTable], through the caller's transaction. A missing table or grant aborts that.
+func ReadErrorsInTable(ctx context.Context, db readcommitted.Querier, schema outbox.Schema) (reports []lasterror.Report, err error) {
+	err = db.QueryRow(ctx, schema.SQL(lasterror.InTableSQL)).Scan(&reports)
 	if isMissingOrDenied(err) {
 		return nil, nil
 	}

@@ -13,6 +13,12 @@ import (
 // DB runs each call as one read committed transaction, in one round trip.
 type DB struct{ Pool *pgxpool.Pool }
 
+// A Querier is a [DB], or a transaction that began with this package's options.
+type Querier interface {
+	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
+	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
+}
+
 // NewBatch returns a batch that begins a transaction. Queue the statements, then pass the batch to [DB.Send].
 func NewBatch() *pgx.Batch {
 	b := new(pgx.Batch)
