@@ -12,8 +12,8 @@ import (
 	"jetmesh/internal/pg/pooler"
 )
 
-// maxIdleTime returns to Postgres the connections that a relay needed only at its start.
-const maxIdleTime = time.Minute
+// MaxIdleTime returns to Postgres the connections that were needed only at a start or in a burst.
+const MaxIdleTime = time.Minute
 
 type shared struct {
 	pool  *pgxpool.Pool
@@ -38,7 +38,7 @@ func OpenAtMost(app *pgxpool.Pool, conns int32) (own *pgxpool.Pool, release func
 		cfg := app.Config()
 		cfg.MinConns = 0
 		cfg.MinIdleConns = 0
-		cfg.MaxConnIdleTime = min(cfg.MaxConnIdleTime, maxIdleTime)
+		cfg.MaxConnIdleTime = min(cfg.MaxConnIdleTime, MaxIdleTime)
 		cfg.MaxConns = min(cfg.MaxConns, conns)
 		pool, err := pooler.NewPool(context.Background(), cfg)
 		if err != nil {

@@ -95,6 +95,8 @@ func (p platformDemo) runHandlers(ctx context.Context) error { return p.Handle(c
 
 func (p platformDemo) generateLoad(ctx context.Context) error { return p.Live(ctx) }
 
+func (p platformDemo) activity() int64 { return p.Actions() }
+
 func (p platformDemo) statusLine(_ context.Context, f statusCounts) (string, error) {
 	return fmt.Sprintf("customer actions %d  sent %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
 }

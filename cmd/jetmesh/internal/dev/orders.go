@@ -21,6 +21,7 @@ type example interface {
 	consumer() string                                               // a consumer whose durable must exist before the relay starts
 	runHandlers(ctx context.Context) error                          // runs its handlers until ctx ends
 	generateLoad(ctx context.Context) error                         // simulates customers until ctx ends
+	activity() int64                                                // a count that rises with each thing it does
 	statusLine(ctx context.Context, f statusCounts) (string, error) // formats the status line from f and the example's own counts
 	check(ctx context.Context, w io.Writer) error                   // verifies the results at shutdown
 }
@@ -31,13 +32,15 @@ type ordersExample struct {
 	mesh *mesh.Mesh
 	rate float64 // orders per second
 	log  zerolog.Logger
+
+	shownBooked int64 // the bookings in the last status line
 }
 
 func newOrdersExample(ctx context.Context, d *dev) (example, error) {
 	if err := orders.Prepare(ctx, d.pool); err != nil {
 		return nil, err
 	}
-	o := &ordersExample{orders.New(d.pool, outbox.Schema(d.Schema)), d.exampleMesh, d.rate, d.log}
+	o := &ordersExample{Service: orders.New(d.pool, outbox.Schema(d.Schema)), mesh: d.exampleMesh, rate: d.rate, log: d.log}
 	o.mesh.Handle(o.Subscription())
 	return o, nil
 }
@@ -46,14 +49,24 @@ func (o *ordersExample) consumer() string { return orders.Consumer }
 
 func (o *ordersExample) runHandlers(ctx context.Context) error { return o.mesh.Run(ctx) }
 
-func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string, error) {
-	latency, known, err := o.Latency(ctx, time.Second)
-	p50 := "-"
-	if known { // an order was booked in the last second
-		p50 = latency.Round(100 * time.Microsecond).String()
-	}
+func (o *ordersExample) activity() int64 {
 	did := o.Stats()
-	return fmt.Sprintf("placed %d  sent %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), err
+	return did.Placed + did.Booked
+}
+
+func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string, error) {
+	did, p50 := o.Stats(), "-"
+	if did.Booked != o.shownBooked {
+		latency, known, err := o.Latency(ctx, time.Second)
+		if err != nil {
+			return "", err
+		}
+		if known { // an order was booked in the last second
+			p50 = latency.Round(100 * time.Microsecond).String()
+		}
+		o.shownBooked = did.Booked
+	}
+	return fmt.Sprintf("placed %d  sent %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), nil
 }
 
 func (o *ordersExample) check(context.Context, io.Writer) error { return nil }

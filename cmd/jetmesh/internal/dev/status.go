@@ -7,6 +7,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/pooler"
+	"jetmesh/internal/retry"
+	"jetmesh/outbox"
 )
 
 // statusCounts are the status line's numbers: events sent since the start, and the outbox's backlog.
@@ -27,23 +31,43 @@ func (n rowCount) String() string {
 	return fmt.Sprint(int64(n))
 }
 
-// updateStatus refreshes the status line every second until ctx ends.
+const (
+	settleTime = 3 * time.Second // how long the counts may still change after an activity
+	// quietInterval is the time between counts without activity. The relay's figures do not show an event that nobody
+	// takes, or an operator's skip.
+	quietInterval = 15 * time.Second
+)
+
+// An activity changes whenever the relay or the example does something.
+type activity struct {
+	relay   outbox.RelayStats
+	example int64
+}
+
+// updateStatus refreshes the status line until ctx ends: every second while there is activity, and seldom otherwise.
 func (d *dev) updateStatus(ctx context.Context) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
+	var last activity
+	var activeAt, readAt time.Time
+	var line string
+	for range retry.Every(ctx, time.Second) {
+		if now := (activity{d.relay.Stats(), d.example.activity()}); now != last {
+			last = now
+			activeAt = time.Now()
 		}
-		line, err := d.statusLine(ctx)
-		if err == nil {
-			d.screen.show(line)
-		} else if ctx.Err() == nil {
-			d.log.Debug().Err(err).Msg("figures could not be read")
+		if time.Since(activeAt) < settleTime || time.Since(readAt) >= quietInterval {
+			fresh, err := d.statusLine(ctx)
+			if err != nil {
+				if ctx.Err() == nil {
+					d.log.Debug().Err(err).Msg("figures could not be read")
+				}
+				continue
+			}
+			line = fresh
+			readAt = time.Now()
 		}
+		d.screen.show(line) // also if it is unchanged: without a terminal, the screen may have put it off
 	}
+	return nil
 }
 
 // printFinalStatus prints the status line once more at shutdown, if the database is still reachable.
@@ -66,7 +90,10 @@ func (d *dev) statusLine(ctx context.Context) (string, error) {
 			(select count(*) from (
 				select status, tracked_status from {{schema}}.outbox where seq >= (select relay_low from {{schema}}.meta) order by seq desc limit $1
 			) latest where status in ('pending', 'dispatching') and tracked_status is null)`, "{{schema}}", pgx.Identifier{d.Schema}.Sanitize())
-	if err := d.pool.QueryRow(ctx, query, maxCountedRows).Scan(&f.failed, &f.pending); err != nil {
+	err := pooler.WithoutPing(ctx, func(ctx context.Context) error {
+		return d.pool.QueryRow(ctx, query, maxCountedRows).Scan(&f.failed, &f.pending)
+	})
+	if err != nil {
 		return "", err
 	}
 	return d.example.statusLine(ctx, f)

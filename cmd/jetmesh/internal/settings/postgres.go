@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/pg/pooler"
 )
 
@@ -66,6 +67,9 @@ func (s *Settings) LazyPool(ctx context.Context, minSize int32, log zerolog.Logg
 
 func openPool(ctx context.Context, cfg *pgxpool.Config, minSize int32) (*pgxpool.Pool, error) {
 	cfg.MaxConns = max(cfg.MaxConns, minSize)
+	if !strings.Contains(cfg.ConnString(), "pool_max_conn_idle_time") {
+		cfg.MaxConnIdleTime = ownpool.MaxIdleTime
+	}
 	pool, err := pooler.NewPool(ctx, cfg)
 	if err != nil {
 		return nil, databaseError(err)
