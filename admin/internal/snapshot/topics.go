@@ -34,12 +34,11 @@ func (c *Cache) readByIndex(ctx context.Context, read func(pgx.Tx) error) error 
 	})
 }
 
-func (c *Cache) readTopicLog(ctx context.Context) (log topicwatch.Log, err error) {
-	err = c.readByIndex(ctx, func(tx pgx.Tx) error {
-		log, err = topicwatch.ReadLog(ctx, tx, c.deps.Schema)
+func (c *Cache) readTopicLog(ctx context.Context, tx sharedTx, snap *Snapshot) error {
+	if _, err := tx.Exec(ctx, useIndexes); err != nil {
 		return err
-	})
-	return log, err
+	}
+	return storeOnSuccess(&snap.TopicLog)(topicwatch.ReadLog(ctx, tx, c.deps.Schema))
 }
 
 // readTopics keeps the previous result after an error; the other queries tell whether NATS is down.

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/engine/traffic"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/internal/store"
@@ -139,11 +140,13 @@ func (l *lease) renew(ctx context.Context) error {
 	asked := time.Now()
 	since := l.position.Load()
 	here := &walPosition{Asked: l.relay.m.Now()}
-	err := l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
-		update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
-		where lease_epoch = $1 and `+l.sql.follows+`
-		returning lease_until, `+l.sql.columns),
-		l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder()).Scan(&here.Lease, &here.Timeline, &here.WAL)
+	err := pooler.WithoutPing(ctx, func(ctx context.Context) error {
+		return l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
+			update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
+			where lease_epoch = $1 and `+l.sql.follows+`
+			returning lease_until, `+l.sql.columns),
+			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder()).Scan(&here.Lease, &here.Timeline, &here.WAL)
+	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return errLeaseLost
 	}
