@@ -21,9 +21,16 @@ type Querier interface {
 
 // NewBatch returns a batch that begins a transaction. Queue the statements, then pass the batch to [DB.Send].
 func NewBatch() *pgx.Batch {
+	b := NewBareBatch()
+	b.Queue(`select ` + Overrides)
+	return b
+}
+
+// NewBareBatch saves frequent transactions a statement. Their first one must evaluate [Overrides], and runs with the
+// database's own statement_timeout.
+func NewBareBatch() *pgx.Batch {
 	b := new(pgx.Batch)
 	b.BeginTx(pgx.TxOptions{IsoLevel: pgx.ReadCommitted})
-	b.Queue(settingsSQL)
 	return b
 }
 

@@ -14,13 +14,13 @@ import (
 const DurableCommitSQL = `case when current_setting('synchronous_commit') = 'off' and coalesce(current_setting('jetmesh.synchronous_commit', true), '') <> 'off'
 	then set_config('synchronous_commit', 'local', true) end`
 
-// settingsSQL overrides the database's defaults until the transaction ends, so that nothing leaks into a pool shared
-// with the application or into a proxy's session. On a server with Postgres' own defaults it sets nothing, which is
-// cheaper.
+// Overrides is an SQL expression that overrides the database's defaults until the transaction ends, so that nothing
+// leaks into a pool shared with the application or into a proxy's session. On a server with Postgres' own defaults it
+// sets nothing, which is cheaper.
 //
 // Short timeouts are raised, not removed: they still end a statement that hangs. Only transaction_timeout (Postgres 17)
 // is switched off, since its timer is already running.
-const settingsSQL = `select concat(
+const Overrides = `concat(
 	case when current_setting('datestyle') not like 'ISO%' then set_config('datestyle', 'ISO', true) end,
 	case when current_setting('bytea_output') <> 'hex' then set_config('bytea_output', 'hex', true) end,
 	case when current_setting('extra_float_digits') like '-%' then set_config('extra_float_digits', '1', true) end,
@@ -32,7 +32,7 @@ const settingsSQL = `select concat(
 	` + DurableCommitSQL + `)`
 
 // Settings is the first statement of a transaction that takes more than one round trip.
-const Settings = settingsSQL + `,
+const Settings = `select ` + Overrides + `,
 	case when current_setting('idle_in_transaction_session_timeout')::interval between '1ms' and '1min'
 		then set_config('idle_in_transaction_session_timeout', '1min', true) end`
 

@@ -141,11 +141,14 @@ func (l *lease) renew(ctx context.Context) error {
 	since := l.position.Load()
 	here := &walPosition{Asked: l.relay.m.Now()}
 	err := pooler.WithoutPing(ctx, func(ctx context.Context) error {
-		return l.relay.db.QueryRow(ctx, l.relay.cfg.Schema.SQL(`
+		batch := readcommitted.NewBareBatch()
+		batch.Queue(l.relay.cfg.Schema.SQL(`
 			update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
-			where lease_epoch = $1 and `+l.sql.follows+`
+			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.sql.follows+`
 			returning lease_until, `+l.sql.columns),
-			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder()).Scan(&here.Lease, &here.Timeline, &here.WAL)
+			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder(),
+		).QueryRow(func(row pgx.Row) error { return row.Scan(&here.Lease, &here.Timeline, &here.WAL) })
+		return l.relay.db.Send(ctx, batch)
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
 		return errLeaseLost

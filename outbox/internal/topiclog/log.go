@@ -177,14 +177,15 @@ const (
 	liveLock    = 1
 	backlogLock = 2
 
-	takeLock = `select ` + plannerSettings + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
+	settings = `select ` + readcommitted.Overrides + `, ` + plannerSettings
+	takeLock = settings + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
 )
 
 // begin starts a fenced transaction that holds the given locks.
 func (l *Log) begin(lockTimeout time.Duration, locks ...int) *pgx.Batch {
-	batch := readcommitted.NewBatch()
+	batch := readcommitted.NewBareBatch()
 	if len(locks) == 0 {
-		batch.Queue(`select ` + plannerSettings)
+		batch.Queue(settings)
 	}
 	for _, lock := range locks {
 		batch.Queue(l.Schema.SQL(takeLock), lock, strconv.FormatInt(lockTimeout.Milliseconds(), 10))
@@ -206,9 +207,9 @@ func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
 // tying up the connections that the rest of the relay needs. Sorting is disabled, because an index provides the order
 // of every read.
 func beginRead() *pgx.Batch {
-	batch := readcommitted.NewBatch()
-	batch.Queue(`select set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
-		set_config('enable_incremental_sort', 'off', true), ` + plannerSettings)
+	batch := readcommitted.NewBareBatch()
+	batch.Queue(settings + `, set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
+		set_config('enable_incremental_sort', 'off', true)`)
 	return batch
 }
 
