@@ -20,7 +20,7 @@ import (
 // for concurrent use, and may be called again after an error.
 type Operator struct {
 	Mesh   *mesh.Mesh    // needed by all methods except SetRetention
-	DB     *pgxpool.Pool // needed only by SetRetention
+	DB     *pgxpool.Pool // needed only by SetRetention; lets Unsubscribe look for open flows
 	Schema outbox.Schema // default "mesh"
 }
 

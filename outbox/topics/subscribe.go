@@ -1,17 +1,23 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -120,7 +126,7 @@ type Unsubscribed struct {
 // A retention that its code has declared holds until [Operator.SetRetention].
 // Copies that exist are still delivered. A handler that still declares the subscription does not renew it. If the
 // consumer has never subscribed to the type, the error is [ErrNotSubscribed]. It refuses a type that the definition of
-// a running flow handler awaits.
+// a running flow handler awaits, or an open flow in o.DB.
 func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (Unsubscribed, error) {
 	result := Unsubscribed{Consumer: consumer, Type: eventType}
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
@@ -136,7 +142,7 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	if _, known := stored[0].Topics[eventType]; !known {
 		return result, fmt.Errorf("%w: %s does not subscribe to %s; `jetmesh topics ls` lists the subscribers", ErrNotSubscribed, consumer, eventType)
 	}
-	awaited, err := upkeep.RunsFlows(ctx, o.Mesh, consumer, eventType)
+	awaited, err := o.flowsAwait(ctx, consumer, eventType)
 	if err != nil {
 		return result, err
 	}
@@ -146,6 +152,27 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	removed, err := o.store().Remove(ctx, consumer, []string{eventType}, o.Mesh.Now())
 	result.Changed = len(removed) > 0
 	return result, err
+}
+
+const selectAwaiting = `select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'dead') and progress::text ~ $2)`
+
+// flowsAwait reports whether a running definition or an open flow in o.DB has a step that awaits the type.
+func (o Operator) flowsAwait(ctx context.Context, consumer, eventType string) (bool, error) {
+	awaited, err := upkeep.RunsFlows(ctx, o.Mesh, consumer, eventType)
+	definition, ofFlows := strings.CutPrefix(consumer, flowstate.Consumer(""))
+	if awaited || err != nil || !ofFlows || o.DB == nil {
+		return awaited, err
+	}
+	schema := cmp.Or(o.Schema, outbox.DefaultSchema)
+	if err := schema.Check(); err != nil {
+		return false, err
+	}
+	inStep := `"(awaits":|or":\[[^]]*)"` + regexp.QuoteMeta(eventType) + `"`
+	err = readcommitted.DB{Pool: o.DB}.QueryRow(ctx, schema.SQL(selectAwaiting), definition, inStep).Scan(&awaited)
+	if err != nil && store.SQLState(err) != "42P01" { // a schema before 0.3 has no flows
+		return false, fmt.Errorf("topics: look for flows of %s: %w", definition, err)
+	}
+	return awaited, nil
 }
 
 // TypesOf returns the sorted event types that a consumer subscribes to.

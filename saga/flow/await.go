@@ -40,7 +40,8 @@ func (s AwaitStep[S, T]) Named(name string) AwaitStep[S, T] {
 // Within sets how long the step waits for its event; default [DefaultWithin]. Then the flow is undone.
 func (s AwaitStep[S, T]) Within(d time.Duration) AwaitStep[S, T] { s.def.Within = d; return s }
 
-// Until takes the step's deadline from the flow's data; see [AskStep.Until].
+// Until takes the step's deadline from the flow's data; see [AskStep.Until]. Before [NoReturn], an event that happens after
+// that time is late.
 func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
 	s.def.Until = ofData(fn)
 	return s
@@ -59,6 +60,7 @@ func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
 func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
 
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.
+// With Apply or Check, a JSON event that is null, or has none of the fields of T, flags the flow.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 	warnOfReplacement(s.event.Apply != nil && fn != nil, s.def.Name, "Apply")
 	s.event.Apply = applier(s.def.Name, fn, s.decode)
@@ -108,6 +110,9 @@ func (s AwaitStep[S, T]) decode(a flowstate.Answer) (T, error) {
 
 func (s AwaitStep[S, T]) define(*S) (flowstate.StepDefinition, error) {
 	def := s.def
+	if s.topic.Codec == nil && (s.event.Apply != nil || s.event.Refuses != nil) {
+		s.event.IsOther = isOtherReply[T]
+	}
 	def.Events = []flowstate.EventDefinition{s.event}
 	errs := []error{checkAddress("topic", flowstate.Address{Consumer: "any", Type: s.event.Type})}
 	for _, step := range s.or {

@@ -33,7 +33,8 @@ type Definition[S any] struct {
 	// Default 20, which takes about an hour.
 	MaxAttempts int
 	// Retention is how long a finished flow is kept; default 7 days. Its id cannot be reused until then. An awaited
-	// event that comes later is dropped, and does not reach Late. A dead flow is never purged.
+	// event that comes later is dropped, and does not reach Late. A dead flow is never purged. A higher value also
+	// applies to the flows that have finished.
 	Retention time.Duration
 	// BarrierRetention is how long the participants' barriers keep a request; default 28 days. A flow that must undo an
 	// older request is dead, and Cancel refuses it. Allow for the deadlines that Until takes from the data. A participant
@@ -98,7 +99,9 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		}
 		require(err == nil, "step %d: %w", i+1, err)
 		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)
-		require(!names[s.Name], "step %d: another step is called %s: name both with Named, and let a deployed step keep that name", i+1, s.Name)
+		secondNoReturn := noReturn && s.Kind == flowstate.KindNoReturn
+		require(!secondNoReturn, "step %d: a flow has one NoReturn: keep only the first", i+1)
+		require(!names[s.Name] || secondNoReturn, "step %d: another step is called %s: name both with Named, and let a deployed step keep that name", i+1, s.Name)
 		require(s.Request == nil || s.Within < def.BarrierRetention, "step %d: Within must be shorter than BarrierRetention, %s", i+1, def.BarrierRetention)
 		noReturn = noReturn || s.Kind == flowstate.KindNoReturn
 		if undoable == "" && s.Undo.To.Type != "" && !noReturn {

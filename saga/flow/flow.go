@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"errors"
 
 	"jetmesh/internal/flows/flowstate"
@@ -34,8 +35,9 @@ const (
 
 // A Flow is one run of a [Definition].
 type Flow[S any] struct {
-	ID    string // as given to Start
-	Data  S
+	ID   string // as given to Start
+	Data S
+	// State stays Done or Undone while a finished flow deals with a late answer, even if that fails.
 	State State
 	// Step names the step that the flow is waiting for, is undoing, or died at. Otherwise it is empty.
 	Step string
@@ -61,7 +63,7 @@ type Late struct {
 
 func view[S any](f *flowstate.Flow) (Flow[S], error) {
 	data, err := decodeData[S](f.Data)
-	v := Flow[S]{ID: f.AggregateID, Data: data, State: State(f.State), Step: f.Step()}
+	v := Flow[S]{ID: f.AggregateID, Data: data, State: State(cmp.Or(f.Ended, f.State)), Step: f.Step()}
 	if c := f.Cause; c != nil {
 		v.Cause = &Cause{Step: c.Step, Refused: c.Kind == flowstate.EntryRefused, TimedOut: c.Kind == flowstate.EntryTimedOut,
 			Cancelled: c.Kind == flowstate.ActionCancel, Reason: c.Reason}

@@ -208,6 +208,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		m.CommittedBy = cmp.Or(kept, committedBy(d.Time)) // a report has the time at which its event entered the log
 	default:
 		m.PublishedID = d.PublishedID()
+		m.Time = d.Time
 		m.CommittedBy = committedBy(cmp.Or(d.LoggedAt, d.PublishedAt(), meshNow))
 	}
 	return m

@@ -44,7 +44,7 @@ func warnOfForgottenField[S any](definition string, stored shape.Drift, blank []
 	}
 }
 
-// isOtherReply reports whether a reply decodes as an R without having any of its fields.
+// isOtherReply reports whether a reply or an event decodes as an R without having any of its fields.
 func isOtherReply[R any](payload []byte) bool {
 	if string(bytes.TrimSpace(payload)) == "null" {
 		zero, err := json.Marshal(new(R))

@@ -3,11 +3,14 @@
 package flow_test
 
 import (
+	"errors"
 	"strings"
 	"testing"
 	"time"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/mesh"
+	"jetmesh/outbox/topics"
 	"jetmesh/saga/flow"
 )
 
@@ -71,4 +74,31 @@ func TestUndoneFlowDropsARefusedEventOnlyIfCheckSawItsStepsData(t *testing.T) {
 	w.fire("after a payment")
 	w.await("after a payment", "running shipped")
 	end("after a payment", "R", "undone mismatch")
+}
+
+func TestSecondAnswerIsTooLateUnlessItIsTheSame(t *testing.T) {
+	w := newWorld(t)
+	c := w.holding(define(chargeStep), "A")
+	w.check(w.answerLater(c, "R"))
+	w.check(w.answerLater(c, "R"))
+	if err := w.answerLater(c, "other"); !errors.Is(err, flow.ErrTooLate) {
+		t.Errorf("got %v, want ErrTooLate", err)
+	}
+	w.await("A", "done")
+}
+
+func TestUnsubscribeRefusesATypeThatOpenFlowsOfAStoppedRunnerAwait(t *testing.T) {
+	w, def := newWorld(t), define(shippedStep.Or(lostStep), cardStep)
+	op := topics.Operator{Mesh: w.NewMesh(), DB: w.Pool}
+	w.start(define(shippedStep.Or(lostStep).Named(cardTried.Type)), "A", "book")
+	w.start(def, "undone", "book")
+	w.act("undone", flowstate.ActionUndo)
+	for eventType, refused := range map[string]bool{shipped.Type: true, lost.Type: true, cardTried.Type: false} {
+		_, err := op.Subscribe(t.Context(), "flow-order", eventType, mesh.FromNow)
+		w.check(err)
+		_, err = op.Unsubscribe(t.Context(), "flow-order", eventType)
+		if refused != errors.As(err, new(*mesh.FieldError)) || !refused && err != nil {
+			t.Errorf("%s: got %v, want a refusal: %t", eventType, err, refused)
+		}
+	}
 }

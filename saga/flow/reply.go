@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -55,7 +56,8 @@ func CallerOf[Q any](d mesh.Delivery[Q]) (Caller, error) {
 // has not passed the barrier.
 //
 // Answer returns [ErrTooLate] if the request has expired or has meanwhile been undone or refused, or if you refuse a
-// request that already has a reply. Your transaction must then not commit.
+// request that already has a reply. It also does for a reply that differs from the first, while the participant's outbox
+// has that one. Your transaction must then not commit.
 func Answer[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reply any) error {
 	err, _ := reply.(error)
 	if value, ok := reply.(Refusal); ok {
@@ -78,7 +80,32 @@ func sendReply[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Call
 	if err := c.claimAnswer(ctx, t, false); err != nil {
 		return err
 	}
+	if err := c.checkNoOtherReply(ctx, t, data); err != nil {
+		return err
+	}
 	return c.reply(ctx, t, data)
+}
+
+// checkNoOtherReply returns [ErrTooLate] if the request has a different reply. It must follow claimAnswer, which waits
+// for a concurrent first answer.
+func (c Caller) checkNoOtherReply(ctx context.Context, tx flowstore.Tx, data any) error {
+	if c.Undo {
+		return nil
+	}
+	var eventType string
+	var first []byte
+	err := anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectAnswer), []any{c.AggregateID, c.Consumer, c.Key}, &eventType, &first, new(bool))
+	if err != nil || eventType != flowstate.TypeReplied {
+		return flowstore.Explain("look for an earlier answer", err)
+	}
+	payload, err := json.Marshal(data)
+	if err != nil {
+		return fmt.Errorf("flow: encode the reply: %w", err)
+	}
+	if !bytes.Equal(payload, first) {
+		return fmt.Errorf("%w: the request for %s %.80q already has a different reply: roll the transaction back", ErrTooLate, c.AggregateType, c.AggregateID)
+	}
+	return nil
 }
 
 func sendRefusal[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, c Caller, reason string) error {

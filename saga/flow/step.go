@@ -60,7 +60,7 @@ func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 func (s AskStep[S, Q, R]) Within(d time.Duration) AskStep[S, Q, R] { s.def.Within = d; return s }
 
 // Until takes the step's deadline from the flow's data, when the step begins. If fn returns the zero time, Within applies.
-// If the time has passed, the request is not sent.
+// If the time has passed, the request is not sent. After [NoReturn] it is sent, and the flow is dead until the reply comes.
 func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 	s.def.Until = ofData(fn)
 	return s
@@ -162,7 +162,7 @@ func (s SleepStep[S]) define(*S) (flowstate.StepDefinition, error) {
 // later step is refused or times out, the flow is dead, and waits for an operator or for the late answer.
 //
 // Flows that started before NoReturn was added do not have it. Keep the undos of the later steps until those flows have
-// finished.
+// finished. Otherwise such a flow is flagged if it is undone after one of those steps.
 func NoReturn[S any]() Step[S] { return noReturn[S]{} }
 
 type noReturn[S any] struct{}

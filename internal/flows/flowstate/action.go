@@ -28,7 +28,7 @@ func (f *Flow) Allows(action string) error {
 	case undoes && f.Cause != nil:
 		why = "it has already begun to undo"
 	case undoes && f.Ended != "":
-		why = "it is " + string(f.Ended)
+		why = "it has ended as " + string(f.Ended) + ", and is open again only for a late answer"
 	case undoes && f.pastNoReturn():
 		why = "it is past its point of no return"
 	case action == ActionSkip && (f.Cause == nil || f.Current() < 0):

@@ -95,13 +95,16 @@ func (t *transition) runStep(i int) (goOn bool) {
 	return goOn
 }
 
+// deadlineSlack allows for the time of an event, which may be a second late.
+const deadlineSlack = time.Second
+
 // setAsideIfTooLate makes a loose end of an event that came before its step began, but after the step's deadline.
 func (t *transition) setAsideIfTooLate(s *Step, def *StepDefinition) error {
 	if s.Answer == nil || s.Status != StepPending || def.Until == nil || t.pastNoReturn() {
 		return nil
 	}
 	until, err := def.Until(t.Data)
-	if err == nil && !until.IsZero() && s.EventAt.Sub(until) > time.Second { // EventAt may be a second late
+	if err == nil && !until.IsZero() && s.EventAt.Sub(until) > deadlineSlack {
 		t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
 	}
 	return err
@@ -147,6 +150,9 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has applied an empty value, because its reply is null or of another type: "+
 			"check the result, and what consumer %s answers", s.Name, s.To.Consumer)})
 	}
+	if def.event(event.Type).isOther(*event) {
+		t.addLooseEnd(otherEvent(s.Name, *event))
+	}
 	t.Attempts = 0
 	if apply != nil {
 		t.noteBlank()
@@ -172,14 +178,15 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 			s.Until = time.Time{}
 			return errors.New("the function of Until must return a time within 10 years")
 		}
-		if !s.Until.IsZero() {
-			s.Until = slices.MaxFunc([]time.Time{s.Until, t.m.Now}, time.Time.Compare).UTC()
+		if !s.Until.IsZero() { // JSON cannot hold every early time
+			s.Until = slices.MaxFunc([]time.Time{s.Until, time.Unix(0, 0)}, time.Time.Compare).UTC()
 		}
 	}
 	s.StartedAt = t.m.Now
 	s.Within = def.Within
+	overdue := !s.Until.IsZero() && !s.Until.After(t.m.Now)
 	// If the deadline has already passed, do not send the request: it would be undone at once.
-	if s.asks() && s.Until.Equal(t.m.Now) && !t.pastNoReturn() {
+	if s.asks() && overdue && !t.pastNoReturn() {
 		t.timeOut(s)
 		return nil
 	}
@@ -192,6 +199,9 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 		s.Undo = def.Undo
 	}
 	t.ask(s)
+	if overdue { // only a retry gets Within after Until
+		t.DueAt = t.m.Now
+	}
 	return nil
 }
 

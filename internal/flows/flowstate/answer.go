@@ -121,11 +121,13 @@ func (t *transition) handleUndoReply() {
 		}
 	case s.Status != StepUndoing || t.State != Undoing:
 		t.ignore(duplicateOrLate(s.Status == StepUndone), s.Name)
+		t.noteLateUndo(s)
 	case t.m.Type == TypeUndoRefused:
 		t.die(UndoRefused, fmt.Sprintf("consumer %s refused %s: %s", s.Undo.To.Consumer, s.Undo.To.Type, t.m.Reason))
 	case t.dieIfTooOld(s):
 		// The barrier may have forgotten the request. The participant would then confirm the undo without undoing
 		// anything.
+		t.noteFirstOfType(s)
 	default:
 		replied := slices.ContainsFunc(t.History, func(e Entry) bool { return e.Kind == EntryReplied && e.Step == s.Name })
 		if replied && string(t.m.Answer.Payload) == UndoneWithoutRequest {
@@ -135,6 +137,20 @@ func (t *transition) handleUndoReply() {
 		s.Status = StepUndone
 		t.log(Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID})
 		t.advance()
+	}
+}
+
+// noteLateUndo flags the flow if an undo is first confirmed after an operator has given up on it, and so may have undone
+// the step by hand.
+func (t *transition) noteLateUndo(s *Step) {
+	unconfirmed := s.Status == StepSkipped || s.Status == StepUndoing
+	if !unconfirmed || t.m.Type != TypeUndone || string(t.m.Answer.Payload) == UndoneWithoutRequest {
+		return
+	}
+	first := t.noteFirstOfType(s)
+	if first && (s.Status == StepSkipped || t.State.Finished()) {
+		t.reportLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("consumer %s has undone step %s after an operator gave up on that undo: "+
+			"check that the step was not also undone by hand", s.Undo.To.Consumer, s.Name)})
 	}
 }
 

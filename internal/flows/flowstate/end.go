@@ -110,7 +110,7 @@ func (t *transition) end() {
 		t.call = t.State
 		t.log(Entry{Kind: string(t.State)})
 		t.giveBackEvents()
-		t.flagUndosThatCameTooLate()
+		t.flagStepsWithoutUndo()
 	}
 	t.dropReceivedSkips()
 	t.settleRefusals()
@@ -130,13 +130,19 @@ func (t *transition) end() {
 	t.schedulePurgeOrFlag()
 }
 
-// flagUndosThatCameTooLate adds a loose end for each step of an undone flow that got its undo in a later deploy.
-func (t *transition) flagUndosThatCameTooLate() {
+// flagStepsWithoutUndo adds a loose end for each effect that stays in an undone flow because of a deploy.
+func (t *transition) flagStepsWithoutUndo() {
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		def := t.def.find(s)
-		if t.Cause != nil && s.Status == StepDone && s.Key != "" && s.Undo == (Undo{}) && def != nil && def.Undo != (Undo{}) {
+		succeeded := s.Key != "" && (s.Status == StepDone || s.Status == StepAnswered)
+		switch {
+		case t.Cause == nil, !succeeded, s.Undo != Undo{}, def == nil:
+		case def.Undo != Undo{}:
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect before it had an undo: undo it by hand", s.Name)})
+		case t.def.followsNoReturn(def):
+			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect and has no undo, but the flow started without the NoReturn before it: "+
+				"undo it by hand", s.Name)})
 		}
 	}
 }

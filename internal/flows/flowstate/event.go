@@ -78,6 +78,7 @@ func (t *transition) handleEvent() {
 		t.reportLooseEnd(LooseEnd{Step: s.Name, Key: "doubt " + s.Name, Mismatch: text})
 		return
 	}
+	needed = needed && !t.missesUntil(s)
 	t.noteFirstOfType(s)
 	if t.m.PublishedID != "" {
 		t.Seen = append(slices.Clip(t.Seen), t.m.PublishedID)
@@ -87,7 +88,7 @@ func (t *transition) handleEvent() {
 		s.EventAt = t.m.CommittedBy
 	}
 	switch {
-	case t.acceptsAnswer(s):
+	case needed && t.acceptsAnswer(s):
 		t.acceptAnswer(s, EntryArrived)
 	case needed:
 		s.Answer = t.answer()
@@ -96,6 +97,21 @@ func (t *transition) handleEvent() {
 		t.ignore(EntryLate, s.Name)
 		t.reportLooseEnd(LooseEnd{Step: s.Name, Answer: *t.answer()})
 	}
+}
+
+// missesUntil reports whether the message's event happened after the Until of a waiting step. After an outage, such an
+// event can overtake the step's timer.
+func (t *transition) missesUntil(s *Step) bool {
+	if s.Status != StepWaiting || s.Until.IsZero() || t.pastNoReturn() {
+		return false
+	}
+	deadline := s.Until
+	// An operator's retry or move sets a later timer. So does the wait for a kept event, which extends no deadline.
+	if t.DueAt.After(s.Until) && t.DueAt.After(t.Since) && !t.m.Kept {
+		deadline = t.DueAt
+	}
+	// CommittedBy alone would count the time for which a timely event has waited for a relay.
+	return t.m.CommittedBy.Sub(deadline) > deadlineSlack && cmp.Or(t.m.Time, t.m.CommittedBy).After(deadline)
 }
 
 // ignoresEvent reports whether the message's event is foreign or a duplicate, and records that.

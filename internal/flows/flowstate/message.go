@@ -92,6 +92,12 @@ type EventDefinition struct {
 	Type, AggregateType string // AggregateType is optional
 	Refuses             func(data json.RawMessage, a Answer) (refuses bool, reason string, err error)
 	Apply               func(data json.RawMessage, a Answer) (json.RawMessage, error)
+	IsOther             func(payload []byte) bool // like IsOtherReply, for Refuses and Apply
+}
+
+// isOther reports whether an event has another type than the step reads. e may be nil.
+func (e *EventDefinition) isOther(a Answer) bool {
+	return e != nil && e.IsOther != nil && e.IsOther(a.Payload)
 }
 
 // stored returns the step in the form in which a new flow stores it.
@@ -148,6 +154,12 @@ func (d *Definition) find(s *Step) *StepDefinition {
 	return nil
 }
 
+// followsNoReturn reports whether a step comes after the definition's point of no return.
+func (d *Definition) followsNoReturn(step *StepDefinition) bool {
+	point := slices.IndexFunc(d.Steps, func(s StepDefinition) bool { return s.Kind == KindNoReturn })
+	return point >= 0 && slices.ContainsFunc(d.Steps[point:], func(s StepDefinition) bool { return s.Name == step.Name })
+}
+
 // An operator's actions; see [Flow.Allows].
 const (
 	ActionRetry   = "retry"   // send the request or undo again with a new deadline, or repeat what failed
@@ -179,6 +191,7 @@ type Message struct {
 	// by the same clock as Now.
 	AggregateType, PublishedID string
 	CommittedBy                time.Time
+	Time                       time.Time // when the event happened according to its publisher; zero if unknown
 
 	Action string
 	Actor  string

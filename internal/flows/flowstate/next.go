@@ -53,7 +53,7 @@ func Next(def *Definition, f Flow, m Message) Result {
 	switch {
 	case m.Type == TypeTimer && (m.Timer != f.Timer || f.DueAt.IsZero()), m.Action != "" && f.Allows(m.Action) != nil:
 		return Result{Flow: f}
-	case m.Type == TypeTimer && f.State.Finished() && !m.Expected:
+	case m.Type == TypeTimer && f.State.Finished() && !m.Expected && !def.keepsLonger(&f, m.Now):
 		return Result{Flow: f, Purge: true}
 	}
 	t := newTransition(def, f, m)
@@ -62,6 +62,11 @@ func Next(def *Definition, f Flow, m Message) Result {
 		t.schedulePurgeOrFlag()
 	}
 	return t.result()
+}
+
+// keepsLonger reports whether a deploy has raised Retention, so that a finished flow is not due for its purge. d may be nil.
+func (d *Definition) keepsLonger(f *Flow, now time.Time) bool {
+	return d != nil && d.Retention > f.Retention && f.Since.Add(d.Retention).After(now)
 }
 
 func (t *transition) handle() {
@@ -116,6 +121,9 @@ func (t *transition) handleTimer() {
 	switch i := t.Current(); {
 	case t.m.Expected: // those events are older than the timer, so let them go first
 		t.setTimer(time.Second)
+	case t.State.Finished(): // see keepsLonger
+		t.Retention = t.def.Retention
+		t.setTimer(t.Since.Add(t.Retention).Sub(t.m.Now))
 	case i >= 0 && t.Steps[i].Status == StepWaiting && t.Steps[i].Kind == KindSleep:
 		t.Steps[i].Status = StepDone
 		t.advance()

@@ -15,6 +15,12 @@ func refusedEvent(step string, event Answer, but string) LooseEnd {
 		"with UndoInLate, Late gets such events", step, clean(event.ID), event.Type, but)}
 }
 
+// otherEvent returns the loose end that flags a flow for an event that has none of its type's fields.
+func otherEvent(step string, event Answer) LooseEnd {
+	return LooseEnd{Step: step, Mismatch: fmt.Sprintf("step %s has read an empty value, because event %s (%s) is null or of another type: "+
+		"check the result, and what its publisher sends", step, clean(event.ID), event.Type)}
+}
+
 // keepRefusedEvent makes a loose end of an event that has refused its step past the point of no return.
 func (t *transition) keepRefusedEvent(s *Step, def *StepDefinition, event Answer) {
 	if !def.UndoInLate {
@@ -32,6 +38,8 @@ func (t *transition) settleRefusals() {
 		switch {
 		case !t.refusesUndoneStep(l):
 			left = append(left, l)
+		case t.def.find(t.stepNamed(l.Step)).event(l.Answer.Type).isOther(l.Answer):
+			left = append(left, otherEvent(l.Step, l.Answer))
 		case t.dataDiffersAt(l.Step):
 			left = append(left, refusedEvent(l.Step, l.Answer, "its Check has run on other data than the step would have"))
 		default:
