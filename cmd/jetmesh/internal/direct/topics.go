@@ -14,7 +14,9 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
 )
 
@@ -170,9 +172,19 @@ func newTopicsUnsubscribe(s *settings.Settings) *cobra.Command {
 has not received. A handler cannot subscribe again; jetmesh topics subscribe can.
 
 Copies that exist are still delivered. To skip them, run jetmesh subs give-up for each outbox.
+For flow-NAME, give the flows' --database-url, so that the command can look for open flows.
 On a terminal the command asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
+				if flowstate.IsConsumer(args[0]) && s.DatabaseURL != "" {
+					pool, err := s.Pool(ctx, 1)
+					if err != nil {
+						return err
+					}
+					defer pool.Close()
+					op.DB = pool
+					op.Schema = outbox.Schema(s.Schema)
+				}
 				if err := c.confirmOnTerminal(cmd, fmt.Sprintf("Stop delivering %s to %s?", args[1], args[0])); err != nil {
 					return err
 				}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 )
@@ -111,9 +112,13 @@ func rebuiltLines(done topics.Rebuilt) []string {
 	if done.Reset {
 		return slices.Concat(lines, warningLines(done), []string{"Its read model fills again. `jetmesh topics ls` shows how far it is."})
 	}
+	empty := "  1. Empty its read model."
+	if flowstate.IsConsumer(done.Consumer) {
+		empty = "  1. If it runs flows, empty nothing: they ignore the events that they have had. Otherwise empty its read model."
+	}
 	return append(slices.Concat(lines, purgeWarnings(done.Purged), warningLines(done)),
 		fmt.Sprintf("Subscription %s is paused, and none of its handlers runs. Next:", done.Subscription),
-		"  1. Empty its read model.",
+		empty,
 		"  2. jetmesh subs resume "+done.Subscription)
 }
 

@@ -27,6 +27,7 @@ type resource struct {
 	command  string // the parent command, such as "events"
 	id       string // the id's placeholder in help: ID, SEQ or NAME
 	numbered bool   // whether the ids are numbers
+	noShow   bool   // the parent command has ls, but no show
 }
 
 var (

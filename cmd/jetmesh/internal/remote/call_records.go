@@ -56,6 +56,7 @@ type action struct {
 	do          func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error)
 	describe    func(answer any) string             // formats the result; if nil, the record's status is printed
 	confirm     func(c *adminCall, id string) error // may be nil
+	warn        func(answer any) string             // returns a line for stderr, or ""; may be nil
 }
 
 // describeRecord describes the state of an event or a command.
@@ -130,6 +131,9 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 				text = a.describe(answer.Value)
 			}
 			_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(name), operate.Printable(text))
+			if a.warn != nil && a.warn(answer.Value) != "" {
+				c.printHint("%s", operate.Printable(a.warn(answer.Value)))
+			}
 			return err
 		})
 	})
@@ -137,6 +141,9 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 
 // advice returns the default advice for a conflict error.
 func (k resource) advice(id string) string {
+	if k.noShow {
+		return "jetmesh " + k.command + " ls shows their state."
+	}
 	return "jetmesh " + k.command + " show " + id + " shows its state."
 }
 

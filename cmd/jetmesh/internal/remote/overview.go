@@ -136,7 +136,11 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 		if urgent[kind] > 0 {
 			mark = "!"
 		}
-		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), cmp.Or(listCommandByKind[kind], "doctor"))
+		command := cmp.Or(listCommandByKind[kind], "doctor")
+		if kind == "saga" && slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.FlowId != "" }) {
+			command = "doctor" // sagas ls lists no flows
+		}
+		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), command)
 	}
 	if len(shown) < len(o.Causes) {
 		text += fmt.Sprintf("\n--all lists %s.\n", operate.Count(len(o.Causes), "problem", "problems"))

@@ -33,3 +33,13 @@ func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
 		t.Errorf("want 10/10 and 11, got %q and %q", within, beyond)
 	}
 }
+
+func TestAdviceNamesCommandsThatShowTheRecord(t *testing.T) {
+	o := client.Overview{Causes: []client.Cause{{Kind: "saga", FlowId: "1"}}}
+	if text := omittedCauses(&o, nil); !strings.Contains(text, "jetmesh doctor") {
+		t.Errorf("want a command that lists flows, got %q", text)
+	}
+	if text := scheduledResource.advice("1"); !strings.Contains(text, "jetmesh scheduled ls") {
+		t.Errorf("want a command that exists, got %q", text)
+	}
+}

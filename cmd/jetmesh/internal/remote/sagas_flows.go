@@ -165,6 +165,18 @@ func flowStatus(d *client.FlowDetail) string {
 	return text
 }
 
+// warnOfWaitingUndo names an undo that the flow has given up on, because its event is still delivered.
+func warnOfWaitingUndo(answer any) string {
+	d := answer.(client.FlowDetail)
+	for _, s := range d.Steps {
+		if s.Status == "skipped" || s.Status == "undoing" && d.Step == "" {
+			return fmt.Sprintf("The undo %s may still wait for consumer %s. If you undid the step by hand, find that event with jetmesh trace %s, and skip it.",
+				s.UndoType, s.Consumer, d.TraceId)
+		}
+	}
+	return ""
+}
+
 func newFlowActions(s *settings.Settings) []*cobra.Command {
 	describe := func(answer any) string { return "is " + flowStatus(new(answer.(client.FlowDetail))) }
 	decision := func(a *actionFlags) client.FlowDecision { return client.FlowDecision{Reason: a.reason} }
@@ -172,8 +184,10 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 	for _, a := range []action{
 		{name: "retry", short: "Send a flow's request or undo again, or repeat what failed", do: recordAction((*client.Client).RetryFlow, (*actionFlags).plainBody)},
 		{name: "undo", short: "Undo the steps of an unfinished flow", do: recordAction((*client.Client).UndoFlow, decision)},
-		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision)},
-		{name: "resolve", short: "Close a dead or flagged flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision)},
+		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision),
+			warn: warnOfWaitingUndo},
+		{name: "resolve", short: "Close a dead or flagged flow whose work you finished by hand", do: recordAction((*client.Client).ResolveFlow, decision),
+			warn: warnOfWaitingUndo},
 	} {
 		a.flags = actionFlags{hasIfMatch: true}
 		a.describe = describe

@@ -12,7 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var scheduledResource = resource{noun: "event", command: "scheduled", id: "ID"}
+var scheduledResource = resource{noun: "event", command: "scheduled", id: "ID", noShow: true}
 
 func newScheduled(s *settings.Settings) *cobra.Command {
 	to := operate.TimeFlag{Future: true}

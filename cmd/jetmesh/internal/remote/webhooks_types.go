@@ -20,7 +20,7 @@ import (
 	"jetmesh/webhook/catalog"
 )
 
-var eventTypeResource = resource{noun: "event type", command: "webhooks types", id: "NAME"}
+var eventTypeResource = resource{noun: "event type", command: "webhooks types", id: "NAME", noShow: true}
 
 func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
