@@ -149,7 +149,7 @@ func (t *transition) noteLateUndo(s *Step) {
 	}
 	first := t.noteFirstOfType(s)
 	if first && (s.Status == StepSkipped || t.State.Finished()) {
-		t.reportLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("consumer %s has undone step %s after an operator gave up on that undo: "+
+		t.reportLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("consumer %s has undone step %s after an operator skipped that undo or resolved the flow: "+
 			"check that the step was not also undone by hand", s.Undo.To.Consumer, s.Name)})
 	}
 }
