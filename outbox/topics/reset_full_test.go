@@ -147,3 +147,34 @@ func TestReadModelWhoseDatabaseHasLostItsResetWaits(t *testing.T) {
 	e.expectReset(2, topics.RebuildOptions{})
 	e.expectSeen([2]int{1, 1}, [2]int{101, 101})
 }
+
+func TestDumpFromBeforeOnResetWaitsForAReset(t *testing.T) {
+	t.Parallel()
+	e, stop := filled(t, plainReset)
+	e.expectReset(1, topics.RebuildOptions{})
+	e.AwaitCount(outbox.StatusDispatched, 6)
+	stop()
+	e.exec(`delete from mesh.read_model`)
+	e.serve(e.loyalty(mesh.FromOldest), e.onReset())
+	e.publish(101, 101)
+	meshtest.Await(t, "the event to arrive", func() bool { return e.registration().Marks.Lost == 1 || e.count("seen") > 3 })
+	e.expectSeen([2]int{1, 3})
+	e.expectReset(2, topics.RebuildOptions{})
+	e.expectSeen([2]int{1, 3}, [2]int{101, 101})
+}
+
+func TestOnResetCanFollowARebuildByHand(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.relay()
+	stop := e.serve(e.loyalty(mesh.FromOldest))
+	e.publish(1, 1)
+	e.expectSeen([2]int{1, 1})
+	e.awaitPublished(1)
+	e.expectRebuilt(1)
+	e.exec(`truncate seen`)
+	stop()
+	e.resume()
+	e.serve(e.loyalty(mesh.FromOldest), e.onReset())
+	e.expectSeen([2]int{1, 1})
+}

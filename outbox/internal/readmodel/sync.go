@@ -83,15 +83,15 @@ func (m *Model) transact(ctx context.Context, store subscribers.Store, step func
 }
 
 const (
-	// A database without the row has a read model from before OnReset, or one that has moved here. It is taken as it is.
-	insertRow = `insert into {{schema}}.read_model (consumer, run, last_run) values ($1, $2, $3) on conflict do nothing`
+	// A database without the row has seen no reset. If NATS knows of one, [Model.Enter] finds it lost.
+	insertRow = `insert into {{schema}}.read_model (consumer, run, last_run) values ($1, 0, $2) on conflict do nothing`
 	raiseLast = `update {{schema}}.read_model set last_run = $2 where consumer = $1 and last_run < $2`
 	selectRow = `select last_run, coalesce(request, ''), coalesce(registration, '{}')::text from {{schema}}.read_model where consumer = $1`
 )
 
 // read returns the row, after it has learnt the subscriber's run.
 func (m *Model) read(ctx context.Context, tx anydriver.Conn, s subscribers.Subscriber) (r row, err error) {
-	if _, err := tx.Exec(ctx, m.Schema.SQL(insertRow), m.Consumer, s.Marks.Emptied, s.Run); err != nil {
+	if _, err := tx.Exec(ctx, m.Schema.SQL(insertRow), m.Consumer, s.Run); err != nil {
 		return r, err
 	}
 	if _, err := tx.Exec(ctx, m.Schema.SQL(raiseLast), m.Consumer, s.Run); err != nil {
