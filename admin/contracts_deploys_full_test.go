@@ -173,6 +173,33 @@ func TestCheckDoubtsHistoryThatAResetWouldDeliver(t *testing.T) {
 		"and a reset of its read model would deliver these events again: keep reading their form [1 in shop]")
 }
 
+func TestCheckTriesTheWholeLogWhenADeployAddsOnReset(t *testing.T) {
+	w := newContractWorld(t)
+	w.env.Relay(outbox.RelayConfig{})
+	topic := mesh.Topic[inAmount]{Type: "order.placed", AggregateType: "order"}
+	reader := outbox.Subscribe(w.env.Pool, "loyalty", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[inAmount]) error { return nil })
+	w.env.Handle(reader)
+	w.exec(`select mesh.publish('order.placed', 'order', 'O-1', case n when 25 then '{"cents":1}' else '{"amount":1}' end) from generate_series(1, 130) n`)
+	w.env.AwaitCount(outbox.StatusDispatched, 130)
+	w.push(fileOf("shop", nil, writerOf[inBoth]("order.placed")))
+	file := fileOf("points", []mesh.Subscription{reader})
+	w.awaitCheck(checking(file), "safe")
+	file.Readers[0].Reset = true
+	w.awaitCheck(checking(file), "cannot_tell", `order.placed: loyalty reads "amount" (integer), which the payload lacks, `+
+		"and a reset of its read model would deliver these events again: keep reading their form [1 in shop]")
+}
+
+func TestDroppedTypeIsListedOnce(t *testing.T) {
+	w := newContractWorld(t)
+	w.env.Handle(readerOf[inCents]("loyalty", "order.placed"))
+	kept := writerOf[inCents]("order.paid")
+	deployed := fileOf("shop", nil, kept, writerOf[inCents]("order.placed"))
+	w.push(deployed)
+	request := checking(fileOf("shop", nil, kept))
+	request.Base = deployed.Encode()
+	w.awaitCheck(request, "breaks", "order.placed: loyalty handles this type, which would no longer be written")
+}
+
 func TestCheckDoubtsAHandlerThatTakesOnlyWrittenEventsOfAPublishedType(t *testing.T) {
 	w := newContractWorld(t)
 	w.env.Relay(outbox.RelayConfig{})

@@ -68,6 +68,13 @@ func (private) ReadModel(consumer string, model consume.ReadModel) Subscription 
 	return Subscription{Name: consumer, readModel: &readModel{consumer, model}}
 }
 
+func (private) ReadModelOf(s Subscription) string {
+	if s.readModel == nil {
+		return ""
+	}
+	return s.readModel.consumer
+}
+
 func (private) Task(claims []string, run func(context.Context, *zerolog.Logger, func()) error) Subscription {
 	return Subscription{task: &task{claims: claims, run: run}}
 }

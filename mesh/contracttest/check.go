@@ -105,6 +105,12 @@ func (s Service) file() (shape.File, error) {
 		}
 		f.Writers = append(f.Writers, writer)
 	}
+	resets := map[string]bool{}
+	for _, sub := range s.Handles {
+		if consumer := meshaccess.Private.ReadModelOf(sub); consumer != "" {
+			resets[consumer] = true
+		}
+	}
 	for _, sub := range s.Handles {
 		readers, writers := meshaccess.Private.Shapes(sub)
 		f.Writers = append(f.Writers, writers...)
@@ -112,6 +118,7 @@ func (s Service) file() (shape.File, error) {
 			if r.Type == shape.FlowData {
 				f.Flows = append(f.Flows, r)
 			} else {
+				r.Reset = resets[r.Consumer] && !r.Tap
 				f.Readers = append(f.Readers, r)
 			}
 		}

@@ -22,7 +22,8 @@ type change struct {
 func (c *check) compareReaders() (try []*change) {
 	for _, r := range c.file.Readers {
 		stored := c.storedVersions(r)
-		if c.isDeployed(r, stored) {
+		r.Reset = c.mayBeReset(r)
+		if c.isDeployed(r, stored) && !c.gainsReset(r) {
 			continue
 		}
 		ch := &change{Reader: r, deployed: stored, mayGetHistory: c.mayGetHistory(r, len(stored) == 0), writers: c.writersOf(r)}
@@ -68,6 +69,19 @@ func (c *check) isDeployed(r shape.Reader, stored []shape.Reader) bool {
 		}
 		return old.Hash() != r.Hash()
 	})
+}
+
+// mayBeReset reports whether a reset could deliver the whole log to a reader. A file of release 0.4 does not tell, so
+// the running processes count too.
+func (c *check) mayBeReset(r shape.Reader) bool {
+	subscribes := c.state.subscribed[route{r.Consumer, r.Type}] || c.willSubscribe(r)
+	return (r.Reset || c.state.resettable[r.Consumer]) && subscribes && !r.Tap && !r.Reply
+}
+
+// gainsReset reports whether this deploy adds the reader's OnReset. Until now, the reader did not need to read history.
+func (c *check) gainsReset(r shape.Reader) bool {
+	deployed := versionsOf(r, slices.Concat(c.base.Readers, c.pushed.Readers))
+	return r.Reset && !c.state.resettable[r.Consumer] && !slices.ContainsFunc(deployed, func(old shape.Reader) bool { return old.Reset })
 }
 
 // willSubscribe reports whether the reader subscribes its consumer to a topic for the first time.

@@ -367,6 +367,7 @@ type identity struct {
 
 func (r reader) identity() identity {
 	r.Shape = shape.Shape{}
+	r.Reset = false
 	return identity{r.Reader, r.hash}
 }
 

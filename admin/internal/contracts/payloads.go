@@ -136,7 +136,38 @@ func (h *Handlers) tryTables(ctx context.Context, ts *trials) error {
 	if err := h.tryWaiting(ctx, ts, w); err != nil {
 		return err
 	}
-	return h.read(ctx, func(tx pgx.Tx) error { return h.trySample(ctx, tx, ts, w, services) })
+	if err := h.read(ctx, func(tx pgx.Tx) error { return h.trySample(ctx, tx, ts, w, services) }); err != nil {
+		return err
+	}
+	return h.tryLogs(ctx, ts)
+}
+
+const selectLog = `select id::text, content_type, payload from {{schema}}.topic_event
+where event_type = $1 and position is not null and content_type <> '` + mesh.ErasedContentType + `'`
+
+// tryLogs tries each reader with OnReset on the rest of its log, because a reset would deliver all of it.
+func (h *Handlers) tryLogs(ctx context.Context, ts *trials) error {
+	var (
+		id, contentType string
+		payload         []byte
+	)
+	for _, t := range ts.all {
+		if !t.reader.Reset || ts.full() {
+			continue
+		}
+		err := h.eachWaiting(ctx, ts, selectLog, []any{t.reader.Type}, []any{&id, &contentType, &payload}, func() {
+			if !t.waited[id] && !t.sampled[id] {
+				ts.tryHistory(t, id, contentType, payload)
+			}
+		})
+		if err != nil {
+			return err
+		}
+		if ts.full() {
+			ts.longLog = t
+		}
+	}
+	return nil
 }
 
 func (h *Handlers) read(ctx context.Context, fn func(pgx.Tx) error) error {

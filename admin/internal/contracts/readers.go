@@ -171,7 +171,8 @@ func (c *check) addTrial(changes []*change, trial client.ContractTrial, outbox s
 		switch {
 		case slices.ContainsFunc(changes, func(ch *change) bool { return ch.mayGetHistory && ch.has(f) }):
 			f.Detail += ", and the file does not tell whether it starts before these events"
-		case c.state.resettable[f.Consumer] && c.state.subscribed[route{f.Consumer, f.EventType}]:
+		case c.state.resettable[f.Consumer] && c.state.subscribed[route{f.Consumer, f.EventType}],
+			slices.ContainsFunc(changes, func(ch *change) bool { return ch.Reset && ch.has(f) }):
 			f.Detail += ", and a reset of its read model would deliver these events again: keep reading their form"
 		default:
 			c.out.History = append(c.out.History, f)

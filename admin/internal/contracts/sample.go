@@ -78,6 +78,7 @@ func (h *Handlers) trySample(ctx context.Context, tx pgx.Tx, ts *trials, w reade
 		if s.inLastDay && t.WrittenAt.IsZero() {
 			t.WrittenAt = s.createdAt.UTC()
 		}
+		t.sampled[s.id] = true
 		s.found = nil
 		if !t.waited[s.id] {
 			s.found = t.try(contentType, payload)

@@ -32,6 +32,7 @@ type trial struct {
 	hidden         []string
 	flowConsumers  []string        // for the reader of a reply: the consumers of its flows
 	waited         map[string]bool // the ids of the waiting events that were tried
+	sampled        map[string]bool // the ids of the sample
 	findings       findings
 	history        findings
 }
@@ -40,6 +41,7 @@ type trial struct {
 type trials struct {
 	all            []*trial
 	waiting, bytes int
+	longLog        *trial // the trial whose log has reached the limits, if any
 }
 
 func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trials, error) {
@@ -56,7 +58,7 @@ func (h *Handlers) newTrials(ctx context.Context, file, base shape.File) (*trial
 			}
 		}
 		deployed := versionsOf(r, base.Readers)
-		t := &trial{reader: r, added: addedFields(r, deployed), hidden: h.HiddenFrom(actor), flowConsumers: ofFlows, waited: map[string]bool{}}
+		t := &trial{reader: r, added: addedFields(r, deployed), hidden: h.HiddenFrom(actor), flowConsumers: ofFlows, waited: map[string]bool{}, sampled: map[string]bool{}}
 		for _, old := range deployed {
 			t.removed = append(t.removed, addedFields(old, []shape.Reader{r})...)
 		}
@@ -132,7 +134,10 @@ func (ts *trials) result() client.ContractTrial {
 			out.Waiting += t.Waiting
 		}
 	}
-	if ts.full() {
+	if ts.longLog != nil {
+		reason := "has OnReset, and its log is too long to try whole: make sure that it reads every form that the type has had"
+		out.Findings = append(out.Findings, findingOf(ts.longLog.reader, shape.Finding{Verdict: shape.CannotTell, Reason: reason}))
+	} else if ts.full() {
 		out.Findings = append(out.Findings, client.ContractFinding{Verdict: client.ContractCannotTell,
 			Detail: fmt.Sprintf("more payloads wait than the %d that were tried: check again once the backlog is smaller", ts.waiting)})
 	}

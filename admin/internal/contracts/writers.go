@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/internal/jsonx/shape"
 )
 
@@ -112,18 +113,21 @@ func (c *check) checkAggregateTypes() {
 
 // checkDroppedTypes reports the readers of types that a deployed version writes, and the new one does not.
 func (c *check) checkDroppedTypes(deployed shape.File, breaks bool) {
+	const dropped = "handles this type, which would no longer be written"
 	for _, old := range deployed.Writers {
 		for _, r := range c.state.readersOf(old.Type) {
 			same := func(o shape.Reader) bool { return sameHandler(o, r.Reader) }
+			broken := findingOf(r.Reader, shape.Finding{Verdict: shape.Breaks, Reason: dropped})
+			isBreak := func(f client.ContractFinding) bool { return f.Detail == broken.Detail && f.Consumer == broken.Consumer }
 			switch {
 			case !old.Reaches(r.Reader) || slices.ContainsFunc(c.file.Writers, func(w shape.Writer) bool { return w.Reaches(r.Reader) }):
 			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // the deploy removes the reader together with its writer
 			case r.Unknown != "":
 				c.addFinding(r.Reader, shape.CannotTell, "%s", r.Unknown)
 			case breaks:
-				c.addFinding(r.Reader, shape.Breaks, "handles this type, which would no longer be written")
-			default:
-				c.addFinding(r.Reader, shape.CannotTell, "handles this type, which would no longer be written: make sure that it can do without")
+				c.addFinding(r.Reader, shape.Breaks, dropped)
+			case !slices.ContainsFunc(c.out.Findings, isBreak): // the base may have shown the same
+				c.addFinding(r.Reader, shape.CannotTell, dropped+": make sure that it can do without")
 			}
 		}
 	}

@@ -56,6 +56,7 @@ type Reader struct {
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
 	ContentType   string `json:"contentType,omitempty"`    // set if a codec reads only this content type
 	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
+	Reset         bool   `json:"reset,omitempty"`          // its consumer has OnReset; not in files of release 0.4, nor in the hash
 	Unknown       string `json:"unknown,omitempty"`        // why the shape is unknown, or not enough for a verdict
 	Shape         Shape  `json:"schema,omitzero"`
 	// Steps is set for [FlowData], except in files of release 0.4. The pointer keeps a Reader comparable.
@@ -82,7 +83,10 @@ const (
 func (w Writer) Hash() string { return hash(w) }
 
 // Hash returns 32 hex digits that identify the reader with its shape and settings.
-func (r Reader) Hash() string { return hash(r) }
+func (r Reader) Hash() string {
+	r.Reset = false
+	return hash(r)
+}
 
 // Reaches reports whether r handles the events of w. For a reader of [AnyType], it considers only the events that are
 // written for the reader's consumer, because it does not know the topics to which that consumer subscribes.
@@ -145,8 +149,12 @@ func (f File) Encode() []byte {
 	return append(data, '\n')
 }
 
-// AsOfRelease04 returns the file as release 0.4 would have written it, without the steps of flows.
+// AsOfRelease04 returns the file as release 0.4 would have written it, without resets and the steps of flows.
 func (f File) AsOfRelease04() File {
+	f.Readers = slices.Clone(f.Readers)
+	for i := range f.Readers {
+		f.Readers[i].Reset = false
+	}
 	f.Flows = slices.Clone(f.Flows)
 	for i := range f.Flows {
 		f.Flows[i].Steps = nil
@@ -163,6 +171,7 @@ func (f File) AsOfRelease03() File {
 		r.Ignores = false
 		r.ContentType = ""
 		r.From = ""
+		r.Reset = false
 	}
 	return f
 }

@@ -37,6 +37,8 @@ var Private = sibling.Mesh.(interface {
 	Database(mesh.Subscription) sibling.Database
 	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
 	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
+	// ReadModelOf returns the consumer of a subscription that ReadModel has made, or else "".
+	ReadModelOf(s mesh.Subscription) string
 	// Task returns a subscription without handlers, for work that Run does beside them. Two tasks cannot share a claim.
 	Task(claims []string, run func(ctx context.Context, log *zerolog.Logger, started func()) error) mesh.Subscription
 	IsTask(mesh.Subscription) bool
