@@ -4010,6 +4010,7 @@ components:
         waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
         paused: {type: boolean}
         awaitsEmptying: {type: boolean, description: 'a rebuild waits for an operator to empty the read model, and to resume the subscription'}
+        declaredRetention: {type: string, description: 'the retention that its code declares, if any; no outbox keeps the type for less'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
     TopicOutbox:
       type: object

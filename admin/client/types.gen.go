@@ -3667,6 +3667,9 @@ type TopicSubscriber struct {
 	AwaitsEmptying bool   `json:"awaitsEmptying,omitempty,omitzero"`
 	Consumer       string `json:"consumer"`
 
+	// DeclaredRetention the retention that its code declares, if any; no outbox keeps the type for less
+	DeclaredRetention string `json:"declaredRetention,omitempty,omitzero"`
+
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
 	Health *SubscriptionHealth `json:"health,omitempty"`
 

@@ -65,7 +65,8 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 	if code, _, errs := o.run("n\n", "outbox", "adopt"); code != exitFailure || !strings.Contains(errs, "Is the original permanently gone") {
 		t.Errorf("code %d, stderr %q", code, errs)
 	}
-	if code, out, errs := o.run("y\n", "outbox", "adopt"); code != exitOK || !strings.Contains(out, "outbox "+source(env)+" has taken the place of "+source(original)) {
+	if code, out, errs := o.run("y\n", "outbox", "adopt"); code != exitOK || !strings.Contains(out, "outbox "+source(env)+" has taken the place of "+source(original)) ||
+		!strings.Contains(out, "lost the effects of other outboxes' events") {
 		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	js, _ := jetstream.New(nc) // fails only for invalid options

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -38,4 +39,21 @@ func TestRetainAsksByTheRelaysOwnDefault(t *testing.T) {
 			in.expect(c.code, c.text, "topics", "retain", "order.placed", "default")
 		})
 	}
+}
+
+func TestRetainNamesTheSubscriberThatDeclaresMore(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	topic := mesh.Topic[int]{Type: "order.placed", AggregateType: "order", Retention: mesh.Forever}
+	m, _ := in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(topic.Subscriber("loyalty", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error { return nil }))
+	if err := m.WaitStarted(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	op := topics.Operator{Mesh: must(mesh.New(in.NC, mesh.Config{Logger: in.Log}))(t)}
+	meshtest.Await(t, "the subscriber", func() bool {
+		list, err := op.List(t.Context())
+		return err == nil && len(list.Topics) == 1
+	})
+	in.expect(exitUsage, "365d", "topics", "retain", "order.placed", "1y")
+	in.expect(exitOK, "subscriber loyalty declares the retention forever", "topics", "retain", "order.placed", "30d")
 }

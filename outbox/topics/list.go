@@ -65,6 +65,8 @@ type Subscriber struct {
 	Paused       bool   `json:"paused"`
 	// AwaitsEmptying means that a rebuild waits for an operator to empty the read model, and to resume the subscription.
 	AwaitsEmptying bool `json:"awaitsEmptying,omitempty"`
+	// DeclaredRetention is the retention that the subscriber's code declares, or 0. No outbox keeps the type for less.
+	DeclaredRetention Retention `json:"declaredRetention,omitempty"`
 }
 
 // Values of Subscriber.Stopped.
@@ -165,6 +167,10 @@ func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscrib
 	to := Subscriber{
 		Consumer: s.Consumer, Start: s.Topics[eventType].Start, Run: s.Run,
 		Subscription: owner.Subscription, Waiting: int64(owner.Lag()), Paused: owner.Paused, AwaitsEmptying: s.AwaitsEmptying(),
+		DeclaredRetention: Retention(s.Marks.Keep[eventType].For),
+	}
+	if to.DeclaredRetention == Retention(mesh.Forever) {
+		to.DeclaredRetention = Forever
 	}
 	for _, r := range reports {
 		if _, publishes := r.Types[eventType]; !publishes {

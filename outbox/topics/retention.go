@@ -40,7 +40,7 @@ func ParseRetention(text string) (Retention, error) {
 }
 
 func retentionError(text string) error {
-	return check.Errorf("retention", "must be forever, default, or a duration of at least 1m such as 90d, not %.60q", text)
+	return check.Errorf("retention", "must be forever, default, or a duration of at least 1m such as 90d, or 365d for a year, not %.60q", text)
 }
 
 func (r Retention) String() string {

@@ -72,11 +72,17 @@ func adoptQuestion(a outbox.Adoption) string {
 	return fmt.Sprintf("This outbox will replace its original, and %s. Is the original permanently gone, with its relay and its writers?", what)
 }
 
+// lostEffects is printed after every adoption, because a restored dump looks like any other logical copy.
+const lostEffects = `If this database is a restored dump, its handlers have lost the effects of other outboxes' events since the dump.
+Nothing sends those again by itself. For a read model, run ` + "`jetmesh topics rebuild NAME --from oldest --reset`" + `.
+For other handlers, run ` + "`jetmesh subs refill NAME --owner --consumer NAME --from TIME`" + ` against each of those outboxes.
+`
+
 func printAdopted(w io.Writer, a outbox.Adoption) error {
 	if a.Kept {
-		_, err := fmt.Fprintf(w, "the outbox continues as %s: start its relay\n", a.Source)
+		_, err := fmt.Fprintf(w, "the outbox continues as %s: start its relay\n%s", a.Source, lostEffects)
 		return err
 	}
-	_, err := fmt.Fprintf(w, "outbox %s has taken the place of %s; its relay restarts within a few seconds\n", a.Source, strings.Join(a.Takes, ", "))
+	_, err := fmt.Fprintf(w, "outbox %s has taken the place of %s; its relay restarts within a few seconds\n%s", a.Source, strings.Join(a.Takes, ", "), lostEffects)
 	return err
 }

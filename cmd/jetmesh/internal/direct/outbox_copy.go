@@ -64,6 +64,6 @@ func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, 
 	if _, err := schema.AdoptCopy(ctx, pool); err != nil {
 		return false, err
 	}
-	_, err = fmt.Fprintln(cmd.OutOrStdout(), "this database has taken the place of its original: start its relays")
+	_, err = fmt.Fprint(cmd.OutOrStdout(), "this database has taken the place of its original: start its relays\n", lostEffects)
 	return true, err
 }

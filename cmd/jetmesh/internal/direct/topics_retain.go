@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,6 +56,7 @@ unknown type that resembles a known one needs --yes.`,
 				} else if c.yes || retention == topics.Forever { // the list serves only the checks
 					err = nil
 				}
+				warnings = append(warnings, longerDeclarations(list, ids.Owns, eventType, retention)...)
 				if err == nil && !c.yes {
 					err = confirmPurge(cmd, list, ids.Owns, op.Mesh.Now(), eventType, retention)
 				}
@@ -106,8 +108,10 @@ func retainEverywhere(s *settings.Settings, cmd *cobra.Command, c topicChange, e
 	} else if c.yes { // the list serves only the checks, and the token may lack its permission
 		err = nil
 	}
+	all := func(string) bool { return true }
+	warnings = append(warnings, longerDeclarations(list, all, eventType, retention)...)
 	if err == nil && !c.yes {
-		err = confirmPurge(cmd, list, func(string) bool { return true }, time.Now(), eventType, retention)
+		err = confirmPurge(cmd, list, all, time.Now(), eventType, retention)
 	}
 	if err != nil {
 		return err
@@ -166,6 +170,30 @@ func checkType(list topics.Listing, eventType string, to topics.Retention, insis
 	unknown := operate.NotFound(text)
 	unknown.Advice = "Nothing was changed. If the type is new, give --yes."
 	return nil, unknown
+}
+
+// longerDeclarations warns of each subscriber whose code overrules the new retention in one of the chosen outboxes.
+func longerDeclarations(list topics.Listing, chosen func(source string) bool, eventType string, to topics.Retention) (warnings []string) {
+	i := slices.IndexFunc(list.Topics, func(t topics.Topic) bool { return t.Type == eventType })
+	if i < 0 || to == topics.Forever {
+		return nil
+	}
+	var defaults []topics.Retention
+	for _, log := range list.Topics[i].Logs {
+		if chosen(log.Source) {
+			defaults = append(defaults, log.DefaultRetention)
+		}
+	}
+	if to == topics.DefaultRetention && len(defaults) > 0 {
+		to = slices.Min(defaults)
+	}
+	for _, s := range list.Topics[i].Subscribers {
+		if s.DeclaredRetention == topics.Forever || s.DeclaredRetention > max(to, 0) {
+			warnings = append(warnings, operate.Printable(fmt.Sprintf(
+				"Warning: subscriber %s declares the retention %s, which still holds. Lower Retention in its code, deploy, and repeat this.", s.Consumer, s.DeclaredRetention)))
+		}
+	}
+	return warnings
 }
 
 // confirmPurge asks for confirmation if the new retention may purge existing events of the chosen outboxes.
