@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -60,6 +61,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 			e.ID = id.String()
 		}
 		in.trace(ctx, tx, e)
+		inbox.NoteWrite(ctx)
 		e.Time = e.Time.Truncate(time.Microsecond) // Postgres stores microseconds
 		sent, err := to.delivered(e)
 		if err == nil {

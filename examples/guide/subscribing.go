@@ -26,6 +26,6 @@ type Mailer interface {
 func Confirmations(mailer Mailer) mesh.Subscription {
 	return mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow),
 		func(ctx context.Context, d mesh.Delivery[Order]) error {
-			return mailer.Send(ctx, d.ID, d.Data.Customer, "Thank you for order "+d.Data.ID)
+			return mailer.Send(ctx, d.PublishedID(), d.Data.Customer, "Thank you for order "+d.Data.ID)
 		})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/engine/bus"
@@ -58,6 +59,10 @@ func (o Operator) finishRebuild(ctx context.Context, result *Rebuilt, owner mesh
 	// This is no refusal, because a deploy during the pause can still mend it.
 	if fault := roster.CheckRefill(processes, result.Subscription, result.Consumer, result.Types, o.Mesh.Now()); fault != nil {
 		result.Warnings = append(result.Warnings, "Do not empty the read model while "+fault.Error()+".")
+	}
+	runs := slices.ContainsFunc(processes, func(p roster.Process) bool { return p.Subscription(result.Subscription) != nil })
+	if runs && roster.CheckReadModel(processes, result.Subscription, result.Consumer) == nil {
+		result.Warnings = append(result.Warnings, "Its OnReset was not called. To let that empty the read model, repeat this with `--reset --force` before you resume.")
 	}
 	if err := o.awaitOutboxes(ctx, result, deadline); err != nil {
 		return err

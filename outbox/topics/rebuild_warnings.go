@@ -21,7 +21,8 @@ import (
 )
 
 // repeatWarnings returns the warnings that apply with or without Reset: taps and webhook endpoints get the events
-// again, operators' edits and skips are lost, and events from several outboxes may arrive in another order.
+// again, the handlers write their events again, operators' edits and skips are lost, and events from several outboxes
+// may arrive in another order.
 func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mesh.Durable) (warnings []string, err error) {
 	listeners, err := o.listeners(ctx, result.Consumer)
 	if err != nil {
@@ -33,6 +34,10 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 	stored, err := o.store().Get(ctx, result.Consumer)
 	if err != nil {
 		return nil, err
+	}
+	if marks := stored[0].Marks; marks.Wrote > marks.Emptied {
+		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other consumers then handle those twice, "+
+			"unless their idempotency keys are the same in each run: d.PublishedID() is, and d.ID is not.")
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))

@@ -192,3 +192,49 @@ func TestResetOfADividedSubscriptionIsRefused(t *testing.T) {
 	_, err := e.rebuild(topics.RebuildOptions{Reset: true, Force: true})
 	expectRefusal(t, err, "billing.mesh (process other)")
 }
+
+func TestResetOfHandlersThatPublishNeedsForce(t *testing.T) {
+	t.Parallel()
+	derived := mesh.Topic[int]{Type: "points.earned", AggregateType: "order"}
+	for _, kind := range []string{"single", "batch", "event of a batch"} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			e := newEnv(t)
+			publish := func(ctx context.Context, tx pgx.Tx) error { return outbox.Publish(ctx, tx, derived, "0", 1) }
+			box, route := outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest)
+			sub := outbox.Handle(box, route, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error { return publish(ctx, tx) })
+			if kind != "single" {
+				sub = outbox.HandleBatch(box, route, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+					if kind == "event of a batch" {
+						ctx = b[0].Context()
+					}
+					return publish(ctx, tx)
+				})
+			}
+			e.relay()
+			stop := e.serve(sub)
+			e.publish(1, 1)
+			meshtest.Await(t, "the mark", func() bool { return e.registration().Marks.Wrote > 0 })
+			stop()
+
+			// The deploy that adds OnReset has handled nothing yet, and its handler no longer publishes.
+			quiet := e.loyalty(mesh.FromOldest)
+			quiet.Ordered = false
+			e.serve(quiet, e.onReset())
+			e.expectUnsafe("d.PublishedID()")
+			e.expectReset(1, topics.RebuildOptions{Force: true})
+			e.expectSeen([2]int{1, 1})
+			e.expectReset(2, topics.RebuildOptions{})
+		})
+	}
+}
+
+func TestRebuildByHandNamesOnReset(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, plainReset)
+	e.awaitPublished(3)
+	done, err := e.rebuild(topics.RebuildOptions{})
+	if err != nil || !strings.Contains(strings.Join(done.Warnings, " "), "--reset") {
+		t.Errorf("got the warnings %q and error %v, want --reset named", done.Warnings, err)
+	}
+}

@@ -79,3 +79,26 @@ func (r *runner) keepReadModels(ctx context.Context) {
 		r.syncReadModels(ctx, true)
 	}
 }
+
+// markWriters notes in NATS which subscribers' handlers write events, so that a rebuild can warn of repeating them. It
+// covers those without a read model too, because a deploy may add one just before the reset.
+func (r *runner) markWriters(ctx context.Context) {
+	due, marked := map[string]bool{}, map[string]bool{}
+	for range retry.Every(ctx, readModelInterval) {
+		for route := range r.sub.Topics {
+			db := r.sub.Databases[route]
+			outdated := !marked[route.Consumer] || r.sub.ReadModels[route.Consumer] != nil // only a reset ends the mark
+			if db != nil && outdated && db.TakeWrote() {
+				due[route.Consumer] = true
+			}
+		}
+		for consumer := range due {
+			if err := r.pool.registrar.store.MarkWrote(ctx, consumer); err != nil {
+				r.log.Debug().Err(err).Str("consumer", consumer).Msg("cannot note that the subscriber writes events, retrying")
+				continue
+			}
+			marked[consumer] = true
+			delete(due, consumer)
+		}
+	}
+}

@@ -127,6 +127,9 @@ func (r *runner) run(ctx context.Context) {
 	if len(r.sub.ReadModels) > 0 {
 		watch.Go(func() { r.keepReadModels(ctx) })
 	}
+	if len(r.sub.Topics) > 0 && len(r.sub.Databases) > 0 {
+		watch.Go(func() { r.markWriters(watching) })
+	}
 	if r.order != nil {
 		watch.Go(func() { r.order.runUnderLease(watching, handlers) })
 	}

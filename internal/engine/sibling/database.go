@@ -25,6 +25,8 @@ type Database interface {
 	Exec(ctx context.Context, statement string, args ...any) error
 	// Identity is comparable, and the same for all clients of one outbox, as far as that is known.
 	Identity() any
+	// TakeWrote reports whether the handler has written or published an event since the last call.
+	TakeWrote() bool
 	// RelayState reads whether the database needs a relay, and has had one. A Shared database must not be asked.
 	RelayState(ctx context.Context) (RelayState, error)
 }

@@ -26,6 +26,9 @@ type Marks struct {
 	SkippedAt time.Time `json:"skippedAt,omitzero"`
 	// Retired is the first run that lacks the events of the outbox that was last retired. Release 0.4 drops it.
 	Retired int `json:"retired,omitempty"`
+	// Wrote is one more than the latest run in which a transactional handler wrote or published an event. Release 0.4
+	// drops it.
+	Wrote int `json:"wrote,omitempty"`
 	// Keep holds the retentions that the subscriber's code has declared; see [Keep] for the keys. Do not modify the
 	// map: replace it with a changed copy.
 	Keep map[string]Keep `json:"keep,omitempty"`
@@ -33,7 +36,10 @@ type Marks struct {
 
 // Merge combines other into m, and reports whether m changed.
 func (m *Marks) Merge(other Marks) (changed bool) {
-	for ours, theirs := range map[*int]int{&m.Paused: other.Paused, &m.Resumed: other.Resumed, &m.Emptied: other.Emptied, &m.Lost: other.Lost, &m.Retired: other.Retired} {
+	runs := map[*int]int{
+		&m.Paused: other.Paused, &m.Resumed: other.Resumed, &m.Emptied: other.Emptied, &m.Lost: other.Lost, &m.Retired: other.Retired, &m.Wrote: other.Wrote,
+	}
+	for ours, theirs := range runs {
 		if theirs > *ours {
 			*ours = theirs
 			changed = true
@@ -77,6 +83,14 @@ func (s Store) MarkSkipped(ctx context.Context, consumers []string, now time.Tim
 		return len(sub.Topics) > 0 && sub.Marks.Merge(Marks{SkippedAt: now.UTC()})
 	})
 	_, err = SplitUnreadable(err)
+	return err
+}
+
+// MarkWrote sets Wrote, if the consumer is a subscriber.
+func (s Store) MarkWrote(ctx context.Context, consumer string) error {
+	_, err := s.Update(ctx, []string{consumer}, func(sub *Subscriber) bool {
+		return len(sub.Topics) > 0 && sub.Marks.Merge(Marks{Wrote: sub.Run + 1})
+	})
 	return err
 }
 

@@ -47,6 +47,7 @@ type DB[Tx any] struct {
 	model  atomic.Pointer[readmodel.Model] // nil unless the consumer has outbox.OnReset
 	inbox  atomic.Pointer[string]
 	outage atomic.Pointer[string] // why Postgres is out of reach; nil if it is not
+	wrote  atomic.Bool
 }
 
 // Bind gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
@@ -166,11 +167,12 @@ func (db *DB[Tx]) learnName(inbox string) {
 	}
 }
 
-// markRunning records the transaction that the handler gets, for [IsNoted] and [HandlerOn].
+// markRunning records the transaction that the handler gets, for [IsNoted], [HandlerOn] and [NoteWrite].
 func (db *DB[Tx]) markRunning(ctx context.Context, tx Transaction[Tx], subscription string) {
 	if c := acquired[Tx](ctx); c != nil {
 		c.running = tx
 		c.home = db.Home
+		c.wrote = &db.wrote
 		c.subscription = subscription
 	}
 }
@@ -228,6 +230,7 @@ type connection[Tx any] struct {
 
 	home         any // of running
 	subscription string
+	wrote        *atomic.Bool
 }
 
 func (c *connection[Tx]) subscriptionOn(home any) string {

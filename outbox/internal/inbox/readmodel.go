@@ -32,3 +32,19 @@ func (db *DB[Tx]) noteIfSuperseded(e *mesh.Event, log func(string)) {
 		log(readmodel.Superseded)
 	}
 }
+
+// NoteWrite records that the transactional handler that got ctx, if any, writes an event.
+func NoteWrite(ctx context.Context) {
+	if c, ok := ctx.Value(connectionKey{}).(interface{ noteWrite() }); ok {
+		c.noteWrite()
+	}
+}
+
+func (c *connection[Tx]) noteWrite() {
+	if c.wrote != nil {
+		c.wrote.Store(true)
+	}
+}
+
+// TakeWrote implements sibling.Database.
+func (db *DB[Tx]) TakeWrote() bool { return db.wrote.Swap(false) }
