@@ -66,8 +66,8 @@ func (t *topics) sampleIdle(ctx context.Context) {
 	}
 }
 
-func (t *topics) Fence(batch *pgx.Batch, lockTimeout time.Duration) {
-	t.s.lease.fence(batch, lockTimeout)
+func (t *topics) Begin(first string, lockTimeout time.Duration) *pgx.Batch {
+	return t.s.lease.fencedAfter(first, lockTimeout)
 }
 
 func (t *topics) Commit(ctx context.Context, batch *pgx.Batch) error {

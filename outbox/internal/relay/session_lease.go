@@ -191,18 +191,17 @@ func (l *lease) release() {
 
 // fenced begins a transaction that checks the lease first. The statements queued after it change nothing if another
 // relay or database has taken over. They fail if they wait for a lock for longer than lockTimeout.
-func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch {
-	b := readcommitted.NewBatch()
-	l.fence(b, lockTimeout)
-	return b
-}
+func (l *lease) fenced(lockTimeout time.Duration) *pgx.Batch { return l.fencedAfter("", lockTimeout) }
 
-// fence adds the check of [lease.fenced] to a batch.
-func (l *lease) fence(b *pgx.Batch, lockTimeout time.Duration) {
+// fencedAfter is fenced with SQL expressions that are evaluated before the check, each followed by a comma. The check
+// takes its own snapshot, so it sees what has committed while they waited for a lock.
+func (l *lease) fencedAfter(first string, lockTimeout time.Duration) *pgx.Batch {
 	since := l.position.Load()
-	b.Queue(l.relay.cfg.Schema.SQL(`select {{schema}}.fence($1), set_config('lock_timeout', $2, true),
+	b := readcommitted.NewBareBatch()
+	b.Queue(l.relay.cfg.Schema.SQL(`select `+readcommitted.Overrides+`, `+first+`{{schema}}.fence($1), set_config('lock_timeout', $2, true),
 		case when not `+l.sql.follows+` then {{schema}}.fence(-1) end`),
 		l.epoch, fmt.Sprint(lockTimeout.Milliseconds()), since.Timeline, since.WAL)
+	return b
 }
 
 // commit runs and commits a batch begun by fenced.

@@ -174,7 +174,7 @@ func (l *Log) commitCopies(ctx context.Context, build func(check bool) *pgx.Batc
 // A move is the result of one copying statement for one subscriber and event type: the new place, and the copies made.
 type move struct {
 	consumer, eventType string
-	place               int64
+	place               int64 // 0 if another move has the place
 	copies              int
 	bytes               int64
 	rekeyed             int    // copies that got a digest key, because another event has their usual key
@@ -203,7 +203,9 @@ func (l *Log) applyMoves(moves []move) {
 			l.loaded.Store(false)
 			continue
 		}
-		s.places[m.eventType] = m.place
+		if m.place > 0 {
+			s.places[m.eventType] = m.place
+		}
 		s.stoppedAt = time.Time{}
 		s.unsettled.copies += m.copies
 		s.unsettled.bytes += m.bytes

@@ -15,11 +15,12 @@ const maxFew = 64
 // It leaves out the consumers in $1, and those that lag in any of their types according to the tables. If several
 // payloads add up to more than $8 bytes, it copies nothing. The backlog loop serves all these.
 //
-// It returns a row for each place that it moved, and one with an empty consumer for each type.
+// It returns a row for each type, with an empty consumer, one for each place that it moved, and one for each copy.
 var copyFew = `
 with fresh as materialized (
-	select array_agg(id) as ids, array_agg(event_type) as types, greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz) as at
-	from (select id, event_type from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit $4::int) e
+	select array_agg(id) as ids, array_agg(event_type) as types, count(*) = 1 or sum(size) <= $8::bigint as fits,
+		greatest(` + meshTime("clock_timestamp()", 7) + `, $3::timestamptz) as at
+	from (select id, event_type, octet_length(payload) as size from {{schema}}.topic_event where ` + unnumbered(5) + ` order by seq limit $4::int) e
 ),
 event as (
 	update {{schema}}.topic_event e set (position, numbered_at, ordinal) = (
@@ -31,7 +32,8 @@ event as (
 ),
 types as (
 	insert into {{schema}}.topic (event_type, published, last_position, last_at)
-	select event_type, max(ordinal), max(position), max(numbered_at) from event group by event_type
+	select event_type, ordinal, position, numbered_at from event e
+	where not exists (select from event later where later.event_type = e.event_type and later.position > e.position offset 0)
 	on conflict (event_type) do update set published = excluded.published, last_position = excluded.last_position, last_at = excluded.last_at
 	returning event_type, last_position, last_at
 ),
@@ -39,7 +41,7 @@ moves as (
 	insert into {{schema}}.topic_subscriber (consumer, event_type, place)
 	select s.consumer, t.event_type, t.last_position
 	from types t, lateral (select consumer from {{schema}}.topic_subscriber where event_type = t.event_type and not removed offset 0) s
-	where s.consumer <> all($1::text[]) and (select count(*) = 1 or sum(octet_length(payload)) <= $8::bigint from event) and not exists (
+	where s.consumer <> all($1::text[]) and (select fits from fresh) and not exists (
 		select from {{schema}}.topic_subscriber o where o.consumer = s.consumer and not o.removed
 			and o.place < (select last_position from {{schema}}.topic t where t.event_type = o.event_type) offset 0)
 	on conflict (consumer, event_type) do update set place = excluded.place
@@ -52,11 +54,9 @@ inserted as (` + insertCopies + `
 		from moves s where s.event_type = e.event_type and ` + isWanted + ` offset 0) c
 	returning consumer, event_type, octet_length(payload) as size
 )
-select event_type, consumer, max(place), (select at from fresh), count(size), coalesce(sum(size), 0) from (
-	select event_type, '', last_position, null::int from types
-	union all select event_type, consumer, place, null from moves
-	union all select event_type, consumer, null, size from inserted
-) r (event_type, consumer, place, size) group by event_type, consumer`
+select event_type, '', last_position, last_at, 0, 0 from types
+union all select event_type, consumer, place, null, 0, 0 from moves
+union all select event_type, consumer, 0, null, 1, size from inserted`
 
 // mayCopyFew reports whether copyFew suits the log's state. It reads a type's row once for each event, which is slow while
 // the pacer pauses.
@@ -67,14 +67,17 @@ func (l *Log) mayCopyFew(fanOut int) bool {
 // queueCopyFew adds the statement copyFew to a batch. fanOut is the most subscribers of one type.
 func (l *Log) queueCopyFew(batch *pgx.Batch, others []string, fanOut int, head int64, headTime time.Time, r *liveResult) {
 	var m move
+	var at *time.Time
 	limit := min(maxFew, l.Tuning.CopyBatch, maxStepRows/fanOut)
 	args := []any{others, head, headTime, limit, l.floor.seq, l.floor.sequence, l.session.ClockOffset().Seconds(), maxStepBytes / fanOut}
-	l.queue(batch, copyFew, args, []any{&m.eventType, &m.consumer, &m.place, &r.headTime, &m.copies, &m.bytes}, func() {
-		r.heads[m.eventType] = m.place
-		r.numbered = max(r.numbered, int(m.place-head))
-		r.more = r.numbered >= limit
+	l.queue(batch, copyFew, args, []any{&m.eventType, &m.consumer, &m.place, &at, &m.copies, &m.bytes}, func() {
 		if m.consumer != "" {
 			r.moves = append(r.moves, m)
+			return
 		}
+		r.heads[m.eventType] = m.place
+		r.headTime = *at
+		r.numbered = max(r.numbered, int(m.place-head))
+		r.more = r.numbered >= limit
 	})
 }

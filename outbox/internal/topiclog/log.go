@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +26,9 @@ import (
 
 // A Session is the relay's session, which runs the log.
 type Session interface {
-	// Fence adds a check of the relay's lease to a batch. Commit runs the batch as one transaction.
-	Fence(batch *pgx.Batch, lockTimeout time.Duration)
+	// Begin starts a batch that evaluates the SQL expressions in first, each followed by a comma, and then checks the
+	// relay's lease. Commit runs the batch as one transaction.
+	Begin(first string, lockTimeout time.Duration) *pgx.Batch
 	Commit(ctx context.Context, batch *pgx.Batch) error
 	// Arrived tells the relay that a step has committed, and how many events it numbered. It wakes the relay's reader.
 	Arrived(numbered int)
@@ -174,24 +175,14 @@ const plannerSettings = `set_config('enable_seqscan', 'off', true), set_config('
 // The live loop and the backlog loop each have an advisory lock. A transaction takes its loop's lock first, and then
 // checks the lease. The lease check alone would let a former relay's last transaction overlap with this relay's first.
 const (
-	liveLock    = 1
-	backlogLock = 2
-
-	settings = `select ` + readcommitted.Overrides + `, ` + plannerSettings
-	takeLock = settings + `, set_config('lock_timeout', $2, true), pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, $1)`
+	liveLock    = `pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, 1), `
+	backlogLock = `pg_advisory_xact_lock('{{schema}}.topic'::regclass::oid::int, 2), `
 )
 
 // begin starts a fenced transaction that holds the given locks.
-func (l *Log) begin(lockTimeout time.Duration, locks ...int) *pgx.Batch {
-	batch := readcommitted.NewBareBatch()
-	if len(locks) == 0 {
-		batch.Queue(settings)
-	}
-	for _, lock := range locks {
-		batch.Queue(l.Schema.SQL(takeLock), lock, strconv.FormatInt(lockTimeout.Milliseconds(), 10))
-	}
-	l.session.Fence(batch, lockTimeout)
-	return batch
+func (l *Log) begin(lockTimeout time.Duration, locks ...string) *pgx.Batch {
+	first := fmt.Sprintf(`%s, set_config('lock_timeout', '%d', true), %s`, plannerSettings, lockTimeout.Milliseconds(), strings.Join(locks, ""))
+	return l.session.Begin(first, lockTimeout)
 }
 
 // stepTimeout bounds one transaction. Its connection may die silently while others keep renewing the lease.
@@ -208,7 +199,7 @@ func (l *Log) commit(ctx context.Context, batch *pgx.Batch) error {
 // of every read.
 func beginRead() *pgx.Batch {
 	batch := readcommitted.NewBareBatch()
-	batch.Queue(settings + `, set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
+	batch.Queue(`select ` + readcommitted.Overrides + `, ` + plannerSettings + `, set_config('lock_timeout', '100', true), set_config('enable_sort', 'off', true),
 		set_config('enable_incremental_sort', 'off', true)`)
 	return batch
 }
