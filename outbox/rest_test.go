@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgconn/ctxwatch"
 
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/testkit/faketime"
@@ -62,7 +64,7 @@ func (*transactionCounter) TraceBatchEnd(context.Context, *pgx.Conn, pgx.TraceBa
 
 // restingRelay starts a relay and a subscriber, lets them handle an event, and waits until they are at rest. The channel
 // gets the time at which each further event is handled.
-func restingRelay(t *testing.T, tracer pgx.QueryTracer) (*meshtest.Env, chan time.Time) {
+func restingRelay(t *testing.T, configure func(*pgx.ConnConfig)) (*meshtest.Env, chan time.Time) {
 	env := meshtest.New(t)
 	env.Tuning = tuning.Default()
 	handled := make(chan time.Time, 1)
@@ -71,7 +73,7 @@ func restingRelay(t *testing.T, tracer pgx.QueryTracer) (*meshtest.Env, chan tim
 		handled <- time.Now()
 		return nil
 	}))
-	env.Run("relay", relayOn(t, env, pgtest.Reopen(t, env.Pool, func(c *pgx.ConnConfig) { c.Tracer = tracer })).Run)
+	env.Run("relay", relayOn(t, env, pgtest.Reopen(t, env.Pool, configure)).Run)
 	exec(t, env, `select mesh.publish('order.created', 'order', 'O-1', '1')`)
 	<-handled
 	time.Sleep(45 * time.Second)
@@ -82,7 +84,7 @@ func TestIdleRelayOnlyRenewsAndProbes(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		var transactions transactionCounter
-		restingRelay(t, &transactions)
+		restingRelay(t, func(c *pgx.ConnConfig) { c.Tracer = &transactions })
 		counts := transactions.during(time.Minute)
 		total := 0
 		for _, n := range counts {
@@ -102,7 +104,11 @@ func TestRestingRelayFindsWorkThatNobodyAnnounced(t *testing.T) {
 		values (gen_random_uuid(), 'orders', 'order.created', 'order', 'O-1', '1', 'application/json', 't', now() + `
 	const soon, later = 100 * time.Millisecond, 5 * time.Second
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		env, handled := restingRelay(t, nil)
+		env, handled := restingRelay(t, func(c *pgx.ConnConfig) { // an application's choice must not slow the probe
+			c.BuildContextWatcherHandler = func(conn *pgconn.PgConn) ctxwatch.Handler {
+				return &pgconn.DeadlineContextWatcherHandler{Conn: conn.Conn(), DeadlineDelay: 5 * time.Second}
+			}
+		})
 		for _, c := range []struct {
 			statement   string
 			due, within time.Duration
@@ -128,7 +134,7 @@ func TestRestingRelayFindsWorkThatNobodyAnnounced(t *testing.T) {
 func TestLockedLogDoesNotHideWrittenEventsFromARestingRelay(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		env, handled := restingRelay(t, nil)
+		env, handled := restingRelay(t, func(*pgx.ConnConfig) {})
 		locker, err := env.Pool.Begin(t.Context())
 		if err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -18,7 +19,7 @@ type skipPingKey struct{}
 func WithoutPing(ctx context.Context, poll func(context.Context) error) error {
 	err := poll(context.WithValue(ctx, skipPingKey{}, true))
 	refusal, answered := errors.AsType[*pgconn.PgError](err)
-	if err == nil || ctx.Err() != nil || answered && refusal.SeverityUnlocalized == "ERROR" {
+	if err == nil || errors.Is(err, pgx.ErrNoRows) || ctx.Err() != nil || answered && refusal.SeverityUnlocalized == "ERROR" {
 		return err
 	}
 	if _, unreachable := errors.AsType[*pgconn.ConnectError](err); unreachable {

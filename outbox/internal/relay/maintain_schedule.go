@@ -33,6 +33,7 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
 				nextRecur = time.Now().Add(2 * time.Second)
 			} else if n > 0 {
+				s.wake.topics.NotifyDue()
 				pause = time.Millisecond
 			}
 		}

@@ -8,22 +8,22 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// sessionSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
-// transaction. It skips settings that an older Postgres lacks.
-const sessionSettings = `
+// readSettings applies to a whole connection the settings that package readcommitted and forceGenericPlan apply to a
+// transaction. It skips settings that an older Postgres lacks. It sets nothing behind a proxy, which may hand the session
+// to other clients; a proxy shows by a backend pid other than $1.
+const readSettings = `
 select set_config(name, value, false) from (values
 	('default_transaction_isolation', 'read committed'), ('datestyle', 'ISO'), ('bytea_output', 'hex'), ('standard_conforming_strings', 'on'),
 	('statement_timeout', '1min'), ('lock_timeout', '0'), ('transaction_timeout', '0'), ('idle_session_timeout', '0'),
 	('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_sort', 'off'), ('enable_incremental_sort', 'off'), ('jit', 'off'),
 	('plan_cache_mode', 'force_generic_plan')
-) s (name, value) where current_setting(name, true) is not null`
+) s (name, value) where current_setting(name, true) is not null and pg_backend_pid() = $1::bigint`
 
-// readSettings sets nothing behind a proxy, which may hand the session to other clients; a proxy shows by a backend pid
-// other than $1.
-const readSettings = sessionSettings + ` and pg_backend_pid() = $1::bigint`
-
-// listenSettings has short timeouts, because notifications wait while the listener runs a probe.
-const listenSettings = sessionSettings + `; select set_config('lock_timeout', '100ms', false), set_config('statement_timeout', '2s', false)`
+// applyReadSettings reports false behind a proxy.
+func applyReadSettings(ctx context.Context, conn *pgx.Conn) (direct bool, err error) {
+	tag, err := conn.Exec(ctx, readSettings, int64(conn.PgConn().PID()))
+	return tag.RowsAffected() > 0, err
+}
 
 // openReadConn takes a connection out of the pool for reading new rows. On it a read is one statement instead of five,
 // which lowers the latency of every event. Behind a proxy it returns nil, and reads use the pool.
@@ -36,8 +36,8 @@ func (l *lease) openReadConn(ctx context.Context) (*pgx.Conn, error) {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
 	conn := pooled.Hijack()
-	tag, err := conn.Exec(ctx, readSettings, int64(conn.PgConn().PID()))
-	if err == nil && tag.RowsAffected() == 0 {
+	direct, err := applyReadSettings(ctx, conn)
+	if err == nil && !direct {
 		closeConn(conn)
 		return nil, nil
 	}

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -14,14 +15,14 @@ import (
 // A prober finds out with one statement which loops have work, and wakes those. So an idle relay asks Postgres for little
 // else, and writers need not announce a scheduled event.
 //
-// The probe runs on the listener's connection, which it thereby checks. If it fails, as for want of a grant or while a
-// table is locked, every loop is woken to ask for itself.
+// The probe runs on the listener's connection, which it thereby checks. It may fail, for want of a grant or while a
+// table is locked, or be slow, while an old snapshot is open. For a while, every loop is then woken to ask for itself.
 type prober struct {
 	*session
 	stranded *strandedSearch
 	topics   *topiclog.Log
 
-	failedAt time.Time
+	resumeAt time.Time // no probe runs before
 	polledAt time.Time // when the probe last stood in for the poll of new events
 }
 
@@ -29,7 +30,8 @@ const (
 	// maxProbeInterval leaves time to send a scheduled event within a second.
 	maxProbeInterval = 900 * time.Millisecond
 	probeTimeout     = 5 * time.Second
-	failedProbePause = 10 * time.Second // Postgres logs each failure
+	slowProbe        = 50 * time.Millisecond // beyond the round trip
+	failedProbePause = 10 * time.Second      // Postgres logs each failure
 )
 
 const probeSQL = `
@@ -79,21 +81,24 @@ func (p *prober) listenLoop(ctx context.Context) error {
 
 // probe returns an error only if the listener's connection is lost.
 func (p *prober) probe(ctx context.Context) (findings, error) {
-	unknown := findings{rows: true, due: true, sequence: true}
-	if time.Since(p.failedAt) < failedProbePause {
+	unknown := findings{rows: true, due: true, sequence: true, topics: topiclog.Unknown}
+	if time.Now().Before(p.resumeAt) {
 		return unknown, nil
 	}
 	progress := p.stranded.progress.Load()
 	var f findings
 	var q sequence
 	var again bool
+	began := time.Now()
 	err := p.ask(ctx, &q.last, &q.highest, &q.filenode, &f.due, &again, &f.topics.Unnumbered, &f.topics.TypesVersion, &f.topics.Due)
+	if took := time.Since(began) - p.toPostgres.roundTrip(); err != nil || took > slowProbe {
+		p.resumeAt = time.Now().Add(max(failedProbePause, 30*took))
+	}
 	if err != nil && p.wake.listener != nil && p.wake.listener.IsClosed() {
 		return unknown, fmt.Errorf("probe: %w", err)
 	}
 	if err != nil {
 		p.log.Debug().Err(err).Msg("the probe failed; each loop asks for itself")
-		p.failedAt = time.Now()
 		return unknown, nil
 	}
 	f.rows = again || q.highest > progress
@@ -105,11 +110,15 @@ func (p *prober) ask(ctx context.Context, dest ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	statement := p.cfg.Schema.SQL(probeSQL)
-	if p.wake.listener != nil {
-		return p.wake.listener.QueryRow(ctx, statement, p.topics.Bloated()).Scan(dest...)
+	if p.wake.direct {
+		return p.wake.listener.QueryRow(ctx, statement).Scan(dest...)
 	}
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceGenericPlan + `, set_config('lock_timeout', '100ms', true)`)
-	batch.Queue(statement, p.topics.Bloated()).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
-	return p.db.Send(ctx, batch)
+	batch.Queue(statement).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
+	err := p.db.Send(ctx, batch)
+	if p.wake.listener != nil {
+		err = errors.Join(err, p.wake.listener.Ping(ctx))
+	}
+	return err
 }

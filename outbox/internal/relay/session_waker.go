@@ -2,12 +2,12 @@ package relay
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/pg/pooler"
@@ -28,6 +28,7 @@ import (
 type waker struct {
 	*session
 	listener  *pgx.Conn // nil behind a transaction pooler
+	direct    bool      // the listener has the settings of a read, since no proxy is in between
 	notified  retry.Signal
 	topics    *topiclog.Log
 	published atomic.Int64 // events that were numbered since the latest read
@@ -40,6 +41,13 @@ type waker struct {
 	nextPoll time.Duration
 }
 
+const (
+	// Postgres counts a session that waits for notifications as idle. Version 13 has no such timeout.
+	stayOpen = `select set_config('idle_session_timeout', '0', false) where current_setting('idle_session_timeout', true) <> '0'`
+	// Notifications wait while the listener runs a probe.
+	probeTimeouts = `select set_config('lock_timeout', '100ms', false), set_config('statement_timeout', '2s', false)`
+)
+
 // newWaker takes a connection out of the pool and runs LISTEN on it. Behind a transaction pooler, LISTEN would stay on a
 // session that other clients get, and no notification would arrive. There the relay only polls, and writers never notify.
 func (s *session) newWaker(ctx context.Context) (*waker, error) {
@@ -51,13 +59,21 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 	}
 	conn := pooled.Hijack()
 	own, err := pooler.KeepsSession(ctx, conn.PgConn(), &conn.Config().Config)
-	if err == nil && !own {
+	canWait := conn.PgConn().Conn().SetReadDeadline(time.Time{}) == nil // an SSH tunnel has no deadlines, and would block the probe
+	if err == nil && (!own || !canWait) {
 		closeConn(conn)
 		w.meter.Deaf = true
 		return w, nil
 	}
 	if err == nil {
-		_, err = conn.Exec(ctx, listenSettings+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
+		w.direct, err = applyReadSettings(ctx, conn)
+	}
+	if err == nil {
+		settings := stayOpen
+		if w.direct {
+			settings = probeTimeouts
+		}
+		_, err = conn.Exec(ctx, settings+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
 	}
 	if err == nil {
 		err = s.lease.checkServer(ctx, conn)
@@ -78,15 +94,12 @@ func (w *waker) close() {
 
 // listen turns notifications into wake-ups, for the given time.
 func (w *waker) listen(ctx context.Context, length time.Duration) error {
-	waiting, cancel := context.WithTimeout(ctx, length)
-	defer cancel()
 	if w.listener == nil {
-		<-waiting.Done()
-		return nil
+		return retry.Sleep(ctx, length)
 	}
-	for {
-		notification, err := w.listener.WaitForNotification(waiting)
-		if errors.Is(err, context.DeadlineExceeded) {
+	for until := time.Now().Add(length); ; {
+		notification, err := w.awaitNotification(ctx, until)
+		if pgconn.Timeout(err) {
 			return nil
 		}
 		if err != nil {
@@ -108,6 +121,16 @@ func (w *waker) listen(ctx context.Context, length time.Duration) error {
 			return err
 		}
 	}
+}
+
+// awaitNotification sets the socket's deadline itself. An application may have told pgx to delay a context's.
+func (w *waker) awaitNotification(ctx context.Context, until time.Time) (*pgconn.Notification, error) {
+	socket := w.listener.PgConn().Conn()
+	if err := socket.SetReadDeadline(until); err != nil {
+		return nil, err
+	}
+	defer socket.SetReadDeadline(time.Time{})
+	return w.listener.WaitForNotification(ctx)
 }
 
 // countQueued counts the commits that wait for NOTIFY's lock, in all databases of the server.

@@ -72,9 +72,7 @@ func (l *Log) findUnnumbered(ctx context.Context) (found bool, err error) {
 	f.numbered = 0
 	f.missed = false
 	if from == 0 {
-		pause := recheckFactor * min(time.Since(began), time.Second)
-		f.recheck = began.Add(max(minRecheck, pause))
-		l.bloated.Store(pause > minRecheck)
+		f.recheck = began.Add(max(minRecheck, recheckFactor*min(time.Since(began), time.Second)))
 	}
 	if f.nextXID != 0 && oldestXID > f.nextXID {
 		f.seq = f.next

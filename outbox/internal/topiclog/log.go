@@ -85,13 +85,11 @@ type Log struct {
 	topicsInUse atomic.Bool // this outbox has a published event, or the mesh has a subscriber
 	notifies    atomic.Bool // writers notify, so the live loop need not poll
 
-	bloated atomic.Bool // the latest search from seq 0 was slow, as while an old snapshot is open
-
 	collidedAt atomic.Pointer[time.Time] // when inserting a copy last caused a unique violation
 
 	wakeLive, wakeBacklog, wakeRuns, wakeSync, wakeSchedule retry.Signal
 
-	published atomic.Bool // a notification or a probe has announced an event
+	published atomic.Bool // a notification has announced an event
 	switched  atomic.Bool // writers have started or stopped to notify since the live loop last looked
 
 	floor         floor
