@@ -221,3 +221,13 @@ func TestPayloadsInNATSKeepTheHiddenFieldsOfTheirOutbox(t *testing.T) {
 	const hidden = `order.placed: audit reads "amount", a hidden field, whose values are not tried [1 in `
 	w.awaitCheck(reading(mesh.Tap("audit", handlerOf[inBoth]("loyalty", "order.placed"))), "cannot_tell", hidden+"]", hidden+"depot]")
 }
+
+func TestTypeThatMovesToAnotherServiceIsNoBreak(t *testing.T) {
+	w := newContractWorld(t)
+	placed := writtenFor[inCents]("loyalty", "order.placed")
+	w.deploy(handlerOf[inCents]("loyalty", "order.paid"), handlerOf[inCents]("loyalty", "order.placed"))
+	w.push(fileOf("shop", nil, placed))
+	w.push(fileOf("checkout", nil, placed))
+	w.awaitCheck(checking(fileOf("shop", nil, writtenFor[inCents]("loyalty", "order.paid"))), "cannot_tell",
+		"order.placed: loyalty handles this type, which only service checkout would still write")
+}

@@ -30,7 +30,7 @@ func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable
 		}
 		request = stored[0].Reset
 		former = request.ID
-		if continues, err := o.continuesReset(ctx, result, stored[0], from); continues || err != nil {
+		if continues, err := o.continuesReset(ctx, result, stored[0], from, force); continues || err != nil {
 			return err
 		}
 		if err := o.assessReset(ctx, result, stored[0], owner, force, deadline); err != nil {
@@ -38,6 +38,7 @@ func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable
 		}
 		next, err := o.nextRun(ctx, result.Consumer)
 		request = subscribers.Reset{ID: uuid.NewString(), From: from, Start: result.Start, After: next - 1, Until: o.Mesh.Now().Add(subscribers.ResetLifetime).UTC()}
+		request.Unforced = !force
 		return err
 	})
 	if err != nil {
@@ -52,18 +53,34 @@ func (o Operator) reset(ctx context.Context, result *Rebuilt, owner mesh.Durable
 	if bus.Unreachable(err) && ctx.Err() == nil {
 		return fmt.Errorf("%w: NATS does not answer (%v). The read model may have been emptied, or may be until %s", ErrUnfinished, err, request.Until.Format(time.RFC3339))
 	}
+	if err == nil && request.Unforced && o.Mesh.Now().Sub(request.AskedAt()) > promptReset {
+		o.warnOfLateWrites(ctx, result, deadline)
+	}
 	return err
+}
+
+// promptReset is how long a reset takes that has waited for nothing.
+const promptReset = 5 * time.Second
+
+// warnOfLateWrites adds a warning if events were written for the consumer while its reset waited. The reset has
+// succeeded, so an error only loses the warning.
+func (o Operator) warnOfLateWrites(ctx context.Context, result *Rebuilt, deadline time.Time) {
+	counted := Rebuilt{Consumer: result.Consumer, Start: result.Start}
+	if _, err := o.survey(ctx, &counted, deadline); err == nil && counted.Written > 0 {
+		result.Warnings = append(result.Warnings, fmt.Sprintf("Events were written for %s since the reset was asked for: %d. "+
+			"The read model lacks those that were handled before it was emptied.", result.Consumer, counted.Written))
+	}
 }
 
 // continuesReset reports whether the stored request stands for this call. One that has finished unseen does so only if
 // no process has started since, because a deploy may have brought the handler for which the operator asks again.
-func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, from string) (bool, error) {
+func (o Operator) continuesReset(ctx context.Context, result *Rebuilt, s subscribers.Subscriber, from string, force bool) (bool, error) {
 	request := s.Reset
 	switch {
 	case request.From != from, request.Told, o.Mesh.Now().After(request.Until):
 		return false, nil
 	case request.Run == 0:
-		return true, nil
+		return !force || !request.Unforced, nil
 	case request.Run < s.Run:
 		return false, nil
 	}

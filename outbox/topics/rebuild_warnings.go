@@ -36,8 +36,8 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 		return nil, err
 	}
 	if marks := stored[0].Marks; marks.Wrote > marks.Emptied {
-		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other consumers then handle those twice, "+
-			"unless their idempotency keys are the same in each run: d.PublishedID() is, and d.ID is not.")
+		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other consumers then handle those twice. "+
+			"A key made from d.PublishedID() prevents that only while the first event is kept, 7 days by default.")
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))

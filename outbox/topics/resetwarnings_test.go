@@ -238,3 +238,41 @@ func TestRebuildByHandNamesOnReset(t *testing.T) {
 		t.Errorf("got the warnings %q and error %v, want --reset named", done.Warnings, err)
 	}
 }
+
+func TestResetThatWaitsIsCheckedAgain(t *testing.T) {
+	t.Parallel()
+	e, _ := filled(t, func(e *env) mesh.Subscription {
+		return outbox.OnReset(outbox.New(e.Pool), "loyalty", func(ctx context.Context, tx pgx.Tx) error {
+			_, err := tx.Exec(ctx, `truncate seen`)
+			return err
+		})
+	})
+	awaitError := func(text string) {
+		meshtest.Await(t, text, func() bool { return strings.Contains(e.registration().Reset.Error, text) })
+	}
+	endReport := e.hold(`select from seen`)
+	first := e.beginReset()
+	awaitError("another transaction")
+	_, err := e.Pool.Exec(t.Context(), `select mesh.write('loyalty', $1, 'order', 'O-4', '4')`, placed.Type)
+	e.check(err)
+	e.expectSeen([2]int{1, 4})
+
+	registry := meshaccess.Engine(e.op.Mesh).Registry
+	processes, err := registry.Processes(t.Context())
+	e.check(err)
+	next := processes[0]
+	next.Instance = "next"
+	next.Build = "another"
+	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("next"), next))
+	if err := <-first; !errors.Is(err, topics.ErrUnfinished) || !strings.Contains(err.Error(), "different builds") {
+		t.Fatalf("during a deploy: %v", err)
+	}
+	endReport()
+	next.Stopping = true
+	e.check(registry.Checkpoints.Set(t.Context(), floors.Process.Key("next"), next))
+	meshtest.Await(t, "the reset", func() bool { return e.registration().Reset.Run > 0 })
+	done, err := e.rebuild(topics.RebuildOptions{Reset: true})
+	if err != nil || !strings.Contains(strings.Join(done.Warnings, " "), "since the reset was asked for: 1") {
+		t.Errorf("got the warnings %q and error %v, want the written event named", done.Warnings, err)
+	}
+}

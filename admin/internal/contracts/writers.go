@@ -124,6 +124,8 @@ func (c *check) checkDroppedTypes(deployed shape.File, breaks bool) {
 			case slices.ContainsFunc(deployed.Readers, same) && !slices.ContainsFunc(c.file.Readers, same): // the deploy removes the reader together with its writer
 			case r.Unknown != "":
 				c.addFinding(r.Reader, shape.CannotTell, "%s", r.Unknown)
+			case breaks && c.otherWriter(r.Reader) != "":
+				c.addFinding(r.Reader, shape.CannotTell, "handles this type, which only service %s would still write", c.otherWriter(r.Reader))
 			case breaks:
 				c.addFinding(r.Reader, shape.Breaks, dropped)
 			case !slices.ContainsFunc(c.out.Findings, isBreak): // the base may have shown the same
@@ -131,6 +133,16 @@ func (c *check) checkDroppedTypes(deployed shape.File, breaks bool) {
 			}
 		}
 	}
+}
+
+// otherWriter returns another service whose pushed file writes for a reader, or "".
+func (c *check) otherWriter(r shape.Reader) string {
+	for _, w := range c.writersOf(r) {
+		if w.service != "" && c.file.Service != "" {
+			return w.service
+		}
+	}
+	return ""
 }
 
 func sameHandler(a, b shape.Reader) bool {

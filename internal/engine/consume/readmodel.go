@@ -3,6 +3,7 @@ package consume
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -69,6 +70,9 @@ func (r *runner) checkProcesses(ctx context.Context, consumer string) error {
 	stored, err := r.pool.registrar.store.Get(ctx, consumer)
 	if err != nil {
 		return err
+	}
+	if two := roster.DifferentBuilds(processes, r.sub.Name, r.bus.Now()); two != nil && stored[0].Reset.Unforced {
+		return fmt.Errorf("processes %s and %s run different builds: finish the deploy", two[0], two[1])
 	}
 	return cmp.Or(roster.CheckReadModel(processes, r.sub.Name, consumer), roster.CheckRefill(processes, r.sub.Name, consumer, stored[0].Active(), r.bus.Now()))
 }

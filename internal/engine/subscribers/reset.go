@@ -22,6 +22,7 @@ type Reset struct {
 	Told bool `json:"told,omitempty"`
 
 	// Release 0.4 drops these fields.
+	Unforced   bool      `json:"unforced,omitempty"`   // the reset also waits for the end of a deploy
 	FailedAt   time.Time `json:"failedAt,omitzero"`    // of Error
 	Blocked    bool      `json:"blocked,omitempty"`    // Error only says that another transaction uses the read model
 	Committing bool      `json:"committing,omitempty"` // a process has begun to commit, so it is too late to cancel

@@ -15,6 +15,7 @@ import (
 
 	"jetmesh/internal/retry"
 	"jetmesh/outbox"
+	"jetmesh/saga/flow"
 )
 
 // Commits holds the results and conditions of RunCommits. Scripts read the JSON keys.
@@ -118,6 +119,15 @@ func (c *commits) ways(db *sql.DB) []writeWay {
 			e.Consumer = ""
 			_, err := outbox.New(nil).WithSchema(s).Publish(ctx, tx, e)
 			return err
+		}),
+		c.inTx("scheduled", func(ctx context.Context, tx pgx.Tx, s outbox.Schema, i int) error {
+			e := c.event("commits", i)
+			e.NotBefore = time.Now().Add(time.Second)
+			_, err := outbox.New(nil).WithSchema(s).Write(ctx, tx, e)
+			return err
+		}),
+		c.inTx("flow", func(ctx context.Context, tx pgx.Tx, s outbox.Schema, i int) error {
+			return flow.New(outbox.New(nil).WithSchema(s), waitingFlow).Start(ctx, tx, strconv.Itoa(i), "")
 		}),
 		{"WriteSQL", func(ctx context.Context, s outbox.Schema, i int) error {
 			tx, err := db.BeginTx(ctx, nil)

@@ -157,15 +157,18 @@ func (p *phase) startFlows(ctx context.Context, def flow.Definition[string], n i
 	return p.vacuumAndCheckpoint(ctx)
 }
 
+// waitingFlow awaits an event that never comes.
+var waitingFlow = flow.Definition[string]{Name: "waiting", Steps: []flow.Step[string]{
+	flow.Await[string](mesh.Topic[string]{Type: "parcel.shipped", AggregateType: "order"}).Within(72 * time.Hour),
+}}
+
 // measureWaiting measures an idle mesh without flows and with Waiting flows, and then the rate of other flows.
 func (r *Flows) measureWaiting(ctx context.Context, p *phase) (err error) {
-	never := mesh.Topic[string]{Type: "parcel.shipped", AggregateType: "order"}
-	def := flow.Definition[string]{Name: "waiting", Steps: []flow.Step[string]{flow.Await[string](never).Within(72 * time.Hour)}}
-	if err := p.startFlowHandlers(ctx, def, nil); err != nil {
+	if err := p.startFlowHandlers(ctx, waitingFlow, nil); err != nil {
 		return err
 	}
 	for _, waiting := range []int{0, p.Waiting} {
-		if err := p.startFlows(ctx, def, waiting); err != nil {
+		if err := p.startFlows(ctx, waitingFlow, waiting); err != nil {
 			return err
 		}
 		cost, err := p.measureIdle(ctx)

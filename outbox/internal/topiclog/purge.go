@@ -3,8 +3,10 @@ package topiclog
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
+	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/outbox/internal/store"
 )
@@ -56,6 +58,10 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 		return false, nil
 	}
 	for synced := time.Now(); len(p.types) > 0 && time.Since(synced) < maxPurgeStep; {
+		if p.awaitsReset(p.types[0]) {
+			p.types = p.types[1:]
+			continue
+		}
 		began := time.Now()
 		purged, err := p.purge(ctx, p.types[0])
 		if err != nil {
@@ -69,6 +75,21 @@ func (p *purger) step(ctx context.Context) (more bool, err error) {
 		}
 	}
 	return len(p.types) > 0, nil
+}
+
+func (l *Log) noteReset(asked subscribers.Subscriber) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if s := l.all[asked.Consumer]; s != nil {
+		s.reset = asked.Reset
+	}
+}
+
+// awaitsReset reports whether a subscriber of the type is about to need its history again.
+func (l *Log) awaitsReset(eventType string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.ContainsFunc(l.byType[eventType], func(s *subscriber) bool { return s.reset.IsOpen(l.Mesh.Now()) })
 }
 
 // purgeType deletes up to $3 of the oldest events of type $2. It needs no advisory lock. Only the sync loop moves a

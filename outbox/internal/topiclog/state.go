@@ -17,6 +17,7 @@ type subscriber struct {
 
 	endedRun int                // the latest run for which all superseded copies are known to be settled
 	survey   subscribers.Survey // the latest request to count the events that a rebuild would lose
+	reset    subscribers.Reset  // the latest request to empty the read model
 	loss     subscribers.Loss   // the answer to survey
 
 	unsettled   unsettled

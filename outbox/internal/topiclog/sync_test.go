@@ -224,6 +224,30 @@ func TestPurgeKeepsWhatRetentionOrASubscriberNeeds(t *testing.T) {
 	})
 }
 
+func TestLogIsNotPurgedWhileAResetWaits(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		e := newEnv(t)
+		j := e.handle("c", "a")
+		e.subscribe("c", oldest, "a")
+		e.relay()
+		e.publish("a", 1, 2)
+		e.publish("other", 1, 2)
+		j.expect(t, span(1, 2))
+		e.edit("c", func(s *subscribers.Subscriber) {
+			s.Reset = subscribers.Reset{ID: "r", Until: time.Now().Add(time.Hour)}
+		})
+		e.exec(e.Pool, `update mesh.topic_event set numbered_at = now() - interval '8 days'`)
+		await(e, 0, `select count(*) from mesh.topic_event where event_type = 'other'`)
+		time.Sleep(time.Second)
+		if kept := scan[int](e, `select count(*) from mesh.topic_event`); kept != 2 {
+			t.Fatalf("%d events are kept, want the 2 that the reset needs", kept)
+		}
+		e.edit("c", func(s *subscribers.Subscriber) { s.Reset.Cancel(time.Now()) })
+		await(e, 0, `select count(*) from mesh.topic_event`)
+	})
+}
+
 func TestMetricsShowUnnumberedEventsAndLag(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)

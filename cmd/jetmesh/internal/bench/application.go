@@ -20,14 +20,14 @@ func newBenchCommits(s *settings.Settings) *cobra.Command {
 
 Choose with --phases:
 
-  ways      each way of writing or publishing an event
+  ways      each way of writing, publishing or scheduling an event, and starting a flow
   outboxes  the same load, spread over ten outboxes of one Postgres server
   killed    from the moment at which a sleeping relay is killed`
 	f.phasesFlag(cmd, bench.CommitsPhases, bench.CommitsPhases)
 	f.intFlag(cmd, &f.rate, "rate", 600, 1, 10_000, "transactions offered per second")
 	f.intFlag(cmd, &f.connections, "connections", 16, 1, 64, "connections that commit them")
 	f.intFlag(cmd, &f.seconds, "seconds", 10, 1, 600, "how long each case is measured")
-	f.checkCombination = func() error { return f.checkStream(8 * f.rate * f.seconds) }
+	f.checkCombination = func() error { return f.checkStream(10 * f.rate * f.seconds) }
 	return cmd
 }
 
