@@ -16,6 +16,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/engine/ledger"
@@ -97,9 +98,11 @@ func TestOnACluster(t *testing.T) {
 	}
 	t.Run("streams that are too large are refused with advice", func(t *testing.T) {
 		m := meshOf(t)
-		if err := m.JetStream().DeleteStream(t.Context(), m.Names.DeadStream()); err != nil {
-			t.Fatal(err)
-		}
+		// A stream that is electing its leader is deleted without an answer.
+		await(t, "the stream to be deleted", func() bool {
+			err := m.JetStream().DeleteStream(t.Context(), m.Names.DeadStream())
+			return err == nil || errors.Is(err, jetstream.ErrStreamNotFound)
+		})
 		err := m.ApplyTopology(t.Context(), mesh.Topology{Replicas: 3, MaxDeadBytes: 1 << 40})
 		if got := differing(err); len(got) != 1 || !strings.Contains(got["?"], "raise max_file_store") {
 			t.Errorf("got %v, want one error that says to raise max_file_store", err)
