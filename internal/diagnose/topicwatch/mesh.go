@@ -116,7 +116,10 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 		s.running = running[s.owner.Subscription]
 		checks := []func() Problem{s.corrupt, s.unsubscribed, s.leftRetention}
 		if len(s.Active()) > 0 {
-			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess, s.rebuilding)
+			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess)
+		}
+		if len(s.Active()) > 0 || s.AwaitsEmptying() { // the pause outlasts the last type
+			checks = append(checks, s.rebuilding)
 		}
 		for _, check := range checks {
 			if p := check(); p.Reason != "" {

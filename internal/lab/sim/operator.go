@@ -28,6 +28,9 @@ func (w *world) adminAt(l line) *client.Client { return w.admin(w.database(l.arg
 type adminTransport []*instance
 
 func (servers adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := r.Context().Err(); err != nil { // or a job that waits for an open transaction would be polled for ever
+		return nil, err
+	}
 	answer := httptest.NewRecorder()
 	if len(servers) == 0 || servers[0].serving.Load() == nil {
 		answer.WriteHeader(http.StatusMisdirectedRequest)
