@@ -183,17 +183,11 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var away atomic.Bool // true during a Postgres outage, so that the outage is logged once
-	due := make(chan struct{}, 1)
-	wakeWorker := func() {
-		select {
-		case due <- struct{}{}:
-		default:
-		}
-	}
+	due := retry.NewSignal()
 	// work runs passes until no saga is due. Each claim wakes another worker for the next saga.
 	work := func() {
 		for ctx.Err() == nil {
-			one, err := r.runNextPass(ctx, wakeWorker)
+			one, err := r.runNextPass(ctx, due.Send)
 			var missing *pgconn.PgError
 			switch {
 			case errors.Is(err, outbox.ErrCopy):
@@ -225,10 +219,10 @@ func (r *Relay) Run(ctx context.Context) error {
 		})
 	}
 	wg.Go(func() {
-		wakeWorker()
+		due.Send()
 		for range retry.Every(ctx, r.cfg.Interval) {
 			if r.mayHaveWork(ctx) {
-				wakeWorker()
+				due.Send()
 			}
 		}
 	})

@@ -94,7 +94,7 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	for _, c := range []*scanStep{
 		{statusScan: &r.replays, state: store.TrackReplay, pause: pause},
 		{statusScan: &r.retries, state: store.TrackRetry, pause: pause},
-		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval / 2}, // shorter than the probe's interval,
+		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval / 2}, // shorter than the probe's interval
 		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval / 2},
 	} {
 		c.skipped = c.from == 0 && began.Before(c.next)
