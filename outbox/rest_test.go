@@ -4,7 +4,9 @@ package outbox_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"testing"
 	"time"
@@ -150,6 +152,32 @@ func TestLockedLogDoesNotHideWrittenEventsFromARestingRelay(t *testing.T) {
 				t.Errorf("handled after %s", late)
 			}
 			time.Sleep(4 * time.Second)
+		}
+	})
+}
+
+// A tunnel is a connection without deadlines, such as one through SSH.
+type tunnel struct{ net.Conn }
+
+func (tunnel) SetReadDeadline(time.Time) error { return errors.ErrUnsupported }
+
+func TestRestingRelayBehindATunnelFindsEvents(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env, handled := restingRelay(t, func(c *pgx.ConnConfig) {
+			dial := c.DialFunc
+			c.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := dial(ctx, network, address)
+				return tunnel{conn}, err
+			}
+		})
+		for _, statement := range []string{`select mesh.write('orders', `, `select mesh.publish(`} {
+			written := time.Now()
+			exec(t, env, statement+`'order.created', 'order', 'O-1', '1')`)
+			if late := (<-handled).Sub(written); late > time.Second {
+				t.Errorf("%s…: handled after %s", statement, late)
+			}
+			time.Sleep(5 * time.Second)
 		}
 	})
 }

@@ -20,6 +20,7 @@ type Meter struct {
 	kinds         [2]Rate   // by Kind
 	notifications Rate      // a duplicate write notifies but adds no row
 	queuedAt      time.Time // when commits were last seen to queue
+	behind        bool      // the latest read has left events behind
 }
 
 // A Kind is a kind of events. The relay polls for each in a loop of its own.
@@ -45,8 +46,14 @@ const (
 	maxPollPause   = 20 * time.Millisecond
 )
 
-// Arrived counts new events.
-func (t *Meter) Arrived(now time.Time, written, published int) {
+// Read counts the new events of a read; more says that it has left some behind. A backlog does not count, because it
+// shows how fast the relay reads, not how fast events arrive.
+func (t *Meter) Read(now time.Time, written, published int, more bool) {
+	backlog := more || t.behind
+	t.behind = more
+	if backlog {
+		return
+	}
 	t.Gatherer.Add(now, written+published)
 	t.rows.addUpTo(now, written+published, maxCounted)
 	t.kinds[Written].addUpTo(now, written, maxCounted)

@@ -37,10 +37,24 @@ func TestWritersNotifyOnlyWhileTheyHoldTheLockBriefly(t *testing.T) {
 func TestRelayStopsPollingWhenABacklogGivesWayToModerateTraffic(t *testing.T) {
 	for perSecond, polls := range map[int]bool{200: false, 350: true} {
 		var tr Meter
-		tr.Arrived(time.Now(), 1_000_000, 0)
+		tr.Read(time.Now(), 1_000_000, 0, false)
 		if now := offer(&tr.rows, time.Now(), perSecond); tr.Light(now, 0) == polls {
 			t.Errorf("at %d events a second: polling %t, want %t", perSecond, !polls, polls)
 		}
+	}
+}
+
+func TestBacklogIsNoReasonToGather(t *testing.T) {
+	tr := Meter{Gatherer: Gatherer{Window: 10 * time.Millisecond}}
+	now := time.Now()
+	tr.Read(now, 1000, 0, true)
+	tr.Read(now, 900, 0, false)
+	if !tr.Light(now, 0) {
+		t.Error("the relay gathers after a backlog")
+	}
+	tr.Read(now, 900, 0, false)
+	if !tr.Heavy(now, 0) {
+		t.Error("events that arrive after a backlog do not count")
 	}
 }
 
@@ -73,7 +87,7 @@ func TestPollsFollowTheRateUntilTheWindowHoldsThreeEvents(t *testing.T) {
 		now := time.Now()
 		for range 5 * c.perSecond {
 			now = now.Add(time.Second / time.Duration(c.perSecond))
-			tr.Arrived(now, 0, 1)
+			tr.Read(now, 0, 1, false)
 		}
 		pause, heavy := tr.PollPause(now, Published).Round(ms), tr.Heavy(now, 0)
 		if pause != c.pause || heavy != c.heavy || heavy && tr.Light(now, 0) {

@@ -50,7 +50,7 @@ func (r *reader) readNext(ctx context.Context) (arrived int, more bool, err erro
 		return 0, false, err
 	}
 	r.progress.Store(r.cursor)
-	return len(got.items), got.more, r.wake.recordArrivals(ctx, written)
+	return len(got.items), got.more, r.wake.recordArrivals(ctx, written, got.more)
 }
 
 // advance moves the cursor to seq, and remembers the missing seqs in between, whose rows may still commit.

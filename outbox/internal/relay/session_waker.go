@@ -148,9 +148,9 @@ func (w *waker) commitsAreQueued(ctx context.Context) bool {
 func (w *waker) signal() { w.notified.Send() }
 
 // recordArrivals counts the written events of the latest read, and the events that were published meanwhile.
-func (w *waker) recordArrivals(ctx context.Context, written int) error {
+func (w *waker) recordArrivals(ctx context.Context, written int, more bool) error {
 	published := int(w.published.Swap(0))
-	return w.record(ctx, func(t *traffic.Meter) { t.Arrived(time.Now(), written, published) })
+	return w.record(ctx, func(t *traffic.Meter) { t.Read(time.Now(), written, published, more) })
 }
 
 // lapseLoop makes the reader poll after a late renewal of the lease. Until that renewal, writers assumed that the relay
