@@ -107,7 +107,7 @@ SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count
 
 # HISTORY=file runs one history, with its logs.
 sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kills
-	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run 'TestKnown|TestSearch' -known -duration $(DURATION) -with '$(WITH)') $(FLAGS)
+	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run TestSearch -duration $(DURATION) -with '$(WITH)') $(FLAGS)
 
 sim-gate: postgres # puts old faults back, one at a time, and searches for each: make sim-gate DURATION=3m
 	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)

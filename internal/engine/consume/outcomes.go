@@ -126,6 +126,7 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	gathered = map[batchKey]*batch{}
 	size, n, before := 0, 0, 0
 	began := time.Now()
+	pool.gatherer.Worth = pool.bus.Tuning.WorthGathering
 	defer func() { pool.gatherer.Add(time.Now(), n) }()
 	wait := outcomeWait
 	if pool.gatherer.Gathers(began) {

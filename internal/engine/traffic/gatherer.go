@@ -1,6 +1,9 @@
 package traffic
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // A Gatherer decides whether a stage waits for more events before its next round. A round costs about as much for one
 // event as for five, but each event waits for it. So every stage follows one rule: it waits for its window only while
@@ -12,6 +15,7 @@ import "time"
 //	reporting outcomes         50 ms              60
 type Gatherer struct {
 	Window time.Duration // the stage never waits if this is 0 or less
+	Worth  float64       // replaces the three events, for tests with little traffic
 
 	rate    Rate
 	gathers bool
@@ -26,13 +30,13 @@ const (
 // Add counts n events.
 func (g *Gatherer) Add(now time.Time, n int) {
 	if g.Window > 0 {
-		g.rate.addUpTo(now, n, 2*worthGathering/g.Window.Seconds())
+		g.rate.addUpTo(now, n, 2*cmp.Or(g.Worth, worthGathering)/g.Window.Seconds())
 	}
 }
 
 // Gathers reports whether the stage waits.
 func (g *Gatherer) Gathers(now time.Time) bool {
-	expected := g.rate.PerSecond(now) * g.Window.Seconds()
-	g.gathers = expected >= worthGathering || g.gathers && expected >= resumeShare*worthGathering
+	fill := g.rate.PerSecond(now) * g.Window.Seconds() / cmp.Or(g.Worth, worthGathering)
+	g.gathers = fill >= 1 || g.gathers && fill >= resumeShare
 	return g.gathers
 }

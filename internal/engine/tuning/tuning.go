@@ -45,6 +45,9 @@ type Values struct {
 	// MaxParked bounds a subscriber's exhausted and held copies. They wait for an operator, so they have a bound of
 	// their own: one poisoned aggregate must not stop the others.
 	MaxParked int
+
+	// WorthGathering is the number of events for which a stage waits. 0 leaves it to package traffic.
+	WorthGathering float64
 }
 
 // Default returns the values that users get.

@@ -24,12 +24,16 @@ func checkRows(w *world, f *facts) {
 	}
 	needsPerson := slices.IndexFunc(f.waiting, func(why string) bool { return !strings.HasSuffix(why, "is postponed") })
 	overview, err := w.admin(w.databases[0]).GetOverview(client.WithOutbox(call(), "*"))
+	if needsPerson >= 0 {
+		w.checks("silent", false, "overview")
+	}
+	allDone := w.phase == repaired && dead == 0
 	switch {
 	case err != nil:
 		f.expect("answer", "overview", "%v", err)
 	case needsPerson >= 0 && overview.State == client.OverviewStateOk:
 		f.expect("silent", "overview", "%s, but it says %q", f.waiting[needsPerson], overview.Verdict)
-	case w.phase == repaired && dead == 0 && overview.State != client.OverviewStateOk && !w.expectsAttention() && !w.namesOnlyLosses(f, overview):
+	case allDone && w.checks("false-alarm", w.expectsAttention(overview) || w.namesOnlyLosses(f, overview)) && overview.State != client.OverviewStateOk:
 		f.expect("false-alarm", "overview", "all work is done, but it says %q: %s", overview.Verdict, causeTexts(overview))
 	}
 	checkHealth(w, f)
@@ -37,7 +41,7 @@ func checkRows(w *world, f *facts) {
 		f.expect("silent", "doctor", "%s, but doctor finds nothing", f.waiting[needsPerson])
 	}
 	for db, rows := range f.rows {
-		if got, want := w.gauge(db, "jetmesh_outbox_exhausted_events"), len(filter(rows, exhausted)); got != want && !w.lacksRelay(db) {
+		if got, want := w.gauge(db, "jetmesh_outbox_exhausted_events"), len(filter(rows, exhausted)); w.checks("miscounted", w.lacksRelay(db), db.name) && got != want {
 			f.expect("miscounted", "metrics", "%s has %d exhausted events, but its relay says %d", db.name, want, got)
 		}
 	}
@@ -52,10 +56,11 @@ func checkRow(w *world, f *facts, db *database, row client.Event) {
 		return
 	}
 	runs := filter(f.runsOf(r.name, e.Mark), func(r run) bool { return r.succeeded })
+	mayPass := len(w.twins(r, e)) > 0 || r.excused[e.Mark] != "" || row.Unowned
 	switch {
-	case row.Status == client.EventStatusDispatched && len(runs) == 0 && len(w.twins(r, e)) == 0 && r.excused[e.Mark] == "" && !row.Unowned && !w.isSuperseded(db, row):
+	case row.Status == client.EventStatusDispatched && w.checks("not-handled", mayPass, row.Id) && len(runs) == 0 && !w.isSuperseded(db, row):
 		f.expect("not-handled", r.name, "the row of %s is dispatched, but its handler never succeeded", e.Mark)
-	case !settled(row) && (w.phase == repaired || w.waits(f, r, e) == ""):
+	case w.checks("unsettled", !settled(row) && w.phase == healed && w.waits(f, r, e) != "", row.Id) && !settled(row):
 		f.expect("unsettled", r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))
 	}
 }
@@ -97,7 +102,7 @@ func checkTraces(w *world) {
 	for db, rows := range f.rows {
 		for _, row := range rows[:min(len(rows), 3)] {
 			trace, err := w.admin(w.databases[0]).Trace(client.WithOutbox(call(), "*"), row.TraceId)
-			if _, gone := w.admin(db).GetEvent(call(), row.Id); gone == nil && !names(trace, row.Id) {
+			if _, gone := w.admin(db).GetEvent(call(), row.Id); w.checks("incomplete", gone != nil, row.Id) && !names(trace, row.Id) {
 				w.fail("incomplete", "trace", "the trace of %s lacks its event for %s in %s (%v)", row.TraceId, row.Consumer, db.name, err)
 			}
 		}
@@ -108,8 +113,10 @@ func checkTraces(w *world) {
 // endpoint that a wipe has taken.
 func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
 	explained := map[string]bool{
-		"subscription_missed": slices.ContainsFunc(w.events, func(e *event) bool { return w.mayHaveGap(f, e) }),
-		"check_admin.backup":  w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
+		"subscription_missed": slices.ContainsFunc(w.readers, func(r *reader) bool {
+			return r.owner != nil && slices.ContainsFunc(w.events, func(e *event) bool { return w.mayBeDropped(f, r, e) })
+		}),
+		"check_admin.backup": w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
 	}
 	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.NeedsPerson && !explained[c.ErrorCode] })
 }

@@ -17,17 +17,25 @@ var basics = feature{
 	name: "basics",
 	settings: map[string]string{
 		"handlers": "1 1 2 3", "relays": "1 1 2", "admins": "1 1 1 2", "driver": "pgx sql", "pool": "8 8 4",
-		"poll": "5s 1s 20s", "gather": "10ms 100ms -1ms", "read": "1000 2", "lag": "100000 100000 2", "claim": "30s 5s", "ack-wait": "30s 5s", "dedupe": "2m 2m 10s",
+		"poll": "5s 1s 20s", "gather": "10ms 100ms -1ms", "gather-from": "3 0.02 0.02 0.1",
+		"read": "1000 2", "lag": "100000 100000 2", "claim": "30s 5s", "ack-wait": "30s 5s", "dedupe": "2m 2m 10s",
 	},
 	words: map[string]string{
 		"moment": "10ms 300ms 1s 2s 6s", "consumer": "orders orders mail", "subscription": "orders mail", "outbox": "_",
 		"process": "handler1 handler1 handler2 relay-alpha1 relay-alpha1 admin-alpha1", "script": "_ _",
-		"recipient": "orders orders mail",
+		"recipient": "orders orders mail", "agg": "_ 2 3",
+		"steps-burst": "relay:event relay:event relay:commit relay:sql relay:api handler:pull handler:outcome handler:ack handler:commit handler:sql",
 	},
 	ops: []op{
 		{"write {new} to={orders|orders|mail} " + eventArguments, 8, func(w *world, l line) bool { return w.write(l, cmp.Or(l.arg("to"), "orders")) }},
 		{"wait {3s|11s|16s|31s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
+		{"until {mark} handled", 0, until},
 	},
+	situations: []situation{
+		{name: "burst", lines: "{emit}; {emit}; {emit}"},
+		{name: "handled", lines: "{emit}; until {mark} handled; wait {10ms|300ms}"},
+	},
+	states: map[string]func(*world, string) bool{"handled": hasRun(func(r run) bool { return r.succeeded })},
 	start: func(w *world) {
 		w.addOutbox("alpha")
 		for n := range number(w.settings["handlers"]) {
@@ -60,12 +68,35 @@ var basics = feature{
 		checkEffects(w, f)
 		checkAttempts(w, f)
 		checkOrder(w, f)
+		checkPunctuality(w, f)
 	},
 	atRest: func(w *world, f *facts) {
 		checkProgress(w, f)
 		checkRows(w, f)
 	},
 	finish: checkTraces,
+}
+
+// until waits a few seconds at most for a mark to reach a state.
+func until(w *world, l line) bool {
+	for _, f := range features {
+		if reached := f.states[l[2]]; reached != nil {
+			for deadline := time.Now().Add(5 * time.Second); !reached(w, l.target()) && time.Now().Before(deadline); {
+				time.Sleep(50 * time.Millisecond)
+			}
+		}
+	}
+	return false
+}
+
+// hasRun returns the state of a mark that has such a run.
+func hasRun(such func(run) bool) func(*world, string) bool {
+	return func(w *world, mark string) (found bool) {
+		w.journal.add(func(j *journal) {
+			found = slices.ContainsFunc(j.runs, func(r *run) bool { return r.Mark == mark && such(*r) })
+		})
+		return found
+	}
 }
 
 // replayAll replays the dead letters of all outboxes. It skips those that no replay can help.

@@ -25,7 +25,7 @@ func replayConsumer(w *world, l line) bool {
 		return false
 	}
 	w.checkCovers("replay-all", db, others, func(other *database) bool { return len(before[other]) > 0 })
-	if job.Total < len(before[db]) && w.calmSince(time.Now()) {
+	if w.checks("left-out", w.shaken(time.Now(), time.Now(), "admin-"+db.name), job.Id) && job.Total < len(before[db]) {
 		w.fail("left-out", "replay-all", "%s had %d dead letters for %s, but the job took %d", db.name, len(before[db]), consumer, job.Total)
 	}
 	return job.Done > 0

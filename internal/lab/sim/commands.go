@@ -50,7 +50,8 @@ var commands = feature{
 				w.fail("unwanted", "executor", "it got %s, whose transaction has not committed", c.mark)
 			}
 			for _, r := range f.runsOf("executor", c.mark) {
-				if !c.skippedAt.IsZero() && r.began.After(c.skippedAt.Add(2*time.Second)) && !w.troubled(c.skippedAt, r.began) && !w.wipedSince(w.began) {
+				excused := w.hit(c.skippedAt.Add(-patience), r.began, r.process) || w.wipedBetween(w.began, r.began)
+				if !c.skippedAt.IsZero() && w.checks("overruled", excused, c.mark) && r.began.After(c.skippedAt.Add(2*time.Second)) {
 					w.fail("overruled", "executor", "%s was skipped at %s, and ran at %s", c.mark, w.clock(c.skippedAt), w.clock(r.began))
 				}
 			}
@@ -103,9 +104,9 @@ func checkCommands(w *world, f *facts) {
 	for _, c := range filter(*stateOf[commandRecords](w), func(c *commandRecord) bool { return c.committed && !c.skipped }) {
 		succeeded := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.succeeded })
 		shown, err := w.admin(w.databases[0]).GetCommand(call(), c.id)
-		switch {
-		case w.skippedMark(c.mark), w.lacksRelay(c.outbox), succeeded && w.wipedSince(w.began), w.phase == healed && shown.Status == client.CommandStatusFailed:
-		case !succeeded || shown.Status != client.CommandStatusSucceeded:
+		waits := w.lacksRelay(c.outbox) || w.phase == healed && shown.Status == client.CommandStatusFailed
+		excused := waits || w.skippedMark(c.mark) || succeeded && w.wipedSince(w.began)
+		if w.checks("lost", excused, c.mark) && (!succeeded || shown.Status != client.CommandStatusSucceeded) {
 			f.expect("lost", "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
 		}
 	}

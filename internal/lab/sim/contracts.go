@@ -1,6 +1,10 @@
 package sim
 
-import "jetmesh/admin/client"
+import (
+	"time"
+
+	"jetmesh/admin/client"
+)
 
 // contracts checks a reader of a field that nobody writes. Whatever has happened to the mesh, that is never safe.
 var contracts = feature{
@@ -21,7 +25,7 @@ func checkContract(w *world, l line) bool {
 	check, err := w.adminAt(l).CheckContracts(call(), client.ContractCheckRequest{File: []byte(`{"version":1,"service":"reader","readers":[
 		{"type":"created","consumer":"orders","subscription":"orders",
 		"schema":{"type":"object","properties":{"unwritten":{"type":"string"}},"required":[` + required + `]}}]}`)})
-	if err == nil && check.Verdict == client.ContractSafe {
+	if err == nil && w.checks("contract", false, time.Now()) && check.Verdict == client.ContractSafe {
 		w.fail("contract", "orders", "a reader of a field that nobody writes is called safe: %+v", check)
 	}
 	return err == nil

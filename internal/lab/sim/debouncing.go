@@ -20,6 +20,8 @@ var debouncing = feature{
 		{"debounce {new} to={recipient} agg={||2|cart/1} in={outbox} script={script} tx={tx} by={||sql}", 10, debounce},
 		{"cancel-debounced {mark} tx={tx} by={|sql}", 3, cancelDebounced},
 	},
+	situations: []situation{{name: "quieting", lines: "debounce {new} to={recipient} agg={agg} in={outbox}; wait {10ms|2s|3900ms}"}},
+	next:       map[string]string{"quieting": "debounce debounce cancel-debounced"},
 }
 
 const (
@@ -80,14 +82,13 @@ func (w *world) checkReplacement(e *event, replaced bool) (before *event) {
 			before = o
 		}
 	}
+	w.checks("debounce", false, e.Mark)
 	if replaced != (before != nil) {
 		w.fail("debounce", "writer", "%s is told replaced=%t, with the id %s", e.Mark, replaced, e.id)
 	}
-	if slices.ContainsFunc([]string{"erase", "give-up", "drop-scheduled", "reschedule", "skew"}, w.history.has) {
-		return before
-	}
 	for _, o := range earlier {
-		if o != before && o.void == "" && time.Until(o.notBefore) > time.Second && !w.isReplaced(o) && (o.cancelTx == nil || o.cancelTx.ended) {
+		waits := o.void == "" && time.Until(o.notBefore) > time.Second+w.settings.duration("skew").Abs()
+		if waits && w.checks("debounce", w.isExcused(o), e.Mark, o.Mark) && o != before && !w.isReplaced(o) && (o.cancelTx == nil || o.cancelTx.ended) {
 			w.fail("debounce", "writer", "%s has not replaced %s, which waits until %s", e.Mark, o.Mark, w.clock(o.notBefore))
 		}
 	}
@@ -111,6 +112,9 @@ func cancelDebounced(w *world, l line) bool {
 	var cancelled []*event
 	return w.transact(line{l.verb(), "in=" + e.outbox.name, "tx=" + l.arg("tx")}, func(ctx context.Context, tx pgx.Tx) error {
 		like := w.debouncedLike(e)
+		for _, o := range like {
+			o.lockedBy = append(o.lockedBy, tx.(*openTx))
+		}
 		waiting, err := lockWaiting(ctx, tx, e.consumer, like)
 		if err != nil {
 			return err

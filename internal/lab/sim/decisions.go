@@ -29,6 +29,17 @@ var decisions = feature{
 		{"replay-all {consumer} at={outbox}", 2, replayConsumer},
 		{"give-up {consumer} at={outbox}", 1, giveUp},
 	},
+	words: map[string]string{
+		"steps-replay": "admin:record admin:commit relay:event handler:record handler:outcome",
+		"steps-skip":   "admin:record admin:commit admin:change relay:commit",
+		"steps-edit":   "admin:record admin:commit admin:change relay:event",
+	},
+	next: map[string]string{
+		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay", "lagging": "skip",
+		"exhausted": "replay skip edit edit replay-letter discard-letter replay-all", "handled": "replay", "scheduled": "drop-scheduled",
+		"asking": "skip replay drop-scheduled", "awaiting": "skip give-up", "undoing": "skip replay",
+		"edit": "replay-letter replay-letter replay replay-all edit", "skip": "replay-letter replay edit", "replay": "skip edit replay",
+	},
 	safety: checkDecisions,
 }
 
@@ -40,10 +51,10 @@ type decision struct {
 }
 
 type decisionState struct {
-	editedSkips []client.Event // rows that were edited after a skip
-	standing    []decision
-	skipped     []string
-	failed      []string // each counts as an attempt
+	standing []decision
+	skipped  []string
+	failed   []span // of the marks that operators have failed; each counts as an attempt
+	edits    []span // of marks
 }
 
 // onRow picks one of a mark's rows, and prefers those that are not handled.
@@ -97,25 +108,41 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 		fields["cents"] = price / 2
 		fields["Script"] = ""
 	}
+	began := time.Now()
 	_, err = w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(fields)), Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
 		if !refused(err) && (row.Replaces != "" || w.rebuilt()) { // another edited event
 			r.repeats[row.TraceId]++
 		}
 	}
-	if state := stateOf[decisionState](w); !refused(err) && row.Status == client.EventStatusSkipped {
-		state.editedSkips = append(state.editedSkips, row)
+	if state := stateOf[decisionState](w); !refused(err) {
+		if row.Status == client.EventStatusSkipped {
+			began = row.SettledAt.Add(-w.settings.duration("skew"))
+		}
+		state.edits = append(state.edits, span{of: row.TraceId, from: began, to: time.Now()})
 	}
 	return w.decided(row, true, err)
 }
 
-// skipMetRun reports that an event was skipped while its handler ran, which then finishes, and was edited afterwards.
-func (w *world) skipMetRun(effects []effect) bool {
-	return slices.ContainsFunc(stateOf[decisionState](w).editedSkips, func(row client.Event) bool {
-		return slices.ContainsFunc(effects, func(e effect) bool {
-			return e.Mark == row.TraceId && !e.Edited && e.At.Sub(row.SettledAt).Abs() < time.Second+w.settings.duration("skew").Abs()
+// editMetRun reports whether an event was edited, or skipped and then edited, while its first payload could still
+// succeed: its handler was running, or an accident kept the decision and the outcome from meeting.
+func (w *world) editMetRun(f *facts, r *reader, e *event) bool {
+	return slices.ContainsFunc(stateOf[decisionState](w).edits, func(edit span) bool {
+		return edit.of == e.Mark && slices.ContainsFunc(f.runsOf(r.name, e.Mark), func(run run) bool {
+			running := run.began.Before(edit.from.Add(2*time.Second)) && run.ended.After(edit.from.Add(-time.Second))
+			return !run.Edited && run.succeeded && (running || w.shaken(edit.from, edit.to, run.process, "admin-"+e.outbox.name))
 		})
 	})
+}
+
+// decidedAt returns the time by which an operator's decision has released the events behind a failed run, or zero.
+func (w *world) decidedAt(failed run) time.Time {
+	for _, d := range stateOf[decisionState](w).standing {
+		if d.consumer == failed.reader && d.mark == failed.Mark && !d.edited && d.since.After(failed.ended) {
+			return d.since.Add(w.settings.duration("poll"))
+		}
+	}
+	return time.Time{}
 }
 
 // wasEdited excuses a reader from an event's first payload. Held events still wait for the second.
@@ -142,21 +169,21 @@ func markFailed(w *world, _ line, db *database, row client.Event) bool {
 	_, err := w.admin(db).FailEvent(call(), row.Id, client.FailAction{Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
 		if !refused(err) { // its handler may be running, and the replay follows later events
-			r.repeats[anyMark]++
+			r.unordered[row.TraceId] = true
 			if !r.once {
 				r.repeats[row.TraceId]++
 			}
 		}
 	}
 	if state := stateOf[decisionState](w); !refused(err) {
-		state.failed = append(state.failed, row.TraceId)
+		state.failed = append(state.failed, span{of: row.TraceId, from: time.Now()})
 	}
 	w.disturb(row.TraceId)
 	return err == nil
 }
 
 func (w *world) timesMarked(mark string) int {
-	return len(filter(stateOf[decisionState](w).failed, func(other string) bool { return other == mark }))
+	return len(filter(stateOf[decisionState](w).failed, func(s span) bool { return s.of == mark }))
 }
 
 // dropScheduled cancels a scheduled event of a mark, which may be a flow's deadline.
@@ -178,8 +205,10 @@ func dropScheduled(w *world, l line) bool {
 // checkDecisions: an event that was skipped does not run, and a payload that was corrected does not come back.
 func checkDecisions(w *world, f *facts) {
 	for _, d := range stateOf[decisionState](w).standing {
+		w.checks(map[bool]string{false: "overruled", true: "uncorrected"}[d.edited], w.hit(d.since.Add(-patience), d.since, "handler"), d.eventID)
 		for _, r := range f.runsOf(d.consumer, d.mark) {
-			switch late := r.began.After(d.since.Add(2*time.Second)) && !w.troubled(d.since, r.began); {
+			deaf := w.hit(d.since.Add(-patience), r.began, r.process)
+			switch late := r.began.After(d.since.Add(2*time.Second)) && !deaf; {
 			case late && r.eventID == d.eventID:
 				w.fail("overruled", d.consumer, "%s was skipped at %s, and ran at %s", d.mark, w.clock(d.since), w.clock(r.began))
 			case late && d.edited && !r.Edited:

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"slices"
 	"time"
 )
@@ -9,6 +10,7 @@ import (
 var batches = feature{
 	name:     "batches",
 	settings: map[string]string{"batch": "0 3 3 3 10"},
+	words:    map[string]string{"change": "batch=0 batch=3"},
 	ops:      []op{{"rebatch batch={0|3}", 1, func(w *world, l line) bool { w.deploy("batch", l.arg("batch")); return false }}},
 }
 
@@ -20,9 +22,15 @@ var deploys = feature{
 		{"stop {process}", 4, onProcess((*world).stop)},
 		{"start {process}", 4, onProcess((*world).start)},
 		{"restart {process}", 2, onProcess(func(w *world, p *process) bool { return w.stop(p) && w.start(p) })},
-		{"hand-over {new}", 1, handOver},
+		{"restart-at {step}", 2, restartAt},
 		{"redeploy driver={pgx|sql}", 1, func(w *world, l line) bool { return w.deploy("driver", l.arg("driver")) }},
 	},
+	situations: []situation{
+		{name: "unrelayed", lines: "stop relay-alpha1; {emit} in=; ...; start relay-alpha1"},
+		{name: "unhandled", lines: "stop handler1; {emit}; ...; start handler1"},
+	},
+	next:  map[string]string{"burst": "restart", "handled": "unrelayed", "retrying": "restart", "running": "restart", "lagging": "restart", "restart": "burst", "restart-at": "burst"},
+	words: requestWords,
 	heal: func(w *world) {
 		for _, p := range w.processes {
 			w.start(p)
@@ -31,26 +39,25 @@ var deploys = feature{
 	},
 }
 
-// handOver restarts the handlers of an idle, healthy mesh. After a clean stop, the next event must not wait for a lease.
-func handOver(w *world, l line) bool {
-	r := w.reader("orders")
-	if w.history.has("script") || w.settings["limit"] != "none" || w.settings["owner"] == "absent" || r.stopped != "" || w.history.has("give-up") {
+// restartAt asks a process to stop while one of its requests is under way, and starts it again. That is no accident.
+func restartAt(w *world, l line) bool {
+	p := w.process(l.target())
+	if p == nil || p.running == nil {
 		return false
 	}
-	time.Sleep(aftermath)
-	if !w.calmSince(time.Now()) || !w.wiresAreClear() {
-		return false
+	i, sent := p.running, make(chan struct{})
+	i.wire.change(func() {
+		i.wire.traps = append(i.wire.traps, &trap{kind: l.arg("request"), spring: func() fate {
+			close(sent)
+			return arrives
+		}})
+	})
+	w.write(line{"write", fmt.Sprint("r", len(w.events)), "agg=9"}, "orders") // so that there are requests
+	select {
+	case <-sent:
+	case <-time.After(3 * time.Second):
 	}
-	for _, i := range w.instances("handler") {
-		w.stop(w.process(i.name))
-		w.start(w.process(i.name))
-	}
-	w.write(line{"write", l.target(), "agg=9"}, "orders")
-	time.Sleep(3 * time.Second)
-	if len(w.observe().runsOf("orders", l.target())) == 0 {
-		w.fail("handover", "orders", "%s has waited 3 s after a clean restart", l.target())
-	}
-	return true
+	return w.stop(p) && w.start(p)
 }
 
 func onProcess(do func(*world, *process) bool) func(*world, line) bool {
@@ -66,6 +73,9 @@ func (w *world) deploy(setting, value string) bool {
 		return false
 	}
 	w.settings[setting] = value
+	if p := w.process(canaryName); p != nil {
+		delete(p.changes, setting)
+	}
 	for _, i := range w.instances("handler") {
 		w.stop(w.process(i.name))
 		w.start(w.process(i.name))

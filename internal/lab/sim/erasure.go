@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,6 +17,8 @@ import (
 var erasure = feature{
 	name:   "erasure",
 	ops:    []op{{"erase {1|2} skip={|yes|yes} at={outbox}", 2, erase}},
+	words:  map[string]string{"steps-erase": "admin:commit admin:change admin:record"},
+	next:   map[string]string{"retrying": "erase", "exhausted": "erase", "running": "erase", "paused": "erase", "scheduled": "erase", "awaiting": "erase"},
 	safety: checkErasedRuns,
 	finish: checkErased,
 }
@@ -50,13 +53,14 @@ func erase(w *world, l line) bool {
 		}
 	}
 	w.disturb(anyMark)
+	w.eraseFlows(aggregate)
 	return complete && len(*erased) > 0
 }
 
 // checkErasedRuns: nobody gets an erased payload, except those who held it then.
 func checkErasedRuns(w *world, f *facts) {
 	for _, r := range f.runs {
-		if at, ok := (*stateOf[erasedMarks](w))[r.Mark]; ok && r.began.After(at.Add(aftermath)) && !w.troubled(at, at) {
+		if at, ok := (*stateOf[erasedMarks](w))[r.Mark]; ok && w.checks("unerased", w.shaken(at, at, strings.Replace(r.process, "partner", "sender", 1)), r.Mark, r.began) && r.began.After(at.Add(aftermath)) {
 			w.fail("unerased", r.reader, "%s was erased at %s, but it got the payload at %s", r.Mark, w.clock(at), w.clock(r.began))
 		}
 	}
@@ -77,6 +81,7 @@ func checkErased(w *world) {
 	}
 	search := func(place string, content []byte) {
 		for mark := range erased {
+			w.checks("unerased", false, mark)
 			secret := w.event(mark).Secret
 			if bytes.Contains(content, []byte(secret)) || bytes.Contains(content, []byte(hex.EncodeToString([]byte(secret)))) {
 				w.fail("unerased", place, "it still has the secret of %s: %.300q", mark, content)

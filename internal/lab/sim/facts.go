@@ -17,6 +17,7 @@ import (
 // facts are what the handlers have seen and what the admin servers say, at one moment.
 type facts struct {
 	runs     []run
+	launches []serviceStart
 	starts   []serviceStart
 	effects  []effect // in the order in which each reader had them
 	rows     map[*database][]client.Event
@@ -49,6 +50,7 @@ func (w *world) observe() *facts {
 		f.effects = append(f.effects, db.effects()...)
 	}
 	w.journal.add(func(j *journal) {
+		f.launches = slices.Clone(j.launches)
 		f.starts = slices.Clone(j.starts)
 		for _, r := range j.runs {
 			f.runs = append(f.runs, *r)
@@ -73,6 +75,7 @@ func (w *world) gather() *facts {
 	letters, err := all(w.admin(w.databases[0]).DeadLetters(within(time.Minute)))
 	f := w.observe() // last, so that it has every success that the rows show
 	f.rows, f.letters = rows, letters
+	w.checks("answer", false, "lists")
 	if err := errors.Join(errs, err); err != nil {
 		f.expect("answer", "admin", "the lists cannot be read: %v", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"jetmesh/mesh"
@@ -11,10 +12,28 @@ import (
 
 // failures gives events scripts, which their handlers follow.
 var failures = feature{
-	name:  "failures",
-	words: map[string]string{"script": "_ _ flaky fail fail poison bad postpone tomorrow panic hang slow write"},
-	ops:   []op{{"mend", 1, func(w *world, _ line) bool { w.mended.Store(true); return false }}},
+	name: "failures",
+	words: map[string]string{
+		"script":          "_ _ flaky fail fail poison bad postpone tomorrow panic hang slow write",
+		"steps-retrying":  "handler:record handler:record handler:read handler:outcome handler:ack handler:commit relay:event relay:commit",
+		"steps-exhausted": "handler:letter handler:record handler:outcome handler:ack relay:commit",
+		"steps-running":   "handler:ack handler:commit handler:state",
+	},
+	ops: []op{{"mend", 1, func(w *world, _ line) bool { w.mended.Store(true); return false }}},
+	situations: []situation{
+		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|tomorrow}; {emit}; until {mark} failed"},
+		{name: "exhausted", lines: "{emit} script={poison|poison|bad|fail}; {emit}; until {mark} exhausted; wait 300ms"},
+		{name: "running", lines: "{emit} script={slow|slow|hang}; {emit}; until {mark} running"},
+		{name: "recovered", lines: "{emit} script=flaky; until {mark} handled; wait 300ms"},
+	},
+	states: map[string]func(*world, string) bool{
+		"running":   hasRun(func(r run) bool { return r.ended.IsZero() }),
+		"failed":    hasRun(func(r run) bool { return !r.ended.IsZero() && !r.succeeded }),
+		"exhausted": hasRun(func(r run) bool { return !r.ended.IsZero() && !r.succeeded && r.again == 0 }),
+	},
 }
+
+const postponement = 10 * time.Second
 
 var errScript = errors.New("the script says so")
 
@@ -32,7 +51,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 	case p.Script == "poison" && broken, p.Script == "bad": // only an edit helps a bad payload
 		return mesh.Permanent(err)
 	case p.Script == "postpone" && broken:
-		return mesh.Postpone(10*time.Second, err)
+		return mesh.Postpone(postponement, err)
 	case p.Script == "tomorrow" && broken:
 		return mesh.RetryAfter(24*time.Hour, err)
 	case p.Script == "panic" && earlier == 0:
@@ -52,3 +71,22 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 // waitsForTomorrow reports whether a reader follows that script. Only a row can be replayed before its retry, and only
 // while such events do not fill the relay's bound of lag.
 func (w *world) waitsForTomorrow(r *reader) bool { return r.owner == nil && !w.history.has("lag=2") }
+
+// laggards makes a subscription's handler slow for a while, so that it falls behind.
+var laggards = feature{
+	name: "laggards",
+	ops: []op{{"slow-down {subscription} for={10s|30s}", 2, func(w *world, l line) bool {
+		stateOf[laggingUntil](w).Store(l.target(), time.Now().Add(duration(l.arg("for"))))
+		return false
+	}}},
+	situations: []situation{{name: "lagging", lines: "slow-down {subscription} for=30s; {emit}; {emit}; {emit} agg=3; {emit}; {emit} agg=2"}},
+}
+
+type laggingUntil struct{ sync.Map } // by reader
+
+func (w *world) lagBehind(reader string, inBatch bool) {
+	if until, ok := stateOf[laggingUntil](w).Load(reader); ok && time.Now().Before(until.(time.Time)) {
+		w.acted("laggards")
+		time.Sleep(map[bool]time.Duration{false: 3 * time.Second, true: 500 * time.Millisecond}[inBatch])
+	}
+}

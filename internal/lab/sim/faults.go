@@ -7,9 +7,9 @@ var kills = feature{
 	name: "kills", fault: true, needs: []string{"deploys"},
 	ops: []op{
 		{"kill {process}", 3, onProcess((*world).kill)},
-		{"crash {victim} after={request} nth={||2|3}", 5, func(w *world, l line) bool {
+		{"crash {step} nth={|||2|3}", 5, func(w *world, l line) bool {
 			left := max(number(l.arg("nth")), 1)
-			return w.setTrap(l, l.arg("after"), left, "kills", func(i *instance) fate {
+			return w.setTrap(l, l.arg("request"), left, "kills", func(i *instance) fate {
 				left--
 				if left > 0 {
 					return arrives
@@ -19,6 +19,7 @@ var kills = feature{
 			})
 		}},
 	},
+	next:  map[string]string{"burst": "kill", "retrying": "kill", "running": "kill", "lagging": "kill", "asking": "kill", "undoing": "kill", "refill": "kill", "replay": "kill"},
 	words: requestWords,
 	heal:  healWires,
 }
@@ -27,10 +28,10 @@ var kills = feature{
 var losses = feature{
 	name: "losses", fault: true,
 	ops: []op{
-		{"lose {victim} request={request} times={||3|10}", 4, func(w *world, l line) bool {
+		{"lose {step} times={||3|10}", 4, func(w *world, l line) bool {
 			return w.setTrap(l, l.arg("request"), number(l.arg("times")), "losses", func(*instance) fate { return lost })
 		}},
-		{"lose-answer {victim} request={request} times={||3|10} alternate={||yes}", 4, func(w *world, l line) bool {
+		{"lose-answer {step} times={||3|10} alternate={||yes}", 4, func(w *world, l line) bool {
 			return w.setTrap(l, l.arg("request"), number(l.arg("times")), "losses", func(*instance) fate { return unanswered })
 		}},
 	},
@@ -45,21 +46,22 @@ var freezes = feature{
 		{"freeze {process} for={3s|12s|40s}", 3, func(w *world, l line) bool {
 			return w.onWire(l, duration(l.arg("for")), func(wire *wire) { wire.freeze(duration(l.arg("for"))) })
 		}},
-		{"stall {victim} request={request} for={3s|12s|40s}", 3, func(w *world, l line) bool {
+		{"stall {step} for={3s|12s|40s}", 3, func(w *world, l line) bool {
 			return w.setTrap(l, l.arg("request"), 1, "freezes", func(i *instance) fate {
 				i.wire.freeze(duration(l.arg("for")))
-				w.trouble(i.name).endIn(duration(l.arg("for")))
+				w.accident(i.name).endIn(duration(l.arg("for")))
 				return arrives
 			})
 		}},
-		{"cut {process}", 2, func(w *world, l line) bool { return w.onWire(l, 0, func(wire *wire) { wire.cut(false) }) }},
+		{"cut {process}", 2, func(w *world, l line) bool { return w.onWire(l, patience, func(wire *wire) { wire.cut(false) }) }},
 	},
+	next:  map[string]string{"burst": "freeze cut", "retrying": "freeze", "running": "freeze cut", "lagging": "freeze"},
 	words: requestWords,
 	heal:  healWires,
 }
 
 var requestWords = map[string]string{
-	"request": "event outcome outcome letter ack ack record record state read change api commit commit sql",
+	"request": "event outcome outcome letter ack ack record record state read change api pull commit commit sql",
 	"victim":  "operator",
 }
 
@@ -68,7 +70,7 @@ func (w *world) onWire(l line, lasts time.Duration, fault func(*wire)) bool {
 	if p == nil || p.running == nil {
 		return false
 	}
-	w.trouble(p.name).endIn(lasts)
+	w.accident(p.name).endIn(lasts)
 	fault(p.running.wire)
 	return true
 }
@@ -80,10 +82,12 @@ func (w *world) setTrap(l line, kind string, times int, feature string, spring f
 			i.wire.traps = append(i.wire.traps, &trap{kind: kind, times: times, alternate: l.arg("alternate") == "yes", spring: func() fate {
 				fate := spring(i)
 				w.acted(feature)
-				if trouble := w.trouble(i.name); fate == fatal && i.name != "operator" {
-					i.crashed.Store(trouble)
-				} else {
-					trouble.end()
+				switch fate {
+				case fatal:
+					w.accident(i.name).end()
+					i.crashed.Store(w.absence(i.name))
+				case lost, unanswered:
+					w.accident(i.name).endIn(patience)
 				}
 				return fate
 			}})
@@ -102,13 +106,4 @@ func healWires(w *world) {
 	for _, i := range w.instances("") {
 		i.wire.heal()
 	}
-}
-
-// wiresAreClear reports that no trap waits for a request.
-func (w *world) wiresAreClear() bool {
-	clear := len(*stateOf[operatorTraps](w)) == 0
-	for _, i := range w.instances("") {
-		i.wire.change(func() { clear = clear && len(i.wire.traps) == 0 })
-	}
-	return clear
 }

@@ -19,8 +19,15 @@ type feature struct {
 	settings map[string]string
 	// words adds to the lists that the placeholders of all features draw from. That is how an operator's action comes to
 	// aim at things that its author did not know.
+	// words["steps-refill"] lists the requests that a verb or situation sets off, as role:kind. Faults aim at those.
 	words map[string]string
 	ops   []op
+
+	situations []situation
+	// next lists, for a situation or a verb of any feature, this feature's verbs and situations that may well follow it.
+	next map[string]string
+	// states are what the line "until" can wait for.
+	states map[string]func(w *world, mark string) bool
 
 	// The rest is called only if the history has one of the feature's lines.
 
@@ -46,6 +53,15 @@ type op struct {
 	run func(*world, line) bool
 }
 
+// A situation is a few lines that lead to a state. The lines that follow aim at its first mark, and at that mark's
+// consumer, aggregate and outbox.
+type situation struct {
+	name  string
+	needs string // another feature, without which it is not drawn
+	// lines are forms with semicolons between them. {emit} writes or publishes an event. Lines after "..." end the situation.
+	lines string
+}
+
 func (o op) verb() string { return strings.Fields(o.form)[0] }
 
 // features is filled by init, because features refer to it.
@@ -55,7 +71,8 @@ func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
-		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &refusals, &clocks, &lasting,
+		&laggards, &versions,
+		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &fullStreams, &postgresRestarts, &refusals, &clocks, &lasting,
 	}
 }
 

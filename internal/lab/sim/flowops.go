@@ -21,6 +21,11 @@ func startFlow(w *world, l line) bool {
 	lag, _ := time.ParseDuration(l.arg("lag")) // of the handler that starts the flow
 	r.caused = r.began.Add(-lag)
 	r.reusesID = slices.ContainsFunc(state.flows, func(earlier *flowRecord) bool { return earlier.order == r.order })
+	version := w.settings
+	if l.arg("by") == "canary" {
+		version = w.settingsOf(w.process(canaryName))
+	}
+	r.steps = version["steps"]
 	state.flows = append(state.flows, r)
 	exists, data := false, shipment{Mark: r.mark, Script: r.script, Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
@@ -28,10 +33,10 @@ func startFlow(w *world, l line) bool {
 		if lag > 0 {
 			ctx = lineage.Handling(ctx, lineage.Cause{}, lineage.Origin{ID: r.mark, Age: time.Since(r.caused)})
 		}
-		if w.settings["field"] != "cents" {
-			err = shipping[renamed](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, renamed(data))
+		if version["field"] != "cents" {
+			err = shipping[renamed](w.databases[0].pool, version).Start(ctx, tx, r.order, renamed(data))
 		} else {
-			err = shipping[shipment](w.databases[0].pool, w.settings).Start(ctx, tx, r.order, data)
+			err = shipping[shipment](w.databases[0].pool, version).Start(ctx, tx, r.order, data)
 		}
 		exists = errors.Is(err, flow.ErrExists)
 		if exists {
@@ -80,7 +85,10 @@ func mislay(w *world, l line) bool {
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
 		_, err := outbox.New(nil).Publish(ctx, tx, mislaid.New(l.target(), flow.None{}))
 		return err
-	}, func() {})
+	}, func() {
+		state := stateOf[flowState](w)
+		state.mislaid = append(state.mislaid, l.target())
+	})
 	return false
 }
 
@@ -122,13 +130,14 @@ func answerLater(w *world, l line) bool {
 func restorePayments(w *world, l line) bool {
 	home := w.database(w.settings["home"])
 	rows, _ := all(w.admin(w.databases[0]).Events(call(), client.ListEventsParams{TraceId: l.target(), Consumer: []string{collect.Consumer}}))
-	if len(rows) != 1 || rows[0].EventType != collect.Type || !settled(rows[0]) || !w.calmSince(time.Now()) || len(*stateOf[operatorTraps](w)) > 0 {
+	if len(rows) != 1 || rows[0].EventType != collect.Type || !settled(rows[0]) || !w.isWell() || len(*stateOf[operatorTraps](w)) > 0 {
 		return false
 	}
 	request, err := w.admin(w.databases[0]).GetEvent(call(), rows[0].Id)
 	if err != nil {
 		return false
 	}
+	w.disturb(l.target())
 	check(pgx.BeginFunc(call(), home.pool, func(tx pgx.Tx) error {
 		must(tx.Exec(call(), `delete from effect where reader = 'money' and mark = $1`, l.target()))
 		must(tx.Exec(call(), `delete from mesh.inbox where event_id::text = $1`, rows[0].Id))
@@ -164,5 +173,12 @@ func onFlow(act func(*client.Client, string) (client.FlowDetail, error)) func(*w
 			}
 		}
 		return err == nil
+	}
+}
+
+// eraseFlows notes that an operator has erased an order.
+func (w *world) eraseFlows(order string) {
+	for _, r := range stateOf[flowState](w).flows {
+		r.erased = r.erased || r.order == order
 	}
 }

@@ -18,18 +18,22 @@ import (
 // flows ships orders: it reserves stock, collects 100 cents, and waits for the parcel. With steps=all, the payment is
 // optional, the flow may sleep, the parcel may be lost, and an invoice follows the point of no return.
 var flows = feature{
-	name:  "flows",
-	words: map[string]string{"subscription": "flow-ship depot payments", "consumer": "flow-ship depot payments"},
+	name: "flows",
+	words: map[string]string{
+		"subscription": "flow-ship depot payments", "consumer": "flow-ship depot payments", "order": "1 2 3",
+		"change":       "steps=all steps=plain field=converted field=amount",
+		"steps-asking": "handler:commit handler:commit handler:outcome handler:ack relay:event relay:commit", "steps-ship": "handler:commit relay:commit relay:event",
+	},
 	settings: map[string]string{
 		"field": "cents", // the name of the amount in the flow's data; "converted" is "amount" with a Convert
 		"steps": "plain all",
 		"late":  "flag call",
 	},
 	ops: []op{
-		{"flow {new} order={1|2|3} script={||decline|later|later|fail|keep|free|nap|unbilled} lag={|||5s|90s} tx={tx}", 6, startFlow},
+		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},
 		{"cancel-flow {mark} tx={tx}", 2, cancelFlow},
-		{"mislay {1|2|3} in={outbox}", 1, mislay},
-		{"ship {1|2|3} of={|||return} in={outbox} tx={tx}", 5, ship},
+		{"mislay {order} in={outbox}", 1, mislay},
+		{"ship {order} of={|||return} in={outbox} tx={tx}", 5, ship},
 		{"answer {mark} with={reply|refusal}", 3, answerLater},
 		{"retry-flow {mark}", 1, onFlow(func(api *client.Client, id string) (client.FlowDetail, error) {
 			return api.RetryFlow(call(), id, client.Action{})
@@ -42,6 +46,17 @@ var flows = feature{
 		{"rename-field", 1, func(w *world, _ line) bool { return w.deploy("field", "amount") }},
 		{"convert-field", 1, func(w *world, _ line) bool { return w.deploy("field", "converted") }},
 	},
+	situations: []situation{
+		{name: "asking", lines: "flow {new} order={order} script=later; until {mark} paid"},
+		{name: "awaiting", lines: "flow {new} order={order} script={||nap|unbilled} by={|canary}; until {mark} paid; wait 300ms"},
+		{name: "undoing", lines: "flow {new} order={order} script={keep|keep|}; until {mark} paid; cancel-flow {mark}; wait {10ms|300ms}"},
+		{name: "shipped", lines: "ship {order} in={outbox}; wait {1s|3s|11s}; flow {new} order={order} lag={||5s|90s}"},
+	},
+	next: map[string]string{
+		"asking": "ship ship answer cancel-flow undo-flow", "awaiting": "ship ship mislay cancel-flow undo-flow rebuild-flow restore-payments",
+		"undoing": "ship answer retry-flow", "ship": "ship answer cancel-flow", "unhandled": "shipped shipped asking", "unrelayed": "shipped", "deploying": "asking awaiting awaiting",
+	},
+	states:        map[string]func(*world, string) bool{"paid": func(w *world, mark string) bool { return w.observe().balance("money", mark) > 0 }},
 	subscriptions: flowSubscriptions,
 	repair: func(w *world) {
 		if stateOf[flowState](w).rebuilding {
@@ -52,8 +67,12 @@ var flows = feature{
 			w.readerOrStandIn("flow-ship").stopped = "paused"
 		}
 		pauses.repair(w) // of a rebuild
-		if w.settings["field"] == "amount" {
+		launched := w.observe()
+		if launched.hasRunOtherThan("field", "cents") { // these versions understand all others' flows
 			w.deploy("field", "converted")
+		}
+		if launched.hasRunOtherThan("steps", "plain") {
+			w.deploy("steps", "all")
 		}
 		api := w.admin(w.databases[0])
 		list, _ := all(api.Flows(call(), client.ListFlowsParams{State: client.FlowsDead})) // the next round tries again

@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -18,6 +19,7 @@ import (
 const (
 	maxAttempts    = 3
 	handlerTimeout = 8 * time.Second
+	maxBackoff     = 4 * time.Second
 )
 
 var eventTypes = []string{"order.created", "order.renamed"}
@@ -30,7 +32,7 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 		s.Timeout = handlerTimeout
 		s.AckWait = i.settings.duration("ack-wait")
 		s.Concurrency = 2
-		s.Backoff = mesh.Backoff{Base: time.Second, Cap: 4 * time.Second}
+		s.Backoff = mesh.Backoff{Base: time.Second, Cap: maxBackoff}
 		s.Ordered = i.settings["ordered"] != "no"
 		s.HoldOnFailure = i.settings["ordered"] == "hold"
 		s.BatchSize = number(i.settings["batch"])
@@ -54,6 +56,8 @@ func (i *instance) handler(reader string, route mesh.Route[payload], once bool) 
 		return mesh.Handle(route, func(ctx context.Context, d mesh.Delivery[payload]) error { return i.perform(ctx, reader, d, nil) })
 	}
 	return mesh.HandleBatch(route, func(ctx context.Context, b mesh.Batch[payload]) error {
+		ctx, end := i.beginBatch(ctx, reader, b)
+		defer end()
 		for _, d := range b {
 			d.Fail(i.perform(ctx, reader, d.Delivery, nil))
 		}
@@ -84,6 +88,8 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 		return outbox.Handle(box, route, one)
 	}
 	return outbox.HandleBatch(box, route, func(ctx context.Context, tx Tx, b mesh.Batch[payload]) error {
+		ctx, end := i.beginBatch(ctx, reader, b)
+		defer end()
 		for _, d := range b {
 			if err := one(ctx, tx, d.Delivery); err != nil {
 				d.Fail(err)
@@ -105,32 +111,94 @@ func childOf(parent *event, home *database) *event {
 	}
 }
 
+// A batchCall is one call of a handler that takes batches. The journal guards it.
+type batchCall struct {
+	offers map[string]int // by mark, before this call
+	runs   []*run
+}
+
+type batchKey struct{}
+
+// beginBatch counts the call for each of its events. end must be deferred.
+func (i *instance) beginBatch(ctx context.Context, reader string, b mesh.Batch[payload]) (_ context.Context, end func()) {
+	call := &batchCall{offers: map[string]int{}}
+	i.world.journal.add(func(j *journal) {
+		for _, d := range b {
+			call.offers[d.Data.Mark] = j.offer(reader, d.Data.Mark)
+		}
+	})
+	return context.WithValue(ctx, batchKey{}, call), func() {
+		i.world.journal.add(func(*journal) {
+			if slices.ContainsFunc(call.runs, func(r *run) bool { return !r.spoiled.IsZero() }) {
+				for _, r := range call.runs {
+					r.spoiled = time.Now()
+				}
+			}
+		})
+	}
+}
+
+// offer counts a call that has an event, and returns the number of earlier ones.
+func (j *journal) offer(reader, mark string) int {
+	j.offers[[2]string{reader, mark}]++
+	return j.offers[[2]string{reader, mark}] - 1
+}
+
+var errPanic = errors.New("it panics")
+
 // perform notes a run in the journal, follows its script, and then has its effect, if any.
 func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[payload], effect func() error) (err error) {
 	if i.wire.isDead() {
 		return errUnreachable
 	}
-	r := &run{payload: d.Data, reader: reader, process: i.name, eventID: d.ID, attempt: d.Attempt, last: d.MaxAttempts, sequence: cmp.Or(d.Position, d.Sequence), began: time.Now()}
+	r := &run{
+		payload: d.Data, reader: reader, process: i.name, settings: i.settings, eventID: d.ID, attempt: d.Attempt, last: d.MaxAttempts,
+		sequence: cmp.Or(d.Position, d.Sequence), began: time.Now(),
+	}
 	earlier := 0
+	batch, inBatch := ctx.Value(batchKey{}).(*batchCall)
 	i.world.journal.add(func(j *journal) {
 		earlier = len(filter(j.runs, func(other *run) bool { return other.reader == reader && other.Mark == r.Mark }))
 		j.runs = append(j.runs, r)
+		if inBatch {
+			r.offers = batch.offers[r.Mark]
+			batch.runs = append(batch.runs, r)
+		} else {
+			r.offers = j.offer(reader, r.Mark)
+		}
 	})
 	if owner := i.world.reader(reader); d.Data.Script == "tomorrow" && (owner == nil || !i.world.waitsForTomorrow(owner)) {
 		d.Data.Script = "flaky"
 	}
-	err = errors.New("it panics")
+	err = errPanic
 	defer func() {
 		if !i.wire.isDead() {
 			i.log.Info().Err(err).Msgf("%s has run %s", reader, r.Mark)
-			i.world.journal.add(func(*journal) {
-				r.ended = time.Now()
-				r.succeeded = err == nil
-			})
+			i.world.journal.add(func(*journal) { r.end(ctx, d.Data.Script, err) })
 		}
 	}()
+	i.world.lagBehind(reader, inBatch)
 	if err = i.world.follow(ctx, d.Data, earlier); err == nil && effect != nil {
 		err = effect()
 	}
 	return err
+}
+
+func (r *run) end(ctx context.Context, script string, err error) {
+	r.ended = time.Now()
+	r.succeeded = err == nil
+	if err == errPanic || ctx.Err() != nil || r.ended.Sub(r.began) >= handlerTimeout {
+		r.spoiled = r.ended
+	}
+	switch {
+	case err == nil, errors.As(err, new(*mesh.PermanentError)):
+	case errors.As(err, new(*mesh.PostponedError)):
+		r.again = postponement
+	case script == "tomorrow" && errors.Is(err, errScript):
+		r.again = 24 * time.Hour
+	case r.attempt < r.last:
+		r.again = maxBackoff
+	case r.reader == "hook": // a sender has a backoff of its own
+		r.again = 24 * time.Hour
+	}
 }

@@ -21,6 +21,8 @@ func checkHealth(w *world, f *facts) {
 	}
 	health, attention := map[string]*client.SubscriptionHealth{}, 0
 	for _, sub := range subs.Items {
+		w.checks("silent", false, sub.Name)
+		w.checks("disagree", false, sub.Name)
 		health[sub.Name] = sub.Health
 		if sub.Health.Level == "attention" {
 			attention++

@@ -11,9 +11,12 @@ import (
 type journal struct {
 	mu         sync.Mutex
 	runs       []*run
+	offers     map[[2]string]int // by reader and mark: the calls of a handler that had the event
+	launches   []serviceStart    // started is zero in these
 	starts     []serviceStart
 	troubles   []*span
 	acted      map[string]bool
+	excused    map[[2]string]bool // by rule, and what was checked
 	violations []Violation
 }
 
@@ -23,15 +26,19 @@ func (j *journal) add(change func(*journal)) {
 	change(j)
 }
 
-// A run is one call of a handler for one event, or one request to a webhook receiver.
+// A run is a handler's work on one event, or one request to a webhook receiver.
 type run struct {
 	payload
 	reader, process string
+	settings        settings // of the process
 	eventID         string
 	attempt, last   int // 0 for a webhook
+	offers          int // earlier calls that had the event; one that takes a batch may not have reached it
 	sequence        int64
 	began, ended    time.Time // ended is zero while it runs, and if its process has died
 	succeeded       bool
+	again           time.Duration // after a failure: within this the event must run again, or 0 if it need not
+	spoiled         time.Time     // when its call ended with a panic or a timeout, which fails a whole batch
 }
 
 // A serviceStart is a handler process whose subscriptions have started.
@@ -40,62 +47,32 @@ type serviceStart struct {
 	began, started time.Time
 }
 
-// A span is a time during which something lasts.
-type span struct {
-	mu       *sync.Mutex // the journal's, if other goroutines read the span
-	of       string      // the process or server
-	from, to time.Time   // to is zero until the end is known
-}
-
-func (s *span) end() { s.endIn(0) }
-
-func (s *span) endIn(d time.Duration) {
-	if s == nil {
-		return
-	}
-	if s.mu != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-	}
-	if end := time.Now().Add(d); s.to.IsZero() || end.Before(s.to) {
-		s.to = end
-	}
-}
-
-func (s *span) overlaps(from, to time.Time) bool {
-	return !s.from.After(to) && (s.to.IsZero() || !s.to.Before(from))
-}
-
-// aftermath is how long a fault may still show after its end: in leases, timeouts and unacked messages.
-const aftermath = 45 * time.Second
-
-// trouble notes that a fault begins, or that a process is down.
-func (w *world) trouble(what string) *span {
-	s := &span{mu: &w.journal.mu, of: what, from: time.Now()}
-	w.log.Info().Msg("trouble for " + what)
-	w.journal.add(func(j *journal) { j.troubles = append(j.troubles, s) })
-	return s
-}
-
-// troubled reports whether a fault may have shown between two times.
-func (w *world) troubled(from, to time.Time) (troubled bool) {
-	w.journal.add(func(j *journal) {
-		troubled = slices.ContainsFunc(j.troubles, func(s *span) bool { return s.overlaps(from.Add(-aftermath), to) })
-	})
-	return troubled
-}
-
-// calmSince reports that no fault has shown since t.
-func (w *world) calmSince(t time.Time) bool { return !w.troubled(t, time.Now()) }
-
 // acted notes that a feature has had an effect in this run.
 func (w *world) acted(feature string) {
-	w.journal.add(func(j *journal) {
-		if j.acted == nil {
-			j.acted = map[string]bool{}
+	w.journal.add(func(j *journal) { j.acted[feature] = true })
+}
+
+// checks counts a check of a rule, and reports whether the rule applies. about tells the check from the rule's others,
+// since most are made again and again.
+func (w *world) checks(rule string, excused bool, about ...any) bool {
+	w.journal.add(func(j *journal) { j.excused[[2]string{rule, fmt.Sprintln(about...)}] = excused })
+	return !excused
+}
+
+// A Tally counts the checks of a rule. An excused one could not have failed.
+type Tally struct{ Checks, Excused int }
+
+func (j *journal) tallies() map[string]Tally {
+	tallies := map[string]Tally{}
+	for check, excused := range j.excused {
+		t := tallies[check[0]]
+		t.Checks++
+		if excused {
+			t.Excused++
 		}
-		j.acted[feature] = true
-	})
+		tallies[check[0]] = t
+	}
+	return tallies
 }
 
 // A Violation is a broken rule.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 )
@@ -21,7 +20,7 @@ func TestKeptHistoriesAndSeedsBreakNoRule(t *testing.T) {
 	for _, seed := range []uint64{1, 2, 4} {
 		histories[fmt.Sprint("seed ", seed)] = Generate(seed)
 	}
-	players, known := make(chan *player, 2), knownFaults(t)
+	players := make(chan *player, 2)
 	for range cap(players) {
 		players <- newPlayer(t)
 	}
@@ -31,25 +30,9 @@ func TestKeptHistoriesAndSeedsBreakNoRule(t *testing.T) {
 		playing.Go(func() {
 			defer func() { players <- p }()
 			for _, v := range p.judge(h).Violations {
-				if !slices.ContainsFunc(known, func(k KnownFault) bool { return k.Explains(h, v) }) {
-					t.Errorf("%s: %s\n%s", name, v, h)
-				}
+				t.Errorf("%s: %s\n%s", name, v, h)
 			}
 		})
 	}
 	playing.Wait()
-}
-
-// A fault that no longer shows must leave the list, where it would hide others.
-func TestKnownFaultsStillShow(t *testing.T) {
-	if !*checkKnown {
-		return
-	}
-	p := newPlayer(t)
-	for _, k := range knownFaults(t) {
-		found := p.judge(k.History).Violations
-		if !slices.ContainsFunc(found, func(v Violation) bool { return k.Explains(k.History, v) }) {
-			t.Errorf("%s shows %v; if it is fixed, move its history to testdata", k.Name, found)
-		}
-	}
 }

@@ -5,7 +5,14 @@ import (
 )
 
 // keys lets writers use two idempotency keys again and again.
-var keys = feature{name: "keys", words: map[string]string{"key": "_ k1 k2"}}
+var keys = feature{
+	name:  "keys",
+	words: map[string]string{"key": "_ k1 k2"},
+	situations: []situation{
+		{name: "shared-key", needs: "outboxes", lines: "{emit} key=k3 in=; wait {10ms|2s}; {emit} key=k3 in=beta agg={|2|3}"},
+		{name: "taken-key", needs: "scheduling", lines: "{emit} after=2s key=k4; {emit} key=k4 agg={|2} tx={|t1|t1}; {emit} after=2s; wait {3s|6s}"},
+	},
+}
 
 // checkKey: a key makes one event while its row exists, and is taken only by an event.
 func (w *world) checkKey(e *event, existed bool) {
@@ -15,7 +22,7 @@ func (w *world) checkKey(e *event, existed bool) {
 	if existed {
 		w.acted("keys")
 	}
-	if existed && len(earlier) == 0 {
+	if existed && w.checks("key-taken", false, e.Mark) && len(earlier) == 0 {
 		w.fail("key-taken", "writer", "the key of %s is taken, but no event has had it", e.Mark)
 	}
 	for _, o := range earlier {
@@ -23,7 +30,7 @@ func (w *world) checkKey(e *event, existed bool) {
 		if e.consumer == "" {
 			kept = w.shortestTopicRetention()
 		}
-		if !existed && o.void == "" && o.notBefore.IsZero() && time.Since(o.written) < kept-time.Second {
+		if o.void == "" && w.checks("key-reused", !o.notBefore.IsZero() || time.Since(o.written) >= kept-time.Second, e.Mark, o.Mark) && !existed {
 			w.fail("key-reused", "writer", "%s was written, though %s has had its key since %s", e.Mark, o.Mark, w.clock(o.committed))
 		}
 	}

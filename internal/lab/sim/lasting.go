@@ -43,7 +43,9 @@ type lastingState struct {
 // abandon kills one process for good: the sender of webhooks, the relay of an outbox without handlers, or one of several.
 func abandon(w *world, p *process) bool {
 	role, state := strings.TrimRight(p.name, "123"), stateOf[lastingState](w)
-	spare := slices.ContainsFunc(w.processes, func(other *process) bool { return other != p && strings.HasPrefix(other.name, role) })
+	spare := slices.ContainsFunc(w.processes, func(other *process) bool {
+		return other != p && other.name != canaryName && strings.HasPrefix(other.name, role)
+	})
 	if state.abandoned != nil || !spare && role != "sender" && (role != "relay-beta" || w.settings["home"] == "beta") {
 		return false
 	}

@@ -12,10 +12,13 @@ import (
 
 // moves gives the consumer orders to a subscription of another name, and then deploys that name.
 var moves = feature{
-	name: "moves",
-	ops:  []op{{"move", 2, move}},
+	name:  "moves",
+	ops:   []op{{"move", 2, move}},
+	words: map[string]string{"steps-move": "operator:change operator:record operator:state operator:commit"},
+	next:  map[string]string{"retrying": "move", "exhausted": "move", "running": "move", "burst": "move"},
 	heal: func(w *world) {
 		for try := 0; stateOf[moveState](w).to != "" && !move(w, nil); try++ {
+			w.checks("unfinished", false, "move")
 			if try == 5 {
 				w.fail("unfinished", "move", "it keeps failing after all faults have ended: %v", stateOf[moveState](w).err)
 				return
@@ -26,8 +29,9 @@ var moves = feature{
 }
 
 type moveState struct {
-	to  string // of a move that has failed, and must be repeated
-	err error
+	to    string // of a move that has failed, and must be repeated
+	err   error
+	lasts *span
 }
 
 func move(w *world, _ line) bool {
@@ -36,7 +40,16 @@ func move(w *world, _ line) bool {
 		return false
 	}
 	state.to = cmp.Or(state.to, r.subscription+"x")
-	w.trouble("move").endIn(time.Minute)
+	if state.lasts == nil {
+		state.lasts = r.holdUp()
+	}
+	defer w.accident("move").end()
+	defer func() {
+		if state.to == "" {
+			state.lasts.end()
+			state.lasts = nil
+		}
+	}()
 	state.err = w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error {
 		opts := outbox.MoveOptions{Inbox: outbox.Database{DB: i.home()}}
 		for _, db := range w.databases[1:] {

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -14,13 +15,18 @@ var ordering = feature{
 	name:     "ordering",
 	settings: map[string]string{"ordered": "no yes yes hold hold"},
 	ops:      []op{{"reorder ordered={no|yes|hold}", 1, reorder}},
+	words:    map[string]string{"steps-burst": "handler:lease relay:event", "steps-running": "handler:lease", "steps-handled": "handler:lease"},
+	next:     map[string]string{"exhausted": "reorder", "retrying": "reorder"},
 }
 
 // reorder changes the durables first, and then the code. Until both agree, a process follows the durable.
 func reorder(w *world, l line) bool {
 	to := l.arg("ordered")
-	if to == w.settings["ordered"] || !w.calmSince(time.Now()) {
+	if to == w.settings["ordered"] || !w.isWell() || w.process(canaryName) != nil {
 		return false
+	}
+	for _, r := range w.readers {
+		defer r.holdUp().end()
 	}
 	w.deploy("ordered", "no")
 	handlers := filter(w.readers, func(r *reader) bool {
@@ -75,19 +81,23 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	if len(runsA) == 0 || len(runsB) == 0 || !keepsPlace || len(w.twins(r, a)) > 0 {
 		return
 	}
-	if first, second := runsA[0], runsB[0]; first.sequence >= second.sequence && (a.consumer == "" || !first.Edited && !second.Edited) && r.name != "hook" {
+	first, second := runsA[0], runsB[0]
+	if r.name != "hook" && w.checks("sequence", a.consumer != "" && (first.Edited || second.Edited), r.name, a.Mark, b.Mark) && first.sequence >= second.sequence {
 		w.fail("sequence", r.name, "%s committed before %s, but has the number %d, and the other %d", a.Mark, b.Mark, first.sequence, second.sequence)
 	}
-	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) || r.repeats[anyMark] > 0 || a.consumer == "" && w.joinedApart(f, r, a, b) {
+	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) {
+		return
+	}
+	if !w.checks("order", r.unordered[a.Mark] || a.consumer == "" && w.joinedApart(f, r, a, b), r.name, a.Mark, b.Mark) {
 		return
 	}
 	w.acted("ordering")
-	if first, second := runsA[0], runsB[0]; first.began.Before(second.began) && first.ended.After(second.began) &&
-		!w.sawHang(f, r, a.Mark) && !w.troubled(first.began, second.began) && !w.skippedMark(a.Mark) {
+	abandoned := !first.spoiled.IsZero() || w.skippedMark(a.Mark) || w.hit(first.began, second.began, strings.Replace(first.process, "partner", "sender", 1))
+	if first.began.Before(second.began) && first.ended.After(second.began) && !abandoned {
 		w.fail("order", r.name, "%s began at %s, while %s of its aggregate was running", b.Mark, w.clock(second.began), a.Mark)
 	}
 	gaveUp := len(runsA) >= maxAttempts && a.Script != "postpone" || a.Script == "poison" || a.Script == "bad"
-	if gaveUp && !r.holds || r.owner != nil && w.history.has("wipe") {
+	if !w.checks("order", gaveUp && !r.holds || r.owner != nil && w.mayBeDropped(f, r, a), r.name, a.Mark, b.Mark) {
 		return
 	}
 	place := func(e *event) int {

@@ -23,7 +23,7 @@ var outboxes = feature{
 // checkCovers: an action covers every outbox that it concerns, or names those that it has left out.
 func (w *world) checkCovers(action string, at *database, answer any, concerns func(*database) bool) {
 	for _, other := range w.databases {
-		if other != at && concerns(other) && !names(answer, other.name) {
+		if other != at && concerns(other) && w.checks("left-out", false, action, time.Now()) && !names(answer, other.name) {
 			w.fail("left-out", action, "it has succeeded in %s, and neither covers nor names %s", at.name, other.name)
 		}
 	}
@@ -39,19 +39,14 @@ func ask(w *world, l line) bool {
 	for _, db := range w.databases {
 		i := slices.IndexFunc(page.Asked, func(a client.OutboxAnswer) bool { return a.Name == db.name })
 		healthy := slices.ContainsFunc(w.instances("admin-"+db.name), func(i *instance) bool { return w.isHealthy(i, asked) })
-		if healthy && (i < 0 || !page.Asked[i].Answered) {
+		if w.checks("unanswered", !healthy, db.name, asked) && (i < 0 || !page.Asked[i].Answered) {
 			w.fail("unanswered", "admin", "%s has a healthy admin server, but the answer lacks it: %+v", db.name, page.Asked)
 		}
 	}
 	return true
 }
 
-// isHealthy reports that neither a process nor NATS has had a fault lately.
-func (w *world) isHealthy(i *instance, since time.Time) (healthy bool) {
-	w.journal.add(func(j *journal) {
-		healthy = !slices.ContainsFunc(j.troubles, func(s *span) bool {
-			return (s.of == i.name || s.of == "NATS") && s.overlaps(since.Add(-aftermath), time.Now())
-		})
-	})
-	return healthy
+// isHealthy reports that a process has been at work since a time, and that no accident of its own or of a server shows.
+func (w *world) isHealthy(i *instance, since time.Time) bool {
+	return !w.delayed(since, time.Now(), i.name)
 }

@@ -22,6 +22,9 @@ var pauses = feature{
 			return w.resume(w.readerOrStandIn(l.target()))
 		}},
 	},
+	words:      map[string]string{"steps-pause": "admin:change admin:record handler:api handler:pull"},
+	situations: []situation{{name: "paused", lines: "pause {subscription}; {emit}; {emit}; ...; wait {1s|3s}; resume {subscription}"}},
+	next:       map[string]string{"retrying": "pause pause", "running": "pause", "lagging": "pause", "burst": "pause", "asking": "pause", "pause": "wait"},
 	repair: func(w *world) {
 		for _, r := range slices.Concat(w.readers, stateOf[pauseState](w).others) {
 			if r.stopped == "paused" {
@@ -85,8 +88,9 @@ func (w *world) resume(r *reader) bool {
 // checkPauses: within two seconds of a pause, no handler starts. A lost store ends a pause.
 func checkPauses(w *world, f *facts) {
 	for _, s := range stateOf[pauseState](w).pauses {
+		w.checks("pause", w.wipedBetween(s.from.Add(-time.Minute), s.from), s.of, s.from)
 		for _, r := range f.runs {
-			if r.reader == s.of && s.overlaps(r.began.Add(time.Millisecond), r.began.Add(-2*time.Second)) && !w.wipedSince(s.from.Add(-time.Minute)) {
+			if r.reader == s.of && s.overlaps(r.began.Add(time.Millisecond), r.began.Add(-2*time.Second)) && !w.wipedBetween(s.from.Add(-time.Minute), r.began) {
 				w.fail("pause", s.of, "it was paused at %s, and ran %s at %s", w.clock(s.from), r.Mark, w.clock(r.began))
 			}
 		}

@@ -12,9 +12,10 @@ import (
 // A Result is what one run has shown.
 type Result struct {
 	Violations []Violation
-	Acted      []string      // the features that had an effect
-	Lasted     time.Duration // on the fake clock
-	Outcome    []string      // each reader's effects, for comparing runs
+	Acted      []string         // the features that had an effect
+	Lasted     time.Duration    // on the fake clock
+	Outcome    []string         // each reader's effects, for comparing runs
+	Tallies    map[string]Tally // by rule
 }
 
 type phase int
@@ -36,9 +37,11 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 	for _, l := range h {
 		if f := featureOf(l); l.verb() != "set" {
 			w.log.Info().Msg("> " + l.String())
+			began := time.Now()
 			if f.op(l.verb()).run(w, l) {
 				w.acted(f.name)
 			}
+			w.noteStops(began)
 			time.Sleep(5 * time.Millisecond) // a few requests fit between two lines
 			for _, f := range w.features {
 				if f.afterLine != nil {
@@ -71,6 +74,7 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 	r := Result{Lasted: time.Since(w.began), Outcome: facts.outcome()}
 	w.journal.add(func(j *journal) {
 		r.Violations = j.violations
+		r.Tallies = j.tallies()
 		r.Acted = slices.Sorted(maps.Keys(j.acted))
 	})
 	return r
@@ -80,7 +84,7 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 func (w *world) boot() {
 	for _, p := range w.processes {
 		if strings.HasPrefix(p.name, w.settings["absent"]) {
-			p.down = w.trouble(p.name)
+			p.down = w.absence(p.name)
 			continue
 		}
 		w.start(p)
@@ -108,6 +112,7 @@ func (w *world) rest() *facts {
 				f.repair(w)
 			}
 		}
+		w.noteStops(time.Now())
 		time.Sleep(pause)
 		facts := w.gather()
 		for _, f := range w.features {

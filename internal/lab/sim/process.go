@@ -2,9 +2,9 @@ package sim
 
 import (
 	"context"
-	"maps"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,6 +21,7 @@ import (
 type process struct {
 	name    string
 	run     func(context.Context, *instance) error
+	changes settings  // in which its version differs from the others
 	running *instance // nil while it is down
 	down    *span     // the present time of being down
 }
@@ -36,7 +37,7 @@ type instance struct {
 	done     chan struct{}
 	pools    map[*database]*pgxpool.Pool
 
-	crashed atomic.Pointer[span] // set by the trap that kills it
+	crashed atomic.Pointer[span] // its absence, since a trap has killed it
 	serving atomic.Value         // an admin server's http.Handler, or a relay's prometheus.Collector
 }
 
@@ -64,7 +65,7 @@ func (w *world) instances(prefix string) (list []*instance) {
 
 func (w *world) newInstance(name string) *instance {
 	i := &instance{
-		world: w, name: name, settings: maps.Clone(w.settings), wire: &wire{links: map[*link]bool{}},
+		world: w, name: name, settings: w.settingsOf(w.process(name)), wire: &wire{links: map[*link]bool{}},
 		done: make(chan struct{}), pools: map[*database]*pgxpool.Pool{},
 	}
 	i.log = w.log.With().Str("process", name).Logger().Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {
@@ -77,6 +78,9 @@ func (w *world) newInstance(name string) *instance {
 		dial := cfg.ConnConfig.DialFunc
 		cfg.MaxConns = int32(number(w.settings["pool"]))
 		cfg.ConnConfig.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if w.postgresDown.Load() {
+				return nil, errUnreachable
+			}
 			return i.wire.dial(postgresProtocol, func() (net.Conn, error) { return dial(ctx, network, address) })
 		}
 		i.pools[db] = must(pgxpool.NewWithConfig(context.Background(), cfg))
@@ -103,10 +107,10 @@ func (w *world) start(p *process) bool {
 				return
 			}
 			i.log.Error().Err(err).Msg("the process exits")
-			if !w.troubled(time.Now(), time.Now()) {
+			if w.checks("exit", w.shaken(time.Now(), time.Now(), p.name, "move"), p.name, time.Now()) {
 				w.fail("exit", p.name, "it exits without a fault: %v", err)
 			}
-			w.trouble(p.name).endIn(2 * time.Second)
+			w.accident(p.name).endIn(2 * time.Second)
 			time.Sleep(2 * time.Second)
 		}
 	}()
@@ -119,14 +123,14 @@ func (w *world) stop(p *process) bool {
 	if i == nil || i.wire.isDead() {
 		return false
 	}
-	troubled := w.troubled(began, began)
-	p.down = w.trouble(p.name)
+	p.down = w.absence(p.name)
+	mustStop := w.checks("stop", w.shaken(began, began, p.name), p.name, began)
 	i.cancel()
 	select {
 	case <-i.done:
 		time.Sleep(time.Millisecond) // its last writes are on their way
 	case <-time.After(2 * time.Minute):
-		if !troubled {
+		if mustStop {
 			w.fail("stop", p.name, "it has not stopped after two minutes")
 		}
 	}
@@ -141,10 +145,13 @@ func (w *world) kill(p *process) bool {
 	if i == nil {
 		return false
 	}
+	if !i.wire.isDead() {
+		w.accident(p.name).end()
+	}
 	i.die()
 	i.crashed.Load().end()
 	p.running = nil
-	p.down = w.trouble(p.name)
+	p.down = w.absence(p.name)
 	return true
 }
 
@@ -173,7 +180,7 @@ func (i *instance) connect() (*nats.Conn, error) {
 func (i *instance) meshConfig(role mesh.Role) mesh.Config {
 	return mesh.Config{
 		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second,
-		Topology: mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
+		Topology: mesh.Topology{MaxBytes: streamBytes, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
 	}
 }
 
@@ -183,7 +190,11 @@ func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(contex
 		m := must(mesh.New(nc, i.meshConfig(role)))
 		t := &meshaccess.Engine(m).Bus.Tuning
 		t.MaxConns = 3
-		t.NewBucketGrace = 3 * time.Minute
+		t.NewBucketGrace = 20 * time.Second
+		if h := i.world.history; h.has("wipe") || h.has("absent") { // subscribers may need long to register
+			t.NewBucketGrace = 3 * time.Minute
+		}
+		t.WorthGathering = must(strconv.ParseFloat(i.settings["gather-from"], 64))
 		t.MaxUnsettled = number(i.settings["copies"])
 		t.CopyBatch = max(t.MaxUnsettled/10, 1)
 		return run(ctx, m)

@@ -51,6 +51,9 @@ func (db *database) runAdmin(ctx context.Context, i *instance) error {
 
 // runService runs the subscriptions and workers of all features.
 func runService(ctx context.Context, i *instance) error {
+	i.world.journal.add(func(j *journal) {
+		j.launches = append(j.launches, serviceStart{settings: i.settings, began: time.Now()})
+	})
 	return i.withMesh(ctx, mesh.RoleHandler, func(ctx context.Context, m *mesh.Mesh) error {
 		w, began := i.world, time.Now()
 		var workers []func(context.Context) error

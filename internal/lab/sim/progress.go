@@ -13,14 +13,15 @@ import (
 func checkProgress(w *world, f *facts) {
 	for _, r := range w.readers {
 		for _, e := range w.events {
-			if w.duty(f, r, e) != shall || len(f.effectsOf(r.name, e.Mark)) > 0 {
+			duty, rule := w.duty(f, r, e), map[phase]string{healed: "stuck", repaired: "lost"}[w.phase]
+			if duty == never || !w.checks(rule, duty == may, r.name, e.Mark) || len(f.effectsOf(r.name, e.Mark)) > 0 {
 				continue
 			}
 			if why := w.waits(f, r, e); why != "" && w.phase == healed {
+				w.checks(rule, true, r.name, e.Mark)
 				f.waiting = append(f.waiting, fmt.Sprintf("%s of %s %s", e.Mark, r.name, why))
 				continue
 			}
-			rule := map[phase]string{healed: "stuck", repaired: "lost"}[w.phase]
 			f.expect(rule, r.name, "it has not handled %s, after %d runs; %s", e.Mark, len(f.runsOf(r.name, e.Mark)), f.describe(r, e))
 		}
 	}

@@ -17,12 +17,15 @@ type reader struct {
 	orderedSince time.Time // zero if it is not ordered
 	holds        bool
 	stopped      string            // why an operator keeps it from running
+	heldUp       []*span           // when that was so, or a command or its database kept it waiting
+	stop         *span             // the present one of those
+	unordered    map[string]bool   // the marks that an operator has sent it after later ones
 	excused      map[string]string // why it may miss a mark
 	repeats      map[string]int    // how many further effects operators have asked for
 	rebuilds     int               // that may send a tap any published event again
 }
 
-// anyMark, in a reader's repeats, says that an operator has sent it events out of order.
+// anyMark stands for all marks.
 const anyMark = "*"
 
 // A duty says whether a reader gets an event. It is may wherever the history leaves the answer open.
@@ -38,6 +41,7 @@ func (w *world) addReader(r *reader) *reader {
 	r.subscription = cmp.Or(r.subscription, r.name)
 	r.excused = map[string]string{}
 	r.repeats = map[string]int{}
+	r.unordered = map[string]bool{}
 	if w.settings["ordered"] != "no" && r.name != "hook" || r.name == "audit" && w.settings["tap-ordered"] == "yes" {
 		r.orderedSince = w.began
 		r.holds = w.settings["ordered"] == "hold" && r.owner == nil
@@ -64,6 +68,48 @@ func (r *reader) consumer() string {
 		return r.owner()
 	}
 	return r.name
+}
+
+// role returns the prefix of the names of the reader's processes.
+func (r *reader) role() string {
+	if r.name == "hook" {
+		return "sender"
+	}
+	return "handler"
+}
+
+// holdUp notes that the reader's events begin to wait.
+func (r *reader) holdUp() *span {
+	s := &span{from: time.Now()}
+	r.heldUp = append(r.heldUp, s)
+	return s
+}
+
+// noteStops notes which readers an operator has stopped or let go on since a time.
+func (w *world) noteStops(since time.Time) {
+	for _, r := range w.readers {
+		if r.stopped != "" && r.stop == nil {
+			r.stop = r.holdUp()
+			r.stop.from = since
+		} else if r.stopped == "" {
+			r.stop.end()
+			r.stop = nil
+		}
+	}
+}
+
+// resend notes that an operator sends a reader old events. One that it has not handled so far comes out of order.
+func (w *world) resend(before *facts, r *reader) {
+	for _, e := range w.events {
+		if e.void == "" && len(before.effectsOf(r.name, e.Mark)) == 0 {
+			r.unordered[e.Mark] = true
+		}
+	}
+}
+
+// isExcused reports whether any reader may miss an event.
+func (w *world) isExcused(e *event) bool {
+	return slices.ContainsFunc(w.readers, func(r *reader) bool { return r.excused[e.Mark] != "" })
 }
 
 // excuse allows a consumer's readers to miss a mark.

@@ -14,6 +14,9 @@ var rebuilds = feature{
 		{"rebuild from={oldest|oldest|10s} force={|yes} at={outbox}", 3, rebuild},
 		{"finish-rebuild", 3, func(w *world, _ line) bool { return w.finishRebuild() }},
 	},
+	words:      map[string]string{"steps-rebuild": "admin:state admin:change admin:record relay:state relay:commit"},
+	situations: []situation{{name: "rebuilding", lines: "publish {new} in={outbox}; wait 1s; rebuild force=yes; ...; finish-rebuild"}},
+	next:       map[string]string{"handled": "rebuild", "exhausted": "rebuild", "retrying": "rebuild", "rebuilding": "publish unsubscribe unrelayed", "wipe": "rebuild"},
 	repair: func(w *world) {
 		// A lost store may forget a resume that no relay has seen. Then the operator is asked again.
 		state := stateOf[rebuildState](w)
@@ -52,7 +55,7 @@ func rebuild(w *world, l line) bool {
 		}
 	}
 	*state = rebuildState{ever: true, pending: &action, from: at, answer: answer}
-	w.announceRepeats(answer, err)
+	w.announceRepeats(before, answer, err)
 	r := w.reader("report")
 	r.stopped = "being rebuilt"
 	for _, e := range w.events { // until it is emptied, the read model may have anything
@@ -63,10 +66,12 @@ func rebuild(w *world, l line) bool {
 
 // announceRepeats allows the taps of report to get its events again, if a rebuild's answer names them or is unknown. It
 // also allows the first payloads of edited events.
-func (w *world) announceRepeats(answer client.TopicRebuild, err error) {
+func (w *world) announceRepeats(before *facts, answer client.TopicRebuild, err error) {
 	unknown := err != nil || !answer.Done
 	for _, r := range w.readersOf("report") {
-		r.repeats[anyMark]++
+		if r.owner != nil {
+			w.resend(before, r)
+		}
 		if r.owner != nil && (unknown || names(answer.Warnings, r.subscription)) {
 			r.rebuilds++
 		}
@@ -84,9 +89,10 @@ func (w *world) finishRebuild() bool {
 	}
 	if !state.answer.Done {
 		state.pending.Force = true
+		before := w.observe()
 		answer, err := api.RebuildSubscriber(call(), "report", *state.pending)
 		if !refused(err) {
-			w.announceRepeats(answer, err)
+			w.announceRepeats(before, answer, err)
 		}
 		if refused(err) && w.phase == repaired && answer.Run == 0 && w.resume(r) { // it subscribes to nothing any more
 			state.pending = nil

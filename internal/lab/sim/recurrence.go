@@ -18,6 +18,13 @@ import (
 var recurrence = feature{
 	name:     "recurrence",
 	settings: map[string]string{"timer": "no no 20s 1m"},
+	words:    map[string]string{"change": "timer=20s timer=1m"},
+	situations: []situation{
+		{name: "recurring", lines: "recur {new} name={a|b} to={recipient} every={15s|1m} missed={|all|none} skip={|yes} in={outbox}; linger 20s"},
+	},
+	next: map[string]string{
+		"recurring": "schedule-op unrelayed unhandled restart-nats", "unrelayed": "linger recur", "unhandled": "linger", "deploying": "linger", "linger": "recur schedule-op restart",
+	},
 	ops: []op{
 		{"recur {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 3, recur},
 		{"retime timer={20s|1m}", 1, func(w *world, l line) bool { return w.deploy("timer", l.arg("timer")) }},
@@ -44,7 +51,7 @@ var recurrence = feature{
 		return []mesh.Subscription{outbox.New(i.pools[w.databases[0]]).Recur(r)}
 	},
 	afterLine: func(w *world, l line) {
-		quiet := []string{"wait", "idle", "linger", "write", "publish", "debounce", "await", "recur", "schedule-op", "retime"}
+		quiet := []string{"wait", "until", "idle", "linger", "write", "publish", "debounce", "await", "recur", "schedule-op", "retime"}
 		w.adoptOccurrences(!featureOf(l).fault && !slices.Contains(quiet, l.verb()))
 	},
 	heal:   endRecurrence,
@@ -212,12 +219,17 @@ func checkOccurrences(w *world, f *facts) {
 			if repeated && !o.At.After(before.At) || o.Made.Before(o.At) {
 				w.fail("occurrence", o.Name, "%s stands for %s and was made at %s, after one for %s", o.Payload.Mark, w.clock(o.At), w.clock(o.Made), w.clock(before.At))
 			}
+			w.checks("occurrence", false, o.ID)
 			w.checkNotPaused(o, changes)
 			w.checkTiming(o, changes)
 			changed := slices.ContainsFunc(changes, func(c scheduleChange) bool {
 				return c.what != "run" && (!c.certain || !c.to.Before(before.At)) && !c.from.After(o.Made)
 			})
-			if repeated && !changed && before.Template == o.Template && !w.history.has("retime") {
+			switch {
+			case !repeated || changed:
+			case o.Name == "timer" && (w.history.has("retime") || w.history.has("canary+timer")):
+				w.checkDeployGap(before, o)
+			case before.Template == o.Template:
 				w.checkGap(before, o, state.declared[o.Template], f)
 			}
 		}

@@ -50,3 +50,13 @@ func (w *world) checkSkip(a occurrence, skipped time.Time, f *facts) {
 		w.fail("occurrence", a.Name, "%s was skipped, although %s had succeeded", w.clock(skipped), a.Payload.Mark)
 	}
 }
+
+// checkDeployGap: while versions with different timings come and go, the schedule from code pauses for no longer than
+// the slowest of them would.
+func (w *world) checkDeployGap(a, b occurrence) {
+	skew := w.settings.duration("skew")
+	excused := w.delayed(a.At.Add(-skew), b.Made.Add(-skew), "relay-alpha")
+	if w.checks("occurrence", excused, "gap", b.ID) && b.At.Sub(a.At) > time.Minute {
+		w.fail("occurrence", b.Name, "it has made nothing between %s and %s", w.clock(a.At), w.clock(b.At))
+	}
+}

@@ -12,7 +12,9 @@ import (
 // refills sends a consumer's events to one of its subscriptions again.
 var refills = feature{
 	name:   "refills",
-	ops:    []op{{"refill {subscription} forget={||yes} at={outbox}", 4, refill}},
+	ops:    []op{{"refill {subscription} forget={|yes} at={outbox}", 4, refill}},
+	words:  map[string]string{"steps-refill": "operator:event operator:commit handler:record handler:record handler:commit handler:outcome"},
+	next:   map[string]string{"handled": "refill", "recovered": "refill refill", "retrying": "refill", "wipe": "refill"},
 	atRest: checkRefills,
 }
 
@@ -21,14 +23,14 @@ func refill(w *world, l line) bool {
 	var done outbox.Refilled
 	db := w.database(l.arg("at"))
 	before, _ := all(w.admin(db).Events(call())) // without an answer, nothing is expected
-	began := time.Now()
+	began, handled := time.Now(), w.observe()
 	err := w.direct(db, func(ctx context.Context, i *instance, op outbox.Operator) (err error) { // a failed refill may have done a part
 		opts := outbox.RefillOptions{ForgetNotes: forget, Inbox: outbox.Database{DB: i.home()}}
 		done, err = op.RefillWith(ctx, r.subscription, r.consumer(), w.began.Add(-time.Hour), time.Now().Add(time.Hour), opts)
 		return err
 	})
 	if r.repeats != nil && (err != nil || done != outbox.Refilled{}) {
-		r.repeats[anyMark]++
+		w.resend(handled, r)
 		for _, e := range w.events {
 			if forget || !r.once {
 				r.repeats[e.Mark]++
@@ -57,10 +59,12 @@ type refilled struct {
 func checkRefills(w *world, f *facts) {
 	for _, x := range *stateOf[[]refilled](w) {
 		e, r := w.event(x.mark), x.reader
-		if e == nil || w.phase != repaired || w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || w.rebuilt() || w.history.has("erase") {
+		if e == nil || w.phase != repaired {
 			continue
 		}
-		if !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.ended.After(x.at) && run.succeeded }) {
+		_, erased := (*stateOf[erasedMarks](w))[x.mark]
+		excused := w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || r.name == "report" && w.rebuilt() || erased
+		if w.checks("unrefilled", excused, x.mark, x.at) && !slices.ContainsFunc(f.runsOf(r.name, x.mark), func(run run) bool { return run.ended.After(x.at) && run.succeeded }) {
 			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not succeeded since", x.mark, w.clock(x.at))
 		}
 	}

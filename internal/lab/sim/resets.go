@@ -16,7 +16,9 @@ import (
 // resets rebuilds the read model report with one command. Its own code empties it.
 var resets = feature{
 	name: "resets", needs: []string{"topics"},
-	ops: []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
+	ops:   []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
+	words: map[string]string{"steps-reset": "admin:state admin:record handler:commit handler:state relay:state"},
+	next:  map[string]string{"handled": "reset", "exhausted": "reset", "retrying": "reset", "running": "reset", "lagging": "reset", "deploying": "reset"},
 	subscriptions: func(w *world, i *instance) []mesh.Subscription {
 		// The emptying leaves a row, so that the oracle knows when it has committed.
 		const empty = `with gone as (delete from effect where reader = 'report') insert into effect (reader, mark, edited, amount, at) values ('emptied', '', false, 1, $1)`
@@ -55,15 +57,20 @@ func reset(w *world, l line) bool {
 	}
 	from, at := startOf(l)
 	state, asked, before := stateOf[resetState](w), time.Now(), len(w.observe().effectsOf("emptied", ""))
+	handled, waits := w.observe(), w.reader("report").holdUp()
 	answer, err := w.adminAt(l).RebuildSubscriber(call(), "report", client.TopicRebuildAction{From: from, Reset: true, Force: l.arg("force") != ""})
-	if refused(err) && w.calmSince(asked) {
+	unchanged := refused(err) && !w.shaken(asked, time.Now(), "admin-"+w.database(l.arg("at")).name)
+	if unchanged || answer.Done {
+		waits.end()
+	}
+	if unchanged {
 		return false
 	}
 	state.asked++
 	stateOf[rebuildState](w).ever = true
-	w.announceRepeats(answer, err)
+	w.announceRepeats(handled, answer, err)
 	state.loose = append(state.loose, looseReset{at, asked, !answer.Done || len(answer.Warnings) > 0})
-	if answer.Done && len(w.observe().effectsOf("emptied", "")) == before && state.asked == before+1 {
+	if answer.Done && w.checks("misinformed", false, "reset", asked) && len(w.observe().effectsOf("emptied", "")) == before && state.asked == before+1 {
 		w.fail("misinformed", "reset", "it has succeeded, but the read model was not emptied")
 	}
 	return answer.Done
@@ -79,7 +86,7 @@ func (w *world) mayBeReset(f *facts, e *event) bool {
 	for _, r := range stateOf[resetState](w).loose {
 		lost := e.consumer != "" && e.written.Before(emptied[len(emptied)-1].At) || e.entered().Before(r.from.Add(time.Second)) ||
 			e.consumer == "" && time.Since(e.written) > w.shortestTopicRetention()-time.Second
-		if lost && (r.warned || e.entered().After(r.asked.Add(-time.Second)) || !w.calmSince(e.written)) {
+		if lost && (r.warned || e.entered().After(r.asked.Add(-time.Second)) || w.delayed(e.written, r.asked, "relay-"+e.outbox.name)) {
 			return true
 		}
 	}

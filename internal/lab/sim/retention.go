@@ -12,6 +12,7 @@ var retention = feature{
 		"retention": "168h 1m 1m 2m", "inbox-margin": "500h 10s 2m", "stream-retention": "1h 20s 20s 90s", "topic-retention": "168h 1m 1m 2m",
 	},
 	ops:    []op{{"idle {55s|65s|100s|130s}", 2, func(w *world, l line) bool { time.Sleep(duration(l.target())); return len(w.events) > 0 }}},
+	next:   map[string]string{"paused": "idle", "unhandled": "idle", "unrelayed": "idle", "exhausted": "idle", "declared": "idle"},
 	finish: checkResidue,
 }
 
@@ -25,6 +26,7 @@ func checkResidue(w *world) {
 	if kept > time.Minute { // longer ones are there to differ, and would only take time here
 		return
 	}
+	w.checks("residue", false)
 	var left string
 	for deadline := time.Now().Add(kept + restWithin); time.Now().Before(deadline); time.Sleep(20 * time.Second) {
 		f := w.gather()

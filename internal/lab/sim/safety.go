@@ -16,9 +16,11 @@ func checkEffects(w *world, f *facts) {
 			if len(runs) == 0 {
 				continue
 			}
-			if w.duty(f, r, e) == never {
+			duty := w.duty(f, r, e)
+			if w.checks("unwanted", duty == may, r.name, e.Mark) && duty == never {
 				w.fail("unwanted", r.name, "it got %s at %s, but %s", e.Mark, w.clock(runs[0].began), cmp.Or(e.void, "it did not ask for that"))
 			}
+			w.checks("early", false, r.name, e.Mark)
 			if skew := max(w.settings.duration("skew"), 0); runs[0].began.Add(skew).Before(e.notBefore.Truncate(time.Millisecond)) {
 				w.fail("early", r.name, "it got %s at %s, before %s", e.Mark, w.clock(runs[0].began), w.clock(e.notBefore))
 			}
@@ -37,43 +39,57 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 		allowed *= len(f.effectsOf("orders", e.parent.Mark))
 	}
 	groups := [][]effect{all}
-	if r.owner != nil || !w.calmSince(e.written) || w.skipMetRun(all) { // for a tap, an edited event is another event; and a running retry may finish
+	if r.owner != nil || w.editMetRun(f, r, e) { // for a tap, an edited event is another event
 		groups = [][]effect{filter(all, func(e effect) bool { return e.Edited }), filter(all, func(e effect) bool { return !e.Edited })}
 	}
-	for _, effects := range groups {
-		if len(effects) <= allowed {
-			continue
-		}
-		first, second := effects[allowed-1].At, effects[allowed].At
-		switch {
-		case r.once && second.Sub(first) < w.settings.inboxRetention()-w.settings.duration("skew").Abs():
-			w.fail("twice", r.name, "%s had an effect at %s, and again at %s", e.Mark, w.clock(first), w.clock(second))
-		case !r.once && !w.troubled(first, second) && !w.sawHang(f, r, e.Mark):
-			w.fail("repeated", r.name, "it handled %s at %s, and again at %s, without a fault", e.Mark, w.clock(first), w.clock(second))
+	for _, effects := range filter(groups, func(effects []effect) bool { return len(effects) > 0 }) {
+		w.checks(map[bool]string{true: "twice", false: "repeated"}[r.once], allowed > 1 || !r.once && w.mayRepeat(f, r, e, effects[0].At), r.name, e.Mark)
+		for i := max(allowed, 1); i < len(effects); i++ {
+			first, second := effects[i-1].At, effects[i].At
+			switch {
+			case r.once && second.Sub(first) < w.settings.inboxRetention()-w.settings.duration("skew").Abs():
+				w.fail("twice", r.name, "%s had an effect at %s, and again at %s", e.Mark, w.clock(first), w.clock(second))
+			case !r.once && !slices.ContainsFunc(effects[i-allowed:i], func(x effect) bool { return w.mayRepeat(f, r, e, x.At) }):
+				w.fail("repeated", r.name, "it handled %s at %s, and again at %s, without a fault", e.Mark, w.clock(first), w.clock(second))
+			}
 		}
 	}
 }
 
-// sawHang reports that a run has failed as a whole, which repeats it or the rest of its batch.
-func (w *world) sawHang(f *facts, r *reader, mark string) bool {
-	return slices.ContainsFunc(f.runs, func(run run) bool {
-		return run.reader == r.name && (run.Mark == mark || w.history.has("batch") || w.history.has("rebatch")) &&
-			(strings.HasPrefix(run.Script, "hang") || (w.history.has("batch") || w.history.has("rebatch")) && (run.Script == "panic" || run.Script == "slow"))
+// mayRepeat reports whether a plain handler's success at some time may be followed by another. Its call must have failed
+// as a whole, or an accident must have hit the event before the success was reported.
+func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool {
+	who := []string{"relay-" + e.outbox.name, "stream"}
+	reported := success.Add(time.Second)
+	for _, run := range f.runsOf(r.name, e.Mark) {
+		if !run.spoiled.IsZero() && !run.began.After(success) {
+			return true
+		}
+		who = append(who, strings.Replace(run.process, "partner", "sender", 1))
+		if run.ended.Equal(success) && run.settings["batch"] != "0" {
+			reported = reported.Add(handlerTimeout) // its batch goes on
+		}
+	}
+	unsettledAtWipe := slices.ContainsFunc(*stateOf[wipes](w), func(at time.Time) bool {
+		return at.After(success) && w.delayed(success, reported, "relay-"+e.outbox.name)
 	})
+	return unsettledAtWipe || w.hit(w.readyAt(f, r, e, success), reported, who...)
 }
 
 // checkAttempts: no event is given up before it has used its attempts, or is called a crash without one.
 func checkAttempts(w *world, f *facts) {
-	// A wait for a note has a number too, though it spends no attempt. So has an event's place in a batch that was undone.
-	exact := !slices.ContainsFunc([]string{"batch", "rebatch", "freeze", "stall", "script=hang", "script=hang-on"}, w.history.has)
 	for i, r := range f.runs {
+		e := w.event(r.Mark)
+		if e == nil || r.attempt == 0 {
+			continue
+		}
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
 		spent := earlier + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
-		if r.attempt > 0 && r.last < r.attempt+max(maxAttempts-spent-1, 0) && (exact || r.last < r.attempt) {
+		if r.last < r.attempt+max(maxAttempts-spent-1, 0) {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
-		if exact && r.attempt > 1+earlier+w.timesMarked(r.Mark) {
-			w.fail("attempts", r.reader, "run %d of %s is called attempt %d", earlier+1, r.Mark, r.attempt)
+		if w.checks("attempts", w.mayHaveAwaitedNote(f, e, r), i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
+			w.fail("attempts", r.reader, "call %d with %s is called attempt %d", r.offers+1, r.Mark, r.attempt)
 		}
 	}
 	for _, letter := range f.letters {
@@ -82,10 +98,30 @@ func checkAttempts(w *world, f *facts) {
 			continue
 		}
 		runs := f.runsOf(r.name, e.Mark)
-		if letter.ErrorCode == "crash_loop" && w.kills.Load() < 2 { // it takes five starts without an outcome
+		if letter.ErrorCode == "crash_loop" && w.checks("crash", w.kills.Load() >= 2, e.Mark) { // it takes five starts without an outcome
 			w.fail("crash", r.name, "%s is a crash loop after %d runs, and %d kills", e.Mark, len(runs), w.kills.Load())
-		} else if len(runs)+w.timesMarked(e.Mark) < maxAttempts && !w.sawHang(f, r, e.Mark) {
-			w.fail("attempts", r.name, "%s is exhausted after %d of %d runs: %s: %.200s", e.Mark, len(runs), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
+		}
+		failed := filter(runs, func(run run) bool {
+			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(handlerTimeout), run.process, "sender")
+		})
+		if w.checks("attempts", false, r.name, e.Mark) && len(failed)+w.timesMarked(e.Mark) < maxAttempts {
+			w.fail("attempts", r.name, "%s is exhausted after %d of %d failures: %s: %.200s", e.Mark, len(failed), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
 		}
 	}
+}
+
+// mayHaveAwaitedNote reports whether an earlier attempt may have waited for the event's note until its timeout. Such an
+// attempt has a number, but calls no handler. A hung call or a frozen process may hold the note.
+func (w *world) mayHaveAwaitedNote(f *facts, e *event, r run) bool {
+	if reader := w.reader(r.reader); reader == nil || !reader.once {
+		return false
+	}
+	hung := slices.ContainsFunc(f.runs, func(other run) bool {
+		inBatch := other.settings["batch"] != "0" || r.settings["batch"] != "0"
+		lasted := cmp.Or(other.ended, time.Now())
+		return other.reader == r.reader && (other.Mark == r.Mark || inBatch) && other.began.Before(r.began) && lasted.After(e.entered()) && lasted.Sub(other.began) > handlerTimeout
+	})
+	return hung || slices.ContainsFunc(w.troublesOf("handler"), func(s span) bool {
+		return s.accident && s.overlaps(e.entered(), r.began) && s.to.Sub(s.from) > handlerTimeout
+	})
 }

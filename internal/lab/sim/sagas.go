@@ -92,10 +92,10 @@ func checkSagas(w *world, f *facts) {
 		mark := key.(string)
 		err, _ := answer.(error)
 		saved, first, second := f.balance("saga", mark), f.balance("saga-first", mark), f.balance("saga-second", mark)
-		if w.phase == repaired && (first != saved || second != saved) {
+		if w.phase == repaired && w.checks("books", false, mark) && (first != saved || second != saved) {
 			f.expect("books", "saga", "%s was saved %d times, and its calls have the effects %d and %d", mark, saved, first, second)
 		}
-		if (err == nil) != (saved == 1) && !errors.Is(err, saga.ErrOutcomeUnknown) {
+		if w.checks("misinformed", errors.Is(err, saga.ErrOutcomeUnknown), mark) && (err == nil) != (saved == 1) {
 			f.expect("misinformed", "saga", "%s was saved %d times, but its caller got %v", mark, saved, err)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 // scheduling writes events for later, and moves and cancels them.
 var scheduling = feature{
 	name:  "scheduling",
-	words: map[string]string{"delay": "_ _ 2s 20s 70s"},
+	words: map[string]string{"delay": "_ _ 2s 20s 70s", "steps-scheduled": "relay:commit relay:sql relay:event"},
 	ops: []op{
 		{"cancel {mark}", 2, func(w *world, l line) bool {
 			return w.changeSchedule(l, func(ctx context.Context, tx pgx.Tx, e *event) error { return outbox.New(nil).Cancel(ctx, tx, e.id) },
@@ -27,6 +27,8 @@ var scheduling = feature{
 				func(e *event) { e.notBefore = at })
 		}},
 	},
+	situations: []situation{{name: "scheduled", lines: "{emit} after=2s; wait {10ms|1900ms|2s}"}},
+	next:       map[string]string{"scheduled": "cancel reschedule"},
 }
 
 // cancelBlocked cancels the scheduled events whose keys others have taken, which wait for an operator.

@@ -21,7 +21,6 @@ import (
 // A search plays histories on all cores, and keeps count.
 type search struct {
 	t     *testing.T
-	known []KnownFault
 	found atomic.Bool // what -until asks for
 
 	mu        sync.Mutex
@@ -29,15 +28,8 @@ type search struct {
 	histories int
 	lasted    time.Duration
 	met       map[[2]string]bool
-	seen      map[string]int // by known fault, or by rule and subject
-}
-
-func knownFaults(t *testing.T) []KnownFault {
-	known, err := ParseKnown(string(must(os.ReadFile("known-faults.txt"))))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return known
+	seen      map[string]int // by rule and subject
+	tallies   map[string]Tally
 }
 
 // TestSearch is `make sim`.
@@ -46,7 +38,7 @@ func TestSearch(t *testing.T) {
 		return
 	}
 	began := time.Now()
-	s := &search{t: t, known: knownFaults(t), seed: cmp.Or(*firstSeed, uint64(began.Unix())*1000), met: map[[2]string]bool{}, seen: map[string]int{}}
+	s := &search{t: t, seed: cmp.Or(*firstSeed, uint64(began.Unix())*1000), met: map[[2]string]bool{}, seen: map[string]int{}, tallies: map[string]Tally{}}
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		p := newPlayer(t)
@@ -70,23 +62,7 @@ func (s *search) try(p *player, began time.Time) {
 	}
 	s.mu.Unlock()
 	h := Generate(seed, wanted...)
-	r := p.judge(h)
-	if rest := s.withoutKnown(h, r.Violations); len(rest) < len(h) { // a known fault may hide another
-		other := p.judge(rest)
-		s.count(seed, rest, other, p, began)
-	}
-	s.count(seed, h, r, p, began)
-}
-
-// withoutKnown drops the lines without which a known fault cannot show, if one explains a violation.
-func (s *search) withoutKnown(h History, violations []Violation) History {
-	for _, k := range s.known {
-		if len(k.needs) > 0 && slices.ContainsFunc(violations, func(v Violation) bool { return k.Explains(h, v) }) {
-			last := strings.Split(k.needs[len(k.needs)-1], "|")
-			return filter(h, func(l line) bool { return !slices.ContainsFunc(last, History{l}.has) })
-		}
-	}
-	return h
+	s.count(seed, h, p.judge(h), p, began)
 }
 
 // count notes a result, and shrinks the first failure of its kind.
@@ -99,32 +75,40 @@ func (s *search) count(seed uint64, h History, r Result, p *player, began time.T
 			s.met[[2]string{a, b}] = true
 		}
 	}
+	for rule, t := range r.Tallies {
+		s.tallies[rule] = Tally{s.tallies[rule].Checks + t.Checks, s.tallies[rule].Excused + t.Excused}
+	}
 	var fresh []Violation
 	for _, v := range r.Violations {
-		name := v.Rule + " " + v.Subject
-		i := slices.IndexFunc(s.known, func(k KnownFault) bool { return k.Explains(h, v) })
-		if i >= 0 {
-			name = "known: " + s.known[i].Name
+		fmt.Printf("%s, seed %d: %.400s\n", time.Since(began).Round(time.Second), seed, v)
+		s.t.Fail()
+		if regexp.MustCompile("^(" + *untilRule + ")$").MatchString(v.Rule) {
+			s.found.Store(true)
 		}
-		s.seen[name]++
-		if i < 0 {
-			fmt.Printf("%s, seed %d: %.400s\n", time.Since(began).Round(time.Second), seed, v)
-			s.t.Fail()
-			if regexp.MustCompile("^(" + *until + ")$").MatchString(v.Rule) {
-				s.found.Store(true)
-			}
-			s.save(h, v, seed)
-			if s.seen[name] == 1 {
-				fresh = append(fresh, v)
-			}
+		s.save(h, v, seed)
+		s.seen[v.Rule+" "+v.Subject]++
+		if s.seen[v.Rule+" "+v.Subject] == 1 {
+			fresh = append(fresh, v)
 		}
 	}
 	s.mu.Unlock()
 
 	if len(fresh) > 0 && *shrinkRuns > 0 {
 		small, v := p.shrink(h, fresh[0])
-		fmt.Printf("\n%s\n# seed %d: %s\n%s\n", s.save(small, v, seed), seed, v, small)
+		fmt.Printf("\n%s\n# seed %d, %s: %s\n%s\n", s.save(small, v, seed), seed, p.repeats(small, v), v, small)
 	}
+}
+
+// repeats says how often a history breaks a rule again.
+func (p *player) repeats(h History, v Violation) string {
+	const runs = 5
+	failures := 0
+	for range runs {
+		if slices.ContainsFunc(p.judge(h).Violations, v.sameRule) {
+			failures++
+		}
+	}
+	return fmt.Sprintf("repeats in %d of %d runs", failures, runs)
 }
 
 // judge plays a history, and its twin if it has one.
@@ -134,6 +118,7 @@ func (p *player) judge(h History) Result {
 		other, _ := p.play(twin)
 		r.Violations = other.Violations
 		r.Lasted += other.Lasted
+		r.Tallies["equivalence"] = Tally{Checks: 1}
 		if len(r.Violations) == 0 && !slices.Equal(r.Outcome, other.Outcome) {
 			r.Violations = []Violation{{"equivalence", "handlers", fmt.Sprintf("the effects are %q, but with other drivers, batches and processes %q", r.Outcome, other.Outcome)}}
 		}
@@ -184,6 +169,10 @@ func (s *search) report(took time.Duration) {
 		s.histories, took.Round(time.Second), float64(s.histories)/took.Hours(), s.lasted.Hours(), pairs-len(missing), pairs)
 	if len(missing) > 0 && len(missing) <= 30 {
 		fmt.Println("not met:", strings.Join(missing, " "))
+	}
+	fmt.Printf("%-14s %8s %8s\n", "rule", "checks", "excused")
+	for _, rule := range slices.Sorted(maps.Keys(s.tallies)) {
+		fmt.Printf("%-14s %8d %8d\n", rule, s.tallies[rule].Checks, s.tallies[rule].Excused)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.seen)) {
 		fmt.Printf("%5d × %s\n", s.seen[name], name)

@@ -1,14 +1,21 @@
 package sim
 
 import (
+	"maps"
 	"os"
+	"slices"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/testkit/faketime"
 )
 
 // natsRestarts stops NATS for a while. It keeps its store.
 var natsRestarts = feature{
 	name: "nats-restarts", fault: true,
-	ops: []op{{"restart-nats after={0s|3s|20s}", 2, func(w *world, l line) bool { return w.restartNATS(l, func() {}) }}},
+	ops:  []op{{"restart-nats after={0s|3s|20s}", 2, func(w *world, l line) bool { return w.restartNATS(l, func() {}) }}},
+	next: map[string]string{"burst": "restart-nats", "retrying": "restart-nats", "running": "restart-nats", "asking": "restart-nats"},
 }
 
 // natsWipes restarts NATS with an empty store.
@@ -17,21 +24,97 @@ var natsWipes = feature{
 	ops: []op{{"wipe after={0s|3s|20s}", 1, func(w *world, l line) bool {
 		return w.restartNATS(l, func() {
 			check(os.RemoveAll(w.store))
-			stateOf[lastWipe](w).Time = time.Now()
+			*stateOf[wipes](w) = append(*stateOf[wipes](w), time.Now())
 		})
 	}}},
+	next: map[string]string{
+		"burst": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
+	},
 }
 
-type lastWipe struct{ time.Time }
+type wipes []time.Time
 
-func (w *world) wipedSince(t time.Time) bool { return !stateOf[lastWipe](w).Before(t) }
+func (w *world) wipedSince(t time.Time) bool { return w.wipedBetween(t, time.Now()) }
+
+func (w *world) wipedBetween(from, to time.Time) bool {
+	return slices.ContainsFunc(*stateOf[wipes](w), func(at time.Time) bool { return !at.Before(from) && !at.After(to) })
+}
 
 func (w *world) restartNATS(l line, meanwhile func()) bool {
-	defer w.trouble("NATS").end()
+	defer w.accident("NATS").endIn(patience)
 	w.nats.Stop()
 	meanwhile()
 	time.Sleep(duration(l.arg("after")))
 	w.nats.Start()
+	return true
+}
+
+// fullStreams leaves the stream of events almost no room for a while.
+var fullStreams = feature{
+	name: "full-streams", fault: true,
+	ops: []op{
+		{"fill-stream room={1|1500|5000}", 1, func(w *world, l line) bool { return w.limitStream(number(l.arg("room"))) }},
+		{"free-stream", 2, func(w *world, _ line) bool { return w.limitStream(0) }},
+	},
+	situations: []situation{{name: "full", lines: "fill-stream room={1|1500|5000}; {emit}; {emit}; {emit}; ...; wait {1s|11s}; free-stream"}},
+	next:       map[string]string{"retrying": "full", "paused": "full", "lagging": "full", "full": "retrying"},
+	heal:       func(w *world) { w.limitStream(0) },
+}
+
+const streamBytes = 64 << 20
+
+type fullStream struct{ lasts *span }
+
+// limitStream leaves some bytes of room, or with 0 gives the stream its usual size.
+func (w *world) limitStream(room int) bool {
+	state := stateOf[fullStream](w)
+	if (room == 0) == (state.lasts == nil) {
+		return false
+	}
+	nc := w.nats.Conn()
+	defer nc.Close()
+	js := must(jetstream.New(nc))
+	stream, err := js.Stream(call(), "MESH_EVENTS")
+	if err == nil { // or a wipe has taken it
+		cfg := stream.CachedInfo().Config
+		cfg.MaxBytes = streamBytes
+		if room > 0 {
+			cfg.MaxBytes = int64(stream.CachedInfo().State.Bytes) + int64(room)
+		}
+		must(js.UpdateStream(call(), cfg))
+	}
+	state.lasts.end()
+	state.lasts = nil
+	if room > 0 && err == nil {
+		state.lasts = w.accident("stream")
+	}
+	return err == nil
+}
+
+// postgresRestarts crashes Postgres, which recovers all commits, and keeps the processes from it for a while.
+var postgresRestarts = feature{
+	name: "postgres-restarts", fault: true,
+	ops:  []op{{"restart-postgres after={0s|3s|20s}", 2, restartPostgres}},
+	next: map[string]string{"burst": "restart-postgres", "retrying": "restart-postgres", "running": "restart-postgres", "scheduled": "restart-postgres", "asking": "restart-postgres"},
+}
+
+func restartPostgres(w *world, l line) bool {
+	for _, name := range slices.Sorted(maps.Keys(*stateOf[openTxs](w))) {
+		w.endTx(name, false)
+	}
+	lasting := stateOf[lastingState](w)
+	for _, tx := range lasting.forgotten {
+		tx.rollBack()
+	}
+	lasting.forgotten = nil
+	defer w.accident("Postgres").endIn(patience)
+	w.postgresDown.Store(true)
+	faketime.CrashPostgres(w.t)
+	for _, db := range w.databases {
+		db.pool.Reset()
+	}
+	time.Sleep(duration(l.arg("after")))
+	w.postgresDown.Store(false)
 	return true
 }
 

@@ -43,7 +43,7 @@ func Shrink(h History, v Violation, runs int, fails func(History) bool) History 
 	for _, name := range []string{"by", "agg", "type", "tx", "key", "after", "in", "at", "pick", "script"} {
 		plain := slices.Clone(h)
 		for i, l := range plain {
-			if l.verb() != "set" && l.verb() != "crash" {
+			if l.verb() != "set" {
 				plain[i] = filter(l, func(word string) bool { return !strings.HasPrefix(word, name+"=") })
 			}
 		}

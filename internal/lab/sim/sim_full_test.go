@@ -74,7 +74,7 @@ func TestHistory(t *testing.T) {
 	p := newPlayer(t)
 	if *shrinkFile {
 		small, v := p.shrink(h, p.judge(h).Violations[0])
-		t.Fatalf("\n# %s\n%s", v, small)
+		t.Fatalf("\n# %s: %s\n%s", p.repeats(small, v), v, small)
 	}
 	r, output := p.play(h, logVariable+"=1")
 	fmt.Print(output)

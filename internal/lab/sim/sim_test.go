@@ -15,9 +15,8 @@ var (
 	with        = flag.String("with", "", "features that every history of the search has, separated by commas")
 	historyFile = flag.String("history", "", "run this history, with the product's logs")
 	shrinkRuns  = flag.Int("shrink", 60, "the most runs for shrinking a failure")
-	until       = flag.String("until", "", "end the search once a rule that matches this regular expression is broken")
+	untilRule   = flag.String("until", "", "end the search once a rule that matches this regular expression is broken")
 	shrinkFile  = flag.Bool("again", false, "shrink the history further")
-	checkKnown  = flag.Bool("known", false, "check that each known fault still shows")
 	failuresDir = flag.String("failures", "", "the folder for the histories that fail")
 )
 
@@ -27,7 +26,7 @@ const historyVariable, resultVariable, logVariable = "JETMESH_SIM_HISTORY", "JET
 func TestMain(m *testing.M) {
 	flag.Parse()
 	run := func() int { return pgtest.Run(m) }
-	if os.Getenv(historyVariable) != "" || *searchFor > 0 || *historyFile != "" || *checkKnown { // these take as long as they are told to
+	if os.Getenv(historyVariable) != "" || *searchFor > 0 || *historyFile != "" { // these take as long as they are told to
 		os.Exit(run())
 	}
 	os.Exit(leaktest.Run(run))

@@ -17,6 +17,7 @@ type registration struct {
 
 type topicState struct {
 	registrations []registration
+	retained      int           // how often operators have set a retention
 	shortest      time.Duration // of the retentions that operators have set
 }
 
@@ -41,9 +42,7 @@ func (w *world) registrations(f *facts, consumer, kind string) []registration {
 	if start, ok := f.firstStart(func(s settings) bool { return s[setting] != "no" }); ok {
 		code.answered = start.started
 		code.sure = !slices.ContainsFunc(list, func(r registration) bool { return r.asked.Before(start.started) })
-		if !w.troubled(start.began.Add(-2*time.Second), start.began.Add(-2*time.Second)) { // no earlier process can have tried
-			code.asked = start.began
-		}
+		code.asked = filter(f.launches, func(s serviceStart) bool { return s.settings[setting] != "no" })[0].began
 	}
 	if code.fromNow {
 		code.from = code.asked
@@ -62,7 +61,9 @@ func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
 			start = r.answered
 		}
 		kept := e.entered().Add(w.shortestTopicRetention() - slack).After(r.answered)
-		secure := !w.wipedSince(r.asked) || !w.troubled(r.answered, r.answered.Add(5*time.Second))
+		secure := !w.wipedSince(r.asked) || !slices.ContainsFunc(w.databases, func(db *database) bool {
+			return w.delayed(r.answered, r.answered.Add(5*time.Second), "relay-"+db.name)
+		})
 		switch {
 		case r.ends:
 			d = min(d, may)
@@ -76,14 +77,8 @@ func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
 }
 
 // mayBeLoggedAfter reports whether an event may have waited for a relay until a time. Its commit time is then unknown.
-func (w *world) mayBeLoggedAfter(db *database, t time.Time) (late bool) {
-	w.journal.add(func(j *journal) {
-		late = slices.ContainsFunc(j.troubles, func(s *span) bool {
-			affects := s.of == "NATS" || strings.HasPrefix(s.of, "relay-"+db.name)
-			return affects && s.overlaps(t.Add(-aftermath), t) // the relay's lease and restart take their time
-		})
-	})
-	return late
+func (w *world) mayBeLoggedAfter(db *database, t time.Time) bool {
+	return w.delayed(t, t, "relay-"+db.name)
 }
 
 // joinedApart reports whether a reader may have subscribed to the types of two events at different times, or anew.

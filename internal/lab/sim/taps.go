@@ -17,6 +17,8 @@ var taps = feature{
 		{"add-tap", 1, func(w *world, _ line) bool { return w.deploy("tap", "yes") }},
 		{"add-owner", 1, addOwner},
 	},
+	situations: []situation{{name: "unowned", lines: "set owner=absent; set tap=yes; {emit}; {emit}; ...; add-owner"}},
+	next:       map[string]string{"burst": "add-tap", "retrying": "add-tap"},
 	start: func(w *world) {
 		if w.settings["tapped-copies"] == "yes" {
 			w.settings["tapped"] = "report"
@@ -57,17 +59,30 @@ func addOwner(w *world, _ line) bool {
 
 // mayHaveGap reports whether the tap may have missed an event. Unless NATS has lost its store, doctor must say so.
 func (w *world) mayHaveGap(f *facts, e *event) bool {
-	if w.wipedSince(e.written) {
-		return true
+	if !w.mayBeDropped(f, w.reader("audit"), e) {
+		return false
 	}
-	return w.settings.duration("stream-retention") < time.Hour && len(f.effectsOf("audit", e.Mark)) == 0 && (w.history.has("refill+audit") ||
-		slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool { return found.Check == "subscription.gap" && found.Subject == "audit" }))
+	return w.wipedSince(e.written) || len(f.effectsOf("audit", e.Mark)) > 0 || w.history.has("refill+audit") ||
+		slices.ContainsFunc(f.findings(), func(found doctor.Finding) bool { return found.Check == "subscription.gap" && found.Subject == "audit" })
+}
+
+// mayBeDropped reports whether the stream may have dropped an event while a tap still had a reason to wait with it:
+// after its retention, for want of room, or in a wipe.
+func (w *world) mayBeDropped(f *facts, r *reader, e *event) bool {
+	drops := slices.Clone(*stateOf[wipes](w))
+	if end := w.readyAt(f, r, e, time.Now()).Add(w.settings.duration("stream-retention")); end.Before(time.Now()) {
+		drops = append(drops, end)
+	}
+	for _, full := range filter(w.troublesOf("stream"), func(s span) bool { return s.of == "stream" && s.overlaps(e.written, time.Now()) }) {
+		drops = append(drops, slices.MaxFunc([]time.Time{full.from, e.written}, time.Time.Compare))
+	}
+	return e.void == "" && slices.ContainsFunc(drops, func(at time.Time) bool { return !at.Before(e.written) && w.mayStillWait(f, r, e, at) })
 }
 
 // mayPrecedeOwner reports whether an event's row may have been purged while its consumer had only taps.
 func (w *world) mayPrecedeOwner(f *facts, e *event) bool {
 	start, ok := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
-	if w.wipedSince(w.began) && !w.calmSince(e.written) { // the owner's durable may have come back late
+	if w.wipedSince(w.began) && w.delayed(e.written, time.Now(), "handler") { // the owner's durable may have come back late
 		start.started = time.Now()
 	}
 	tapped := w.history.has("tap") || w.history.has("add-tap") || w.history.has("hooked")

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,8 +18,10 @@ var topics = feature{
 	settings: map[string]string{
 		"created": "oldest oldest now no", "renamed": "oldest now no no", // where report's code subscribes
 		"copies": "5000 5000 5000 2",
+		"keeps":  "0s 0s 1h", // the retention that report's code declares
 	},
-	words: map[string]string{"subscription": "report report", "consumer": "report", "recipient": "all all"},
+	words: map[string]string{"subscription": "report report", "consumer": "report", "recipient": "all all",
+		"change": "keeps=1m keeps=1h", "steps-subscribe": "admin:state admin:read relay:state relay:commit"},
 	ops: []op{
 		{"publish {new} " + eventArguments, 10, func(w *world, l line) bool { return w.write(l, "") }},
 		{"add-type {created|renamed} from={oldest|now}", 1, func(w *world, l line) bool {
@@ -28,13 +31,21 @@ var topics = feature{
 		{"unsubscribe {report|mail} type={|renamed} at={outbox}", 1, unsubscribe},
 		{"retain type={|renamed} for={1m|forever} at={outbox}", 1, retain},
 	},
+	situations: []situation{
+		{name: "subscribed", lines: "subscribe mail from={oldest|now}; publish {new} agg={agg} in={outbox}; wait 1s"},
+		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} in={outbox}; ...; idle 65s"},
+	},
+	next: map[string]string{
+		"subscribed": "subscribe unsubscribe unrelayed unrelayed", "unrelayed": "subscribe", "wipe": "subscribe subscribe unsubscribe", "unsubscribe": "publish subscribe",
+		"declared": "unsubscribe retain deploying",
+	},
 	start:         func(w *world) { w.addReader(&reader{name: "report", once: true, owes: w.ownerOf("report")}) },
 	subscriptions: func(_ *world, i *instance) []mesh.Subscription { return i.handlers("report", "report", true) },
 	atRest:        checkPublished,
 }
 
 func (i *instance) route(reader, consumer, kind string) mesh.Route[payload] {
-	topic := mesh.Topic[payload]{Type: kind, AggregateType: "order"}
+	topic := mesh.Topic[payload]{Type: kind, AggregateType: "order", Retention: i.settings.duration("keeps")}
 	if from := i.settings[strings.TrimPrefix(kind, "order.")]; reader == "report" && from != "no" {
 		return topic.Subscriber(consumer, map[string]mesh.From{"oldest": mesh.FromOldest, "now": mesh.FromNow}[from])
 	}
@@ -72,13 +83,14 @@ func unsubscribe(w *world, l line) bool {
 func retain(w *world, l line) bool {
 	db, state := w.database(l.arg("at")), stateOf[topicState](w)
 	answer, err := w.admin(db).SetTopicRetention(call(), typeOf(l), client.TopicRetentionAction{Retention: l.arg("for")})
+	state.retained++
 	if !refused(err) && l.arg("for") != "forever" {
 		state.shortest = duration(l.arg("for"))
 	}
 	if err == nil {
 		w.checkCovers("retain", db, *cmp.Or(answer.OtherOutboxes, new([]string)), func(other *database) bool {
 			return slices.ContainsFunc(w.events, func(e *event) bool {
-				return e.outbox == other && e.consumer == "" && e.kind == typeOf(l) && e.void == "" && time.Since(e.entered()) > 10*time.Second && w.calmSince(e.written)
+				return e.outbox == other && e.consumer == "" && e.kind == typeOf(l) && e.void == "" && time.Since(e.entered()) > 10*time.Second && !w.delayed(e.written, time.Now(), "relay-"+other.name)
 			})
 		})
 	}
@@ -95,8 +107,10 @@ func checkPublished(w *world, f *facts) {
 	for _, e := range filter(w.events, func(e *event) bool { return e.consumer == "" && e.void == "" }) {
 		shown, err := w.admin(e.outbox).GetPublishedEvent(call(), e.id)
 		if err != nil {
-			continue // it is purged
+			checkPurge(w, f, e, err)
+			continue
 		}
+		w.checks("purged", false, e.Mark)
 		for _, s := range shown.Subscribers {
 			r := w.reader(s.Consumer)
 			if r != nil && s.State == "handled" && r.excused[e.Mark] == "" && len(w.twins(r, e)) == 0 && len(f.runsOf(r.name, e.Mark)) == 0 {
@@ -112,5 +126,20 @@ func checkPublished(w *world, f *facts) {
 	}
 	if err != nil {
 		f.expect("answer", "topics", "%v", err)
+	}
+}
+
+// checkPurge: the log keeps an event for its retention, and for the longest that a subscriber has declared.
+func checkPurge(w *world, f *facts, e *event, err error) {
+	kept := w.shortestTopicRetention()
+	start, declared := f.firstStart(func(s settings) bool { return s["keeps"] == "1h" && s[strings.TrimPrefix(e.kind, "order.")] != "no" })
+	endedBefore := slices.ContainsFunc(w.registrations(f, "report", e.kind), func(r registration) bool { return r.ends && r.asked.Before(start.started) })
+	if declared && !endedBefore && stateOf[topicState](w).retained == 0 && !w.wipedSince(w.began) && start.started.Add(aftermath).Before(e.written.Add(kept)) {
+		kept = time.Hour
+	}
+	missing, _ := errors.AsType[*client.Error](err)
+	excused := w.isExcused(e) || !e.notBefore.IsZero() || missing == nil || missing.Code != client.CodeNotFound
+	if w.checks("purged", excused, e.Mark) && time.Since(e.written) < kept-w.settings.duration("skew").Abs() {
+		w.fail("purged", "log", "%s is gone after %s, but should be kept for %s", e.Mark, time.Since(e.written).Round(time.Second), kept)
 	}
 }

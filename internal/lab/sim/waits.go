@@ -14,6 +14,7 @@ import (
 var waits = feature{
 	name:   "waits",
 	ops:    []op{{"await {mark} for={||report|mail} by={||admin}", 6, awaitEvent}},
+	next:   map[string]string{"burst": "await", "retrying": "await", "running": "await", "paused": "await", "unhandled": "await", "await": "reset skip replay"},
 	safety: checkWaits,
 	finish: checkWaitsAtRest,
 }
@@ -70,7 +71,7 @@ func checkWaits(w *world, f *facts) {
 	for _, a := range all {
 		e := a.event
 		excused := slices.ContainsFunc(w.readers, func(r *reader) bool { return r.excused[e.Mark] != "" || len(w.twins(r, e)) > 0 })
-		if e.void != "" || excused {
+		if e.void != "" || !w.checks("wait", excused, e.Mark, a.at) {
 			continue
 		}
 		if kept := min(w.settings.duration("retention"), w.shortestTopicRetention()); a.unknown && a.at.Sub(e.entered()) < kept-w.settings.duration("skew").Abs() {
@@ -79,10 +80,12 @@ func checkWaits(w *world, f *facts) {
 		for _, c := range a.result.Consumers {
 			runs := filter(f.runsOf(c.Consumer, e.Mark), func(r run) bool { return !r.began.After(a.at) })
 			succeeded := slices.ContainsFunc(runs, func(r run) bool { return r.succeeded && !r.ended.After(a.at) })
-			if w.reader(c.Consumer) != nil && c.State == outbox.Handled && !succeeded && !w.history.has("rebuild") {
+			if w.reader(c.Consumer) != nil && c.State == outbox.Handled && !succeeded && (c.Consumer != "report" || !w.history.has("rebuild")) {
 				w.fail("wait", c.Consumer, "%s is called handled at %s, before its handler has succeeded", e.Mark, w.clock(a.at))
 			}
-			if c.State == outbox.Exhausted && e.Script == "" && w.timesMarked(e.Mark) == 0 && w.calmSince(e.written) && !w.history.has("script") {
+			if c.State == outbox.Exhausted && w.timesMarked(e.Mark) == 0 && !slices.ContainsFunc(runs, func(r run) bool {
+				return !r.succeeded || !r.spoiled.IsZero() || w.hit(r.began, a.at, r.process)
+			}) {
 				w.fail("wait", c.Consumer, "%s is called exhausted at %s, but nothing has failed", e.Mark, w.clock(a.at))
 			}
 		}
@@ -98,7 +101,7 @@ func checkWaits(w *world, f *facts) {
 
 // subscribedAllAlong reports whether the reader was certainly one of the event's recipients when that was written.
 func (w *world) subscribedAllAlong(r *reader, e *event) bool {
-	return e.consumer == r.name || r.name == "report" && w.calmSince(w.began) &&
+	return e.consumer == r.name || r.name == "report" && !w.delayed(w.began.Add(startup), e.entered().Add(patience), "handler", "relay-"+e.outbox.name) && !w.wipedSince(w.began) &&
 		!slices.ContainsFunc([]string{"subscribe", "unsubscribe", "add-type", "rebuild", "reset"}, w.history.has)
 }
 

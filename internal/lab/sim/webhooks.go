@@ -28,13 +28,17 @@ import (
 var webhooks = feature{
 	name:     "webhooks",
 	settings: map[string]string{"hooked": "none orders orders orders mail", "hook-ordered": "no yes", "hook-queue": "no yes"},
-	words:    map[string]string{"process": "sender1", "subscription": "hook"},
+	words:    map[string]string{"process": "sender1", "subscription": "hook", "steps-burst": "sender:ack sender:pull", "steps-retrying": "sender:record"},
 	ops: []op{
 		{"disable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), false) }},
 		{"enable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), true) }},
 		{"suspend-hook {mark} without={admin-alpha1|admin-beta1|relay-beta1|sender1} for={100s|11m} at={outbox}", 1, suspendHook},
 		{"replay-hook failed={|yes} at={outbox}", 1, replayHook},
 	},
+	situations: []situation{
+		{name: "disabled", needs: "retention", lines: "set stream-retention=20s; disable; {emit} in=; {emit} in=beta; idle 55s; ...; enable at={outbox}"},
+	},
+	next:   map[string]string{"retrying": "disable replay-hook", "exhausted": "replay-hook", "handled": "replay-hook", "disable": "burst enable"},
 	start:  startWebhooks,
 	booted: createEndpoint,
 	heal: func(w *world) {
@@ -70,8 +74,8 @@ func startWebhooks(w *world) {
 		outlasted := slices.ContainsFunc(state.disabled, func(s *span) bool { // an endpoint keeps its events as long as the outbox does
 			return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > w.settings.duration("retention")
 		})
-		lagged := w.settings.duration("stream-retention") < time.Hour && !w.isHealthy(&instance{name: "sender1"}, e.written)
-		if state.id == "" || e.written.Before(state.created) || w.wipedSince(w.began) || outlasted || lagged || len(w.twins(w.reader(consumer), e)) > 0 {
+		lagged := (w.delayed(e.written, time.Now(), "sender", "stream") || w.wipedSince(e.written)) && w.mayBeDropped(f, w.reader("hook"), e)
+		if state.id == "" || e.written.Before(state.created) || w.wipedBetween(w.began, e.entered().Add(aftermath)) || outlasted || lagged || len(w.twins(w.reader(consumer), e)) > 0 {
 			return min(d, may)
 		}
 		return d
@@ -168,11 +172,15 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 		}
 		return err == nil
 	}
+	before := w.observe()
 	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
 	if err == nil || w.wipedSince(w.began) && refused(err) { // only `topology restore` brings an endpoint back
 		if r.stopped != "" && w.settings.duration("stream-retention") < time.Hour { // a refill covers whole seconds, and comes after newer events
-			w.trouble("hook").endIn(aftermath)
-			r.repeats[anyMark]++
+			r.holdUp().endIn(aftermath)
+			w.resend(before, r)
+			for _, e := range filter(w.events, func(e *event) bool { return !e.entered().Before(state.disabled[0].from.Add(-2 * time.Second)) }) {
+				r.repeats[e.Mark]++
+			}
 		}
 		r.stopped = ""
 		for _, s := range state.disabled {
@@ -187,6 +195,7 @@ func replayHook(w *world, l line) bool {
 	if r == nil {
 		return false
 	}
+	before := w.observe()
 	job, err := api.ReplayToWebhookEndpoint(call(), stateOf[hookState](w).id, client.WebhookReplay{From: w.began.Add(-time.Hour), FailedOnly: l.arg("failed") != ""})
 	job, err = awaitJob(api, job, err)
 	for _, e := range w.events {
@@ -195,7 +204,7 @@ func replayHook(w *world, l line) bool {
 		}
 	}
 	if !refused(err) {
-		r.repeats[anyMark]++
+		w.resend(before, r)
 	}
 	return job.Done > 0
 }

@@ -28,6 +28,7 @@ type trap struct {
 
 	alternate bool // every second request passes, such as the repeat of an unanswered one
 	seen      int
+	lasting   bool // only the repair removes it
 }
 
 type fate int
@@ -49,6 +50,9 @@ var requestKinds = map[string]*regexp.Regexp{
 	"state":   regexp.MustCompile(`^\$KV\.`),
 	"read":    regexp.MustCompile(`^\$JS\.API\.(DIRECT|STREAM\.MSG\.GET)`),
 	"change":  regexp.MustCompile(`^\$JS\.API\.(CONSUMER\.(CREATE|DELETE|PAUSE)|STREAM\.(PURGE|MSG\.DELETE))`),
+	"pull":    regexp.MustCompile(`^\$JS\.API\.CONSUMER\.MSG\.NEXT`),
+	"lease":   regexp.MustCompile(`^\$KV\..*\.order\.lease$`),
+	"slot":    regexp.MustCompile(`^\$KV\..*\.limit\b`),
 	"api":     regexp.MustCompile(`^\$JS\.API`),
 	"commit":  regexp.MustCompile(`(?is)^sql .*\bcommit\b`),
 	"sql":     regexp.MustCompile(`^sql `),
@@ -90,7 +94,7 @@ func (w *wire) freeze(d time.Duration) { w.change(func() { w.frozenUntil = time.
 func (w *wire) heal() {
 	w.change(func() {
 		w.frozenUntil = time.Time{}
-		w.traps = nil
+		w.traps = filter(w.traps, func(t *trap) bool { return t.lasting })
 	})
 }
 

@@ -42,6 +42,8 @@ type world struct {
 	kills   atomic.Int64
 	mended  atomic.Bool // the handlers' scripts no longer fail
 	phase   phase
+
+	postgresDown atomic.Bool
 }
 
 type settings map[string]string
@@ -71,6 +73,9 @@ func Template(ctx context.Context, url string) error {
 
 func newWorld(t *testing.T, h History, log io.Writer) *world {
 	w := &world{t: t, history: h, features: h.used(), settings: settings{}, began: time.Now(), store: t.TempDir(), log: zerolog.Nop()}
+	w.journal.offers = map[[2]string]int{}
+	w.journal.acted = map[string]bool{}
+	w.journal.excused = map[[2]string]bool{}
 	if log != nil {
 		w.log = zerolog.New(zerolog.ConsoleWriter{Out: zerolog.SyncWriter(log), NoColor: true, FormatTimestamp: func(any) string { return w.clock(time.Now()) },
 			FieldsExclude: []string{"instance", "stack", "schema"}}).Level(zerolog.InfoLevel).With().Timestamp().Logger()

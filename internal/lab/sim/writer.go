@@ -28,10 +28,11 @@ type event struct {
 	written   time.Time
 	committed time.Time // zero until then
 	notBefore time.Time
-	void      string  // why nobody may get it
-	tx        *openTx // of a debounced event
-	cancelTx  *openTx // the latest transaction that has cancelled the debounced event
-	parent    *event  // the handler of orders writes it when it handles the parent
+	void      string // why nobody may get it
+	tx        *openTx
+	lockedBy  []*openTx // the transactions that have tried to cancel the debounced event
+	cancelTx  *openTx   // the latest transaction that has cancelled the debounced event
+	parent    *event    // the handler of orders writes it when it handles the parent
 }
 
 // A payload tells handlers which event they have, and how to behave.
@@ -75,7 +76,7 @@ func (w *world) event(mark string) *event {
 }
 
 // eventArguments are those of every line that writes an event.
-const eventArguments = "type={|renamed} agg={|2|3} in={outbox} script={script} key={key} after={delay} tx={tx} by={||sql}"
+const eventArguments = "type={|renamed} agg={agg} in={outbox} script={script} key={key} after={delay} tx={tx} by={||sql}"
 
 // write writes an event, or publishes it if the consumer is empty.
 func (w *world) write(l line, consumer string) bool {
@@ -92,6 +93,7 @@ func (w *world) write(l line, consumer string) bool {
 	}
 	var existed bool
 	return w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
+		e.tx = tx.(*openTx)
 		if l.arg("by") == "sql" {
 			existed, err = e.writeBySQL(ctx, tx)
 		} else {
@@ -153,6 +155,7 @@ type openTx struct {
 	pgx.Tx
 	committed []func()
 	ended     bool
+	lasts     span
 }
 
 type openTxs map[string]*openTx
@@ -166,7 +169,7 @@ func (w *world) transact(l line, statement func(context.Context, pgx.Tx) error, 
 		*open = openTxs{}
 	}
 	if (*open)[name] == nil {
-		(*open)[name] = &openTx{Tx: must(db.pool.Begin(ctx))}
+		(*open)[name] = &openTx{Tx: must(db.pool.Begin(ctx)), lasts: span{from: time.Now()}}
 	}
 	tx := (*open)[name]
 	tx.committed = append(tx.committed, committed)
@@ -187,18 +190,24 @@ func (w *world) endTx(name string, commit bool) bool {
 		return false
 	}
 	delete(open, name)
-	tx.ended = !commit
-	if !commit {
-		_ = tx.Rollback(call()) // its connection may be closed
-		return true
+	if commit {
+		tx.commit()
+	} else {
+		tx.rollBack()
 	}
-	tx.commit()
 	return true
+}
+
+func (tx *openTx) rollBack() {
+	_ = tx.Rollback(call()) // its connection may be closed
+	tx.ended = true
+	tx.lasts.end()
 }
 
 func (tx *openTx) commit() {
 	check(tx.Commit(call()))
 	tx.ended = true
+	tx.lasts.end()
 	for _, committed := range tx.committed {
 		committed()
 	}

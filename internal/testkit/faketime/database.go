@@ -61,6 +61,9 @@ func SkewedPool(tb testing.TB, skew time.Duration) *pgxpool.Pool {
 		"statement_timeout": "0", "lock_timeout": "0", "idle_session_timeout": "0",
 	})
 	tb.Cleanup(db.close)
+	databases.Lock()
+	databases.list = append(databases.list, db)
+	databases.Unlock()
 	db.query(`select 'faketime.prepare'::regproc::oid`, nil, &db.prepare)
 	db.setClock()
 	cfg.ConnConfig.DialFunc = db.dial

@@ -28,8 +28,8 @@
 // # Faults
 //
 // To cut or delay connections, wrap the DialFunc of a pool's Config, or pass a wrapper of the [Server] to
-// nats.InProcessServer. To restart NATS, call [Server.Stop] and [Server.Start]. A wrapper must not sleep in
-// Write during a COPY, because pgx then waits for a mutex.
+// nats.InProcessServer. To restart NATS, call [Server.Stop] and [Server.Start]; for Postgres, [CrashPostgres].
+// A wrapper must not sleep in Write during a COPY, because pgx then waits for a mutex.
 //
 // # What stops the clock
 //

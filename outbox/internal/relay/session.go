@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -206,7 +207,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
 	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
-	settler.gatherer.Window = settleSpacing
+	settler.gatherer = traffic.Gatherer{Window: settleSpacing, Worth: s.tuning.WorthGathering}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       (&prober{session: s, stranded: stranded, topics: topics.log}).listenLoop,
 		"lapses":       s.wake.lapseLoop,

@@ -52,7 +52,7 @@ const (
 // session that other clients get, and no notification would arrive. There the relay only polls, and writers never notify.
 func (s *session) newWaker(ctx context.Context) (*waker, error) {
 	w := &waker{session: s, notified: retry.NewSignal()}
-	w.meter.Gatherer.Window = s.cfg.Gather
+	w.meter.Gatherer = traffic.Gatherer{Window: s.cfg.Gather, Worth: s.tuning.WorthGathering}
 	pooled, err := s.db.Pool.Acquire(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)

@@ -1,0 +1,155 @@
+package sim
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// promptly is the longest time for which an event may wait in all, apart from its holdups.
+	promptly = 3 * time.Second
+	// takeover is how long an accident may delay the events that come after it: a lease must end, or a request time out.
+	takeover = 15 * time.Second
+)
+
+// checkPunctuality: an event does not wait for its handler without a reason, even if it gets there in the end.
+func checkPunctuality(w *world, f *facts) {
+	if w.phase != healed { // the repair replays and resumes all the time
+		return
+	}
+	for _, r := range w.readers {
+		for _, e := range filter(w.events, func(e *event) bool { return w.duty(f, r, e) == shall }) {
+			until := time.Now()
+			if runs := filter(f.runsOf(r.name, e.Mark), func(run run) bool { return run.succeeded }); len(runs) > 0 {
+				until = runs[0].began
+			}
+			ready := w.readyAt(f, r, e, until)
+			holdups := w.holdups(f, r, e, ready)
+			w.checks("late", slices.ContainsFunc(holdups, func(s span) bool { return s.accident && s.overlaps(ready, until) }), r.name, e.Mark)
+			if idle := uncovered(ready, until, holdups); idle > promptly {
+				w.fail("late", r.name, "between %s and %s, %s has waited %s for no reason; %s", w.clock(ready), w.clock(until), e.Mark, idle.Round(time.Millisecond), f.describe(r, e))
+			}
+		}
+	}
+}
+
+// mayStillWait reports whether a reader has an excuse for not having handled an event by some time.
+func (w *world) mayStillWait(f *facts, r *reader, e *event, at time.Time) bool {
+	ready := w.readyAt(f, r, e, at)
+	return uncovered(ready, at, w.holdups(f, r, e, ready)) <= promptly
+}
+
+// readyAt returns when an event became a reader's work. It looks no further than until.
+func (w *world) readyAt(f *facts, r *reader, e *event, until time.Time) time.Time {
+	times := []time.Time{e.committed}
+	if !e.notBefore.IsZero() {
+		times = append(times, e.notBefore.Add(w.settings.duration("skew").Abs()))
+	}
+	if e.parent != nil {
+		for _, effect := range f.effectsOf("orders", e.parent.Mark) {
+			times = append(times, effect.At)
+		}
+	}
+	if e.consumer == "" {
+		for _, s := range filter(w.registrations(f, r.consumer(), e.kind), func(s registration) bool { return s.asked.Before(until) }) {
+			times = append(times, s.answered)
+		}
+	}
+	return slices.MaxFunc(times, time.Time.Compare)
+}
+
+// holdups lists the spans in which an event has a reason to wait for a reader.
+func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
+	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e))
+	for _, s := range r.heldUp {
+		list = append(list, s.longer(patience))
+	}
+	if r.name == "orders" {
+		start, _ := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
+		list = append(list, span{from: w.began, to: start.started}.longer(startup))
+	}
+	if owner := w.reader(r.consumer()); owner != r && owner != nil && (w.isBounded(e) || w.history.has("ordered")) {
+		list = append(list, w.holdups(f, owner, e, ready)...) // the event may not be in the stream yet
+	}
+	return list
+}
+
+// troublesOnTheWay lists the troubles of the servers and processes that an event passes.
+func (w *world) troublesOnTheWay(r *reader, e *event, ready time.Time) []span {
+	relay := "relay-" + e.outbox.name
+	list := slices.Concat(w.vacancies(relay), w.vacancies(r.role()))
+	for _, s := range filter(w.troublesOf(relay, r.role(), "stream"), func(s span) bool { return s.accident }) {
+		if s.overlaps(ready, time.Now()) || w.isOrdered(r) || w.isBounded(e) { // it may have hit the event, or one ahead of it
+			list = append(list, s.longer(aftermath))
+		} else {
+			list = append(list, s.longer(takeover))
+		}
+	}
+	return list
+}
+
+// waitsForRuns lists the spans in which the reader is busy, or waits to retry the event or one that is ahead of it.
+func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
+	runs := filter(f.runs, func(run run) bool { return run.reader == r.name })
+	for i, run := range runs {
+		ended := cmp.Or(run.ended, run.began.Add(2*handlerTimeout))
+		list = append(list, span{from: run.began, to: ended})
+		if run.settings["limit"] == "rate" {
+			list = append(list, span{from: run.began, to: run.began.Add(time.Second)})
+		}
+		if !run.spoiled.IsZero() {
+			list = append(list, span{from: ended, to: run.spoiled.Add(maxBackoff)})
+		}
+		own, ahead := run.Mark == e.Mark, w.isOrdered(r) && run.Aggregate == e.Aggregate
+		if run.succeeded || run.ended.IsZero() || !own && !ahead && !w.isBounded(e) {
+			continue
+		}
+		wait := span{from: ended, to: ended.Add(run.again)}
+		if run.again == 0 && (own || ahead && w.history.has("ordered=hold")) { // only an operator ends this wait
+			wait.to = w.decidedAt(run)
+		}
+		if next := slices.IndexFunc(runs[i+1:], run.isOfSameEvent); next >= 0 {
+			list = append(list, wait.within(span{to: runs[i+1+next].began})...)
+		} else {
+			list = append(list, wait)
+		}
+	}
+	for _, marked := range stateOf[decisionState](w).failed {
+		if other := w.event(marked.of); other == e || other != nil && (w.isOrdered(r) && other.Aggregate == e.Aggregate || w.isBounded(e)) {
+			list = append(list, marked)
+		}
+	}
+	return list
+}
+
+func (r run) isOfSameEvent(other run) bool { return other.Mark == r.Mark }
+
+// waitsForWriters lists the open transactions that may have locked a scheduled event, or taken its key.
+func (w *world) waitsForWriters(e *event) (list []span) {
+	if e.notBefore.IsZero() {
+		return nil
+	}
+	for _, o := range filter(w.events, func(o *event) bool { return o != e && o.outbox == e.outbox && o.tx != nil }) {
+		if o.key != "" && o.key == e.key || o.id == e.id {
+			list = append(list, o.tx.lasts.longer(startup))
+		}
+	}
+	for _, tx := range e.lockedBy {
+		list = append(list, tx.lasts.longer(startup))
+	}
+	return list
+}
+
+// isOrdered reports whether a reader has been ordered at any time.
+func (w *world) isOrdered(r *reader) bool {
+	if r.name == "hook" {
+		return w.settings["hook-ordered"] == "yes"
+	}
+	return w.history.has("ordered") || r.name == "audit" && w.settings["tap-ordered"] == "yes"
+}
+
+// isBounded reports whether two unfinished events of a consumer keep an event from being sent.
+func (w *world) isBounded(e *event) bool {
+	return w.settings["lag"] == "2" || e.consumer == "" && w.settings["copies"] == "2"
+}
