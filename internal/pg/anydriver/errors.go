@@ -36,5 +36,6 @@ func IsUnreachable(err error) bool {
 			return true
 		}
 	}
-	return errors.As(err, new(net.Error))
+	// A custom dialer, such as a cloud connector, has errors of its own.
+	return errors.As(err, new(net.Error)) || errors.As(err, new(*pgconn.ConnectError))
 }
