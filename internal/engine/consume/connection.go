@@ -12,6 +12,7 @@ import (
 const (
 	connectionCheckInterval = 100 * time.Millisecond // how often a delivery checks whether to keep waiting
 	minConnectionWait       = 30 * time.Second       // shortest wait before a nak, even if AckWait is shorter
+	promptStart             = 400 * time.Millisecond // with pauseCheckValidity, within the 2 s after which a pause lets no handler start
 )
 
 func (r *runner) warnOfSharedConnection() {
@@ -26,21 +27,21 @@ func (r *runner) warnOfSharedConnection() {
 // A connection holds what a delivery needs before its handler can run: the database connection of a transactional
 // handler, or a seat in a batch. The zero value holds neither.
 type connection struct {
-	conn   sibling.Connection
-	cancel context.CancelFunc
+	conn sibling.Connection
+	wait *connectionWait
 }
 
 func (c *connection) attach(ctx context.Context) context.Context {
 	if c.conn == nil {
 		return ctx
 	}
-	return c.conn.Attach(ctx)
+	return sibling.WithRecall(c.conn.Attach(ctx), c.wait)
 }
 
 func (c *connection) release() {
 	if c.conn != nil {
 		c.conn.Release()
-		c.cancel()
+		c.wait.cancel()
 		*c = connection{}
 	}
 }
@@ -57,12 +58,12 @@ func (d *delivery) connect(handlers context.Context) bool {
 	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
 	if d.r.gatherer == nil {
 		w.checkSoon()
-		d.connection = connection{db.Acquire(ctx), cancel}
+		d.connection = connection{db.Acquire(ctx), w}
 	} else {
 		w.seat = d.joinBatch(ctx)
 		w.checkSoon()
 		w.seat.Await(ctx)
-		d.connection = connection{w.seat, cancel}
+		d.connection = connection{w.seat, w}
 	}
 	slow := w.end()
 	got := ctx.Err() == nil
@@ -83,7 +84,8 @@ type connectionWait struct {
 
 	mu    sync.Mutex
 	timer *time.Timer // nil once the wait has ended
-	slow  bool        // the wait outlasted connectionCheckInterval
+	ended time.Time
+	slow  bool // the wait outlasted connectionCheckInterval
 }
 
 func (w *connectionWait) checkSoon() {
@@ -97,6 +99,7 @@ func (w *connectionWait) end() (slow bool) {
 	defer w.mu.Unlock()
 	w.timer.Stop()
 	w.timer = nil
+	w.ended = time.Now()
 	return w.slow
 }
 
@@ -134,18 +137,27 @@ func (w *connectionWait) check() {
 
 // shouldGiveUp reports whether the event should stop waiting and be handed back.
 func (w *connectionWait) shouldGiveUp() bool {
-	d, r := w.d, w.d.r
+	r := w.d.r
 	select {
 	case <-r.stopping:
 		return true
 	default:
 	}
-	if !w.decided && r.pool.decided.Has(r.sub.Name, d.event.ID) {
+	if w.isNewlyDecided() {
 		return true
 	}
 	// Give up after a long wait: another process may have a free connection, or the connection chosen for this delivery
 	// may never respond.
 	return time.Since(w.began) >= max(r.sub.AckWait, minConnectionWait)
+}
+
+func (w *connectionWait) isNewlyDecided() bool {
+	return !w.decided && w.d.r.pool.decided.Has(w.d.r.sub.Name, w.d.event.ID)
+}
+
+// IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.
+func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
+	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.d.r.gate.closed(ctx))
 }
 
 // onceInboxName returns the name of the inbox in which the relay can verify the delivery's success, or "" if there is

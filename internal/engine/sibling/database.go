@@ -57,8 +57,26 @@ const InboxHeader = "Mesh-Inbox"
 // NoInbox is the value of [InboxHeader] for handlers that use neither outbox.Once nor outbox.FirstDelivery.
 const NoInbox = "none"
 
-// ErrNotCalled marks the postponement of an event whose Timeout ended before its handler was called.
-var ErrNotCalled = errors.New("the handler was not called within its timeout")
+// ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
+var ErrNotCalled = errors.New("the handler was not called")
+
+// A Recall says whether an operator has withdrawn an event since its attempt began, by a decision or a pause.
+type Recall interface {
+	IsWithdrawn(context.Context) bool
+}
+
+type recallKey struct{}
+
+// WithRecall returns the context of an attempt that may wait for its inbox note.
+func WithRecall(ctx context.Context, r Recall) context.Context {
+	return context.WithValue(ctx, recallKey{}, r)
+}
+
+// IsWithdrawn asks the [Recall] of ctx, if it has one.
+func IsWithdrawn(ctx context.Context) bool {
+	r, ok := ctx.Value(recallKey{}).(Recall)
+	return ok && r.IsWithdrawn(ctx)
+}
 
 // CodeCommittedEarly is the error code of a handler that has committed its event's inbox note, and then failed.
 const CodeCommittedEarly = "committed_early"

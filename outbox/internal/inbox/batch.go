@@ -32,6 +32,9 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		notes := notesOf(db.Schema, b)
 		var unnoted []Note
 		splittable, err := db.onceAll(ctx, notes, func(tx Tx, conn anydriver.Conn, fresh []Note, run readmodel.Run) error {
+			if slices.ContainsFunc(b, func(d mesh.BatchDelivery[T]) bool { return sibling.IsWithdrawn(d.Context()) }) {
+				return errWithdrawn
+			}
 			unnoted = fresh
 			events := slices.DeleteFunc(withNotes(b, fresh), func(d mesh.BatchDelivery[T]) bool {
 				superseded := !run.Takes(&d.Event)
@@ -47,7 +50,7 @@ func BatchHandler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Batch
 		})
 		for i, d := range b {
 			isOfEvent := func(n Note) bool { return n.Event == &b[i].Event }
-			if !splittable {
+			if !splittable || errors.Is(err, errWithdrawn) {
 				d.Fail(err)
 			} else if err == nil && sibling.FollowsEarlyCommit(d.Context()) && !slices.ContainsFunc(unnoted, isOfEvent) {
 				d.Fail(errStillNoted)

@@ -25,6 +25,9 @@ const (
 // the database, schema, table, column or function does not exist.
 var refusals = []string{"25006", "53100", "42501", "3D000", "3F000", "42P01", "42703", "42883"}
 
+// errWithdrawn ends an attempt that has waited for its note, which a hung handler held.
+var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", sibling.ErrNotCalled))
+
 // Outage implements [sibling.Database].
 func (db *DB[Tx]) Outage() string {
 	if text := db.outage.Load(); text != nil {
@@ -73,7 +76,7 @@ func (db *DB[Tx]) beforeHandler(ctx context.Context, err error) error {
 		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrOutage, err))
 	}
 	if !db.Shared() && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return mesh.Postpone(outagePostponement, fmt.Errorf("%w: %w", sibling.ErrNotCalled, err))
+		return mesh.Postpone(outagePostponement, fmt.Errorf("%w within its timeout: %w", sibling.ErrNotCalled, err))
 	}
 	return err
 }
