@@ -109,7 +109,8 @@ SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count
 sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kills
 	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run TestSearch -duration $(DURATION) -with '$(WITH)') $(FLAGS)
 
-sim-gate: postgres # puts old faults back, one at a time, and searches for each: make sim-gate DURATION=3m
+sim-gate: DURATION = 100s
+sim-gate: postgres # puts old faults back, one at a time, and fails if the search misses too many; some of them: RUN=pause
 	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)
 
 saga-gate: setup # removes one element of the saga protocol at a time; the tests must find each out

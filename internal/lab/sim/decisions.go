@@ -37,7 +37,7 @@ var decisions = feature{
 	next: map[string]string{
 		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay", "lagging": "skip",
 		"exhausted": "replay skip edit edit replay-letter discard-letter replay-all", "handled": "replay", "scheduled": "drop-scheduled",
-		"asking": "skip replay drop-scheduled", "awaiting": "skip give-up", "undoing": "skip replay",
+		"asking": "skip replay drop-scheduled", "awaiting": "skip give-up", "undoing": "skip replay", "unheard": "skip skip mark-dispatched replay",
 		"edit": "replay-letter replay-letter replay replay-all edit", "skip": "replay-letter replay edit", "replay": "skip edit replay",
 	},
 	safety: checkDecisions,
@@ -46,6 +46,7 @@ var decisions = feature{
 // A decision keeps an owner from running an event, until the next one.
 type decision struct {
 	consumer, mark, eventID string
+	kind                    string
 	since                   time.Time
 	edited                  bool
 }
@@ -160,7 +161,7 @@ func (w *world) decided(row client.Event, edited bool, err error) bool {
 		w.disturb(row.TraceId)
 	}
 	if err == nil {
-		state.standing = append(state.standing, decision{row.Consumer, row.TraceId, row.Id, time.Now(), edited})
+		state.standing = append(state.standing, decision{row.Consumer, row.TraceId, row.Id, row.EventType, time.Now(), edited})
 	}
 	return err == nil
 }

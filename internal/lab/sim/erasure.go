@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,7 +15,7 @@ import (
 // erasure forgets an aggregate in all outboxes.
 var erasure = feature{
 	name:   "erasure",
-	ops:    []op{{"erase {1|2} skip={|yes|yes} at={outbox}", 2, erase}},
+	ops:    []op{{"erase {1|2|3} skip={|yes|yes} at={outbox}", 2, erase}},
 	words:  map[string]string{"steps-erase": "admin:commit admin:change admin:record"},
 	next:   map[string]string{"retrying": "erase", "exhausted": "erase", "running": "erase", "paused": "erase", "scheduled": "erase", "awaiting": "erase"},
 	safety: checkErasedRuns,
@@ -60,7 +59,7 @@ func erase(w *world, l line) bool {
 // checkErasedRuns: nobody gets an erased payload, except those who held it then.
 func checkErasedRuns(w *world, f *facts) {
 	for _, r := range f.runs {
-		if at, ok := (*stateOf[erasedMarks](w))[r.Mark]; ok && w.checks("unerased", w.shaken(at, at, strings.Replace(r.process, "partner", "sender", 1)), r.Mark, r.began) && r.began.After(at.Add(aftermath)) {
+		if at, ok := (*stateOf[erasedMarks](w))[r.Mark]; ok && w.checks("unerased", w.shaken(at, at, r.process), r.Mark, r.began) && r.began.After(at.Add(aftermath)) {
 			w.fail("unerased", r.reader, "%s was erased at %s, but it got the payload at %s", r.Mark, w.clock(at), w.clock(r.began))
 		}
 	}

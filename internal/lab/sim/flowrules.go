@@ -81,10 +81,11 @@ func checkFlows(w *world, f *facts) {
 		case (r.cancelled || r.tooLate) && w.checks("cancel", false, r.mark) && (r.cancelled && done > 0 || r.tooLate && undone > 0):
 			w.fail("cancel", "flow", "%s was done %d times, although Cancel has said that it was too late: %t", r.mark, done, r.tooLate)
 		default:
-			checkEnd(w, f, r, late || f.balance("late "+shipped.Type, r.mark) > 0)
 			if !late {
+				checkSkippedReply(w, f, r)
 				checkParcels(w, f, r)
 			}
+			checkEnd(w, f, r, late || f.balance("late "+shipped.Type, r.mark) > 0)
 		}
 	}
 }
@@ -155,6 +156,16 @@ func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 		skipped := state.disturbed[r.mark].After(r.retried)
 		if r.script == "" && w.checks("timeout", skipped || state.disturbed[anyMark].After(r.began) || w.mayMissDeadline(r, e.At), r.mark) {
 			w.fail("timeout", "flow", "%s has missed the %s without a reason", r.mark, e.Reader)
+		}
+	}
+}
+
+// checkSkippedReply: a flow that is not flagged has not timed out for want of a reply that an operator has skipped.
+func checkSkippedReply(w *world, f *facts, r *flowRecord) {
+	timedOut := f.balance("timeout of "+reserve.Type, r.mark)+f.balance("timeout of "+collect.Type, r.mark) > 0
+	for _, d := range stateOf[decisionState](w).standing {
+		if d.mark == r.mark && d.kind == "flow.replied" && !d.edited && w.checks("ignored-event", !r.retried.IsZero(), d.eventID) && timedOut {
+			f.expect("ignored-event", "flow", "%s has missed a reply that was skipped at %s, and is not flagged", r.mark, w.clock(d.since))
 		}
 	}
 }

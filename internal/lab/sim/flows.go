@@ -50,6 +50,7 @@ var flows = feature{
 		{name: "asking", lines: "flow {new} order={order} script=later; until {mark} paid"},
 		{name: "awaiting", lines: "flow {new} order={order} script={||nap|unbilled} by={|canary}; until {mark} paid; wait 300ms"},
 		{name: "undoing", lines: "flow {new} order={order} script={keep|keep|}; until {mark} paid; cancel-flow {mark}; wait {10ms|300ms}"},
+		{name: "unheard", lines: "pause flow-ship; wait 2s; flow {new} order={order}; wait 1s; ...; resume flow-ship"},
 		{name: "shipped", lines: "ship {order} in={outbox}; wait {1s|3s|11s}; flow {new} order={order} lag={||5s|90s}"},
 	},
 	next: map[string]string{

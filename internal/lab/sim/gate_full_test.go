@@ -5,6 +5,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -13,20 +14,41 @@ import (
 
 var gate = flag.String("gate", "", "put back the old faults that match this regular expression, and search for each")
 
-// TestGate is `make sim-gate`. It reports how soon the search finds each old fault.
+// TestGate is `make sim-gate`. It reports how soon the search finds each old fault, and fails if it misses too many.
 func TestGate(t *testing.T) {
 	if *gate == "" {
 		return
 	}
-	for _, f := range filter(oldFaults, func(f oldFault) bool { return regexp.MustCompile(*gate).MatchString(f.name) }) {
-		dir := t.TempDir()
-		binary := filepath.Join(dir, "sim.test")
-		if out, err := exec.Command("go", "test", "-c", "-tags=full", "-vet=off", "-o", binary, "-overlay", must(f.overlay(dir))).CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", f.name, err, out)
+	for _, list := range faultLists {
+		tried := filter(list.faults, func(f oldFault) bool { return regexp.MustCompile(*gate).MatchString(f.name) })
+		var missed []string
+		for _, f := range tried {
+			if !catches(t, f) {
+				missed = append(missed, f.name)
+			}
 		}
-		out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+*failuresDir,
-			fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
-		verdict := regexp.MustCompile(`(?m)^\w+, seed \d+: (` + f.rules + `) .*|^\d+ histories in \w+`).Find(out)
-		fmt.Printf("%s: %.250s\n", f.name, verdict)
+		fmt.Printf("%s: caught %d of %d, missed %q\n\n", list.name, len(tried)-len(missed), len(tried), missed)
+		if len(missed) > len(list.faults)-list.needed {
+			t.Errorf("%s: it must catch %d of %d, but has missed %q", list.name, list.needed, len(list.faults), missed)
+		}
 	}
+}
+
+func catches(t *testing.T, f oldFault) bool {
+	dir := t.TempDir()
+	binary := filepath.Join(dir, "sim.test")
+	build := exec.Command("go", "test", "-c", "-tags=full", "-vet=off", "-ldflags=-s -w", "-o", binary, "-overlay", must(f.overlay(dir)))
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", f.name, err, out)
+	}
+	defer os.Remove(binary)
+	out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+*failuresDir,
+		fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
+	found := regexp.MustCompile(`(?m)^\w+, seed \d+: (` + f.rules + `) .*`).Find(out)
+	if found == nil {
+		fmt.Printf("%s: missed by %s\n", f.name, regexp.MustCompile(`(?m)^\d+ histories in \w+`).Find(out))
+		return false
+	}
+	fmt.Printf("%s: %.250s\n", f.name, found)
+	return true
 }

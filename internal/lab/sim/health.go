@@ -40,7 +40,11 @@ func checkHealth(w *world, f *facts) {
 	if attention > 0 && overview.State != "attention" {
 		f.expect("silent", "health", "%d subscriptions need attention, but the overview says: %s", attention, overview.Verdict)
 	}
+	starving := w.phase == healed && stateOf[starvedProcess](w).name != ""
 	for _, c := range overview.Causes {
+		if c.ErrorCode == "process_failing" && starving {
+			continue
+		}
 		if c.ErrorCode == "process_failing" || c.ErrorCode == "subscription_stalled" || c.ErrorCode == "subscription_starved" {
 			f.expect("disagree", "health", "all faults have ended, but the overview says: %s", c.Text)
 		}

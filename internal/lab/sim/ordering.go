@@ -3,7 +3,6 @@ package sim
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/mesh"
@@ -92,7 +91,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 		return
 	}
 	w.acted("ordering")
-	abandoned := !first.spoiled.IsZero() || w.skippedMark(a.Mark) || w.hit(first.began, second.began, strings.Replace(first.process, "partner", "sender", 1))
+	abandoned := !first.spoiled.IsZero() || w.skippedMark(a.Mark) || w.hit(first.began, second.began, first.process)
 	if first.began.Before(second.began) && first.ended.After(second.began) && !abandoned {
 		w.fail("order", r.name, "%s began at %s, while %s of its aggregate was running", b.Mark, w.clock(second.began), a.Mark)
 	}

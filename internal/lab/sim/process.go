@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"slices"
@@ -107,7 +108,7 @@ func (w *world) start(p *process) bool {
 				return
 			}
 			i.log.Error().Err(err).Msg("the process exits")
-			if w.checks("exit", w.shaken(time.Now(), time.Now(), p.name, "move"), p.name, time.Now()) {
+			if w.checks("exit", w.shaken(time.Now(), time.Now(), p.name, "move", "stream"), p.name, time.Now()) {
 				w.fail("exit", p.name, "it exits without a fault: %v", err)
 			}
 			w.accident(p.name).endIn(2 * time.Second)
@@ -180,7 +181,7 @@ func (i *instance) connect() (*nats.Conn, error) {
 func (i *instance) meshConfig(role mesh.Role) mesh.Config {
 	return mesh.Config{
 		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second,
-		Topology: mesh.Topology{MaxBytes: streamBytes, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
+		Topology: mesh.Topology{MaxBytes: cmp.Or(i.world.streamLimit.Load(), streamBytes), MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
 	}
 }
 

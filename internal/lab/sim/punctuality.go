@@ -27,8 +27,8 @@ func checkPunctuality(w *world, f *facts) {
 			ready := w.readyAt(f, r, e, until)
 			holdups := w.holdups(f, r, e, ready)
 			w.checks("late", slices.ContainsFunc(holdups, func(s span) bool { return s.accident && s.overlaps(ready, until) }), r.name, e.Mark)
-			if idle := uncovered(ready, until, holdups); idle > promptly {
-				w.fail("late", r.name, "between %s and %s, %s has waited %s for no reason; %s", w.clock(ready), w.clock(until), e.Mark, idle.Round(time.Millisecond), f.describe(r, e))
+			if idle, since := uncovered(ready, until, holdups); idle > promptly {
+				w.fail("late", r.name, "%s has waited %s for no reason, most of all from %s; %s", e.Mark, idle.Round(time.Millisecond), w.clock(since), f.describe(r, e))
 			}
 		}
 	}
@@ -37,7 +37,8 @@ func checkPunctuality(w *world, f *facts) {
 // mayStillWait reports whether a reader has an excuse for not having handled an event by some time.
 func (w *world) mayStillWait(f *facts, r *reader, e *event, at time.Time) bool {
 	ready := w.readyAt(f, r, e, at)
-	return uncovered(ready, at, w.holdups(f, r, e, ready)) <= promptly
+	idle, _ := uncovered(ready, at, w.holdups(f, r, e, ready))
+	return idle <= promptly
 }
 
 // readyAt returns when an event became a reader's work. It looks no further than until.

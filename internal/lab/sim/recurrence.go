@@ -20,13 +20,17 @@ var recurrence = feature{
 	settings: map[string]string{"timer": "no no 20s 1m"},
 	words:    map[string]string{"change": "timer=20s timer=1m"},
 	situations: []situation{
-		{name: "recurring", lines: "recur {new} name={a|b} to={recipient} every={15s|1m} missed={|all|none} skip={|yes} in={outbox}; linger 20s"},
+		{name: "recurring", lines: "recur {new} name=a to={recipient} every={15s|15s|1m} missed={|all|all|none} skip={|yes} in={outbox}; linger 20s"},
+		{name: "overdue", lines: "recur {new} name=a to=orders every={15s|1m} missed=all; linger 20s; stop relay-alpha1; linger {20s|70s}; ...; start relay-alpha1; linger 20s"},
+		{name: "unreported", lines: "stop handler1; recur {new} name=a to=orders every=15s skip=yes; linger 20s; stop relay-alpha1; start handler1; ...; linger 20s; start relay-alpha1; linger 20s"},
+		{name: "suspended", lines: "schedule-op pause name=a; ...; schedule-op resume name=a"},
+		{name: "suspended-timer", lines: "set timer=20s; schedule-op pause name=timer; ...; linger 70s; schedule-op resume name=timer"},
 	},
 	next: map[string]string{
-		"recurring": "schedule-op unrelayed unhandled restart-nats", "unrelayed": "linger recur", "unhandled": "linger", "deploying": "linger", "linger": "recur schedule-op restart",
+		"recurring": "schedule-op suspended restart-nats", "overdue": "recur recur suspended suspended", "suspended": "linger", "suspended-timer": "erase erase restart retime", "deploying": "linger",
 	},
 	ops: []op{
-		{"recur {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 3, recur},
+		{"recur {new} name={a|a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 3, recur},
 		{"retime timer={20s|1m}", 1, func(w *world, l line) bool { return w.deploy("timer", l.arg("timer")) }},
 		{"schedule-op {pause|resume|resume|run|remove} name={a|b|timer} at={outbox}", 3, changeRecurring},
 		{"linger {20s|70s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
@@ -226,7 +230,9 @@ func checkOccurrences(w *world, f *facts) {
 				return c.what != "run" && (!c.certain || !c.to.Before(before.At)) && !c.from.After(o.Made)
 			})
 			switch {
-			case !repeated || changed:
+			case !repeated:
+			case changed:
+				w.checkGapAtPause(before, o, changes, state.declared[o.Template])
 			case o.Name == "timer" && (w.history.has("retime") || w.history.has("canary+timer")):
 				w.checkDeployGap(before, o)
 			case before.Template == o.Template:

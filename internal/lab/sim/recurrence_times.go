@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -58,5 +59,31 @@ func (w *world) checkDeployGap(a, b occurrence) {
 	excused := w.delayed(a.At.Add(-skew), b.Made.Add(-skew), "relay-alpha")
 	if w.checks("occurrence", excused, "gap", b.ID) && b.At.Sub(a.At) > time.Minute {
 		w.fail("occurrence", b.Name, "it has made nothing between %s and %s", w.clock(a.At), w.clock(b.At))
+	}
+}
+
+// checkGapAtPause: a schedule that makes up for all missed times leaves out only those of a pause.
+func (w *world) checkGapAtPause(a, b occurrence, changes []scheduleChange, declaration line) {
+	if declaration == nil || a.Template != b.Template || declaration.arg("missed") != "all" || declaration.arg("skip") != "" {
+		return
+	}
+	var pauses []span
+	for _, c := range changes {
+		switch {
+		case !c.certain || c.what == "remove" || c.what == "declare" && c.to.After(a.At):
+			return
+		case c.what == "pause":
+			pauses = append(pauses, span{from: c.from})
+		case c.what == "resume":
+			for i := range pauses {
+				pauses[i].to = cmp.Or(pauses[i].to, c.to)
+			}
+		}
+	}
+	every := duration(declaration.arg("every"))
+	for at := a.At.Add(every); at.Before(b.At); at = at.Add(every) {
+		if !slices.ContainsFunc(pauses, func(s span) bool { return s.overlaps(at, at) }) {
+			w.fail("occurrence", b.Name, "it has made nothing for %s, which lies in no pause", w.clock(at))
+		}
 	}
 }

@@ -3,6 +3,7 @@ package sim
 import (
 	"context"
 	"database/sql"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,9 +17,10 @@ import (
 // resets rebuilds the read model report with one command. Its own code empties it.
 var resets = feature{
 	name: "resets", needs: []string{"topics"},
-	ops:   []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
-	words: map[string]string{"steps-reset": "admin:state admin:record handler:commit handler:state relay:state"},
-	next:  map[string]string{"handled": "reset", "exhausted": "reset", "retrying": "reset", "running": "reset", "lagging": "reset", "deploying": "reset"},
+	ops:        []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
+	words:      map[string]string{"steps-reset": "admin:state admin:record handler:commit handler:state relay:state"},
+	situations: []situation{{name: "reset-unseen", lines: "publish {new}; stop handler1; reset force=yes; start handler1; wait 3s"}},
+	next:       map[string]string{"handled": "reset", "exhausted": "reset", "retrying": "reset", "running": "reset", "lagging": "reset", "deploying": "reset", "paused": "reset", "reset-unseen": "reset reset restart"},
 	subscriptions: func(w *world, i *instance) []mesh.Subscription {
 		// The emptying leaves a row, so that the oracle knows when it has committed.
 		const empty = `with gone as (delete from effect where reader = 'report') insert into effect (reader, mark, edited, amount, at) values ('emptied', '', false, 1, $1)`
@@ -41,15 +43,19 @@ var resets = feature{
 }
 
 type resetState struct {
-	asked int
-	loose []looseReset
+	asked   int
+	loose   []looseReset
+	emptied int // when the latest request was made
 }
 
 // A looseReset may have destroyed effects for good, because it was forced.
 type looseReset struct {
-	from, asked time.Time
-	warned      bool // by its answer, or it had none
+	from, asked, answered time.Time
+	done                  bool
+	warned                bool // by its answer, or it had none
 }
+
+func (s *resetState) last() looseReset { return s.loose[len(s.loose)-1] }
 
 func reset(w *world, l line) bool {
 	if stateOf[rebuildState](w).pending != nil {
@@ -66,11 +72,16 @@ func reset(w *world, l line) bool {
 	if unchanged {
 		return false
 	}
+	// A call may only report an earlier request that has finished unseen, unless a process has started since that.
+	continues := state.asked > 0 && (before == state.emptied || !state.last().done && !slices.ContainsFunc(handled.starts, func(s serviceStart) bool {
+		return s.began.After(state.last().answered) && len(w.instances("handler")) > 0
+	}))
+	state.emptied = before
 	state.asked++
 	stateOf[rebuildState](w).ever = true
 	w.announceRepeats(handled, answer, err)
-	state.loose = append(state.loose, looseReset{at, asked, !answer.Done || len(answer.Warnings) > 0})
-	if answer.Done && w.checks("misinformed", false, "reset", asked) && len(w.observe().effectsOf("emptied", "")) == before && state.asked == before+1 {
+	state.loose = append(state.loose, looseReset{at, asked, time.Now(), answer.Done, !answer.Done || len(answer.Warnings) > 0})
+	if answer.Done && w.checks("misinformed", continues, "reset", asked) && len(w.observe().effectsOf("emptied", "")) == before {
 		w.fail("misinformed", "reset", "it has succeeded, but the read model was not emptied")
 	}
 	return answer.Done

@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -65,7 +64,7 @@ func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool
 		if !run.spoiled.IsZero() && !run.began.After(success) {
 			return true
 		}
-		who = append(who, strings.Replace(run.process, "partner", "sender", 1))
+		who = append(who, run.process)
 		if run.ended.Equal(success) && run.settings["batch"] != "0" {
 			reported = reported.Add(handlerTimeout) // its batch goes on
 		}
@@ -102,7 +101,7 @@ func checkAttempts(w *world, f *facts) {
 			w.fail("crash", r.name, "%s is a crash loop after %d runs, and %d kills", e.Mark, len(runs), w.kills.Load())
 		}
 		failed := filter(runs, func(run run) bool {
-			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(handlerTimeout), run.process, "sender")
+			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(handlerTimeout), run.process)
 		})
 		if w.checks("attempts", false, r.name, e.Mark) && len(failed)+w.timesMarked(e.Mark) < maxAttempts {
 			w.fail("attempts", r.name, "%s is exhausted after %d of %d failures: %s: %.200s", e.Mark, len(failed), maxAttempts, letter.ErrorCode, letter.ErrorMessage)

@@ -75,11 +75,13 @@ func (w *world) limitStream(room int) bool {
 	defer nc.Close()
 	js := must(jetstream.New(nc))
 	stream, err := js.Stream(call(), "MESH_EVENTS")
+	w.streamLimit.Store(0)
 	if err == nil { // or a wipe has taken it
 		cfg := stream.CachedInfo().Config
 		cfg.MaxBytes = streamBytes
 		if room > 0 {
 			cfg.MaxBytes = int64(stream.CachedInfo().State.Bytes) + int64(room)
+			w.streamLimit.Store(cfg.MaxBytes)
 		}
 		must(js.UpdateStream(call(), cfg))
 	}

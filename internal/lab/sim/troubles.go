@@ -132,19 +132,26 @@ func (s span) within(other span) []span {
 	return []span{s}
 }
 
-// uncovered returns how much of the time between from and to lies in none of the spans.
-func uncovered(from, to time.Time, spans []span) (free time.Duration) {
+// uncovered returns how much of the time between from and to lies in none of the spans, and when the longest such part began.
+func uncovered(from, to time.Time, spans []span) (free time.Duration, worst time.Time) {
+	var longest time.Duration
+	spans = append(filter(spans, func(s span) bool { return s.overlaps(from, to) }), span{from: to})
 	slices.SortFunc(spans, func(a, b span) int { return a.from.Compare(b.from) })
-	for _, s := range filter(spans, func(s span) bool { return s.overlaps(from, to) }) {
-		free += max(s.from.Sub(from), 0)
+	for _, s := range spans {
+		gap := max(s.from.Sub(from), 0)
+		free += gap
+		if gap > longest {
+			longest = gap
+			worst = from
+		}
 		if s.to.IsZero() {
-			return free
+			break
 		}
 		if s.to.After(from) {
 			from = s.to
 		}
 	}
-	return free + max(to.Sub(from), 0)
+	return free, worst
 }
 
 // isWell reports that all processes run, and that no accident still shows. Careful operators wait for that.

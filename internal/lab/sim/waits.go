@@ -14,7 +14,7 @@ import (
 var waits = feature{
 	name:   "waits",
 	ops:    []op{{"await {mark} for={||report|mail} by={||admin}", 6, awaitEvent}},
-	next:   map[string]string{"burst": "await", "retrying": "await", "running": "await", "paused": "await", "unhandled": "await", "await": "reset skip replay"},
+	next:   map[string]string{"burst": "await", "retrying": "await", "running": "await", "paused": "await", "lagging": "await", "unhandled": "await", "await": "reset skip replay"},
 	safety: checkWaits,
 	finish: checkWaitsAtRest,
 }

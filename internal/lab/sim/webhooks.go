@@ -131,7 +131,7 @@ func (i *instance) webhookClient() webhook.ClientConfig {
 // receive is the partner's server.
 func (w *world) receive(conn net.Conn) {
 	defer conn.Close()
-	partner := &instance{world: w, name: "partner", wire: new(wire), log: w.log}
+	partner := &instance{world: w, name: "sender1", wire: new(wire), log: w.log}
 	for in := bufio.NewReader(conn); ; {
 		r, err := http.ReadRequest(in)
 		if err != nil {

@@ -44,6 +44,7 @@ type world struct {
 	phase   phase
 
 	postgresDown atomic.Bool
+	streamLimit  atomic.Int64 // the bytes of a full stream, or 0
 }
 
 type settings map[string]string
