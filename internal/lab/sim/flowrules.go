@@ -114,10 +114,13 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 	case "late_answer":
 		unused := state.countParcels(r.order, r.caused.Add(-aftermath), time.Now()) > f.balance("done", r.mark) || slices.Contains(state.mislaid, r.order)
 		return unused && (w.settings["late"] == "flag" || r.steps == "all" || mixed) || meddled
+	case "mismatch":
+		older := state.countParcels(r.order, w.began, r.began) > 0 && f.balance("undone", r.mark) > 0 // the parcel may have been meant for it
+		return older || meddled || mixed
 	case "": // it is overdue
 		return waited && unrepaired
 	}
-	return meddled || mixed
+	return meddled
 }
 
 // mayMissDeadline reports whether a flow's messages may have waited for long, up to some time.

@@ -113,7 +113,7 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
-// sleep waits until there may be work. resting is the result of [waker.wait].
+// sleep waits until there may be work. resting means that there is certainly none.
 func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool, err error) {
 	maxWait := r.cfg.PollInterval
 	gaps := !r.seqGaps.empty()
@@ -126,9 +126,12 @@ func (r *reader) sleep(ctx context.Context, gapPacer *queryPacer) (resting bool,
 	if r.replays.skipped { // the wake-up may have been for a replay, so do not sleep past the next scan
 		maxWait = min(maxWait, max(time.Until(r.replays.next), time.Millisecond))
 	}
-	resting, err = r.wake.wait(ctx, maxWait)
+	end, err := r.wake.wait(ctx, maxWait)
 	r.publisher.idle()
-	return resting && !gaps && !r.replays.skipped, err // the probe does not see late commits
+	if end == woken { // perhaps by a late commit
+		gapPacer.resetPause()
+	}
+	return end == rested && !gaps && !r.replays.skipped, err // the probe does not see late commits
 }
 
 // A queryPacer spaces out a repeated query. The pause is short after rows arrive and doubles while the query finds

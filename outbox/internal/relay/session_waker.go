@@ -194,16 +194,29 @@ func (w *waker) commitTime() time.Duration {
 	return w.lease.renewals.Median() - w.toPostgres.roundTrip()
 }
 
-// wait blocks until the reader should query again, for at most maxWait. resting means that the reader has slept through a
-// whole poll interval, so that neither a writer nor the probe has a row for it.
-func (w *waker) wait(ctx context.Context, maxWait time.Duration) (resting bool, err error) {
+// A waitEnd says why the reader queries again.
+type waitEnd int
+
+const (
+	polled waitEnd = iota
+	woken          // a writer may have committed
+	rested         // it has slept through a whole poll interval, so neither a writer nor the probe has a row for it
+)
+
+// wait blocks until the reader should query again, for at most maxWait.
+func (w *waker) wait(ctx context.Context, maxWait time.Duration) (waitEnd, error) {
 	pause, err := w.nextPause(ctx)
-	if pause == 0 {
-		return false, err
+	if pause == 0 { // until now, writers did not notify
+		return woken, err
 	}
 	pause = min(pause, maxWait)
-	woken := w.notified.Wait(ctx, pause)
-	return !woken && pause == w.cfg.PollInterval && !w.polls(), nil
+	switch {
+	case w.notified.Wait(ctx, pause):
+		return woken, nil
+	case pause == w.cfg.PollInterval && !w.polls():
+		return rested, nil
+	}
+	return polled, nil
 }
 
 // copyPause returns the time until the next poll for published events, and whether the relay gathers.
