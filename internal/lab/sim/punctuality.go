@@ -99,6 +99,9 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 		if run.settings["limit"] == "rate" {
 			list = append(list, span{from: run.began, to: run.began.Add(time.Second)})
 		}
+		if w.isBounded(e) { // the relay looks at the lag once a second
+			list = append(list, span{from: ended, to: ended.Add(1200 * time.Millisecond)})
+		}
 		if !run.spoiled.IsZero() {
 			list = append(list, span{from: ended, to: run.spoiled.Add(maxBackoff)})
 		}
