@@ -20,7 +20,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// Recurring is an event that is written or published on a schedule. See [Client.Recur].
+// Recurring is an event that is written or published on a schedule. See [Client.Recur] and [Client.SetRecurring].
 type Recurring struct {
 	// Name identifies the schedule in its outbox: 1 to 128 of A-Z a-z 0-9 . _ : -, beginning with a letter or digit.
 	Name string
@@ -95,14 +95,13 @@ func (c Client[Tx]) Recur(schedules ...Recurring) mesh.Subscription {
 
 func (r Recurring) definition() (recurring.Definition, error) {
 	_, err := recurring.Timing{Cron: r.Cron, Zone: r.Zone, Every: r.Every}.Parse()
-	errs := []error{err}
+	errs := []error{err, recurring.CheckName(r.Name)}
 	require := func(ok bool, field, reason string) {
 		if !ok {
 			errs = append(errs, &mesh.FieldError{Field: field, Reason: reason})
 		}
 	}
 	e, missed := r.Event, cmp.Or(r.Missed, MissedOne)
-	require(recurring.ValidName(r.Name), "name", "must be 1 to 128 of A-Z a-z 0-9 . _ : -, and begin with a letter or digit")
 	require(slices.Contains([]Missed{MissedOne, MissedAll, MissedNone}, missed), "missed", "must be MissedOne, MissedAll or MissedNone")
 	require(e.ID+e.IdempotencyKey+e.TraceID+e.TraceParent+e.TraceState == "" && e.Time.IsZero() && e.NotBefore.IsZero() && e.Debounce == mesh.Debounce{},
 		"event", "must have no id, key, trace, time or Debounce: each occurrence gets its own")

@@ -20,7 +20,15 @@ var nameSyntax = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$`)
 // ValidName reports whether a schedule may have the name.
 func ValidName(name string) bool { return nameSyntax.MatchString(name) }
 
-// A Definition is a schedule as code declares it. The JSON keys are the table's columns.
+// CheckName returns a [*mesh.FieldError] unless a schedule may have the name.
+func CheckName(name string) error {
+	if !ValidName(name) {
+		return &mesh.FieldError{Field: "name", Reason: "must be 1 to 128 of A-Z a-z 0-9 . _ : -, and begin with a letter or digit"}
+	}
+	return nil
+}
+
+// A Definition is a schedule as Go gives it. The JSON keys are the table's columns.
 type Definition struct {
 	Name          string          `json:"name"`
 	Cron          string          `json:"cron"`
@@ -76,7 +84,8 @@ where not exists (select from {{schema}}.recurring r where r.name = d.name
 	and (r.version is null or r.version = d.version or ` + isDeclared + ` and (not $2::boolean or d.version = any(r.former))))
 on conflict (name) do update set (` + definitionColumns + `) = (select ` + definitionColumns + ` from (select excluded.*) d),
 	former = case when excluded.version = any(r.former) then array_remove(r.former, excluded.version) else (array_remove(r.version || r.former, null))[:64] end,
-	version = excluded.version, declared_at = now(), changed_at = now()`
+	version = excluded.version, declared_at = now(), changed_at = now()
+where r.version is not null`
 
 	// renew writes each row about once a minute, however many processes declare it.
 	renew = `
@@ -91,16 +100,16 @@ func Declare(ctx context.Context, tx anydriver.Conn, schema Schema, definitions 
 	if _, err := tx.Exec(ctx, schema.SQL(lockDeclarations)); err != nil {
 		return err
 	}
-	if starting {
+	if _, err := tx.Exec(ctx, schema.SQL(takeOver), definitions, starting); err != nil {
+		return err
+	}
+	if starting { // after takeOver, which has waited for any transaction that was setting one of the names
 		var name string
 		if err := anydriver.QueryRow(ctx, tx, schema.SQL(selectFromSQL), []any{definitions}, &name); err != nil {
 			return err
 		} else if name != "" {
-			return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("%q belongs to a recurring event from SQL: choose another, or run `jetmesh recurring rm %[1]s`", name)}
+			return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("%q belongs to a recurring event from SQL or SetRecurring: choose another, or run `jetmesh recurring rm %[1]s`", name)}
 		}
-	}
-	if _, err := tx.Exec(ctx, schema.SQL(takeOver), definitions, starting); err != nil {
-		return err
 	}
 	_, err := tx.Exec(ctx, schema.SQL(renew), definitions)
 	return err

@@ -7,6 +7,8 @@
 //
 // # Versions
 //
+// A row without a version was set in a transaction, by [Set] or the SQL function recur. No declaration changes it.
+//
 // Each process repeats its declaration every minute. A version that the row has never had replaces it when its process
 // starts. A version that it has had before returns only once no process declares the present one. So a rolling deploy
 // changes a schedule once, even if an old process restarts.

@@ -28,6 +28,20 @@ func EventID(source, name string, at time.Time) string {
 	return id.String()
 }
 
+// An Event is a row of occurrences in [InsertEvents], as JSON.
+type Event struct {
+	Name   string    `json:"name"`
+	ID     string    `json:"id"`
+	At     time.Time `json:"at"`
+	Missed int       `json:"missed"`
+	Zone   string    `json:"zone,omitempty"`
+}
+
+// Event returns the event of an occurrence of the named schedule.
+func (t Times) Event(source, name string, o Occurrence) Event {
+	return Event{name, EventID(source, name, o.At), o.At, o.Missed, t.FormerZone(o.At)}
+}
+
 const (
 	eventColumns = `id, not_before, occurred_at, event_type, aggregate_type, aggregate_id, payload, content_type, headers, trace_id, max_retries`
 	eventValues  = `o.id, o.at - r.ahead, o.at, r.event_type, r.aggregate_type, r.aggregate_id, r.payload, r.content_type,

@@ -53,7 +53,7 @@ begin
     new.check_at := case when not new.paused then now() end;
     return new;
 end $$;
-alter table if exists {{schema}}.recurring drop column if exists former_timings;
+alter table if exists {{schema}}.recurring drop column if exists former_timings, alter column since set default now();
 do $$
 begin
     if to_regclass('{{schema}}.recurring') is not null then

@@ -1,10 +1,11 @@
 -- The timings that were replaced before a relay had made all their events, the oldest first.
-alter table {{schema}}.recurring add column if not exists former_timings jsonb not null default '[]';
+alter table {{schema}}.recurring add column if not exists former_timings jsonb not null default '[]',
+    alter column since set default clock_timestamp();
 
 -- New times apply from now on. The times until now keep the timing that they had. A relay of 0.4 reads only since and next_at.
 create or replace function {{schema}}.recurring_retimed() returns trigger language plpgsql as $$
 declare
-    moment timestamptz := now() + old.ahead;
+    moment timestamptz := clock_timestamp() + old.ahead; -- a relay may have made events since the transaction began
     last jsonb := old.former_timings -> -1;
 begin
     new.problem := null;

@@ -13,13 +13,15 @@ import (
 	"jetmesh/outbox"
 )
 
-// recurrence declares recurring events in SQL and in the handlers' code. Each occurrence becomes an event of the oracle,
-// with a mark of its own, so the rules of all events apply to it.
+// recurrence sets recurring events in SQL, in a writer's transaction and in the handlers' code. Each occurrence becomes an
+// event of the oracle, with a mark of its own, so the rules of all events apply to it.
 var recurrence = feature{
 	name:     "recurrence",
 	settings: map[string]string{"timer": "no no 20s 1m"},
 	ops: []op{
-		{"recur {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 3, recur},
+		{"recur {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 2, recur},
+		{"set-recurring {new} name={a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script} " + scheduleTxArguments, 3, setRecurring},
+		{"remove-recurring {a|a|b|b|timer} in={outbox} " + scheduleTxArguments, 2, removeRecurring},
 		{"retime timer={20s|1m}", 1, func(w *world, l line) bool { return w.deploy("timer", l.arg("timer")) }},
 		{"schedule-op {pause|resume|resume|run|remove} name={a|b|timer} at={outbox}", 3, changeRecurring},
 		{"linger {20s|70s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
@@ -44,7 +46,7 @@ var recurrence = feature{
 		return []mesh.Subscription{outbox.New(i.pools[w.databases[0]]).Recur(r)}
 	},
 	afterLine: func(w *world, l line) {
-		quiet := []string{"wait", "idle", "linger", "write", "publish", "debounce", "await", "recur", "schedule-op", "retime"}
+		quiet := []string{"wait", "idle", "linger", "write", "publish", "debounce", "await", "recur", "set-recurring", "remove-recurring", "schedule-op", "retime"}
 		w.adoptOccurrences(!featureOf(l).fault && !slices.Contains(quiet, l.verb()))
 	},
 	heal:   endRecurrence,
@@ -54,7 +56,7 @@ var recurrence = feature{
 // watchOccurrences logs each event that a schedule makes, and gives it a mark. The first has the mark of its schedule.
 const watchOccurrences = `
 create table occurrence (n serial, name text, template text, id uuid, consumer text, payload jsonb, at timestamptz, made timestamptz,
-	missed int, behind_unsettled bool);
+	missed int, behind_unsettled bool, by_removal bool);
 create function watch() returns trigger language plpgsql as $$
 declare
 	data jsonb := convert_from(new.payload, 'UTF8');
@@ -62,13 +64,14 @@ declare
 	schedule text := new.headers ->> 'jetmesh-recurring';
 	earlier int := (select count(*) from occurrence where template = template_mark);
 	previous uuid := (select id from occurrence where name = schedule order by n desc limit 1);
+	by_removal bool := (current_setting('sim.removes', true) = 'on') is true;
 begin
 	new.trace_id := template_mark || case when earlier > 0 then 'x' || earlier else '' end;
 	data := data || jsonb_build_object('mark', new.trace_id);
 	new.payload := convert_to(data::text, 'UTF8');
-	insert into occurrence values (default, schedule, template_mark, new.id, coalesce(to_jsonb(new) ->> 'consumer', ''), data, new.occurred_at, now(),
-		coalesce(new.headers ->> 'jetmesh-missed', '0')::int,
-		exists (select from mesh.outbox where id = previous and status not in ('dispatched', 'skipped')));
+	insert into occurrence values (default, schedule, template_mark, new.id, coalesce(to_jsonb(new) ->> 'consumer', ''), data, new.occurred_at,
+		case when by_removal then clock_timestamp() else now() end, coalesce(new.headers ->> 'jetmesh-missed', '0')::int,
+		exists (select from mesh.outbox where id = previous and status not in ('dispatched', 'skipped')), by_removal);
 	return new;
 end $$;
 create trigger watch before insert on mesh.scheduled for each row when (new.headers ? 'jetmesh-recurring') execute function watch();
@@ -81,13 +84,14 @@ type occurrence struct {
 	Payload                      payload
 	At, Made                     time.Time // by the database's clock
 	Missed                       int
-	BehindUnsettled              bool
+	BehindUnsettled, ByRemoval   bool
 }
 
 type recurrenceState struct {
 	occurrences map[*database][]occurrence
 	declared    map[string]line // by mark
 	changes     []scheduleChange
+	holds       []scheduleChange // while a writer's transaction had a schedule's row
 }
 
 // A scheduleChange is a declaration or an operator's action. Its times are by the database's clock.
@@ -97,21 +101,30 @@ type scheduleChange struct {
 	from, to   time.Time
 	certain    bool
 	madeID     string
-	every      time.Duration // of a declaration
+	declared   line // of a declaration
 }
 
 func (w *world) databaseTime() time.Time { return time.Now().Add(w.settings.duration("skew")) }
 
-func recur(w *world, l line) bool {
-	state, db := stateOf[recurrenceState](w), w.database(l.arg("in"))
-	if state.declared == nil {
-		state.declared = map[string]line{}
+// declare notes a line whose schedule may make events.
+func (s *recurrenceState) declare(l line) {
+	if s.declared == nil {
+		s.declared = map[string]line{}
 	}
-	state.declared[l.target()] = l
+	s.declared[l.target()] = l
+}
+
+func recurringPayload(l line) payload {
 	p := newPayload(l.target(), l.arg("agg"), l.arg("script"))
 	if p.Script == "write" {
 		p.Script = ""
 	}
+	return p
+}
+
+func recur(w *world, l line) bool {
+	state, db, p := stateOf[recurrenceState](w), w.database(l.arg("in")), recurringPayload(l)
+	state.declare(l)
 	every, cron, began := new(duration(l.arg("every"))), (*string)(nil), w.databaseTime()
 	if *every == time.Minute {
 		every = nil
@@ -119,7 +132,7 @@ func recur(w *world, l line) bool {
 	}
 	_, err := db.pool.Exec(within(3*time.Second), `select mesh.recur($1, $2, $3, 'order', $4, $5::text, cron => $6, every => $7, missed => $8, skip_unsettled => $9)`,
 		l.arg("name"), recipient(l), eventTypes[0], p.Aggregate, string(must(json.Marshal(p))), cron, every, cmp.Or(l.arg("missed"), "one"), l.arg("skip") != "")
-	state.changes = append(state.changes, scheduleChange{db, l.arg("name"), "declare", began, w.databaseTime(), err == nil, "", duration(l.arg("every"))})
+	state.changes = append(state.changes, scheduleChange{db, l.arg("name"), "declare", began, w.databaseTime(), err == nil, "", l})
 	return false
 }
 
@@ -140,7 +153,7 @@ func changeRecurring(w *world, l line) bool {
 	if refused(err) {
 		return false
 	}
-	state.changes = append(state.changes, scheduleChange{w.database(l.arg("at")), name, l.target(), began, w.databaseTime(), err == nil, shown.LastEventId, 0})
+	state.changes = append(state.changes, scheduleChange{w.database(l.arg("at")), name, l.target(), began, w.databaseTime(), err == nil, shown.LastEventId, nil})
 	return err == nil
 }
 
@@ -155,8 +168,12 @@ func (w *world) adoptOccurrences(amidOperator bool) {
 		rows, _ := db.pool.Query(call(), `select * from occurrence order by n offset $1`, len(state.occurrences[db]))
 		for _, o := range must(pgx.CollectRows(rows, pgx.RowToStructByPos[occurrence])) {
 			state.occurrences[db] = append(state.occurrences[db], o)
+			committed := o.Made.Add(-skew)
+			if o.ByRemoval { // its line has just ended with the commit
+				committed = time.Now()
+			}
 			w.events = append(w.events, &event{payload: o.Payload, outbox: db, consumer: o.Consumer, kind: eventTypes[0], id: o.ID,
-				written: o.Made.Add(-skew), committed: o.Made.Add(-skew), notBefore: o.At})
+				written: o.Made.Add(-skew), committed: committed, notBefore: o.At})
 			w.acted("recurrence")
 			for _, r := range w.readers {
 				if amidOperator {
@@ -198,9 +215,13 @@ alter table mesh.recurring alter column paused set default true, alter column ch
 // checkOccurrences: each time of a schedule makes one event, unless an outage, its rules or an operator explain a gap.
 func checkOccurrences(w *world, f *facts) {
 	state := stateOf[recurrenceState](w)
+	w.checkRemovals(state)
 	for db, all := range state.occurrences {
 		last := map[string]occurrence{}
 		for _, o := range all {
+			if o.Name != "timer" && state.declared[o.Template] == nil {
+				w.fail("occurrence", o.Name, "%s was made, although the transaction that set its schedule did not commit", o.Payload.Mark)
+			}
 			changes := filter(state.changes, func(c scheduleChange) bool { return c.db == db && c.name == o.Name })
 			if slices.ContainsFunc(changes, func(c scheduleChange) bool {
 				return c.what == "run" && (c.certain && c.madeID == o.ID || !c.certain && !o.At.Before(c.from) && o.At.Equal(o.Made))
@@ -229,9 +250,9 @@ func (w *world) checkNotPaused(o occurrence, changes []scheduleChange) {
 	for _, c := range changes {
 		switch {
 		case c.from.After(o.Made) || c.what == "run":
-		case c.certain && c.to.Before(o.Made) && (c.what == "pause" || c.what == "remove" && o.Name != "timer"):
+		case c.certain && c.to.Before(o.Made) && !o.ByRemoval && (c.what == "pause" || c.what == "remove" && o.Name != "timer"):
 			stopped = c.what
-		case c.what != "declare" || stopped == "remove" || w.history.has("erase") || w.history.has("schedule-op+remove"):
+		case c.what != "declare" || stopped == "remove" || w.history.has("erase") || w.history.has("schedule-op+remove") || w.history.has("remove-recurring"):
 			stopped = ""
 		}
 	}
@@ -247,7 +268,7 @@ func (w *world) checkGap(a, b occurrence, declaration line, f *facts) {
 	}
 	every, missed, skips := duration(declaration.arg("every")), declaration.arg("missed"), declaration.arg("skip") != ""
 	gap := int(b.At.Sub(a.At)/every) - 1
-	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && !w.onlyTroubled("NATS")
+	outage := b.Made.Sub(a.At.Add(every)) > time.Minute && (!w.onlyTroubled("NATS") || w.wasHeld(b))
 	if !skips {
 		w.checkPunctual(b)
 	} else if gap > 0 && b.Missed == 0 && missed != "none" {

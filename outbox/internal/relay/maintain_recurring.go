@@ -62,17 +62,9 @@ type dueSchedule struct {
 	Undecided bool `json:"undecided"`
 }
 
-type occurrence struct {
-	Name   string    `json:"name"`
-	ID     string    `json:"id"`
-	At     time.Time `json:"at"`
-	Missed int       `json:"missed"`
-	Zone   string    `json:"zone,omitempty"`
-}
-
 // plan returns the occurrences for which the schedule creates events now. It also sets the exported fields of d, which
 // advanceSchedules stores.
-func (d *dueSchedule) plan(source string, previous progress.Event, applied *appliedOutcomes) (events []occurrence) {
+func (d *dueSchedule) plan(source string, previous progress.Event, applied *appliedOutcomes) (events []recurring.Event) {
 	times, err := d.timing.Parse()
 	if err != nil {
 		d.Problem = store.CleanText(problemText(err))
@@ -103,10 +95,11 @@ func (d *dueSchedule) plan(source string, previous progress.Event, applied *appl
 			d.Skipped++
 			continue
 		}
-		d.Last = o.At
-		d.LastID = recurring.EventID(source, d.Name, o.At)
+		event := times.Event(source, d.Name, o)
+		d.Last = event.At
+		d.LastID = event.ID
 		unsettled = true
-		events = append(events, occurrence{d.Name, d.LastID, o.At, o.Missed, times.FormerZone(o.At)})
+		events = append(events, event)
 	}
 	return events
 }
@@ -119,7 +112,7 @@ func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied 
 	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
 	defer cancel()
 	var schedules []*dueSchedule
-	events := []occurrence{}
+	events := []recurring.Event{}
 	err := pgx.BeginTxFunc(ctx, r.db.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
 		// The idle timeout releases the row locks if this relay freezes, so that the next relay can process the
 		// schedules.
