@@ -30,6 +30,9 @@ type Codec struct {
 // An event with another content type is not decoded, and is exhausted at once. Case and parameters, such as a
 // charset, are ignored in that comparison.
 //
+// An error of unmarshal exhausts the event too. If it may pass, like a key store's timeout, wrap it in [RetryAfter] or
+// [Postpone].
+//
 // A repeated idempotency key is compared by the payload's bytes, so prefer a marshal function that is deterministic.
 func NewCodec[M any](contentType string, marshal func(M) ([]byte, error), unmarshal func([]byte, M) error) *Codec {
 	c := &Codec{

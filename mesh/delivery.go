@@ -79,7 +79,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 }
 
 // Undecodable returns the error with which a handler reports that the payload does not decode into the type of into.
-// The event is not retried.
+// The event is not retried, unless err was made with [RetryAfter] or [Postpone].
 func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
 
 // PublishedID returns the id of the published event of which this delivery is a copy. All subscribers see the same

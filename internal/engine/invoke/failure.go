@@ -137,8 +137,12 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	returned = true
 }
 
-// Undecodable returns the error for a payload that does not decode into the handler's type. The event is not retried.
+// Undecodable returns the error for a payload that does not decode into the handler's type. The event is not retried,
+// unless err asks for that. The payload is then not at fault, so the failure gets the code of a handler's error.
 func Undecodable(into any, err error) error {
+	if errors.As(err, new(*event.RetryAfterError)) || Postponement(err) != nil {
+		return fmt.Errorf("decode the payload: %w", err)
+	}
 	return &undecodableError{fmt.Errorf("payload does not decode into %T: %w", into, err)}
 }
 
