@@ -141,6 +141,19 @@ func TestEventsComeAtTheirTime(t *testing.T) {
 	}
 }
 
+func TestEachCustomerIsBilledUntilTheyLeave(t *testing.T) {
+	s := newShop(t)
+	s.check(s.box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		return errors.Join(StartBilling(ctx, s.box, tx, "ada", "Europe/Berlin"), StartBilling(ctx, s.box, tx, "bob", "Asia/Tokyo"))
+	}))
+	s.check(s.box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error { return StopBilling(ctx, s.box, tx, "bob") }))
+	s.Advance(32 * 24 * time.Hour)
+	s.Settle()
+	if got := s.value(`select string_agg(distinct headers ->> 'tenant', ' ') from mesh.topic_event`); got != "ada" {
+		t.Errorf("invoices are due for %q, want ada", got)
+	}
+}
+
 func TestLastEditIsAnnounced(t *testing.T) {
 	s := newShop(t)
 	s.check(s.box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {

@@ -3,6 +3,8 @@
 // folder. With the two variables that `jetmesh dev` prints:
 //
 //	go run . gorm
+//
+// The folders largepayload, encryptedfield and intake are recipes without a shop. The tests run them.
 package main
 
 import (
