@@ -50,7 +50,7 @@ export function RecurringEvents({ id }: { id: string | undefined }): JSX.Element
           <Part live={live} what="the recurring events" rows={4}>{({ items, nextCursor }) => (
             <>
               {items.length === 0
-                ? <State icon="clock" title="No recurring events"><p>A service declares them with Recur in Go, or with mesh.recur in SQL.</p></State>
+                ? <State icon="clock" title="No recurring events"><p>A service declares them with Recur or SetRecurring in Go, or with mesh.recur in SQL.</p></State>
                 : <Table label="Recurring events" rows={items} columns={columns} id={(e) => e.id} name={(e) => e.id} href={(e) => linkTo(e.id)} open={id} />}
               <p class="pager">
                 {query.cursor && <button class="link" type="button" onClick={() => refine({})}>First</button>}
@@ -74,7 +74,7 @@ function Next({ of }: { of: Recurring }): JSX.Element {
 }
 
 const afterOutage: Record<string, string> = { one: 'one event for the missed times', all: 'an event for each missed time', none: 'no event for the missed times' };
-const declarers: Record<string, string> = { code: 'a running process', sql: 'SQL', nobody: 'no running process' };
+const declarers: Record<string, string> = { code: 'a running process', sql: 'SetRecurring or SQL', nobody: 'no running process' };
 
 function Details({ id, changed }: { id: string; changed: () => void }): JSX.Element {
   const live = useLive(`recurring event ${id}`, (signal) => ask(api.GET('/api/v1/admin/outbox/recurring-events/{id}', { params: { path: { id } }, signal })));
