@@ -121,6 +121,8 @@ func TestRemovalMakesTheEventsThatARelayWould(t *testing.T) {
 		{"wrong", outbox.Recurring{}, `cron = '0 25 * * *'`, 0},
 		{"retimed", outbox.Recurring{Missed: outbox.MissedAll}, `cron = '0 0 29 2 *'`, 3},
 		{"settled", outbox.Recurring{Missed: outbox.MissedAll, SkipUnsettled: true}, ``, 1},
+		{"undecided", outbox.Recurring{SkipUnsettled: true}, `check_at = now() + interval '1 h'`, 1},
+		{"unmoved", outbox.Recurring{SkipUnsettled: true}, `last_event_id = (select id from mesh.scheduled limit 1)`, 0},
 		{"unsettled", outbox.Recurring{SkipUnsettled: true}, `last_event_id = (mesh.write('orders', 'a', 'a', '1', '1') ->> 'id')::uuid`, 0},
 	} {
 		c.r.Name = c.name

@@ -40,12 +40,12 @@ func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) er
 	return err
 }
 
-// deleteSchedule returns the row as JSON, which all drivers read alike, if a relay would have gone on with it.
+// deleteSchedule returns the row as JSON, which all drivers read alike, if it may have times that are due.
 const deleteSchedule = `
 with removed as (delete from {{schema}}.recurring where name = $1::text and version is null returning *)
 select ` + fromCode + `, exists (select from removed), coalesce((
 	select (to_jsonb(r) || jsonb_build_object('every_ms', (extract(epoch from every) * 1000)::bigint, 'now', clock_timestamp() + ahead, 'in_test', ahead > '0'))::text
-	from removed r where check_at <= clock_timestamp()), '')`
+	from removed r where check_at is not null and (next_at > clock_timestamp() + ahead) is not true), '')`
 
 // A removedRow is the last column of deleteSchedule.
 type removedRow struct {
@@ -80,7 +80,10 @@ func Unset(ctx context.Context, tx anydriver.Conn, schema Schema, name string) (
 }
 
 const (
-	removedSchedule  = `json_populate_record(null::{{schema}}.recurring, $1::json)`
+	removedSchedule = `json_populate_record(null::{{schema}}.recurring, $1::json)`
+	selectUnsettled = `select ` + lastIsUnsettled + `
+	or exists (select from {{schema}}.scheduled where id = r.last_event_id)
+	or exists (select from {{schema}}.topic_scheduled where id = r.last_event_id) from ` + removedSchedule + ` r`
 	insertLastEvents = `
 with changed as (select * from ` + removedSchedule + `),
 occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint, zone text)), ` + InsertEvents + `
@@ -98,7 +101,7 @@ func makeLastEvents(ctx context.Context, tx anydriver.Conn, schema Schema, row s
 	}
 	if r.SkipUnsettled {
 		var unsettled bool
-		err := anydriver.QueryRow(ctx, tx, schema.SQL(`select `+lastIsUnsettled+` from `+removedSchedule+` r`), []any{row}, &unsettled)
+		err := anydriver.QueryRow(ctx, tx, schema.SQL(selectUnsettled), []any{row}, &unsettled)
 		if err != nil || unsettled {
 			return err
 		}

@@ -250,9 +250,10 @@ func (w *world) checkNotPaused(o occurrence, changes []scheduleChange) {
 	for _, c := range changes {
 		switch {
 		case c.from.After(o.Made) || c.what == "run":
-		case c.certain && c.to.Before(o.Made) && !o.ByRemoval && (c.what == "pause" || c.what == "remove" && o.Name != "timer"):
+		case o.ByRemoval && c.what == "remove" && o.Made.Sub(c.to) < time.Millisecond: // this removal has made it
+		case c.certain && c.to.Before(o.Made) && (c.what == "pause" || c.what == "remove" && o.Name != "timer"):
 			stopped = c.what
-		case c.what != "declare" || stopped == "remove" || w.history.has("erase") || w.history.has("schedule-op+remove") || w.history.has("remove-recurring"):
+		case c.what != "declare" || stopped == "remove" || w.history.has("erase") || w.history.has("schedule-op+remove"):
 			stopped = ""
 		}
 	}
