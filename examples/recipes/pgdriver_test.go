@@ -197,3 +197,19 @@ func TestPgdriverEndsNoFlowWhoseDoneIgnoresAnError(t *testing.T) {
 		t.Errorf("the flow is %s, error %v; want it dead", f.State, err)
 	}
 }
+
+func TestPgdriverSetsAndRemovesASchedule(t *testing.T) {
+	env, db := withPgdriver(t)
+	box, due := outbox.NewSQL(db), mesh.Route[string]{Consumer: "billing", Type: "invoice.due", AggregateType: "customer"}
+	check(t, box.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
+		return box.SetRecurring(ctx, tx, outbox.Recurring{Name: "ada", Cron: "@daily", Event: due.New("ada", `it's $1?`)})
+	}))
+	env.Advance(24 * time.Hour)
+	check(t, box.InTx(t.Context(), func(ctx context.Context, tx *sql.Tx) error {
+		_, err := box.RemoveRecurring(ctx, tx, "ada")
+		return err
+	}))
+	if got := scan[string](t, env.Pool, `select convert_from(payload, 'UTF8') from mesh.scheduled`); got != `"it's $1?"` {
+		t.Errorf("the event that was due has the payload %s", got)
+	}
+}
