@@ -172,7 +172,7 @@ func (i *instance) connect() (*nats.Conn, error) {
 
 func (i *instance) meshConfig(role mesh.Role) mesh.Config {
 	return mesh.Config{
-		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second,
+		Role: role, Logger: i.log, CreateStreams: true, DrainTimeout: 10 * time.Second, Middleware: i.middleware(),
 		Topology: mesh.Topology{MaxBytes: 64 << 20, MaxDeadBytes: 16 << 20, MaxLedger: 16 << 20, DedupeWindow: i.settings.duration("dedupe")},
 	}
 }
