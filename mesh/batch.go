@@ -42,8 +42,9 @@ func (d BatchDelivery[T]) Fail(err error) {
 	d.state.seat.Fail(err)
 }
 
-// Context returns the context of this event, with its trace and the handler's deadline. An event that is written with
-// this context names d as its cause. The handler's own context belongs to no single event, and names no cause.
+// Context returns the context of this event, with its trace, its headers, the handler's deadline and whatever a
+// [Middleware] has added. An event that is written with this context names d as its cause. The handler's own context
+// belongs to no single event, and has neither a cause nor headers.
 func (d BatchDelivery[T]) Context() context.Context { return d.ctx }
 
 // HandleBatch is [Handle] for a handler that takes several events at once: up to [Subscription].BatchSize, or those that
@@ -69,18 +70,20 @@ func gathering[T any](fn func(context.Context, Batch[T]) error) func(context.Con
 	}
 	handle := func(ctx context.Context, seats []*gather.Seat) error {
 		batch := make(Batch[T], len(seats))
+		contexts := make([]context.Context, len(seats))
 		for i, seat := range seats {
 			batch[i] = *seat.Value.(*BatchDelivery[T])
+			contexts[i] = batch[i].ctx
 			batch[i].state.seat = seat
 			if raw, ok := any(&batch[i].Data).(*[]byte); ok { // a split batch needs the original
 				*raw = bytes.Clone(*raw)
 			}
 		}
-		each := func(i int) context.Context { return seats[i].Value.(*BatchDelivery[T]).ctx }
-		return fn(lineage.HandlingBatch(ctx, len(seats), each), batch)
+		return fn(lineage.HandlingBatch(ctx, contexts), batch)
 	}
 	return func(ctx context.Context, d Delivery[T]) error {
-		return gather.Call(ctx, &BatchDelivery[T]{Delivery: d, ctx: ctx}, handle)
+		// The batch borrows one event's context, which must not have what a middleware has added for that event.
+		return gather.Call(cmp.Or(d.state.outer, ctx), &BatchDelivery[T]{Delivery: d, ctx: ctx}, handle)
 	}
 }
 

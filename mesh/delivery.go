@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/engine/travel"
 )
 
 // A Delivery is one attempt to handle one event.
@@ -36,6 +37,7 @@ type attemptState struct {
 	payloads    *Payloads // decoding rules of a typed handler; nil means plain encoding/json
 	publishedAt time.Time
 	clock       interface{ Now() time.Time } // the mesh's
+	outer       context.Context              // the context before any middleware; nil without middleware
 }
 
 func (d *Delivery[T]) engineState() *attemptState { return &d.state }
@@ -71,6 +73,9 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 	return func(ctx context.Context, c consume.Call) error {
 		e := inItsZone(*c.Event)
 		e.Headers = maps.Clone(e.Headers) // a split batch and a dead letter need the original
+		if baggage := e.Headers[travel.Baggage]; baggage != "" {
+			ctx = travel.With(ctx, travel.Baggage, baggage)
+		}
 		return h(ctx, Delivery[[]byte]{
 			Event: e, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
 			state: attemptState{log: c.Log, note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},

@@ -62,6 +62,8 @@ type Config struct {
 	// MetricEventTypes limits how many event types have metrics of their own, at 24 series each; default 100. Above the
 	// limit, the subscriptions with the most types report them together as event_type="(all)".
 	MetricEventTypes int
+	// Middleware runs around every handler of the application, the first outermost.
+	Middleware []Middleware
 }
 
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
@@ -76,6 +78,8 @@ type Mesh struct {
 	dead     *deadletter.Store
 	pool     *consume.Pool
 	startup  *startup.Signal
+
+	middleware []Middleware
 
 	buckets sync.Map // *kv.Bucket by name, shared by [Documents] values
 
@@ -113,6 +117,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
+	if err := checkMiddleware(cfg.Middleware); err != nil {
+		return nil, err
+	}
 	log, err := check.Logger(cfg.Logger, cfg.Slog)
 	if err != nil {
 		return nil, err
@@ -124,6 +131,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		return nil, err
 	}
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
+	m.middleware = slices.Clone(cfg.Middleware)
 	m.registry = registry.New(b, m.ledger)
 	m.dead = deadletter.New(b, m.registry)
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
@@ -176,7 +184,7 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return errors.New("mesh: Run called twice")
 	}
 	m.running = true
-	subs, err := merge(m.subs)
+	subs, err := merge(withMiddleware(m.subs, m.middleware))
 	m.mu.Unlock()
 	defer func() {
 		m.startup.Ended(err)

@@ -91,11 +91,10 @@ func (private) Until(s Subscription, t time.Time) Subscription {
 	return s
 }
 
-func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription {
-	s.routes = maps.Clone(s.routes)
-	for r, h := range s.routes {
-		s.routes[r] = wrap(h)
-	}
+func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription { return s.around(wrap) }
+
+func (private) BuiltIn(s Subscription) Subscription {
+	s.builtIn = true
 	return s
 }
 

@@ -78,6 +78,7 @@ type Subscription struct {
 
 	reads      reflect.Type // the type of the handler's payload; nil if it is raw
 	takesBatch bool
+	builtIn    bool // its handlers are jetmesh's own, and get no middleware
 
 	// addShapes changes the readers and writers of a flow's subscription, whose handler hides their types.
 	addShapes func([]shape.Reader) ([]shape.Reader, []shape.Writer)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
 	"jetmesh/mesh"
@@ -26,6 +27,10 @@ type Client[Tx any] struct {
 	pool   any                                                  // the database as the user gave it; nil for an ORM
 	turn   chan struct{}                                        // the semaphore of a single connection; nil for a pool
 	self   *byte                                                // tells the client and its copies from others
+
+	headers travel.List
+	invalid error // of headers
+	before  func(context.Context, Tx) error
 }
 
 // New returns a client for pgx. db is a pool or a wrapper of one. It may be nil if the client only writes in the
@@ -115,7 +120,7 @@ func (c Client[Tx]) conn(tx Tx) (txConn, error) {
 		return txConn{}, fmt.Errorf("outbox: %w", errNoDriver)
 	}
 	conn, err := c.open(tx)
-	return conn, cmp.Or(err, c.schema.Check())
+	return conn, cmp.Or(err, c.schema.Check(), c.invalid)
 }
 
 // database is equal for all clients of one pool. Where the pool is hidden, it is equal for a client's copies.

@@ -154,6 +154,7 @@ func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (c
 	if err := probe.Validate(); err != nil {
 		return 0, fmt.Errorf("outbox: cancel refused: %w", err)
 	}
+	c.headers.Fill(ctx, &e)
 	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key, e.Headers[store.TenantHeader]}
 	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5, $6)`, args, func(scan scanner) error {
 		return scan(&cancelled)

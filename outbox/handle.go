@@ -38,7 +38,7 @@ import (
 // failed transaction that the driver would report as committed.
 func Handle[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx context.Context, tx Tx, d mesh.Delivery[T]) error) mesh.Subscription {
 	db := c.inbox()
-	return db.Bind(mesh.Handle(route, inbox.Handler(db, fn)))
+	return db.Bind(mesh.Handle(route, inbox.Handler(db, withBefore(c, fn)))).Invalid(c.invalid)
 }
 
 // HandleBatch is [Handle] for a handler that takes a batch; see [mesh.HandleBatch]. The batch has one transaction, and
@@ -51,10 +51,14 @@ func Handle[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx context.Co
 // The events are sorted by aggregate, and within an aggregate in stream order. So concurrent batches that lock their
 // aggregates' rows in turn cannot deadlock.
 //
-// To write an event that names its cause, pass [mesh.BatchDelivery.Context] to [Client.Write].
+// To write an event that names its cause and gets its headers, pass [mesh.BatchDelivery.Context] to [Client.Write].
 func HandleBatch[Tx, T any](c Client[Tx], route mesh.Route[T], fn func(ctx context.Context, tx Tx, b mesh.Batch[T]) error) mesh.Subscription {
 	db := c.inbox()
-	return db.Bind(mesh.HandleBatch(route, inbox.BatchHandler(db, fn)))
+	sub := db.Bind(mesh.HandleBatch(route, inbox.BatchHandler(db, fn))).Invalid(c.invalid)
+	if c.before != nil {
+		return sub.Invalid(errBatchWithBefore(route.Consumer))
+	}
+	return sub
 }
 
 // Once is short for [Handle] with a client for pgx, and a route of JSON events that are written for the consumer.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
 )
@@ -19,6 +20,8 @@ func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return 
 type anyClient interface {
 	anyConn(tx any) (txConn, error)
 	shared() bool
+	contextHeaders() travel.List
+	anyBefore(ctx context.Context, tx any) error
 }
 
 func (c Client[Tx]) anyConn(tx any) (txConn, error) {
@@ -27,6 +30,16 @@ func (c Client[Tx]) anyConn(tx any) (txConn, error) {
 }
 
 func (c Client[Tx]) shared() bool { return c.turn != nil }
+
+func (c Client[Tx]) contextHeaders() travel.List { return c.headers }
+
+func (c Client[Tx]) anyBefore(ctx context.Context, tx any) error { return c.runBefore(ctx, tx.(Tx)) }
+
+func (private) ContextHeaders(client any) travel.List { return client.(anyClient).contextHeaders() }
+
+func (private) BeforeHandler(ctx context.Context, client, tx any) error {
+	return client.(anyClient).anyBefore(ctx, tx)
+}
 
 func (private) Open(client, tx any) (anydriver.Conn, func(context.Context) context.Context, error) {
 	conn, err := client.(anyClient).anyConn(tx)

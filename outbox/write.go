@@ -43,7 +43,7 @@ type Written struct {
 //
 // An event without a trace id gets the context's, or else a new one that the transaction's events share. With a
 // handler's context, the event records the handled event as its cause; see [mesh.Event.Trace]. A handler may pass on
-// its event's headers: those that the mesh has added are left out.
+// its event's headers: those that the mesh has added are left out. See also [Client.WithContextHeaders].
 //
 // Write wakes a sleeping relay with NOTIFY, after which Postgres refuses PREPARE TRANSACTION. In such a transaction run
 // `set local jetmesh.notify = off` first: the relay then finds the event within its poll interval.
@@ -64,7 +64,7 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 	if err != nil {
 		return nil, err
 	}
-	in, err := prepare(ctx, conn.identity, to, events)
+	in, err := prepare(ctx, conn.identity, to, c.headers, events)
 	if err != nil {
 		return nil, err
 	}

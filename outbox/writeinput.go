@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
@@ -40,7 +41,7 @@ func (in *writeInput) indexOf(id string) (i int, found bool) {
 }
 
 // prepare completes and checks the events.
-func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event) (*writeInput, error) {
+func prepare(ctx context.Context, tx any, to *insertTarget, fromContext travel.List, events []mesh.Event) (*writeInput, error) {
 	in := &writeInput{to: to, events: slices.Clone(events), headers: make([]string, len(events))}
 	if len(events) > 1 {
 		in.indexByID = make(map[string]int, len(events))
@@ -48,6 +49,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, events []mesh.Event)
 	var errs []error
 	for i := range events {
 		e := &in.events[i]
+		fromContext.Fill(ctx, e) // first, because the default key of a debounce has the tenant
 		debounceErr := in.takeDebounce(i)
 		if !to.keepsOwnHeaders {
 			e.Headers = store.WithoutOwnHeaders(e.Headers)

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -53,6 +54,8 @@ type Config struct {
 	Transactor Transactor
 	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
+	// ContextHeaders lists the headers that a saga's events get from its context; see [outbox.Client.WithContextHeaders].
+	ContextHeaders []string
 	// Service distinguishes the services that share a schema: at most 64 characters of A-Z a-z 0-9 _ . -. Steps are
 	// stored with the code "Service/Code", and each service has its own Work.IDs. After a rename, the relay no longer
 	// finds the actions of unfinished sagas. Optional.
@@ -92,6 +95,7 @@ type Config struct {
 // An Executor runs sagas. Safe for concurrent use; there is nothing to close.
 type Executor struct {
 	cfg     Config
+	box     outbox.Client[pgx.Tx]
 	tx      Transactor
 	actions serviceActions
 	store   *postgresLog // the saga log; nil unless it is in Postgres
@@ -118,7 +122,8 @@ func New(cfg Config) (*Executor, error) {
 	if x.tx == nil {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
-	errs := []error{logErr}
+	x.box = outbox.New(nil).WithSchema(cfg.Schema).WithContextHeaders(cfg.ContextHeaders...)
+	errs := []error{logErr, travel.List(cfg.ContextHeaders).Check()}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))

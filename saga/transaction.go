@@ -13,7 +13,6 @@ import (
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
-	"jetmesh/outbox"
 )
 
 // commitTimeout bounds the COMMIT of a Config.Transactor, as outbox.InTx bounds its own.
@@ -126,10 +125,10 @@ func (r *run) writeEvents(ctx context.Context, tx pgx.Tx) error {
 			written = append(written, e)
 		}
 	}
-	if _, err := outbox.New(nil).WithSchema(r.x.cfg.Schema).Write(ctx, tx, written...); err != nil {
+	if _, err := r.x.box.Write(ctx, tx, written...); err != nil {
 		return err
 	}
-	_, err := outbox.New(nil).WithSchema(r.x.cfg.Schema).Publish(ctx, tx, published...)
+	_, err := r.x.box.Publish(ctx, tx, published...)
 	return err
 }
 

@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -87,7 +88,7 @@ func Subscription(cfg Config) mesh.Subscription {
 		cfg.Name = cfg.Consumer
 	}
 	h, err := newHandler(cfg)
-	s := mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle)
+	s := meshaccess.Private.BuiltIn(mesh.Handle(mesh.RawRoute(cfg.Consumer, mesh.AnyType), h.handle))
 	s.Name = cfg.Name
 	s.MaxRetries = cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)
 	s.Backoff = cfg.Backoff

@@ -11,6 +11,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -90,7 +91,7 @@ func (cfg *TapConfig) subscriptions(h *handler, err error, of func(consumer stri
 		cfg.Consumers = []string{defaultConsumer}
 	}
 	for _, consumer := range cfg.Consumers {
-		s := of(consumer)
+		s := meshaccess.Private.BuiltIn(of(consumer))
 		if err != nil {
 			return append(list, s.Invalid(err))
 		}

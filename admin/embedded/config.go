@@ -30,6 +30,7 @@ type Config struct {
 	Dir string
 
 	Subscriptions []mesh.Subscription
+	Middleware    []mesh.Middleware                         // see [service.Config]
 	Workers       []func(context.Context, *mesh.Mesh) error // see [service.Config]
 	Commands      bool                                      // see [service.Config]
 
@@ -110,7 +111,7 @@ func (cfg *Config) admin(m *mesh.Mesh) admin.Config {
 func (cfg *Config) service(handlerURL, relayURL string) service.Config {
 	return service.Config{
 		DB: cfg.DB, Schema: cfg.Schema, NATSURL: handlerURL, RelayNATSURL: relayURL, NATSOptions: noReconnect, RelayNATSOptions: noReconnect,
-		Subscriptions: cfg.Subscriptions, Workers: cfg.Workers, Commands: cfg.Commands,
+		Subscriptions: cfg.Subscriptions, Middleware: cfg.Middleware, Workers: cfg.Workers, Commands: cfg.Commands,
 		RelayConfig: cfg.RelayConfig, Mesh: cfg.Mesh, Logger: cfg.Logger,
 	}
 }

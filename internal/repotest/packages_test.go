@@ -55,6 +55,7 @@ var packages = []string{
 	"internal/engine/readers",
 	"mesh/event",
 	"internal/engine/check",
+	"internal/engine/travel",
 	"internal/engine/invoke",
 	"internal/engine/gather",
 	"mesh/meshtype",

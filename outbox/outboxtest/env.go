@@ -5,6 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"maps"
+	"slices"
 	"testing"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
@@ -39,13 +42,18 @@ type Env struct {
 	NATSURL     string
 	Logger      zerolog.Logger // a logger whose last lines are shown if the test fails
 	Timeout     time.Duration  // how long [Env.Settle] waits; 1 min unless the test changes it
+	// Headers are added to the events that the Env writes or publishes, and to the requests and flows of package sagatest.
+	// An event's own header wins.
+	Headers map[string]string
 
-	tb        testing.TB
-	cfg       Config
-	db        *sql.DB
-	unstarted []mesh.Subscription
-	relaying  bool
-	failed    chan error // the first error of a function given to Go
+	tb         testing.TB
+	cfg        Config
+	db         *sql.DB
+	unstarted  []mesh.Subscription
+	middleware []mesh.Middleware
+	started    bool // a subscription runs
+	relaying   bool
+	failed     chan error // the first error of a function given to Go
 }
 
 const (
@@ -105,7 +113,7 @@ func (e *Env) DB() *sql.DB { return e.db }
 
 func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	e.tb.Helper()
-	m, err := mesh.New(nc, mesh.Config{Logger: e.Logger, DrainTimeout: drainTime})
+	m, err := mesh.New(nc, mesh.Config{Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware})
 	e.check("make a mesh", err)
 	return m
 }
@@ -122,6 +130,15 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 		}
 		e.unstarted = append(e.unstarted, s)
 	}
+}
+
+// Use adds the service's middleware, which runs around all handlers. Call it before the first [Env.Settle].
+func (e *Env) Use(middleware ...mesh.Middleware) {
+	e.tb.Helper()
+	if e.started {
+		e.tb.Fatalf("outboxtest: some handlers already run without this middleware: call Use before Settle")
+	}
+	e.middleware = append(e.middleware, middleware...)
 }
 
 // Go runs a part of the service, such as a command executor, until the test ends. An error fails the test.
@@ -155,6 +172,7 @@ func (e *Env) Write(event mesh.Event) (id string) {
 // commit writes or publishes an event in a transaction of its own, and returns its id.
 func (e *Env) commit(what string, write func(context.Context, pgx.Tx, ...mesh.Event) ([]outbox.Written, error), event mesh.Event) (id string) {
 	e.tb.Helper()
+	travel.List(slices.Collect(maps.Keys(e.Headers))).Fill(travel.Only(e.tb.Context(), e.Headers), &event)
 	e.check(what, e.Outbox.InTx(e.tb.Context(), func(ctx context.Context, tx pgx.Tx) error {
 		written, err := write(ctx, tx, event)
 		if err == nil {

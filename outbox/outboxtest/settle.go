@@ -37,6 +37,7 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 	if len(subs) == 0 {
 		return
 	}
+	e.started = true
 	m := e.newMesh(e.Mesh.Conn())
 	m.Handle(subs...)
 	e.Go(func(ctx context.Context) error {

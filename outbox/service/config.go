@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
@@ -32,6 +33,7 @@ type Config struct {
 	NATSURL       string        // NATS as the handlers' user, see [mesh.Connect]
 	NATSOptions   []nats.Option // for NATSURL, such as the result of [mesh.KeyFrom]
 	Subscriptions []mesh.Subscription
+	Middleware    []mesh.Middleware // runs around every handler, the first outermost
 
 	// Relay runs the outbox's relay in this process, in place of `jetmesh serve`. Every instance may set it: one relay
 	// is active and the others stand by. Missing streams are then created, if the NATS user may create them.
@@ -68,6 +70,7 @@ func (cfg *Config) prepare() error {
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Mesh.Logger = cfg.Logger
 	cfg.Mesh.Slog = nil
+	cfg.Mesh.Middleware = slices.Concat(cfg.Middleware, cfg.Mesh.Middleware)
 
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
 	cfg.RelayConfig.Schema = cmp.Or(cfg.RelayConfig.Schema, cfg.Schema)

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -104,5 +105,5 @@ func Bridge(c Commands) mesh.Subscription {
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute
-	return s
+	return meshaccess.Private.BuiltIn(s)
 }

@@ -8,9 +8,11 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )
@@ -94,6 +96,10 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 		a.appWork = "Late"
 	default:
 		return nil
+	}
+	ctx = travel.Only(ctx, r.Flow.Headers)
+	if err := outboxaccess.Private.BeforeHandler(ctx, h.Outbox, tx); err != nil {
+		return err
 	}
 	f, err := view[S](&r.Flow)
 	if err == nil && end != nil {

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -56,7 +57,7 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
-// awaits: 1 to 255 bytes without control characters. Flows ignore the header "tenant", so id must be unique among all
+// awaits: 1 to 255 bytes without control characters. The header "tenant" is no part of it, so id must be unique among all
 // tenants. Start takes three round trips, and up to five in a handler or above read committed.
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
@@ -65,7 +66,8 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
 // started the same id.
 //
-// The flow has the context's trace id, or else the one that the transaction's events share.
+// The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's
+// headers that the client lists, for every request and undo, and for the context of Done, Undone and Late.
 func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) error {
 	t, err := open(r.Outbox, r.Definition.Schema, tx)
 	if err != nil {
@@ -84,10 +86,11 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		return failed(err)
 	}
 	warnOfLoss(ctx, def.Name, &data)
-	// This event is never written. It validates the aggregate and finds the trace id, which all events of the flow
-	// share.
-	e := mesh.Event{Consumer: "any", Type: "any", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
+	// This event is never written. It validates the aggregate, and finds the trace id and the headers that the flow's
+	// events share.
+	e := mesh.Event{Consumer: "any", Type: "flow.start", AggregateType: def.AggregateType, AggregateID: id, Payload: encoded}
 	ctx = t.Traced(ctx)
+	outboxaccess.Private.ContextHeaders(r.Outbox).Fill(ctx, &e)
 	e.Trace(ctx)
 	if err := e.Validate(); err != nil {
 		return failed(err)
@@ -96,7 +99,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return err
 	}
-	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Data: encoded, BeganAt: opening.Began}
+	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Headers: e.Headers, Data: encoded, BeganAt: opening.Began}
 	if err := beginAtCause(ctx, t, def, &f, opening.Now); err != nil {
 		return err
 	}

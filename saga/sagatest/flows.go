@@ -4,12 +4,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
@@ -36,10 +39,13 @@ func RunFlows[S, Tx any](tb testing.TB, env *outboxtest.Env, runner flow.Runner[
 	return &Flows[S]{tb: tb, env: env, def: runner.Definition}
 }
 
-// Start starts a flow in a transaction of its own. If the code under test starts the flow, call [Flows.Settle] instead.
+// Start starts a flow in a transaction of its own, with the Headers of the Env. If the code under test starts the flow,
+// call [Flows.Settle] instead.
 func (f *Flows[S]) Start(id string, data S) {
 	f.tb.Helper()
-	f.commit(func(tx pgx.Tx) error { return flow.New(f.env.Outbox, f.def).Start(f.tb.Context(), tx, id, data) })
+	ctx := travel.Only(f.tb.Context(), f.env.Headers)
+	box := f.env.Outbox.WithContextHeaders(slices.Collect(maps.Keys(f.env.Headers))...)
+	f.commit(func(tx pgx.Tx) error { return flow.New(box, f.def).Start(ctx, tx, id, data) })
 }
 
 const (

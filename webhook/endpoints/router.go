@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
@@ -36,7 +37,7 @@ func router(consumer string, since time.Time, route mesh.Handler) mesh.Subscript
 	s.Ordered = true
 	s.Concurrency = 64
 	s.AckWait = 10 * time.Second
-	return s
+	return meshaccess.Private.BuiltIn(s)
 }
 
 // route copies an event to the queue of every matching endpoint. After an error the event is routed again, and the

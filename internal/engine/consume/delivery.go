@@ -243,6 +243,9 @@ func (d *delivery) Origin() lineage.Origin {
 	return lineage.Origin{ID: cmp.Or(e.Headers[subscribers.IDHeader], e.ID), AggregateID: e.AggregateID, Time: e.Time, Age: d.r.pool.bus.Now().Sub(stored)}
 }
 
+// Header serves [lineage.Header].
+func (d *delivery) Header(name string) string { return d.event.Headers[name] }
+
 // faultPoint is called between the steps of a delivery. Crash tests set it, before anything runs, to kill the process
 // there.
 var faultPoint func(name string)

@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 
+	"go.opentelemetry.io/otel/baggage"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/invoke"
@@ -31,11 +32,16 @@ var ErrUndone = errors.New("rolled back, because an event of the batch failed")
 var errSplit = event.Postpone(0, errors.New("the event's batch failed and was split"))
 
 // Call adds value to the batch of the seat that ctx carries, and returns the event's result. One of the batch's calls
-// runs its handler for all seats.
+// runs its handler for all seats. A second call for a seat only repeats the result.
 func Call(ctx context.Context, value any, handler func(context.Context, []*Seat) error) error {
 	s := ctx.Value(seatKey{}).(*Seat)
 	b := s.batch
 	b.g.mu.Lock()
+	if s.called {
+		b.g.mu.Unlock()
+		<-b.done
+		return s.result
+	}
 	s.Value = value
 	s.called = true
 	b.called = append(b.called, s)
@@ -77,10 +83,10 @@ func (b *batch) run(ctx context.Context, handler func(context.Context, []*Seat) 
 	err = b.checkNotes(returned)
 }
 
-// withoutEvent hides the trace and the cause of the event whose context the batch borrows.
+// withoutEvent hides the trace, the cause and the headers of the event whose context the batch borrows.
 func withoutEvent(ctx context.Context) context.Context {
 	ctx = trace.ContextWithSpanContext(event.WithTraceID(ctx, ""), trace.SpanContext{})
-	return lineage.Handling(ctx, lineage.Cause{}, nil)
+	return lineage.Handling(baggage.ContextWithoutBaggage(ctx), lineage.Cause{}, nil)
 }
 
 func isPostponement(err error) bool { return invoke.Postponement(err) != nil }

@@ -3,6 +3,7 @@ package lineage
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 )
 
 // A Cause is the event or command whose handler wrote another.
@@ -19,12 +20,13 @@ type handlerContext struct {
 	context.Context
 	cause   Cause
 	handled Handled
+	batch   atomic.Pointer[Batch] // set once the event is in one
 }
 
 type causeKey struct{}
 
 func (c *handlerContext) Value(key any) any {
-	if key == (causeKey{}) {
+	if key == (causeKey{}) || key == (headersKey{}) {
 		return c
 	}
 	return c.Context.Value(key)
@@ -32,7 +34,7 @@ func (c *handlerContext) Value(key any) any {
 
 // Handling returns the context for a handler of the given cause. handled may be nil.
 func Handling(ctx context.Context, c Cause, handled Handled) context.Context {
-	return &handlerContext{ctx, c, handled}
+	return &handlerContext{Context: ctx, cause: c, handled: handled}
 }
 
 // FromContext returns the cause of events that are written with ctx. It is zero outside a handler.

@@ -1,4 +1,5 @@
-// Package lineage records where an event comes from: the handler that wrote it, and the trace of its transaction.
+// Package lineage records where an event comes from: the handler that wrote it, the headers of its context, and the trace
+// of its transaction.
 //
 // A [Cause] travels in a handler's context. An event that is written with that context stores it as the member
 // "jetmesh" of its W3C tracestate. That field needs no migration, and relays before 0.3 keep it when they schedule, copy

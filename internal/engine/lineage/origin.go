@@ -19,27 +19,18 @@ func (o Origin) Origin() Origin { return o }
 // Handled is the event or command of a handler. Few handlers need its Origin, so that is made on demand.
 type Handled interface{ Origin() Origin }
 
-type batchKey struct{}
-
-// HandlingBatch returns the context for a handler of n events. each returns the context of one of them.
-func HandlingBatch(ctx context.Context, n int, each func(int) context.Context) context.Context {
-	return context.WithValue(ctx, batchKey{}, batch{n, each})
-}
-
-type batch struct {
-	size int
-	each func(int) context.Context
-}
-
 // OriginOf returns the origin of the work that a handler does for an aggregate. In a batch, that is the first event of
 // the aggregate, or else the first of all. ok is false outside a handler.
 func OriginOf(ctx context.Context, aggregateID string) (first Origin, ok bool) {
 	if c, _ := ctx.Value(causeKey{}).(*handlerContext); c != nil && c.handled != nil {
 		return c.handled.Origin(), true
 	}
-	b, _ := ctx.Value(batchKey{}).(batch)
-	for i := range b.size {
-		o, found := OriginOf(b.each(i), aggregateID)
+	b := BatchOf(ctx)
+	if b == nil {
+		return first, false
+	}
+	for _, event := range b.events {
+		o, found := OriginOf(event, aggregateID)
 		if found && o.AggregateID == aggregateID {
 			return o, true
 		}

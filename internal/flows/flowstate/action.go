@@ -96,6 +96,7 @@ func (t *transition) resolve() {
 
 func (t *transition) erase() {
 	t.Data = json.RawMessage("null")
+	t.Headers = nil
 	t.Error = ""
 	t.Erased = true
 	for i := range t.LooseEnds {

@@ -69,6 +69,8 @@ type Flow struct {
 	Omitted       int    `json:"omitted,omitempty"`  // the number of entries left out of History
 	Erased        bool   `json:"erased,omitempty"`
 
+	// Headers are those that travelled to Start. Every request and undo carries them.
+	Headers map[string]string `json:"headers,omitempty"`
 	// GuardsNames makes the flow stall at a step whose default name an added step may have taken; see
 	// [StepDefinition].Twins. It is false if release 0.4 has stored the flow, whose programs may rely on that name.
 	GuardsNames bool `json:"guardsNames,omitempty"`

@@ -33,6 +33,9 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 			f.Revision = 1
 		}
 	}
+	if len(f.Headers) > 0 {
+		f.Revision = 1
+	}
 	if def.needsFormat() {
 		f.Format = 1
 	}

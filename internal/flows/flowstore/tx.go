@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/google/uuid"
@@ -26,15 +27,22 @@ type Tx struct {
 	Write  func(context.Context, ...mesh.Event) error
 	// Traced adds the trace id that the transaction's events share to a context that has none.
 	Traced func(context.Context) context.Context
+
+	// send is Write without the context's headers, which may be those of another tenant's event or of a Cancel.
+	send func(context.Context, ...mesh.Event) error
 }
 
 // Open returns the Tx for a transaction of a client.
 func Open[T any](box outbox.Client[T], tx T) (Tx, error) {
 	conn, traced, err := outboxaccess.Private.Open(box, tx)
-	return Tx{conn, box.Schema(), func(ctx context.Context, events ...mesh.Event) error {
+	return Tx{Conn: conn, Schema: box.Schema(), Write: writer(box, tx), Traced: traced, send: writer(box.WithContextHeaders(), tx)}, err
+}
+
+func writer[T any](box outbox.Client[T], tx T) func(context.Context, ...mesh.Event) error {
+	return func(ctx context.Context, events ...mesh.Event) error {
 		_, err := box.Write(ctx, tx, events...)
 		return err
-	}, traced}, err
+	}
 }
 
 // A Row is a flow as it was read.
@@ -151,7 +159,7 @@ func (tx Tx) Insert(ctx context.Context, r flowstate.Result) (inserted bool, err
 	if n == 0 {
 		return false, Explain("store a flow", err)
 	}
-	if err = tx.Write(ctx, events...); err != nil {
+	if err = tx.send(ctx, events...); err != nil {
 		// If the outbox rejects an event, the transaction stays usable, and the caller might commit a flow without a
 		// deadline. So delete the flow again. After any other error the transaction is aborted, and the delete just
 		// fails.
@@ -189,7 +197,7 @@ func (tx Tx) Save(ctx context.Context, old Row, r flowstate.Result) error {
 	if _, err := tx.Exec(ctx, tx.Schema.SQL(updateFlow), append(args, old.TimerID)...); err != nil {
 		return Explain("store a flow", err)
 	}
-	return tx.Write(ctx, events...)
+	return tx.send(ctx, events...)
 }
 
 // A Timer is the payload of an event of type flowstate.TypeTimer.
@@ -204,6 +212,7 @@ func encode(old Row, r flowstate.Result) (events []mesh.Event, args []any, err e
 	for _, s := range r.Send {
 		headers := map[string]string{flowstate.HeaderKey: s.Key, flowstate.HeaderReplyTo: consumer, flowstate.HeaderOp: "forward",
 			flowstate.HeaderExpires: s.Expires.UTC().Format(time.RFC3339)}
+		maps.Copy(headers, f.Headers)
 		if s.Undo {
 			headers[flowstate.HeaderOp] = "compensate"
 		}

@@ -48,6 +48,8 @@ var Private = sibling.Mesh.(interface {
 	Until(s mesh.Subscription, t time.Time) mesh.Subscription
 	// Around wraps each handler of s.
 	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
+	// BuiltIn keeps the application's middleware away from the handlers of s.
+	BuiltIn(s mesh.Subscription) mesh.Subscription
 	// WithShapes sets a function that gets the handlers' readers, and returns the result of Shapes.
 	WithShapes(s mesh.Subscription, fn func([]shape.Reader) ([]shape.Reader, []shape.Writer)) mesh.Subscription
 	// AlsoSubscribed subscribes the consumer's handler of AnyType to a published type. find returns the start; the zero

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/outbox"
@@ -18,6 +19,10 @@ var Private = sibling.Outbox.(interface {
 	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)
 	// Shared reports whether the client's database is a single connection, on which handlers take turns.
 	Shared(client any) bool
+	// ContextHeaders returns the list of [outbox.Client.WithContextHeaders].
+	ContextHeaders(client any) travel.List
+	// BeforeHandler calls the function of [outbox.Client.WithBeforeHandler], if there is one.
+	BeforeHandler(ctx context.Context, client, tx any) error
 })
 
 // AnySQL returns a client for the deprecated functions that take any [outbox.SQLTx].

@@ -1,0 +1,119 @@
+package travel
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/obs/logging"
+	"jetmesh/mesh/event"
+)
+
+const (
+	maxNames = 16
+	// maxBaggage is below the W3C's 8 KiB, because baggage comes from outside, and is stored with every event.
+	maxBaggage = 2 << 10
+)
+
+// ownPrefixes begin the headers that steer the mesh, flows and webhooks. On another event they would do harm.
+var ownPrefixes = []string{"jetmesh-", "flow-", "webhook.", "webhook-"}
+
+// A List names the headers that travel.
+type List []string
+
+// Check reports the names that cannot be listed.
+func (l List) Check() error {
+	if len(l) > maxNames {
+		return check.Errorf("contextHeaders", "has %d names: list at most %d", len(l), maxNames)
+	}
+	var errs []error
+	for i, name := range l {
+		if reason := whyNot(name, l[:i]); reason != "" {
+			errs = append(errs, check.Errorf("contextHeaders", "has %.80q, %s", name, reason))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+func whyNot(name string, earlier List) string {
+	lower := strings.ToLower(name)
+	probe := event.Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("1"), Headers: map[string]string{name: "v"}}
+	switch {
+	case slices.ContainsFunc(ownPrefixes, func(prefix string) bool { return strings.HasPrefix(lower, prefix) }):
+		return "which belongs to the mesh, to flows or to webhooks: remove it"
+	case probe.Validate() != nil:
+		return "which is a header of the mesh, or not 1 to 128 letters, digits, '-', '_' and '.': remove it"
+	case name != lower && (lower == Baggage || lower == "tenant"):
+		return "which has its meaning only in lower case: write " + lower
+	case slices.ContainsFunc(earlier, func(other string) bool { return strings.EqualFold(other, name) }):
+		return "which is listed twice: remove one"
+	}
+	return ""
+}
+
+// Fill gives e the listed headers of ctx that it lacks. It does not change the caller's map.
+//
+// In a batch, an event that names its cause gets that event's headers, and never another's. The batch's own context has none.
+func (l List) Fill(ctx context.Context, e *event.Event) {
+	if len(l) == 0 {
+		return
+	}
+	cause, _ := lineage.Split(e.TraceState)
+	if sibling := lineage.Sibling(ctx, cause.ID); sibling != nil {
+		ctx = sibling
+	}
+	batch := lineage.BatchOf(ctx)
+	var ofCause context.Context
+	if batch != nil {
+		ofCause = batch.ContextOf(cause.ID)
+	}
+	headers := make(map[string]string, len(e.Headers)+len(l))
+	maps.Copy(headers, e.Headers)
+	for _, name := range l {
+		if hasOwn(e, name) {
+			continue
+		}
+		value := Header(ctx, name)
+		if value == "" && ofCause != nil {
+			value = Header(ofCause, name)
+		}
+		switch {
+		case name == Baggage && len(value) > maxBaggage:
+			warnOfBaggage(ctx, e, len(value))
+		case value != "":
+			headers[name] = value
+		case batch != nil && ofCause == nil && batch.AnyHas(name):
+			warnOfBatch(ctx, e, name)
+		}
+	}
+	if len(headers) > len(e.Headers) {
+		e.Headers = headers
+	}
+}
+
+// hasOwn ignores case, since an event cannot have one header in two spellings.
+func hasOwn(e *event.Event, name string) bool {
+	for own := range e.Headers {
+		if strings.EqualFold(own, name) {
+			return true
+		}
+	}
+	return false
+}
+
+func warnOfBaggage(ctx context.Context, e *event.Event, size int) {
+	if logging.IsNew(Baggage, e.Type) {
+		logging.From(ctx).Warn().Str("type", e.Type).Int("bytes", size).Msg("baggage of more than 2 KiB does not travel: remove members before you write")
+	}
+}
+
+func warnOfBatch(ctx context.Context, e *event.Event, name string) {
+	if logging.IsNew("header of a batch: "+name, e.Type) {
+		logging.From(ctx).Warn().Str("type", e.Type).Str("header", name).
+			Msg("a header does not travel with the context of a whole batch: write with the Context of one event")
+	}
+}

@@ -1,0 +1,75 @@
+package outbox
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"jetmesh/mesh"
+)
+
+// WithContextHeaders returns a client whose events get the named headers from their context: those of [mesh.WithHeader],
+// and in a handler those of its event. An event's own header wins, even if it is empty. The list replaces an earlier one.
+//
+//	box = box.WithContextHeaders("tenant", "baggage")
+//
+// It applies to written, published, scheduled and debounced events, and to [Client.CancelDebounced]. A flow keeps the
+// headers of its Start for all its requests. Mind that "tenant" also shows an event to that tenant's webhooks.
+//
+// "baggage" is OpenTelemetry's baggage. If it exceeds 2 KiB, the event is written without it, and a warning is logged.
+//
+// The list has at most 16 names, and none of the mesh, of flows or of webhooks. An invalid list is reported by each use of
+// a transaction, and by [mesh.Mesh.Run] for the client's handlers.
+func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
+	c.headers = slices.Clone(names)
+	c.invalid = nil
+	if err := c.headers.Check(); err != nil {
+		c.invalid = fmt.Errorf("outbox: %w", err)
+	}
+	return c
+}
+
+// WithBeforeHandler returns a client that calls fn in the transaction of each of its handlers, after the inbox note and
+// before the handler. An error fails the attempt. It replaces an earlier function, and nil removes that. For row-level
+// security:
+//
+//	box = box.WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
+//		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, mesh.Header(ctx, "tenant"))
+//		return err
+//	})
+//
+// fn runs for [Handle], for the participants of flows, and before a flow's Done, Undone and Late. It does not run for
+// [Client.InTx] or [OnReset], which have no event. [mesh.Mesh.Run] refuses a [HandleBatch] with such a client, because one
+// transaction may hold the events of several tenants.
+func (c Client[Tx]) WithBeforeHandler(fn func(ctx context.Context, tx Tx) error) Client[Tx] {
+	c.before = fn
+	return c
+}
+
+func (c Client[Tx]) runBefore(ctx context.Context, tx Tx) error {
+	if c.before == nil {
+		return nil
+	}
+	if err := c.before(ctx, tx); err != nil {
+		return fmt.Errorf("outbox: before the handler: %w", err)
+	}
+	return nil
+}
+
+// withBefore returns a handler that first calls the function of [Client.WithBeforeHandler]. A nil fn stays nil.
+func withBefore[Tx, T any](c Client[Tx], fn func(context.Context, Tx, mesh.Delivery[T]) error) func(context.Context, Tx, mesh.Delivery[T]) error {
+	if c.before == nil || fn == nil {
+		return fn
+	}
+	return func(ctx context.Context, tx Tx, d mesh.Delivery[T]) error {
+		if err := c.runBefore(ctx, tx); err != nil {
+			return err
+		}
+		return fn(ctx, tx, d)
+	}
+}
+
+func errBatchWithBefore(consumer string) error {
+	return &mesh.FieldError{Field: "client", Reason: fmt.Sprintf("of the batch handler of %.80s has WithBeforeHandler, but a batch may hold several tenants "+
+		"in one transaction: use Handle, or give HandleBatch the client's WithBeforeHandler(nil) and run the statement for each event", consumer)}
+}
