@@ -32,16 +32,11 @@ var ErrUndone = errors.New("rolled back, because an event of the batch failed")
 var errSplit = event.Postpone(0, errors.New("the event's batch failed and was split"))
 
 // Call adds value to the batch of the seat that ctx carries, and returns the event's result. One of the batch's calls
-// runs its handler for all seats. A second call for a seat only repeats the result.
+// runs its handler for all seats. A later call for the same seat only repeats the result.
 func Call(ctx context.Context, value any, handler func(context.Context, []*Seat) error) error {
 	s := ctx.Value(seatKey{}).(*Seat)
 	b := s.batch
 	b.g.mu.Lock()
-	if s.called {
-		b.g.mu.Unlock()
-		<-b.done
-		return s.result
-	}
 	s.Value = value
 	s.called = true
 	b.called = append(b.called, s)
