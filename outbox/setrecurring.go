@@ -22,6 +22,7 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 	if err != nil {
 		return err
 	}
+	c.headers.Fill(ctx, &r.Event)
 	r.Event.Headers = store.WithoutOwnHeaders(r.Event.Headers)
 	definition, err := r.definition()
 	if err == nil {

@@ -6,5 +6,6 @@
 // all work must get done. The oracle knows the history, the answers to its calls, and what the handlers saw. It uses no
 // product code to decide what is right.
 //
-// A feature is one file, with a value of type feature: its settings, operations and rules. List it in features.
+// A feature is one file, with a value of type feature: its settings, operations, situations and rules. List it in
+// features.
 package sim
