@@ -188,7 +188,6 @@ var packages = []string{
 	"internal/lab/overlay",
 	"internal/lab/sagagate",
 	"internal/lab/sim",
-	"internal/lab/topicmodel",
 	"internal/lab/flowmodel",
 	"internal/repotest",
 	"deploy",
