@@ -95,6 +95,9 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 	runs := filter(f.runs, func(run run) bool { return run.reader == r.name })
 	for i, run := range runs {
 		ended := cmp.Or(run.ended, run.began.Add(2*handlerTimeout))
+		if run.Script == "hang-on" {
+			ended = cmp.Or(run.ended, time.Now())
+		}
 		list = append(list, span{from: run.began, to: ended})
 		if run.settings["limit"] == "rate" {
 			list = append(list, span{from: run.began, to: run.began.Add(time.Second)})

@@ -84,10 +84,11 @@ func checkAttempts(w *world, f *facts) {
 		}
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
 		spent := earlier + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
-		if r.last < r.attempt+max(maxAttempts-spent-1, 0) {
+		awaited := w.mayHaveAwaitedNote(f, e, r)
+		if r.last < r.attempt || r.last < r.attempt+maxAttempts-spent-1 && !awaited {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
 		}
-		if w.checks("attempts", w.mayHaveAwaitedNote(f, e, r), i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
+		if w.checks("attempts", awaited, i) && r.attempt > 1+r.offers+w.timesMarked(r.Mark) {
 			w.fail("attempts", r.reader, "call %d with %s is called attempt %d", r.offers+1, r.Mark, r.attempt)
 		}
 	}
@@ -103,7 +104,7 @@ func checkAttempts(w *world, f *facts) {
 		failed := filter(runs, func(run run) bool {
 			return !run.succeeded || !run.spoiled.IsZero() || w.hit(run.began, run.ended.Add(handlerTimeout), run.process)
 		})
-		if w.checks("attempts", false, r.name, e.Mark) && len(failed)+w.timesMarked(e.Mark) < maxAttempts {
+		if w.checks("attempts", r.once && e.Script == "hang-on", r.name, e.Mark) && len(failed)+w.timesMarked(e.Mark) < maxAttempts {
 			w.fail("attempts", r.name, "%s is exhausted after %d of %d failures: %s: %.200s", e.Mark, len(failed), maxAttempts, letter.ErrorCode, letter.ErrorMessage)
 		}
 	}
