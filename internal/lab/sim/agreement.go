@@ -118,7 +118,9 @@ func (w *world) namesOnlyLosses(f *facts, o client.Overview) bool {
 		}),
 		"check_admin.backup": w.wipedSince(w.began) && slices.ContainsFunc(w.features, func(f *feature) bool { return f.name == "webhooks" }),
 	}
-	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.NeedsPerson && !explained[c.ErrorCode] })
+	return len(o.Causes) > 0 && !slices.ContainsFunc(o.Causes, func(c client.Cause) bool {
+		return (c.NeedsPerson || c.Code == client.EventsFailing) && !explained[c.ErrorCode]
+	})
 }
 
 func causeTexts(o client.Overview) string {
