@@ -95,7 +95,9 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	if first.began.Before(second.began) && first.ended.After(second.began) && !abandoned {
 		w.fail("order", r.name, "%s began at %s, while %s of its aggregate was running", b.Mark, w.clock(second.began), a.Mark)
 	}
-	gaveUp := len(runsA) >= maxAttempts && a.Script != "postpone" || a.Script == "poison" || a.Script == "bad"
+	earlier := filter(runsA, func(run run) bool { return !run.began.After(second.began) })
+	gaveUp := slices.ContainsFunc(earlier, func(run run) bool { return run.attempt > 0 && run.attempt >= run.last }) || a.Script == "poison" || a.Script == "bad" ||
+		len(earlier) >= maxAttempts && (r.name == "hook" || w.kills.Load() > 0)
 	if !w.checks("order", gaveUp && !r.holds || r.owner != nil && w.mayBeDropped(f, r, a), r.name, a.Mark, b.Mark) {
 		return
 	}
@@ -104,5 +106,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	}
 	if i, j := place(a), place(b); j >= 0 && i > j {
 		w.fail("order", r.name, "%s committed before %s, but had its effect at %s, and the other at %s", a.Mark, b.Mark, w.clock(f.effects[i].At), w.clock(f.effects[j].At))
+	} else if j >= 0 && i < 0 && w.duty(f, r, a) == shall {
+		w.fail("order", r.name, "%s committed before %s, which had its effect at %s without waiting", a.Mark, b.Mark, w.clock(f.effects[j].At))
 	}
 }
