@@ -23,7 +23,7 @@ var basics = feature{
 	words: map[string]string{
 		"moment": "10ms 300ms 1s 2s 6s", "consumer": "orders orders mail", "subscription": "orders mail", "outbox": "_",
 		"process": "handler1 handler1 handler2 relay-alpha1 relay-alpha1 admin-alpha1", "script": "_ _",
-		"recipient": "orders orders mail", "agg": "_ 2 3",
+		"recipient": "orders orders mail", "agg": "_ 2 3", "type": "_ _ renamed",
 		"steps-burst": "relay:event relay:event relay:commit relay:sql relay:api handler:pull handler:outcome handler:ack handler:commit handler:sql",
 	},
 	ops: []op{
@@ -81,8 +81,8 @@ var basics = feature{
 func until(w *world, l line) bool {
 	for _, f := range features {
 		if reached := f.states[l[2]]; reached != nil {
-			for deadline := time.Now().Add(5 * time.Second); !reached(w, l.target()) && time.Now().Before(deadline); {
-				time.Sleep(50 * time.Millisecond)
+			for began := time.Now(); !reached(w, l.target()) && time.Since(began) < 5*time.Second; {
+				time.Sleep(2*time.Millisecond + time.Since(began)/20)
 			}
 		}
 	}

@@ -35,7 +35,7 @@ var decisions = feature{
 		"steps-edit":   "admin:record admin:commit admin:change relay:event",
 	},
 	next: map[string]string{
-		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay", "lagging": "skip",
+		"retrying": "replay skip edit mark-failed", "running": "skip mark-failed mark-dispatched replay", "lagging": "skip", "failing": "skip replay mark-failed",
 		"exhausted": "replay skip edit edit replay-letter discard-letter replay-all", "handled": "replay", "scheduled": "drop-scheduled",
 		"asking": "skip replay drop-scheduled", "awaiting": "skip give-up", "undoing": "skip replay", "unheard": "skip skip mark-dispatched replay",
 		"edit": "replay-letter replay-letter replay replay-all edit", "skip": "replay-letter replay edit", "replay": "skip edit replay",

@@ -29,7 +29,7 @@ var deploys = feature{
 		{name: "unrelayed", lines: "stop relay-alpha1; {emit} in=; ...; start relay-alpha1"},
 		{name: "unhandled", lines: "stop handler1; {emit}; ...; start handler1"},
 	},
-	next:  map[string]string{"burst": "restart", "handled": "unrelayed", "retrying": "restart", "running": "restart", "lagging": "restart", "restart": "burst", "restart-at": "burst"},
+	next:  map[string]string{"burst": "restart", "handled": "unrelayed", "retrying": "restart", "failing": "restart", "running": "restart", "lagging": "restart", "restart": "burst", "restart-at": "burst"},
 	words: requestWords,
 	heal: func(w *world) {
 		for _, p := range w.processes {

@@ -17,6 +17,7 @@ var failures = feature{
 		"script":          "_ _ flaky fail fail poison bad postpone tomorrow panic hang slow write",
 		"steps-retrying":  "handler:record handler:record handler:read handler:outcome handler:ack handler:commit relay:event relay:commit",
 		"steps-exhausted": "handler:letter handler:record handler:outcome handler:ack relay:commit",
+		"steps-failing":   "handler:record handler:outcome handler:ack",
 		"steps-running":   "handler:ack handler:commit handler:state",
 	},
 	ops: []op{{"mend", 1, func(w *world, _ line) bool { w.mended.Store(true); return false }}},
@@ -24,6 +25,7 @@ var failures = feature{
 		{name: "retrying", lines: "{emit} script={fail|fail|flaky|postpone|tomorrow}; {emit}; until {mark} failed"},
 		{name: "exhausted", lines: "{emit} script={poison|poison|bad|fail}; {emit}; until {mark} exhausted; wait 300ms"},
 		{name: "running", lines: "{emit} script={slow|slow|hang}; {emit}; until {mark} running"},
+		{name: "failing", lines: "{emit} script={flaky|flaky|fail}; {emit}; until {mark} running"},
 		{name: "recovered", lines: "{emit} script=flaky; until {mark} handled; wait 300ms"},
 	},
 	states: map[string]func(*world, string) bool{

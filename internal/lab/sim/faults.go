@@ -19,7 +19,7 @@ var kills = feature{
 			})
 		}},
 	},
-	next:  map[string]string{"burst": "kill", "retrying": "kill", "running": "kill", "lagging": "kill", "asking": "kill", "undoing": "kill", "refill": "kill", "replay": "kill"},
+	next:  map[string]string{"burst": "kill", "retrying": "kill", "failing": "kill", "running": "kill", "lagging": "kill", "asking": "kill", "undoing": "kill", "refill": "kill", "replay": "kill"},
 	words: requestWords,
 	heal:  healWires,
 }
@@ -55,7 +55,7 @@ var freezes = feature{
 		}},
 		{"cut {process}", 2, func(w *world, l line) bool { return w.onWire(l, patience, func(wire *wire) { wire.cut(false) }) }},
 	},
-	next:  map[string]string{"burst": "freeze cut", "retrying": "freeze", "running": "freeze cut", "lagging": "freeze"},
+	next:  map[string]string{"burst": "freeze cut", "retrying": "freeze", "failing": "freeze cut", "running": "freeze cut", "lagging": "freeze"},
 	words: requestWords,
 	heal:  healWires,
 }

@@ -104,7 +104,7 @@ func (g *generator) add(f *feature, stressed bool, drawn []*feature) {
 // lasts a second.
 func (g *generator) episode() {
 	g.focus = map[string]string{}
-	for _, name := range []string{"recipient", "agg", "outbox", "order"} {
+	for _, name := range []string{"recipient", "type", "agg", "outbox", "order", "subscriber"} {
 		if words := g.words[name]; len(words) > 0 {
 			g.focus[name] = g.pick(words)
 		}
@@ -135,6 +135,9 @@ func (g *generator) enter(situation string, actions int) {
 	before, after, _ := strings.Cut(g.forms[situation], "...")
 	g.setTrap(situation)
 	g.write(before)
+	if after != "" { // such a state lasts
+		actions++
+	}
 	for state := situation; actions > 0; actions-- {
 		verb := g.pick(g.verbs)
 		if next := filter(g.next[state], func(verb string) bool { return g.forms[verb] != "" }); len(next) > 0 && g.IntN(5) > 0 {

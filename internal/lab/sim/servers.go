@@ -15,20 +15,20 @@ import (
 var natsRestarts = feature{
 	name: "nats-restarts", fault: true,
 	ops:  []op{{"restart-nats after={0s|3s|20s}", 2, func(w *world, l line) bool { return w.restartNATS(l, func() {}) }}},
-	next: map[string]string{"burst": "restart-nats", "retrying": "restart-nats", "running": "restart-nats", "asking": "restart-nats"},
+	next: map[string]string{"burst": "restart-nats", "failing": "restart-nats", "retrying": "restart-nats", "running": "restart-nats", "asking": "restart-nats"},
 }
 
 // natsWipes restarts NATS with an empty store.
 var natsWipes = feature{
 	name: "nats-wipes", fault: true,
-	ops: []op{{"wipe after={0s|3s|20s}", 1, func(w *world, l line) bool {
+	ops: []op{{"wipe after={0s|3s|20s}; wait {10ms|6s|11s}", 1, func(w *world, l line) bool {
 		return w.restartNATS(l, func() {
 			check(os.RemoveAll(w.store))
 			*stateOf[wipes](w) = append(*stateOf[wipes](w), time.Now())
 		})
 	}}},
 	next: map[string]string{
-		"burst": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
+		"burst": "wipe", "failing": "wipe", "uncopied": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
 	},
 }
 

@@ -20,24 +20,25 @@ var topics = feature{
 		"copies": "5000 5000 5000 2",
 		"keeps":  "0s 0s 1h", // the retention that report's code declares
 	},
-	words: map[string]string{"subscription": "report report", "consumer": "report", "recipient": "all all",
+	words: map[string]string{"subscription": "report report", "consumer": "report", "recipient": "all all", "subscriber": "mail mail report",
 		"change": "keeps=1m keeps=1h", "steps-subscribe": "admin:state admin:read relay:state relay:commit"},
 	ops: []op{
 		{"publish {new} " + eventArguments, 10, func(w *world, l line) bool { return w.write(l, "") }},
 		{"add-type {created|renamed} from={oldest|now}", 1, func(w *world, l line) bool {
 			return w.settings[l.target()] == "no" && w.deploy(l.target(), l.arg("from"))
 		}},
-		{"subscribe {report|mail|mail} type={|renamed} from={oldest|now|10s} at={outbox}", 3, subscribe},
-		{"unsubscribe {report|mail} type={|renamed} at={outbox}", 1, unsubscribe},
-		{"retain type={|renamed} for={1m|forever} at={outbox}", 1, retain},
+		{"subscribe {subscriber} type={type} from={oldest|now|now|10s} at={outbox}", 3, subscribe},
+		{"unsubscribe {subscriber} type={type} at={outbox}", 1, unsubscribe},
+		{"retain type={type} for={1m|forever} at={outbox}", 1, retain},
 	},
 	situations: []situation{
-		{name: "subscribed", lines: "subscribe mail from={oldest|now}; publish {new} agg={agg} in={outbox}; wait 1s"},
-		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} in={outbox}; ...; idle 65s"},
+		{name: "subscribed", lines: "subscribe {subscriber} type={type} from={oldest|now}; publish {new} type={type} agg={agg} in={outbox}; wait 1s"},
+		{name: "uncopied", needs: "deploys", lines: "subscribe {subscriber} type={type}; wait 6s; stop relay-alpha1; publish {new} type={type}; ...; start relay-alpha1"},
+		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} type={type} in={outbox}; ...; idle 100s"},
 	},
 	next: map[string]string{
-		"subscribed": "subscribe unsubscribe unrelayed unrelayed", "unrelayed": "subscribe", "wipe": "subscribe subscribe unsubscribe", "unsubscribe": "publish subscribe",
-		"declared": "unsubscribe retain deploying",
+		"subscribed": "subscribe unsubscribe", "uncopied": "subscribe", "wipe": "subscribe subscribe subscribe unsubscribe", "unsubscribe": "publish subscribe",
+		"declared": "unsubscribe unsubscribe retain deploying",
 	},
 	start:         func(w *world) { w.addReader(&reader{name: "report", once: true, owes: w.ownerOf("report")}) },
 	subscriptions: func(_ *world, i *instance) []mesh.Subscription { return i.handlers("report", "report", true) },

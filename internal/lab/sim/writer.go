@@ -76,7 +76,7 @@ func (w *world) event(mark string) *event {
 }
 
 // eventArguments are those of every line that writes an event.
-const eventArguments = "type={|renamed} agg={agg} in={outbox} script={script} key={key} after={delay} tx={tx} by={||sql}"
+const eventArguments = "type={type} agg={agg} in={outbox} script={script} key={key} after={delay} tx={tx} by={||sql}"
 
 // write writes an event, or publishes it if the consumer is empty.
 func (w *world) write(l line, consumer string) bool {
