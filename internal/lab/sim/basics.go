@@ -81,12 +81,20 @@ var basics = feature{
 func until(w *world, l line) bool {
 	for _, f := range features {
 		if reached := f.states[l[2]]; reached != nil {
-			for began := time.Now(); !reached(w, l.target()) && time.Since(began) < 5*time.Second; {
-				time.Sleep(2*time.Millisecond + time.Since(began)/20)
-			}
+			w.await(reached, l.target(), 5*time.Second)
 		}
 	}
 	return false
+}
+
+// await looks often enough to meet the shortest run.
+func (w *world) await(reached func(*world, string) bool, mark string, limit time.Duration) bool {
+	for began := time.Now(); !reached(w, mark); time.Sleep(10 * time.Millisecond) {
+		if time.Since(began) > limit {
+			return false
+		}
+	}
+	return true
 }
 
 // hasRun returns the state of a mark that has such a run.

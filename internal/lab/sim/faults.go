@@ -7,6 +7,7 @@ var kills = feature{
 	name: "kills", fault: true, needs: []string{"deploys"},
 	ops: []op{
 		{"kill {process}", 3, onProcess((*world).kill)},
+		{"kill-running {mark} times={1|2|2|3}", 1, killRunning},
 		{"crash {step} nth={|||2|3}", 5, func(w *world, l line) bool {
 			left := max(number(l.arg("nth")), 1)
 			return w.setTrap(l, l.arg("request"), left, "kills", func(i *instance) fate {
@@ -19,9 +20,29 @@ var kills = feature{
 			})
 		}},
 	},
-	next:  map[string]string{"burst": "kill", "retrying": "kill", "failing": "kill", "running": "kill", "lagging": "kill", "asking": "kill", "undoing": "kill", "refill": "kill", "replay": "kill"},
+	next:  map[string]string{"burst": "kill", "retrying": "kill", "failing": "kill-running", "running": "kill-running", "lagging": "kill", "asking": "kill", "undoing": "kill", "refill": "kill-running", "refilling": "kill-running", "replay": "kill-running"},
 	words: requestWords,
 	heal:  healWires,
+}
+
+// killRunning kills each process that runs a mark, some times in a row, and starts it again.
+func killRunning(w *world, l line) (killed bool) {
+	since, limit := w.began, time.Second
+	for range number(l.arg("times")) {
+		var name string
+		runs := hasRun(func(r run) bool {
+			name = r.process
+			return r.ended.IsZero() && r.began.After(since) && time.Since(r.began) < handlerTimeout
+		})
+		if !w.await(runs, l.target(), limit) || w.process(name) == nil {
+			break
+		}
+		since = time.Now()
+		killed = w.kill(w.process(name))
+		w.start(w.process(name))
+		limit = aftermath
+	}
+	return killed
 }
 
 // losses loses requests or their answers, once, several times in a row, or every second time.

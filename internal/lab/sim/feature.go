@@ -46,7 +46,7 @@ type feature struct {
 // An op is a kind of line.
 type op struct {
 	// form is the line with placeholders: {a|b|} is one of its alternatives, {name} one of a list of words, {new} a new
-	// mark and {mark} an earlier one. An argument without a value is left out.
+	// mark, {mark} an earlier one and {last} the latest. An argument without a value is left out.
 	form   string
 	weight int
 	// run reports whether the line had an effect.

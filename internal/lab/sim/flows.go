@@ -57,7 +57,10 @@ var flows = feature{
 		"asking": "ship ship answer cancel-flow undo-flow", "awaiting": "ship ship mislay cancel-flow undo-flow rebuild-flow restore-payments",
 		"undoing": "ship answer retry-flow", "ship": "ship answer cancel-flow", "unhandled": "shipped shipped asking", "unrelayed": "shipped", "deploying": "asking awaiting awaiting",
 	},
-	states:        map[string]func(*world, string) bool{"paid": func(w *world, mark string) bool { return w.observe().balance("money", mark) > 0 }},
+	states: map[string]func(*world, string) bool{"paid": func(w *world, mark string) bool {
+		time.Sleep(90 * time.Millisecond) // it takes a query
+		return w.observe().balance("money", mark) > 0
+	}},
 	subscriptions: flowSubscriptions,
 	repair: func(w *world) {
 		if stateOf[flowState](w).rebuilding {

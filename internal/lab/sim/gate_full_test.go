@@ -19,11 +19,12 @@ func TestGate(t *testing.T) {
 	if *gate == "" {
 		return
 	}
+	sound := newPlayer(t)
 	for _, list := range faultLists {
 		tried := filter(list.faults, func(f oldFault) bool { return regexp.MustCompile(*gate).MatchString(f.name) })
 		var missed []string
 		for _, f := range tried {
-			if !catches(t, f) {
+			if !catches(t, sound, f) {
 				missed = append(missed, f.name)
 			}
 		}
@@ -34,7 +35,8 @@ func TestGate(t *testing.T) {
 	}
 }
 
-func catches(t *testing.T, f oldFault) bool {
+// catches counts only a history that passes without the fault.
+func catches(t *testing.T, sound *player, f oldFault) bool {
 	dir := t.TempDir()
 	binary := filepath.Join(dir, "sim.test")
 	build := exec.Command("go", "test", "-c", "-tags=full", "-vet=off", "-ldflags=-s -w", "-o", binary, "-overlay", must(f.overlay(dir)))
@@ -42,13 +44,17 @@ func catches(t *testing.T, f oldFault) bool {
 		t.Fatalf("%s: %v\n%s", f.name, err, out)
 	}
 	defer os.Remove(binary)
-	out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+*failuresDir,
+	out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+dir,
 		fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
-	found := regexp.MustCompile(`(?m)^\w+, seed \d+: (` + f.rules + `) .*`).Find(out)
-	if found == nil {
-		fmt.Printf("%s: missed by %s\n", f.name, regexp.MustCompile(`(?m)^\d+ histories in \w+`).Find(out))
-		return false
+	for _, found := range regexp.MustCompile(`(?m)^\w+, seed (\d+): (`+f.rules+`) .*`).FindAllStringSubmatch(string(out), -1) {
+		h := must(Parse(string(must(os.ReadFile(filepath.Join(dir, found[2]+"-"+found[1]+".txt"))))))
+		if broken := sound.judge(h).Violations; len(broken) > 0 {
+			t.Errorf("this history fails without the fault too: %s\n%s", broken[0], h)
+			continue
+		}
+		fmt.Printf("%s: %.250s\n", f.name, found[0])
+		return true
 	}
-	fmt.Printf("%s: %.250s\n", f.name, found)
-	return true
+	fmt.Printf("%s: missed by %s\n", f.name, regexp.MustCompile(`(?m)^\d+ histories in \w+`).Find(out))
+	return false
 }

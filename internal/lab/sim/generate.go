@@ -212,6 +212,8 @@ func (g *generator) fill(placeholder string) string {
 			g.focus["mark"] = mark
 		}
 		return mark
+	case name == "last":
+		return fmt.Sprint("m", g.marks)
 	case strings.Contains(name, "|"):
 		words = strings.Split(name, "|")
 	case g.focus[name] != "" && (len(words) == 0 || g.IntN(8) > 0):

@@ -11,9 +11,12 @@ import (
 
 // refills sends a consumer's events to one of its subscriptions again.
 var refills = feature{
-	name:   "refills",
-	ops:    []op{{"refill {subscription} forget={|yes} at={outbox}", 4, refill}},
-	words:  map[string]string{"steps-refill": "operator:event operator:commit handler:record handler:record handler:commit handler:outcome"},
+	name: "refills", needs: []string{"failures"},
+	ops:   []op{{"refill {subscription} forget={|yes} at={outbox}", 4, refill}},
+	words: map[string]string{"steps-refill": "operator:event operator:commit handler:record handler:record handler:commit handler:outcome"},
+	situations: []situation{
+		{name: "refilling", lines: "{emit} script={|flaky|flaky}; until {mark} handled; wait 300ms; refill {subscription} forget=yes at={outbox}"},
+	},
 	next:   map[string]string{"handled": "refill", "recovered": "refill refill", "retrying": "refill", "wipe": "refill"},
 	atRest: checkRefills,
 }

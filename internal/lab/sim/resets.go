@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	readmodels "jetmesh/outbox/topics"
 )
 
 // resets rebuilds the read model report with one command. Its own code empties it.
@@ -19,8 +22,8 @@ var resets = feature{
 	name: "resets", needs: []string{"topics"},
 	ops:        []op{{"reset from={oldest|oldest|10s} force={|yes|yes} at={outbox}", 4, reset}},
 	words:      map[string]string{"steps-reset": "admin:state admin:record handler:commit handler:state relay:state"},
-	situations: []situation{{name: "reset-unseen", lines: "publish {new}; stop handler1; reset force=yes; start handler1; wait 3s"}},
-	next:       map[string]string{"handled": "reset", "exhausted": "reset", "retrying": "reset", "running": "reset", "lagging": "reset", "deploying": "reset", "paused": "reset", "reset-unseen": "reset reset restart"},
+	situations: []situation{{name: "reset-unseen", lines: "publish {new}; wait 1s; reset force=yes wait=100ms; wait 3s; ...; reset force=yes"}},
+	next:       map[string]string{"handled": "reset", "exhausted": "reset", "retrying": "reset", "running": "reset", "lagging": "reset", "deploying": "reset", "paused": "reset", "reset-unseen": "restart restart canary", "awaited": "reset reset"},
 	subscriptions: func(w *world, i *instance) []mesh.Subscription {
 		// The emptying leaves a row, so that the oracle knows when it has committed.
 		const empty = `with gone as (delete from effect where reader = 'report') insert into effect (reader, mark, edited, amount, at) values ('emptied', '', false, 1, $1)`
@@ -64,7 +67,7 @@ func reset(w *world, l line) bool {
 	from, at := startOf(l)
 	state, asked, before := stateOf[resetState](w), time.Now(), len(w.observe().effectsOf("emptied", ""))
 	handled, waits := w.observe(), w.reader("report").holdUp()
-	answer, err := w.adminAt(l).RebuildSubscriber(call(), "report", client.TopicRebuildAction{From: from, Reset: true, Force: l.arg("force") != ""})
+	answer, err := w.askForReset(l, from)
 	unchanged := refused(err) && !w.shaken(asked, time.Now(), "admin-"+w.database(l.arg("at")).name)
 	if unchanged || answer.Done {
 		waits.end()
@@ -85,6 +88,18 @@ func reset(w *world, l line) bool {
 		w.fail("misinformed", "reset", "it has succeeded, but the read model was not emptied")
 	}
 	return answer.Done
+}
+
+// askForReset uses the admin API, or the command if the line limits its wait. That resets from the oldest event.
+func (w *world) askForReset(l line, from string) (answer client.TopicRebuild, err error) {
+	force := l.arg("force") != ""
+	if l.arg("wait") == "" {
+		return w.adminAt(l).RebuildSubscriber(call(), "report", client.TopicRebuildAction{From: from, Reset: true, Force: force})
+	}
+	return answer, w.direct(w.databases[0], func(ctx context.Context, _ *instance, op outbox.Operator) error {
+		_, err := readmodels.Operator{Mesh: op.Mesh}.Rebuild(ctx, "report", mesh.FromOldest, readmodels.RebuildOptions{Reset: true, Force: force, Wait: duration(l.arg("wait"))})
+		return cmp.Or(err, errors.New("the operator does not read the answer"))
+	})
 }
 
 // mayBeReset reports whether a reset may have taken an event's effect out of the read model for good. Only its warning

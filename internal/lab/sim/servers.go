@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"maps"
 	"os"
 	"slices"
@@ -9,6 +10,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
 // natsRestarts stops NATS for a while. It keeps its store.
@@ -21,7 +25,10 @@ var natsRestarts = feature{
 // natsWipes restarts NATS with an empty store.
 var natsWipes = feature{
 	name: "nats-wipes", fault: true,
-	ops: []op{{"wipe after={0s|3s|20s}; wait {10ms|6s|11s}", 1, func(w *world, l line) bool {
+	ops: []op{{"wipe after={0s|3s|20s} apply={|yes}; wait {10ms|6s|6s}", 1, func(w *world, l line) bool {
+		if l.arg("apply") != "" {
+			defer w.applyTopology()
+		}
 		return w.restartNATS(l, func() {
 			check(os.RemoveAll(w.store))
 			*stateOf[wipes](w) = append(*stateOf[wipes](w), time.Now())
@@ -30,6 +37,14 @@ var natsWipes = feature{
 	next: map[string]string{
 		"burst": "wipe", "failing": "wipe", "uncopied": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
 	},
+}
+
+// applyTopology creates the streams, as an operator may before any process does.
+func (w *world) applyTopology() {
+	_ = w.direct(w.databases[0], func(ctx context.Context, i *instance, op outbox.Operator) error { // otherwise the relays do
+		cfg := i.meshConfig(mesh.RoleAdmin)
+		return upkeep.AwaitTopology(ctx, must(mesh.New(op.Mesh.Conn(), cfg)), cfg.Topology)
+	})
 }
 
 type wipes []time.Time

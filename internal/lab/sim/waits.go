@@ -12,11 +12,12 @@ import (
 
 // waits has callers wait for events while the history goes on.
 var waits = feature{
-	name:   "waits",
-	ops:    []op{{"await {mark} for={||report|mail} by={||admin}", 6, awaitEvent}},
-	next:   map[string]string{"burst": "await", "retrying": "await", "running": "await", "paused": "await", "lagging": "await", "unhandled": "await", "await": "reset skip replay"},
-	safety: checkWaits,
-	finish: checkWaitsAtRest,
+	name:       "waits",
+	ops:        []op{{"await {mark} for={||report|mail} by={||admin}", 6, awaitEvent}},
+	situations: []situation{{name: "awaited", lines: "slow-down {subscription} for=10s; {emit}; {emit}; {emit}; {emit}; {emit}; await {last}"}},
+	next:       map[string]string{"burst": "await", "retrying": "await", "running": "await", "paused": "await", "lagging": "await", "unhandled": "await", "await": "reset skip replay"},
+	safety:     checkWaits,
+	finish:     checkWaitsAtRest,
 }
 
 // An answer is the end of a wait.

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -32,11 +31,11 @@ var webhooks = feature{
 	ops: []op{
 		{"disable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), false) }},
 		{"enable at={outbox}", 2, func(w *world, l line) bool { return w.switchEndpoint(w.adminAt(l), true) }},
-		{"suspend-hook {mark} without={admin-alpha1|admin-beta1|relay-beta1|sender1} for={100s|11m} at={outbox}", 1, suspendHook},
 		{"replay-hook failed={|yes} at={outbox}", 1, replayHook},
 	},
 	situations: []situation{
-		{name: "disabled", needs: "retention", lines: "set stream-retention=20s; disable; {emit} in=; {emit} in=beta; idle 55s; ...; enable at={outbox}"},
+		{name: "disabled", needs: "retention", lines: "set stream-retention=20s; set retention=168h; set hooked=orders; disable; wait 3s; write {new}; write {new} in=beta;" +
+			"stop {admin-beta1|admin-beta1|relay-beta1|sender1}; idle {55s|55s|55s|55s|11m}; ...; enable; wait 31s"},
 	},
 	next:   map[string]string{"retrying": "disable replay-hook", "exhausted": "replay-hook", "handled": "replay-hook", "disable": "burst enable"},
 	start:  startWebhooks,
@@ -207,25 +206,4 @@ func replayHook(w *world, l line) bool {
 		w.resend(before, r)
 	}
 	return job.Done > 0
-}
-
-// suspendHook keeps the endpoint disabled for longer than a short stream retention, and enables it while a process is down.
-func suspendHook(w *world, l line) bool {
-	r, p := w.reader("hook"), w.process(l.arg("without"))
-	if r == nil || p == nil || w.settings.duration("stream-retention") >= time.Hour || !w.switchEndpoint(w.adminAt(l), false) {
-		return false
-	}
-	time.Sleep(3 * time.Second)
-	for _, db := range w.databases {
-		w.write(line{"write", fmt.Sprintf("%s%s%d", l.target(), db.name, len(w.events)), "in=" + db.name}, r.consumer())
-	}
-	stopped := w.stop(p)
-	time.Sleep(duration(l.arg("for")))
-	defer func() {
-		time.Sleep(31 * time.Second)
-		if stopped {
-			w.start(p)
-		}
-	}()
-	return w.switchEndpoint(w.adminAt(l), true)
 }
