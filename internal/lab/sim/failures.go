@@ -43,6 +43,8 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		for !w.mended.Load() {
 			time.Sleep(time.Second)
 		}
+	case p.Script == heavyScript:
+		time.Sleep(heavyTime)
 	case p.Script == "slow":
 		time.Sleep(2 * time.Second)
 	}

@@ -54,7 +54,7 @@ var features []*feature
 func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
-		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
+		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts, &fairness,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &refusals, &clocks, &lasting,
 	}
 }

@@ -33,6 +33,7 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 		s.Backoff = mesh.Backoff{Base: time.Second, Cap: 4 * time.Second}
 		s.Ordered = i.settings["ordered"] != "no"
 		s.HoldOnFailure = i.settings["ordered"] == "hold"
+		s.FairBy = i.settings.fairBy()
 		s.BatchSize = number(i.settings["batch"])
 		s.Limit = limitOf(i.settings)
 		subs = append(subs, s)

@@ -185,6 +185,7 @@ func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(contex
 		t.MaxConns = 3
 		t.NewBucketGrace = 3 * time.Minute
 		t.MaxUnsettled = number(i.settings["copies"])
+		t.MaxFairEvents = number(i.settings["fair-bound"])
 		t.CopyBatch = max(t.MaxUnsettled/10, 1)
 		return run(ctx, m)
 	})

@@ -38,6 +38,7 @@ var taps = feature{
 		if i.settings["tap"] == "yes" {
 			for _, s := range i.handlers("audit", i.settings["tapped"], true) {
 				s.HoldOnFailure = false
+				s.FairBy = ""
 				s.Ordered = s.Ordered || i.settings["tap-ordered"] == "yes"
 				subs = append(subs, mesh.Tap("audit", s))
 			}

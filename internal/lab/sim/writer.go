@@ -24,6 +24,7 @@ type event struct {
 	consumer  string // empty for a published event
 	kind      string // its type
 	key       string
+	tenant    string
 	id        string
 	written   time.Time
 	committed time.Time // zero until then
@@ -62,7 +63,7 @@ func (e *event) message() mesh.Event {
 	}
 	return mesh.Event{
 		Consumer: e.consumer, Type: e.kind, AggregateType: aggregateType, AggregateID: id, IdempotencyKey: e.key,
-		Payload: must(json.Marshal(e.payload)), TraceID: e.Mark, NotBefore: e.notBefore,
+		Payload: must(json.Marshal(e.payload)), TraceID: e.Mark, NotBefore: e.notBefore, Headers: e.headers(),
 	}
 }
 
@@ -81,7 +82,7 @@ const eventArguments = "type={|renamed} agg={|2|3} in={outbox} script={script} k
 func (w *world) write(l line, consumer string) bool {
 	e := &event{
 		payload: newPayload(l.target(), l.arg("agg"), l.arg("script")), outbox: w.database(l.arg("in")), consumer: consumer,
-		kind: "order." + cmp.Or(l.arg("type"), "created"), key: l.arg("key"), written: time.Now(), void: "its transaction has not committed",
+		kind: "order." + cmp.Or(l.arg("type"), "created"), key: l.arg("key"), tenant: l.arg("tenant"), written: time.Now(), void: "its transaction has not committed",
 	}
 	if d := duration(l.arg("after")); d > 0 {
 		e.notBefore = time.Now().Add(d)

@@ -1,0 +1,126 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// fairness makes the owners serve tenants in turn, and floods them. Floods use the aggregates of other lines, whose
+// events have no tenant. So the rules of basics see aggregates that change their tenant, and find what is lost or
+// out of order.
+var fairness = feature{
+	name: "fairness",
+	settings: map[string]string{
+		"fair":       "no tenant tenant tenant tenant team", // no event has the header team
+		"fair-bound": "500000 500000 500000 20",
+	},
+	ops: []op{
+		{"flood {new} to={recipient} tenants={1|1|3} aggs={1|3|40} in={outbox} quiet-in={outbox} relay={|||killed|restarted}", 2, flood},
+		{"refair fair={no|tenant|tenant|team}", 1, refair},
+	},
+}
+
+const (
+	floodSize = 40
+	maxFloods = 3 // of a history; the rules take quadratic time
+
+	heavyScript = "heavy"
+	heavyTime   = 300 * time.Millisecond
+
+	// fairDelay is how long an idle relay may take to notice a new FairBy.
+	fairDelay = 65 * time.Second
+)
+
+type fairState struct {
+	floods   int
+	deployed time.Time
+}
+
+// fairBy returns the FairBy of an owner's code.
+func (s settings) fairBy() string { return strings.TrimPrefix(s["fair"], "no") }
+
+func (e *event) headers() map[string]string {
+	if e.tenant == "" {
+		return nil
+	}
+	return map[string]string{"tenant": e.tenant}
+}
+
+func refair(w *world, l line) bool {
+	changed := w.deploy("fair", l.arg("fair"))
+	if changed {
+		stateOf[fairState](w).deployed = time.Now()
+	}
+	return changed
+}
+
+// flood writes many heavy events in one transaction. A quiet tenant then writes one event for an aggregate of its own,
+// and one for the flood's last aggregate, which must keep its place.
+func flood(w *world, l line) bool {
+	state := stateOf[fairState](w)
+	if state.floods == maxFloods {
+		return false
+	}
+	state.floods++
+	time.Sleep(time.Until(state.deployed.Add(fairDelay)))
+
+	began, db := time.Now(), w.database(l.arg("in"))
+	consumer := strings.TrimPrefix(cmp.Or(l.arg("to"), "orders"), "all")
+	write := func(suffix string, args ...string) {
+		w.write(append(line{"write", l.target() + suffix}, args...), consumer)
+	}
+	var aggregate string
+	for n := range floodSize {
+		aggregate = fmt.Sprint("agg=", 1+n%number(cmp.Or(l.arg("aggs"), "40")))
+		tenant := fmt.Sprint("tenant=busy", n%number(cmp.Or(l.arg("tenants"), "1")))
+		write(fmt.Sprint("f", n), aggregate, tenant, "script="+heavyScript, "in="+db.name, "tx=flood")
+	}
+	w.endTx(db.name+" flood", true)
+	time.Sleep(time.Second)
+
+	if how := l.arg("relay"); how != "" {
+		relay := w.process("relay-" + db.name + "1")
+		if how == "killed" && w.kill(relay) || how == "restarted" && w.stop(relay) {
+			w.start(relay)
+		}
+	}
+	write("", "agg=quiet/"+l.target(), "tenant=quiet", "in="+l.arg("quiet-in"))
+	write("l", aggregate, "tenant=late", "in="+db.name)
+	time.Sleep(10 * time.Second)
+	if w.promisesTurns(began) {
+		checkTurn(w, w.observe(), w.event(l.target()))
+	}
+	return w.settings.fairBy() != ""
+}
+
+// promisesTurns reports whether FairBy has been in force, and within its bounds, since a time.
+func (w *world) promisesTurns(since time.Time) bool {
+	withinBounds := number(w.settings["fair-bound"]) > maxFloods*floodSize && w.settings["lag"] == "100000"
+	return w.settings.fairBy() == "tenant" && withinBounds && w.calmSince(since)
+}
+
+// checkTurn: a quiet tenant's event waits only for the events that were on their way, and not for the rest of a flood.
+func checkTurn(w *world, f *facts, quiet *event) {
+	// Each process holds the batches that run, and one more for each event type.
+	allowed := 12 + number(w.settings["handlers"])*(4+4*number(w.settings["batch"]))
+	for _, r := range w.readers {
+		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name // an owner must not set the pace of an endpoint
+		if r.owner != nil || hooked || w.duty(f, r, quiet) != shall {
+			continue
+		}
+		ahead := map[string]bool{}
+		for _, run := range filter(f.runs, func(run run) bool { return run.reader == r.name }) {
+			if run.Mark == quiet.Mark {
+				break
+			}
+			if strings.HasPrefix(run.Mark, quiet.Mark+"f") && run.began.After(quiet.committed) {
+				ahead[run.Mark] = true
+			}
+		}
+		if len(ahead) > allowed {
+			w.fail("unfair", r.name, "%s of a quiet tenant has waited for %d events of a flood", quiet.Mark, len(ahead))
+		}
+	}
+}
