@@ -1,7 +1,7 @@
 # Development targets. Those with two hash signs are the everyday ones, which `make` lists.
 # They add no compiler flags, so all of them and plain `go` commands share one build cache.
 
-.PHONY: help dev demo build test test-on check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: help dev demo build test test-on check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres setup tools dist release-test release-changes dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -121,11 +121,14 @@ EVENTS ?= 100000
 # A module of its own, so that jetmesh does not depend on the other libraries.
 PEERS := internal/lab/bench/peers
 
-benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md and README.md, in about 25 minutes; some again: PARTS=cost,chart
+benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md and README.md, in about 35 minutes; some again: PARTS=cost,chart
 	go -C $(PEERS) run ./benchmarks -parts '$(or $(PARTS),all)' $(FLAGS)
 
 peers: postgres # what others reach on this machine: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS) $(FLAGS)
+
+flood: postgres # how long quiet tenants wait behind a flood, in about 8 minutes; some cases: make flood FLAGS='-only written,webhooks'
+	go -C $(PEERS) run ./flood $(FLAGS)
 
 life: postgres # what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
 	go -C $(PEERS) run ./life $(FLAGS)

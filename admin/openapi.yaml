@@ -3663,13 +3663,15 @@ components:
         kind: {type: string, enum: [owner, tap]}
         consumers: {type: array, items: {type: string}}
         exists: {type: boolean, description: its durable is there}
-        lag: {type: integer, description: messages not yet delivered to it}
+        lag: {type: integer, description: 'events not yet delivered to it, including those that wait for their turn'}
         ackPending: {type: integer, description: 'delivered, not yet settled'}
         parked: {type: integer, description: 'of those, waiting for a retry'}
         floor: {type: integer, format: int64}
         paused: {type: boolean}
         pausedUntil: {type: string, format: date-time}
         holdOnFailure: {type: boolean, description: an exhausted event holds its aggregate until it is replayed with success or skipped}
+        fairBy: {type: string, description: the header whose values are served in turn}
+        tenants: {type: array, description: 'the ten tenants with the most events that wait for their turn, in all outboxes', items: {$ref: '#/components/schemas/TenantEvents'}}
         blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100. Except in a list, the held aggregates of this outbox follow', items: {type: string}}
         blockedAggregates: {type: array, description: 'the details of blockedKeys; not in a list', items: {$ref: '#/components/schemas/BlockedAggregate'}}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
@@ -4176,6 +4178,12 @@ components:
         held: {type: boolean, description: the later events are held in the outbox until the event is replayed with success or skipped}
         since: {type: string, format: date-time}
         blocked: {type: integer, description: 'events behind it; absent if none is known'}
+    TenantEvents:
+      type: object
+      required: [tenant, events]
+      properties:
+        tenant: {type: string, description: empty for events without the header}
+        events: {type: integer}
     HungHandlers:
       type: object
       description: Handlers of one process that have ignored their timeout and still run

@@ -113,6 +113,7 @@ func (s *merged) add(other Subscription) error {
 	mergeSetting(&errs, s.Name, "start", &s.Start, other.Start)
 	mergeSetting(&errs, s.Name, "ordered", &s.Ordered, other.Ordered)
 	mergeSetting(&errs, s.Name, "holdOnFailure", &s.HoldOnFailure, other.HoldOnFailure)
+	mergeSetting(&errs, s.Name, "fairBy", &s.FairBy, other.FairBy)
 	return errors.Join(errs...)
 }
 
@@ -177,8 +178,15 @@ func (s *merged) complete() error {
 	require(s.Tap || s.Start == Start{}, "start", "unset, since an owner begins with the oldest event", s.Start)
 	require(!s.HoldOnFailure || !s.Tap, "holdOnFailure", "false, since a tap has no rows in which events could wait", true)
 	require(!s.HoldOnFailure || s.Ordered, "ordered", "true if HoldOnFailure is set", false)
+	require(s.FairBy == "" || !s.Tap, "fairBy", "empty, since a tap has no rows in which events could wait", s.FairBy)
+	require(s.FairBy == "" || isHeaderName(s.FairBy), "fairBy", "the name of a header that events can have, such as tenant", fmt.Sprintf("%.80q", s.FairBy))
 	require(!s.Start.New || s.Start.Since.IsZero(), "start", "new or since a time", s.Start)
 	return errors.Join(errs...)
+}
+
+func isHeaderName(name string) bool {
+	e := Event{Consumer: "c", Type: "t", AggregateType: "a", AggregateID: "1", Payload: []byte("{}"), Headers: map[string]string{name: "v"}}
+	return e.Validate() == nil
 }
 
 // passesOver reports whether a subscription skips the event types that it has never handled. awaitHandler is the

@@ -55,6 +55,10 @@ type Subscription struct {
 	// Ordered, every process follows the durable, and an existing durable must be changed first, with
 	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
 	HoldOnFailure bool
+	// FairBy names a header, such as "tenant". While events wait, the header's values are served in turn, so that one
+	// tenant's flood does not delay the others. Events without the header count as one tenant. Default "": the oldest
+	// event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.
+	FairBy string
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
 	// its type, as during a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has
 	// never handled, see [Tap].

@@ -140,6 +140,12 @@ type SubscriptionState = meshtype.SubscriptionState
 // A Durable is the server's state of one subscription: its position in the events stream. See [meshtype.Durable].
 type Durable = meshtype.Durable
 
+// A FairQueue describes the events that wait for their tenant's turn. See [meshtype.FairQueue].
+type FairQueue = meshtype.FairQueue
+
+// TenantEvents counts one tenant's waiting events. See [meshtype.TenantEvents].
+type TenantEvents = meshtype.TenantEvents
+
 // A Queue is a tap without a durable, so that there can be many thousands. See [meshtype.Queue].
 type Queue = meshtype.Queue
 

@@ -3420,8 +3420,11 @@ type Subscription struct {
 	EventTypes []string `json:"eventTypes,omitempty,omitzero"`
 
 	// Exists its durable is there
-	Exists bool  `json:"exists"`
-	Floor  int64 `json:"floor,omitempty,omitzero"`
+	Exists bool `json:"exists"`
+
+	// FairBy the header whose values are served in turn
+	FairBy string `json:"fairBy,omitempty,omitzero"`
+	Floor  int64  `json:"floor,omitempty,omitzero"`
 
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
 	Health *SubscriptionHealth `json:"health,omitempty"`
@@ -3433,7 +3436,7 @@ type Subscription struct {
 	Hung []HungHandlers   `json:"hung,omitempty,omitzero"`
 	Kind SubscriptionKind `json:"kind"`
 
-	// Lag messages not yet delivered to it
+	// Lag events not yet delivered to it, including those that wait for their turn
 	Lag  int    `json:"lag"`
 	Name string `json:"name"`
 
@@ -3447,6 +3450,9 @@ type Subscription struct {
 
 	// Processes that run it
 	Processes int `json:"processes,omitempty,omitzero"`
+
+	// Tenants the ten tenants with the most events that wait for their turn, in all outboxes
+	Tenants []TenantEvents `json:"tenants,omitempty,omitzero"`
 
 	// Title what its handlers do, as its processes say
 	Title string `json:"title,omitempty,omitzero"`
@@ -3481,6 +3487,14 @@ type SubscriptionHealth struct {
 // SubscriptionList defines model for SubscriptionList.
 type SubscriptionList struct {
 	Items []Subscription `json:"items"`
+}
+
+// TenantEvents defines model for TenantEvents.
+type TenantEvents struct {
+	Events int `json:"events"`
+
+	// Tenant empty for events without the header
+	Tenant string `json:"tenant"`
 }
 
 // Topic defines model for Topic.

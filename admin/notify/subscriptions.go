@@ -41,7 +41,7 @@ func (s *survey) subscriptionProblems(context.Context) (found surveyResult, err 
 		return found, err
 	}
 	found.partial = all.partial
-	owned := map[string]bool{}
+	owned := subhealth.ServedInTurn(all.subs) // their events wait for a turn, not for an owner
 	for i := range all.subs {
 		sub, h := &all.subs[i], &all.health[i]
 		for _, consumer := range sub.Consumers {

@@ -51,7 +51,35 @@ type Durable struct {
 	PausedUntil  time.Time `json:"pausedUntil,omitzero"`
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // an exhausted event blocks its aggregate
+
+	FairBy    string     `json:"fairBy,omitempty"`    // the header whose values are served in turn
+	FairQueue *FairQueue `json:"fairQueue,omitempty"` // nil if no event waits for its turn; mesh.Mesh.Durable leaves it out
 }
+
+// A FairQueue describes the events that wait in the outboxes for their tenant's turn. It is about two seconds old.
+type FairQueue struct {
+	Events    int            `json:"events"`
+	OldestAt  time.Time      `json:"oldestAt"`
+	Tenants   []TenantEvents `json:"tenants"`             // up to ten, those with the most events first
+	Overflows bool           `json:"overflows,omitempty"` // a bound is reached: further events wait in plain order, uncounted
+}
+
+// TenantEvents counts one tenant's waiting events. Tenant is empty for events without the header.
+type TenantEvents struct {
+	Tenant string `json:"tenant"`
+	Events int    `json:"events"`
+}
+
+// Undelivered is Pending plus the events that wait for their tenant's turn.
+func (d *Durable) Undelivered() uint64 {
+	if d.FairQueue == nil {
+		return d.Pending
+	}
+	return d.Pending + uint64(d.FairQueue.Events)
+}
+
+// Backlog is Lag plus the events that wait for their tenant's turn.
+func (d *Durable) Backlog() uint64 { return d.Undelivered() + uint64(d.AckPending) }
 
 // Lag is the number of the subscription's pending and unacked messages.
 func (d *Durable) Lag() uint64 { return d.Pending + uint64(d.AckPending) }

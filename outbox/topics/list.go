@@ -166,7 +166,7 @@ func (t *Topic) addLog(r subscribers.Report, log subscribers.TypeReport) {
 func subscriberOf(s subscribers.Subscriber, eventType string, reports []subscribers.Report, owner mesh.Durable) Subscriber {
 	to := Subscriber{
 		Consumer: s.Consumer, Start: s.Topics[eventType].Start, Run: s.Run,
-		Subscription: owner.Subscription, Waiting: int64(owner.Lag()), Paused: owner.Paused, AwaitsEmptying: s.AwaitsEmptying(),
+		Subscription: owner.Subscription, Waiting: int64(owner.Backlog()), Paused: owner.Paused, AwaitsEmptying: s.AwaitsEmptying(),
 		DeclaredRetention: Retention(s.Marks.Keep[eventType].For),
 	}
 	if to.DeclaredRetention == Retention(mesh.Forever) {

@@ -150,12 +150,18 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 	}
 	if d := s.Durable; d != nil {
 		to.Exists = true
-		to.Lag = int(d.Pending)
+		to.Lag = int(d.Undelivered())
 		to.AckPending = d.AckPending
 		to.Floor = int64(d.AckFloor)
 		to.Paused = d.Paused
 		to.PausedUntil = render.UTC(d.PausedUntil)
 		to.HoldOnFailure = d.HoldOnFailure
+		to.FairBy = d.FairBy
+		if d.FairQueue != nil {
+			for _, t := range d.FairQueue.Tenants {
+				to.Tenants = append(to.Tenants, client.TenantEvents{Tenant: t.Tenant, Events: t.Events})
+			}
+		}
 		to.Parked = min(parked[s.Name], d.AckPending)
 	}
 	return to

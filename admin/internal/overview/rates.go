@@ -75,7 +75,7 @@ func (r *rates) record(ctx context.Context, snap *snapshot.Snapshot) {
 	failing := r.deps.Failures.Parked()
 	for i := range snap.Subscriptions {
 		if sub := &snap.Subscriptions[i]; sub.Durable != nil {
-			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Pending)}
+			m.Subs[sub.Name] = subscriptionCounters{int64(sub.Durable.Answered), int64(failing[sub.Name]), int64(sub.Durable.Undelivered())}
 		}
 	}
 	data, err := json.Marshal(m)

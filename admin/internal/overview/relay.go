@@ -80,8 +80,11 @@ func slowRelay(snap *snapshot.Snapshot) []client.Cause {
 // waitingConsumers returns a cause for each consumer whose events wait in the table. An owner that lags has conditions
 // of its own, and handling the events of dead sagas is optional.
 func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
-	owners := snap.Owners()
+	owners, inTurn := snap.Owners(), subhealth.ServedInTurn(snap.Subscriptions)
 	for _, w := range snap.WaitingConsumers {
+		if inTurn[w.Consumer] {
+			continue
+		}
 		pending := render.Count(int(w.Rows), "event")
 		c := client.Cause{
 			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, pending), Count: int(w.Rows),

@@ -75,7 +75,7 @@ func (f *folded) add(c client.Cause) {
 func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client.Cause) {
 	if d := sub.Durable; d.Paused {
 		causes = append(causes, client.Cause{
-			Kind: "subscription", Code: client.SubscriptionPaused, Subscription: sub.Name, Count: int(d.Pending), Command: "subs show " + sub.Name,
+			Kind: "subscription", Code: client.SubscriptionPaused, Subscription: sub.Name, Count: int(d.Undelivered()), Command: "subs show " + sub.Name,
 			Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)),
 		})
 	}

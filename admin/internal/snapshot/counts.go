@@ -116,7 +116,7 @@ func (s *Snapshot) Backlogs() map[string]backlog {
 	for i := range s.Subscriptions {
 		b := backlog{listed: true}
 		if d := s.Subscriptions[i].Durable; d != nil {
-			b.Undelivered = int(d.Pending)
+			b.Undelivered = int(d.Undelivered())
 			b.Unacked = d.AckPending
 		}
 		if name := s.Subscriptions[i].Name; !all[name].listed || s.Subscriptions[i].Durable != nil {

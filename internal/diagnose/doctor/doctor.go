@@ -83,6 +83,9 @@ type examination struct {
 	lease    outbox.LeaseState // set by checkLease
 	leaseEnd time.Time         // by this machine's clock
 
+	waitedForRelay time.Duration            // the age of the oldest event that waits for the relay; set by checkBacklog
+	subscriptions  []mesh.SubscriptionState // set by checkSubscriptions
+
 	onlyOutages bool // see Outages
 	tableLocked bool // a lock blocks reads of an outbox table
 
@@ -101,6 +104,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	if e.m != nil {
 		findings = append(findings, e.run(ctx, checkSubscriptions)...)
+		e.excuseTurns(findings)
 		e.nameEndpoints(ctx, findings)
 		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
 		findings = append(findings, e.run(ctx, checkSubscribers)...)

@@ -77,6 +77,7 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 	if err != nil {
 		return nil, err
 	}
+	e.waitedForRelay = b.OldestUnpublished()
 	about := ""
 	if b.Estimated {
 		about = "about "

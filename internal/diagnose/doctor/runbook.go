@@ -41,7 +41,7 @@ func runbook(check string) string {
 		return "docs/operating/runbook.md#failing-webhooks"
 	case "process.failing":
 		return "docs/operating/runbook.md#a-process-keeps-failing"
-	case "subscription.lag", "subscription.hung", "subscription.pool":
+	case "subscription.lag", "subscription.hung", "subscription.pool", "subscription.fair":
 		return "docs/operating/runbook.md#subscription-lag"
 	case "subscription.passed_over":
 		return "docs/operating/runbook.md#a-tap-passed-over-events"

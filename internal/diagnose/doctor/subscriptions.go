@@ -34,6 +34,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	if err != nil {
 		return nil, err
 	}
+	e.subscriptions = list
 	from := subhealth.Sources{Mesh: e.m, Schema: e.Schema, Timeout: e.Timeout * 3 / 4}
 	if !e.tableLocked {
 		from.DB = e.db
@@ -58,7 +59,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 		}
 		findings = append(findings, e.subscriptionFindings(&list[i], h)...)
 	}
-	return findings, err
+	return append(findings, fairFindings(list)...), err
 }}
 
 // findUnlistedProcesses adds to running the subscriptions whose durables are in use, although the roster lists no process
@@ -116,8 +117,8 @@ func conditionFinding(check, subject string, c subhealth.Condition) Finding {
 func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) Finding {
 	d := s.Durable
 	_, idle := h.Find(subhealth.NoProcess, subhealth.Disabled)
-	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Pending, d.AckPending).fact("health", h.State).
-		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Pending).fact("ackPending", d.AckPending).fact("served", !idle)
+	f := ok("%s of %s: %d pending, %d unacked", s.Kind, strings.Join(s.Consumers, ", "), d.Undelivered(), d.AckPending).fact("health", h.State).
+		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Undelivered()).fact("ackPending", d.AckPending).fact("served", !idle)
 	f.Check = "subscription.lag"
 	f.Subject = s.Name
 	if _, isEndpoint := endpoints.IDOf(s.Name); isEndpoint && h.State == subhealth.Disabled {
@@ -134,7 +135,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 			f = f.level(conditionFinding("", "", c).Level, "%s", c.Remedy)
 		}
 	}
-	if d.Lag() > e.Lag && f.Level == OK {
+	if d.Backlog() > e.Lag && f.Level == OK {
 		f = f.level(Warning, "run more processes, raise Concurrency, or find out why the handler is slow")
 	}
 	if d.Lag() > 10*e.Lag {

@@ -44,6 +44,12 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 		s.waiting += int(sub.Lag())
 		s.ages = f.Oldest.of(sub.Durable)
 	}
+	if d := sub.Durable; d != nil && d.FairQueue != nil {
+		s.waiting += d.FairQueue.Events
+		if d.FairBy != "" { // the oldest event may be that of another endpoint's tenant
+			s.ages.add(d.FairQueue.OldestAt)
+		}
+	}
 	return s
 }
 

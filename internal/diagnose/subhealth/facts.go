@@ -104,10 +104,24 @@ func (f *Facts) SetWebhooks(subs []mesh.SubscriptionState) {
 		if d := subs[i].Durable; d != nil && d.Waiting > 0 && IsWebhooks(&subs[i]) {
 			f.webhooksPull = true
 		}
-		if endpoints.IsRouter(&subs[i]) {
-			f.unrouted[subs[i].Consumers[0]] = int(subs[i].Lag())
+		if d := subs[i].Durable; d != nil && endpoints.IsRouter(&subs[i]) {
+			f.unrouted[subs[i].Consumers[0]] = int(d.Backlog())
 		}
 	}
+}
+
+// ServedInTurn returns the consumers whose events wait in an outbox for their tenant's turn. The health of their
+// subscription counts these events.
+func ServedInTurn(subs []mesh.SubscriptionState) map[string]bool {
+	consumers := map[string]bool{}
+	for _, s := range subs {
+		if s.Durable != nil && s.Durable.FairQueue != nil {
+			for _, consumer := range s.Consumers {
+				consumers[consumer] = true
+			}
+		}
+	}
+	return consumers
 }
 
 // IsWebhooks reports whether the role webhook runs a subscription: it is that of an endpoint, or a router.

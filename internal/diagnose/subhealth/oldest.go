@@ -23,6 +23,15 @@ type ages struct {
 	unread  bool
 }
 
+// add takes an event into account that is not retrying, and has waited since a time.
+func (a *ages) add(since time.Time) {
+	for _, at := range []*time.Time{&a.oldest, &a.backlog} {
+		if at.IsZero() || since.Before(*at) {
+			*at = since
+		}
+	}
+}
+
 // Oldest holds the ages of waiting messages, by durable.
 type Oldest map[string]oldest
 

@@ -113,6 +113,9 @@ func (r *runner) newGatherer() *gather.Gatherer {
 	var warnAgain atomic.Int64 // in nanoseconds since the runner began
 	return gather.New(r.sub.Batches.Calls, func(ctx context.Context, seats []*gather.Seat) (context.Context, func(gather.Result)) {
 		sizes.Observe(float64(len(seats)))
+		for _, s := range seats {
+			s.Owner.(*delivery).noteStart()
+		}
 		ctx, span := r.startBatchSpan(ctx, seats)
 		return ctx, func(result gather.Result) {
 			split := result.Split && !errors.Is(ctx.Err(), context.Canceled) // cancelled events do not run again

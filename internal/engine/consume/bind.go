@@ -50,6 +50,9 @@ func (r *runner) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.bindFairBy(ctx, c.CachedInfo().Config); err != nil {
+		return err
+	}
 	if err := bus.Together(
 		func() error {
 			if err := r.pool.decided.Begin(ctx); err != nil || r.streamCreatedAt().IsZero() {
@@ -161,6 +164,7 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 func (r *runner) durable() jetstream.ConsumerConfig {
 	cfg := registry.DurableConfig(r.bus.Names, r.sub.kind(), r.sub.Name, r.sub.Consumers(), r.sub.AckWait, r.sub.Ordered)
 	registry.SetHold(&cfg, r.sub.HoldOnFailure)
+	registry.SetFairBy(&cfg, r.sub.FairBy)
 	return cfg
 }
 

@@ -37,7 +37,7 @@ var (
 		"Running handlers, including those that were abandoned at their timeout and have not returned.", "subscription")
 	slotsDesc   = newMetricDesc("jetmesh_handler_slots", "Handlers that may run at once in this process: the subscription's Concurrency.", "subscription")
 	activeDesc  = newMetricDesc("jetmesh_ordered_lease_held", "1 if this process is the active one of an ordered subscription, 0 if it stands by.", "subscription")
-	lagDesc     = newMetricDesc("jetmesh_subscription_pending_messages", "Messages in the stream that were not delivered yet to any process of the subscription.", "subscription")
+	lagDesc     = newMetricDesc("jetmesh_subscription_pending_messages", "Events not yet delivered to any process of the subscription: in the stream, or waiting for their tenant's turn.", "subscription")
 	ackDesc     = newMetricDesc("jetmesh_subscription_ack_pending_messages", "Delivered but unacked messages: being handled, or waiting for a retry.", "subscription")
 	depthDesc   = newMetricDesc("jetmesh_dead_letter_depth", "Dead letters of the subscription that are stored.", "subscription")
 	deadAgeDesc = newMetricDesc("jetmesh_dead_letter_oldest_age_seconds", "Age of the subscription's oldest dead letter, in seconds; 0 if there is none.", "subscription")
@@ -110,7 +110,7 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	for _, d := range s.durables {
 		if own[d.Name] != nil {
-			gauge(lagDesc, float64(d.Pending), d.Subscription)
+			gauge(lagDesc, float64(d.Undelivered()), d.Subscription)
 			gauge(ackDesc, float64(d.AckPending), d.Subscription)
 		}
 	}

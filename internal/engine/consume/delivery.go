@@ -47,6 +47,7 @@ type delivery struct {
 	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
 	half       *gather.Half           // set once the event's batch was split
 	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
+	counted    bool                   // in the prefetch; the slots' mutex guards it
 
 	mu              sync.Mutex
 	seat            *gather.Seat // nil without batch handlers; written only by the delivery's goroutine
@@ -179,6 +180,9 @@ func (d *delivery) call(handlers context.Context) {
 	}
 	if d.permit != nil {
 		d.r.limiter.use(d.permit)
+	}
+	if d.r.sub.Batches == nil {
+		d.noteStart()
 	}
 	cause := lineage.Cause{ID: d.event.ID}
 	if d.r.sub.Tap {

@@ -45,6 +45,7 @@
 //	order*                               ordered subscriptions
 //	limit* pausegate connection*         the waits before a handler starts
 //	batch                                handlers that take several events, see package gather
+//	fair                                 FairBy: the durable's setting, and a shorter prefetch
 //	tap passover unhandled skip          events that get no handler here
 //	queue                                attempts at the events of webhook queues
 //	meters collector* span               metrics and traces

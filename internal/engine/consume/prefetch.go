@@ -89,12 +89,12 @@ func (s *slots) awaitPrefetch(ctx context.Context) int {
 		if s.hasRoomLocked() {
 			s.prefetch.resize(s.r.sub, now) // the handlers may have become slow
 		}
-		room, enough := s.roomLocked(), s.hasRoomLocked()
-		if enough {
+		room := s.requestLocked()
+		if room > 0 {
 			s.prefetch.ask(now)
 		}
 		s.mu.Unlock()
-		if enough {
+		if room > 0 {
 			return room
 		}
 		select {
@@ -117,11 +117,22 @@ func (s *slots) roomLocked() int {
 	return s.windowLocked() - s.busy - s.storing - len(s.waiting)
 }
 
-func (s *slots) hasRoomLocked() bool {
+// requestLocked returns how many messages the runner should ask for now, or 0.
+func (s *slots) requestLocked() int {
+	room, paused := s.roomLocked(), s.r.gate.paused.Load()
 	// The budget does not stop an ordered subscription, which must keep pulling to reach other aggregates. It stays
 	// within the budget by unloading the content of waiting messages.
-	return 4*s.roomLocked() >= s.windowLocked() && (s.r.order != nil || s.r.gate.paused.Load() || s.r.budget.allows())
+	if 4*room < s.windowLocked() || s.r.order == nil && !paused && !s.r.budget.allows() {
+		return 0
+	}
+	takesOver := s.r.order != nil && s.r.order.takeover != nil
+	if s.r.sub.FairBy == "" || paused || takesOver {
+		return room
+	}
+	return min(room, s.fairRoomLocked())
 }
+
+func (s *slots) hasRoomLocked() bool { return s.requestLocked() > 0 }
 
 func (s *slots) signalFreed() {
 	trySend(s.freed, struct{}{})

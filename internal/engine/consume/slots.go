@@ -24,6 +24,7 @@ type slots struct {
 	busy      int         // slots in use, out of Concurrency
 	storing   int         // deliveries that have freed their slot and are storing their record
 	abandoned int         // handlers that ignored their timeout and still run, without a slot
+	started   int         // of those three, the deliveries whose handler has started; counted only with FairBy
 	stopped   bool
 	workers   workers
 	prefetch  prefetch
@@ -135,7 +136,12 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 	case abandonedHandler:
 		s.abandoned--
 	}
-	s.prefetch.handled++
+	if t.d.counted {
+		s.started--
+	} else {
+		s.prefetch.handled++
+	}
+	t.d.counted = true // the batch of an abandoned delivery may still start
 	s.fillSlotsLocked(t.handlers)
 	if s.hasRoomLocked() {
 		s.signalFreed()

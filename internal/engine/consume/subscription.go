@@ -29,6 +29,7 @@ type Subscription struct {
 	AwaitHandler time.Duration
 
 	HoldOnFailure bool
+	FairBy        string
 	Batches       *Batches // nil unless a handler takes batches
 
 	Tap        bool

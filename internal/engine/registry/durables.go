@@ -34,6 +34,7 @@ func (reg *Registry) Durables(ctx context.Context) ([]meshtype.Durable, error) {
 		}
 	}
 	slices.SortFunc(list, func(a, b meshtype.Durable) int { return strings.Compare(a.Name, b.Name) })
+	reg.addFairQueues(ctx, list)
 	unanswered = slices.DeleteFunc(unanswered, func(name string) bool {
 		return !strings.HasPrefix(name, reg.bus.Names.OwnerDurable("")) && !strings.HasPrefix(name, reg.bus.Names.TapDurable(""))
 	})
@@ -55,7 +56,7 @@ func DurableOf(info *jetstream.ConsumerInfo) (meshtype.Durable, bool) {
 		Name: cfg.Durable, Subscription: subscription, Kind: cfg.Metadata[metaKind], Ordered: cfg.Metadata[MetaOrdered] == "true", Filters: FiltersOf(cfg),
 		Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting,
 		Delivered: info.Delivered.Stream, AckFloor: info.AckFloor.Stream, Answered: info.AckFloor.Consumer, Deliveries: info.Delivered.Consumer, Created: info.Created,
-		HoldOnFailure: Holds(cfg),
+		HoldOnFailure: Holds(cfg), FairBy: FairBy(cfg),
 	}
 	d.AtAckLimit = info.Config.MaxAckPending > 0 && info.NumAckPending >= info.Config.MaxAckPending
 	if last := info.AckFloor.Last; last != nil {

@@ -108,7 +108,9 @@ func (reg *Registry) stateOf(ctx context.Context, durable string) (s meshtype.Su
 		s.Name = d.Subscription
 		s.Kind = d.Kind
 		s.Consumers = d.Consumers
-		s.Durable = &d
+		one := []meshtype.Durable{d}
+		reg.addFairQueues(ctx, one)
+		s.Durable = &one[0]
 	}
 	return s, err
 }

@@ -12,4 +12,5 @@
 //	topics=consumer=<name>    Subscriber
 //	topics=outbox=<source>    Report
 //	topics=idle               Idle, by consumer
+//	topics=fair               the events that wait for their tenant's turn, by outbox
 package subscribers

@@ -45,6 +45,8 @@ type Values struct {
 	// MaxParked bounds a subscriber's exhausted and held copies. They wait for an operator, so they have a bound of
 	// their own: one poisoned aggregate must not stop the others.
 	MaxParked int
+	// MaxFairEvents bounds the rows of one consumer that wait in its tenants' queues, and a fair subscriber's copies.
+	MaxFairEvents int
 }
 
 // Default returns the values that users get.
@@ -77,5 +79,6 @@ func Default() Values {
 		CopyBatch:      500,
 		MaxUnsettled:   5000,
 		MaxParked:      100_000,
+		MaxFairEvents:  500_000,
 	}
 }

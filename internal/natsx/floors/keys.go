@@ -45,5 +45,6 @@ const (
 	HubMaxPayload   = "hub.max_payload" // for processes behind a leaf node
 	SubscriberIndex = string(Topics) + "index"
 	IdleSubscribers = string(Topics) + "idle"
+	FairQueues      = string(Topics) + "fair"
 	LastErrors      = string(Topics) + "errors" // of failing processes; relays can write no key without this prefix
 )

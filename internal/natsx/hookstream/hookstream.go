@@ -18,6 +18,11 @@ const QueuePrefix = "hook_"
 // RouterPrefix begins the name of a tap that copies a consumer's events to the queues.
 const RouterPrefix = "webhook-router_"
 
+// IsWebhooks reports whether a subscription is that of an endpoint, or a router.
+func IsWebhooks(subscription string) bool {
+	return strings.HasPrefix(subscription, QueuePrefix) || strings.HasPrefix(subscription, RouterPrefix)
+}
+
 // Names builds the stream names and subjects of one mesh. NATS stores them, so changing one orphans the queued events.
 type Names struct{ prefix string }
 

@@ -10,6 +10,7 @@
 //	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, readiness
 //	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
 //	route_     tracks the durables and their publish credit; hands unowned events to a new owner
+//	fair_      serves the tenants of a fair consumer in turn
 //	publish_   the publish pipeline: acks, atomic batches, order, held events, retries, duplicates
 //	settle_    writes to the rows: outcomes, dispatching marks, the relay_low watermark
 //	repair_    republishes after NATS or Postgres lost data, or the sequence was reset

@@ -95,6 +95,11 @@ func (t *topics) TapsOnly(consumer string) bool {
 	return t.routes.tapped[consumer] && consumer != subscribers.WebhookConsumer // webhook endpoints never have an owner
 }
 
+func (t *topics) IsFair(consumer string) bool {
+	_, fair := t.routes.pacerOf(consumer)
+	return fair
+}
+
 func (t *topics) ClockOffset() time.Duration { return t.s.clock.behind(t.s.m.Now()) }
 
 func (t *topics) Skip(ctx context.Context, ids []string, reason string) error {

@@ -38,7 +38,7 @@ func (r *Relay) meshCollector() *meshCollector {
 	return &meshCollector{
 		relay: r,
 		pending: desc("jetmesh_durable_pending_messages",
-			"Messages in the stream not yet delivered to any process of the subscription. Covers every subscription of the mesh.", "subscription", "kind"),
+			"Events not yet delivered to any process of the subscription: in the stream, or waiting for their tenant's turn. Covers every subscription of the mesh.", "subscription", "kind"),
 		ackPending: desc("jetmesh_durable_ack_pending_messages",
 			"Delivered but unacked messages of the subscription: being handled, or waiting for a retry.", "subscription", "kind"),
 		idle: desc("jetmesh_durable_idle_seconds",
@@ -74,7 +74,7 @@ func (c *meshCollector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	for _, d := range c.relay.subscriptions.all() {
-		gauge(c.pending, float64(d.Pending), d.Subscription, d.Kind)
+		gauge(c.pending, float64(d.Undelivered()), d.Subscription, d.Kind)
 		gauge(c.ackPending, float64(d.AckPending), d.Subscription, d.Kind)
 		gauge(c.idle, time.Since(d.lastActive).Seconds(), d.Subscription, d.Kind)
 		if strings.HasPrefix(d.Subscription, hookstream.QueuePrefix) {

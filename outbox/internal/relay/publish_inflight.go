@@ -15,13 +15,15 @@ type inFlightRow struct {
 	streamSeq               uint64    // stream sequence from the publish ack
 	publishedAt             time.Time // time of the publish ack; zero until it arrives
 	settled                 bool      // an outcome settled the row, so it need not become dispatching
+	waitedItsTurn           bool      // see [publisher.lowestSeq]
 	unowned                 string    // the event's consumer if the message goes only to taps, which send no outcome; else ""
 }
 
 // track registers an item before its publish, because its outcome may arrive before the ack.
 func (p *publisher) track(it *item) {
 	if it.row == nil {
-		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lostSeq: it.lostSeq}
+		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lostSeq: it.lostSeq,
+			waitedItsTurn: it.waitedItsTurn}
 	}
 	p.byID[it.row.id] = it.row
 }
@@ -176,12 +178,13 @@ func (p *publisher) marked(rows []*inFlightRow) {
 	p.signalRoom()
 }
 
-// lowestSeq returns the lowest seq among the events in flight.
+// lowestSeq returns the lowest seq among the events in flight. It leaves out rows from tenants' queues: the head of a
+// flood is always in flight, and would keep the sweep from tracking any later row.
 func (p *publisher) lowestSeq() (seq int64, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, row := range p.byID {
-		if !ok || row.seq < seq {
+		if !row.waitedItsTurn && (!ok || row.seq < seq) {
 			seq = row.seq
 			ok = true
 		}

@@ -32,6 +32,7 @@ type reader struct {
 	routes     *routes
 	publisher  *publisher
 	holds      *aggregateHolder
+	fair       *fairness
 	maxPayload int
 
 	cursor        int64 // every seq up to this one was read, or is recorded as missing in seqGaps
@@ -53,6 +54,7 @@ type reader struct {
 // backlog cannot starve late commits or other consumers.
 func (r *reader) read(ctx context.Context) error {
 	defer r.endPrefetch()
+	defer r.fair.stop()
 	gapPacer := queryPacer{maxPause: r.cfg.PollInterval}
 	resting := false
 	for ctx.Err() == nil {
@@ -103,7 +105,11 @@ func (r *reader) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if more || decided {
+		served, err := r.serveTurns(ctx)
+		if err != nil {
+			return err
+		}
+		if more || decided || served {
 			continue
 		}
 		if resting, err = r.sleep(ctx, &gapPacer); err != nil {
@@ -232,6 +238,7 @@ func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait boo
 			if err := r.publisher.park(ctx, it, why); err != nil {
 				return err
 			}
+		case mayWait && !behind && r.placeNew(it):
 		case mayWait && (behind || !r.routes.admit(it.event.Consumer, len(it.event.Payload))):
 			r.pass(it)
 		case r.holds.applies(it.event.Consumer):

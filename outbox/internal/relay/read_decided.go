@@ -121,13 +121,15 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	return steps, nil
 }
 
+const rowsBySeq = `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`
+
 // readDue reads the due rows that a scan step has found, and advances the scan to its next page.
 func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more bool, err error) {
 	began := time.Now()
 	last, more, due := c.last, c.more, c.due
 	if len(due) > 0 {
 		var truncated bool
-		items, truncated, err = r.query(ctx, `unnest($2::bigint[]) as due (n) cross join lateral (select * from {{schema}}.outbox r where r.seq = due.n offset 0) r`, due)
+		items, truncated, err = r.query(ctx, rowsBySeq, due)
 		if err != nil {
 			return nil, false, err
 		}

@@ -28,5 +28,7 @@ type item struct {
 	after      string // id of the event that must succeed first (sibling.HeaderAfter); only with HoldOnFailure
 	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
 
+	waitedItsTurn bool // the row comes from a tenant's queue
+
 	row *inFlightRow // set when the publisher takes the item
 }

@@ -55,14 +55,15 @@ func (r *reader) readAllWaiting(ctx context.Context) (more bool, err error) {
 	r.rewind()
 	for _, consumer := range r.routes.takeConsumersToRead() {
 		r.stopReadingWaiting(consumer)
+		r.dropQueues(consumer)
 		r.waiting[consumer] = 0
 		delete(r.ahead, consumer)
 	}
-	if len(r.waiting) == 0 {
+	consumers := slices.DeleteFunc(slices.Collect(maps.Keys(r.waiting)), r.fair.isFull)
+	if len(consumers) == 0 {
 		return false, nil
 	}
 	r.endPrefetch() // the prefetched rows lack these consumers' payloads
-	consumers := slices.Collect(maps.Keys(r.waiting))
 	if err := r.readGapsIfOrdered(ctx, consumers); err != nil {
 		return false, err
 	}
@@ -192,9 +193,18 @@ func (r *reader) admitWaiting(rows []*item) (n int, early bool) {
 			r.waiting[it.event.Consumer] = it.seq
 			continue
 		}
-		early = r.publisher.earlierInFlight(it)
-		if early || !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
-			return i, early
+		if r.publisher.earlierInFlight(it) {
+			return i, true
+		}
+		switch r.fair.place(it, true) {
+		case queued:
+			it.publishable = false // until its turn
+		case overflows:
+			return i, false
+		case sendNow:
+			if !r.routes.admit(it.event.Consumer, len(it.event.Payload)) {
+				return i, false
+			}
 		}
 		r.waiting[it.event.Consumer] = it.seq
 	}

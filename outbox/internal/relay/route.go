@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/mesh"
@@ -27,6 +28,7 @@ type routes struct {
 	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
 
 	unowned unownedConsumers
+	pacers  atomic.Pointer[map[string]pacer] // by consumer
 }
 
 // An owner is the durable that owns a consumer.
@@ -306,6 +308,7 @@ func (t *routes) applyListing(list []mesh.Durable, upTo uint64, claimed map[stri
 	t.all = list
 	t.lastSeqAtListing = upTo
 	t.setOrderedLocked(list)
+	t.setPacersLocked(list)
 	return len(t.consumersToRead) > 0, lagging
 }
 
@@ -356,7 +359,7 @@ func (t *routes) update(d mesh.Durable) (same, news, lags bool) {
 		return true, false, false
 	}
 	before := t.durables[d.Name]
-	if before == nil || before.durable.Ordered != d.Ordered || !before.durable.Created.Equal(d.Created) || !slices.Equal(before.durable.Consumers, d.Consumers) {
+	if before == nil || before.durable.Ordered != d.Ordered || before.durable.FairBy != d.FairBy || !before.durable.Created.Equal(d.Created) || !slices.Equal(before.durable.Consumers, d.Consumers) {
 		return false, false, false
 	}
 	o, lags := t.newOwner(d)

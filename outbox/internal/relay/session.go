@@ -203,7 +203,8 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	holds.publisher = publisher
-	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, maxPayload: maxPayload, cursor: cursor,
+	fair := s.newFairness(ctx, routes, publisher, topics)
+	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, fair: fair, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
 	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
 	settler.gatherer.Window = settleSpacing
@@ -224,6 +225,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"schedule":     s.scheduleLoop,
 		"applied":      s.appliedLoop,
 		"limits":       func(ctx context.Context) error { return s.payloadLoop(ctx, maxPayload) },
+		"fairness":     fair.reportLoop,
 		"topics":       topics.topicsLoop,
 	}}, nil
 }

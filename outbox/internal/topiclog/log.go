@@ -38,6 +38,8 @@ type Session interface {
 	// TapsOnly reports whether a consumer has taps and no owner. The log makes no copies for such a consumer, because
 	// the relay would settle them although no owner has handled them.
 	TapsOnly(consumer string) bool
+	// IsFair reports whether the relay serves a consumer's tenants in turn. It can do so only with events that are copied.
+	IsFair(consumer string) bool
 	// ClockOffset is how far the mesh's clock is ahead of the database's. The log stores its times by the mesh's clock,
 	// because they are compared with subscribers' start times, which use that clock.
 	ClockOffset() time.Duration

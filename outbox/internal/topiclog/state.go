@@ -43,7 +43,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return s.unsettled.hasRoom(&l.Tuning) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
+	return l.hasRoom(s.Consumer, &s.unsettled) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.

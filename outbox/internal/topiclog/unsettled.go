@@ -12,6 +12,7 @@ import (
 
 const (
 	maxUnsettledBytes = 64 << 20 // limit on the payload bytes of one subscriber's unsettled copies, except parked ones
+	maxFairBytes      = 1 << 30  // the same for a fair subscriber
 	// maxFollowerBytes limits unsettled.followerBytes. Those copies take up space in the events stream, which all
 	// consumers share.
 	maxFollowerBytes = 512 << 20
@@ -39,9 +40,22 @@ type unsettled struct {
 	nextCount time.Time
 }
 
-// hasRoom reports whether another batch stays within the bounds.
-func (u *unsettled) hasRoom(t *tuning.Values) bool {
-	return u.copies+t.CopyBatch <= t.MaxUnsettled && u.bytes+maxStepBytes <= maxUnsettledBytes && !u.tooManyParked(t)
+// hasRoom reports whether another batch stays within a consumer's bounds.
+func (l *Log) hasRoom(consumer string, u *unsettled) bool {
+	copies, bytes := l.Tuning.MaxUnsettled, int64(maxUnsettledBytes)
+	if l.session.IsFair(consumer) {
+		copies = max(copies, l.Tuning.MaxFairEvents)
+		bytes = maxFairBytes
+	}
+	return u.copies+l.Tuning.CopyBatch <= copies && u.bytes+maxStepBytes <= bytes && !u.tooManyParked(&l.Tuning)
+}
+
+// AtBound reports whether published events wait in the log because the subscriber has too many unsettled copies.
+func (l *Log) AtBound(consumer string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s := l.backlog[consumer]
+	return s != nil && l.lags(s) && !l.hasRoom(consumer, &s.unsettled)
 }
 
 func (u *unsettled) tooManyParked(t *tuning.Values) bool {
@@ -94,7 +108,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	began := time.Now()
 	before := u.copies
 	err := l.read(ctx, countCopies, []any{consumer, u.floor}, []any{&u.copies, &u.bytes, &u.parked, &u.followerBytes, &u.floor}, nil)
-	if err == nil && !u.hasRoom(&l.Tuning) && (u.inProcess || u.pause == maxCountPause) {
+	if err == nil && !l.hasRoom(consumer, &u) && (u.inProcess || u.pause == maxCountPause) {
 		l.countInProcessAsParked(ctx, consumer, &u)
 	}
 	took := time.Since(began)
@@ -107,7 +121,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 		return fmt.Errorf("count the copies of %s: %w", consumer, err)
 	}
 	switch {
-	case !u.hasRoom(&l.Tuning):
+	case !l.hasRoom(consumer, &u):
 		u.pause = min(max(2*u.pause, minCountPause), maxCountPause)
 	case u.copies < l.Tuning.MaxUnsettled/2:
 		u.pause /= 4

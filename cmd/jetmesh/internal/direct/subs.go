@@ -73,7 +73,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				}
 			}
 			if d := sub.Durable; d != nil {
-				lag = fmt.Sprint(d.Lag())
+				lag = fmt.Sprint(d.Backlog())
 				pending = fmt.Sprint(d.AckPending)
 				floor = fmt.Sprint(d.AckFloor)
 			}
@@ -199,7 +199,15 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
 		if d.HoldOnFailure {
 			line("on failure", "%s", remote.HoldText)
 		}
-		line("lag", "%d pending, %d unacked", d.Pending, d.AckPending)
+		line("lag", "%d pending, %d unacked", d.Undelivered(), d.AckPending)
+		if d.FairBy != "" {
+			line("fair by", "%s", d.FairBy)
+		}
+		if d.FairQueue != nil {
+			for _, t := range d.FairQueue.Tenants {
+				line("tenant", "%s", operate.Printable(remote.TenantText(t.Tenant, t.Events)))
+			}
+		}
 		line("delivered", "up to message %d", d.Delivered)
 		line("answered", "up to message %d", d.AckFloor)
 	}

@@ -177,6 +177,12 @@ func showSubscription(c *adminCall, args []string) error {
 			defer c.hintAtOutboxes() // each has its own held events
 		}
 		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
+		if sub.FairBy != "" {
+			t.Field("fair by", sub.FairBy)
+		}
+		for _, tenant := range sub.Tenants {
+			t.Field("tenant", TenantText(tenant.Tenant, tenant.Events))
+		}
 		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
 		if sub.Counts != nil {
 			t.Field("events", countsText(sub.Counts))
@@ -213,6 +219,11 @@ func WithHold(state string, holdOnFailure bool) string {
 		return state + ", holds on failure"
 	}
 	return state
+}
+
+// TenantText describes a tenant's events that wait for their turn.
+func TenantText(tenant string, events int) string {
+	return fmt.Sprintf("%s: %d waiting", cmp.Or(tenant, "(none)"), events)
 }
 
 // BlockedText describes a blocked aggregate: the event that blocks it, and how many events wait behind that one.

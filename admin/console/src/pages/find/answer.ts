@@ -57,7 +57,8 @@ function whatIsOpen({ records, trace, tree, subscriptions }: Results): Answer | 
     if (!first) continue;
     const owner = subscriptions.find((s) => s.kind === 'owner' && s.exists && s.consumers.includes(first.name ?? ''));
     const look = lookOf(owner?.health);
-    if (owner && !first.errorCode && state !== 'held' && look.rank > 0 && !['failing', 'retrying', 'unknown'].includes(look.word)) {
+    const othersFlood = owner?.fairBy && look.word === 'behind'; // says nothing about this event's tenant
+    if (owner && !othersFlood && !first.errorCode && state !== 'held' && look.rank > 0 && !['failing', 'retrying', 'unknown'].includes(look.word)) {
       const sentence = `has waited ${span(first.waitedMs ?? 0)} for ${nameOf(first)}, which ${look.word.startsWith('no ') ? 'has' : 'is'} ${look.word}`;
       return { sentence, shape: look.shape, action: { word: 'View', to: link('subscriptions', owner.name) } };
     }

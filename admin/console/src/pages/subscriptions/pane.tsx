@@ -26,6 +26,7 @@ import { Blocked } from './blocked';
 import { type Row, rowOf } from './condition';
 import { Fails } from './fails';
 import { Notices } from './notices';
+import { Tenants } from './tenants';
 
 interface Props { name: string; endpoint: Endpoint | undefined; changed: () => void }
 
@@ -71,6 +72,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
       <Blocked title="Blocked aggregates" sub={sub} aggregates={sub.blockedAggregates?.filter((a) => !a.held) ?? []} total={row.counts.blockedAggregates} again={again} />
       {may('outbox:event:view') && <Fails sub={sub} />}
       <CountList sub={sub} />
+      <Tenants sub={sub} />
       <LastHour subscription={sub.name} />
       <Facts row={row} />
       {may('outbox:audit:view') && <People audit={audit} name={sub.name} />}
@@ -140,6 +142,7 @@ function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
     ['Event types', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
     ['Kind', sub.kind === 'owner' ? 'Owner: its result sets the event status' : 'Tap: its result does not affect the event status'],
     ['Order', sub.holdOnFailure && 'An exhausted event holds its aggregate'],
+    ['Fair by', sub.fairBy],
     ['Processes', number(sub.processes ?? 0)],
     ['Version', sub.versions && `jetmesh ${sub.versions.join(', ')}`],
     ['Acknowledged up to', sub.floor ? `message ${number(sub.floor)}` : ''],

@@ -6,7 +6,7 @@
 //	make benchmarks PARTS=none         # only writes the pages and the chart
 //	make benchmarks FLAGS=-brief       # tries the command with single runs of a second
 //
-// Each part runs the program of `make life` or `make peers`. As soon as a part ends, its results go into
+// Each part runs the program of `make life`, `make peers` or `make flood`. As soon as a part ends, its results go into
 // .cache/benchmarks.json, with its commit and machine. The pages are written once that file has all parts. If the parts
 // come from different commits or machines, the pages name those of each part.
 //

@@ -24,7 +24,7 @@ const (
 
 func main() {
 	root := flag.String("root", "../../../..", "the repository's folder")
-	names := flag.String("parts", "all", "the parts to measure: all, none, or some of cost,latency,chart,backlog,highest")
+	names := flag.String("parts", "all", "the parts to measure: all, none, or some of cost,latency,chart,backlog,highest,flood")
 	brief := flag.Bool("brief", false, "try the command with single runs of a second; their figures mean nothing")
 	var p plan
 	flag.DurationVar(&p.cost, "cost", 4*time.Second, "length of a run of the part cost")
@@ -35,8 +35,10 @@ func main() {
 	p.trial, p.aging = 4*time.Second, 65*time.Second
 	p.p99 = 100 * time.Millisecond
 	p.backlog = 40_000
+	p.flood, p.floodLength = 100_000, 10*time.Second
 	if *brief {
-		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000}
+		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000,
+			flood: 5000, floodLength: time.Second}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -88,7 +90,7 @@ func choose(parts []part, names string) (chosen []part, _ error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("-parts must be all or none, or list cost, latency, chart, backlog or highest, not %q", name)
+			return nil, fmt.Errorf("-parts must be all or none, or list cost, latency, chart, backlog, highest or flood, not %q", name)
 		}
 		chosen = append(chosen, parts[i])
 	}
@@ -107,13 +109,13 @@ func measure(ctx context.Context, parts []part, all results) error {
 	if err != nil {
 		return err
 	}
-	// Both programs are built now, so that a later edit cannot reach a part.
+	// The programs are built now, so that a later edit cannot reach a part.
 	programs, err := os.MkdirTemp("", "jetmesh-benchmarks-")
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(programs)
-	if _, err := output(ctx, "go", "-C", module, "build", "-o", programs, ".", "./life"); err != nil {
+	if _, err := output(ctx, "go", "-C", module, "build", "-o", programs, ".", "./life", "./flood"); err != nil {
 		return err
 	}
 	var errs []error

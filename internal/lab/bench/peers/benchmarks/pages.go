@@ -16,7 +16,7 @@ func writePages(all results) error {
 	pages := map[string]map[string]string{
 		manualPage: {
 			"origin": all.origins(), "cost": r.cost(), "chart": r.chart("../pictures/cost.svg"), "latency": r.latency(),
-			"highest": r.highestRates(), "backlog": r.backlogs(), "disk": r.disk(),
+			"highest": r.highestRates(), "backlog": r.backlogs(), "disk": r.disk(), "flood": r.flood(),
 		},
 		readme: {"summary": r.summary() + "\n\n" + r.chart(chartFile) + "\n\n" + all.origins()},
 	}

@@ -16,10 +16,11 @@ type plan struct {
 	cost, length       time.Duration // of a run
 	trial, aging, hold time.Duration
 	p99                time.Duration // of a rate that holds
-	backlog            int           // events
+	backlog, flood     int           // events
+	floodLength        time.Duration
 }
 
-// A part is one call of life or peers.
+// A part is one call of life, peers or flood.
 type part struct {
 	name, program string
 	args          []string
@@ -55,8 +56,12 @@ func (p plan) parts() []part {
 		{"backlog", "peers", flags("-only river,jetmesh,topic -rate 0 -runs %d -events %d", p.runs, p.backlog),
 			time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*350*time.Microsecond)},
 		{"highest", "life", flags("-highest -trial %s -aging %s -hold %s -p99 %s", p.trial, p.aging, p.hold, p.p99), 3 * search},
+		{"flood", "flood", flags("-events %d -length %s", p.flood, p.floodLength),
+			2 * floodCases * (2*setUp + p.floodLength + time.Duration(p.flood)*100*time.Microsecond)},
 	}
 }
+
+const floodCases = 9
 
 // setUp is the time for a contender's servers and warm-up.
 const setUp = 3 * time.Second

@@ -1,0 +1,78 @@
+package doctor
+
+import (
+	"slices"
+	"time"
+
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// plainBacklog is more messages than a fair relay leaves in the stream once a flood has ended.
+const plainBacklog = 10_000
+
+// fairFindings reports the subscriptions whose tenants are not served in turn, although they should be.
+func fairFindings(subs []mesh.SubscriptionState) (findings []Finding) {
+	for i := range subs {
+		if f, found := fairFinding(&subs[i], subs); found {
+			f.Check = "subscription.fair"
+			f.Subject = subs[i].Name
+			findings = append(findings, f)
+		}
+	}
+	return findings
+}
+
+func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState) (_ Finding, found bool) {
+	d := s.Durable
+	if d == nil || d.FairBy == "" && d.FairQueue == nil {
+		return Finding{}, false
+	}
+	hooked := slices.ContainsFunc(all, func(tap mesh.SubscriptionState) bool {
+		shares := slices.ContainsFunc(tap.Consumers, func(c string) bool { return slices.Contains(d.Consumers, c) })
+		return shares && tap.Durable != nil && tap.Kind == mesh.KindTap && subhealth.IsWebhooks(&tap)
+	})
+	switch q := d.FairQueue; {
+	case q != nil && q.Overflows:
+		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).
+			level(Warning, "run more processes, or skip the flood: `jetmesh subs show %s` lists the tenants", s.Name), true
+	case hooked && d.FairBy != "":
+		return ok("webhook endpoints listen to its consumer and must not wait for it, so it gets a flood in plain order").
+			level(Warning, "publish the events, and let the endpoints take them through the consumer %s", endpoints.TopicsConsumer), true
+	case d.Pending > plainBacklog && d.FairBy != "":
+		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
+			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true
+	case q != nil && d.FairBy != "":
+		return ok("%d events wait for their tenant's turn", q.Events).fact("events", q.Events), true
+	}
+	return Finding{}, false
+}
+
+// excuseTurns takes back the outbox's warnings about events that only wait for their tenant's turn. The checks of their
+// subscription tell whether they move.
+func (e *examination) excuseTurns(findings []Finding) {
+	inTurn := subhealth.ServedInTurn(e.subscriptions)
+	if len(inTurn) == 0 {
+		return
+	}
+	excuse := func(f *Finding) {
+		f.Level = OK
+		f.Advice = ""
+	}
+	// The relay needs up to a minute to record that a row waits for its owner.
+	explained := e.waitedForRelay < max(e.Unpublished, time.Minute)
+	for i := range findings {
+		if f := &findings[i]; f.Check == checkWaitingConsumers.name && inTurn[f.Subject] {
+			f.Found = "its events wait for their tenant's turn"
+			excuse(f)
+		} else if f.Check == checkWaitingConsumers.name && f.Level != OK {
+			explained = false
+		}
+	}
+	for i := range findings {
+		if f := &findings[i]; f.Check == "outbox.unpublished" && explained && e.lease.Held() {
+			excuse(f)
+		}
+	}
+}

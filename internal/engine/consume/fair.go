@@ -1,0 +1,64 @@
+package consume
+
+import (
+	"context"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/engine/registry"
+)
+
+// The relay serves tenants in turn, but a process starts its messages in the order of their arrival. So a fair process
+// holds few messages whose handlers have not started, whether they wait for a slot, a permit, a connection or a batch.
+
+const minFairAhead = 2
+
+// bindFairBy gives the durable the code's FairBy. The process that started last decides. So a process that binds again
+// during a deploy only restores a setting that is missing.
+func (r *runner) bindFairBy(ctx context.Context, cfg jetstream.ConsumerConfig) error {
+	have := registry.FairBy(cfg)
+	if have == r.sub.FairBy || r.consumer != nil && have != "" {
+		return nil
+	}
+	return r.registry.ChangeFairBy(ctx, cfg, r.sub.FairBy)
+}
+
+// leastAhead is how many unstarted messages a fair process may always hold: enough to fill a batch for each handler.
+func (s *Subscription) leastAhead() int {
+	if s.Batches == nil {
+		return minFairAhead
+	}
+	return max(s.Batches.Size*len(s.Batches.Routes), minFairAhead)
+}
+
+// fairRoomLocked returns how many messages a fair process may pull: as many as it has started lately, less those that
+// have not started. It returns 0 until a request is worth its cost.
+func (s *slots) fairRoomLocked() int {
+	least := s.r.sub.leastAhead()
+	ahead := max(int(s.prefetch.recent), least)
+	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started
+	if unstarted >= max(least, ahead*3/4) {
+		return 0
+	}
+	return ahead - unstarted
+}
+
+// noteStart records that the delivery's handler is about to run. A fair process counts a message as handled from then
+// on, so that it fills its slots quickly even if the handlers are slow.
+func (d *delivery) noteStart() {
+	if d.r.sub.FairBy == "" {
+		return
+	}
+	s := &d.r.slots
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d.counted {
+		return
+	}
+	d.counted = true
+	s.started++
+	s.prefetch.handled++
+	if s.hasRoomLocked() {
+		s.signalFreed()
+	}
+}

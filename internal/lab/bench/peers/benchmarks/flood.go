@@ -1,0 +1,37 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+)
+
+// A floodRun is what the program flood prints for one order of delivery.
+type floodRun struct {
+	P99      float64 `json:"p99_s"`
+	Overtime bool    `json:"overtime"`
+	Rate     float64 `json:"flood_per_s"`
+}
+
+func (f floodRun) wait() string {
+	if f.Overtime {
+		return "over " + whole(f.P99)
+	}
+	return hundredths(f.P99)
+}
+
+func (r *report) flood() string {
+	var cases []struct {
+		Title       string
+		Events      float64
+		Fair, Plain floodRun
+	}
+	if err := json.Unmarshal(r.results["flood"].Output, &cases); err != nil || len(cases) == 0 {
+		r.lacks("flood", "figures of a flood")
+		return ""
+	}
+	t := table{{"flood", "in turn, s", "in plain order, s", "the flood's rate, over that in plain order"}}
+	for _, c := range cases {
+		t.add(c.Title, c.Fair.wait(), c.Plain.wait(), hundredths(c.Fair.Rate/c.Plain.Rate))
+	}
+	return fmt.Sprintf("One run of %s each, behind %s events.\n\n%s", spaced(r.flag("flood", "-length")), whole(cases[0].Events), t)
+}

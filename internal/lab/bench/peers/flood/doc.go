@@ -1,0 +1,16 @@
+// Command flood measures how long quiet tenants wait behind the flood of others, in turn and in plain order.
+//
+//	make flood                                   # all cases
+//	make flood FLAGS='-only written,webhooks'
+//	make flood FLAGS='-only written -work 0s'    # empty handlers, which show the relay's cost
+//
+// Each run gets a new database and NATS server. The flood is committed before the relays start. Once they have read or
+// copied it, twenty quiet tenants write twenty events a second between them. An event waits from the start of its
+// transaction until its handler starts, or until the receiver has its webhook. The flood's rate is counted meanwhile.
+//
+// Handlers do 200 events a second: 16 take 80 ms each, or 4 take 200 ms for a batch of 10. So does the flooded endpoint.
+// Each quiet tenant has an endpoint too. Webhooks have no setting for plain order, so there the events name their
+// customer in another header.
+//
+// If quiet events still wait when a run ends, its percentiles are only lower bounds.
+package main

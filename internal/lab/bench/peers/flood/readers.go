@@ -1,0 +1,101 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"time"
+
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
+)
+
+const handlers = 16
+
+func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
+	route := topic.For(consumer)
+	if r.published {
+		route = topic.Subscriber(consumer, mesh.FromOldest)
+	}
+	sub := mesh.Handle(route, func(_ context.Context, d mesh.Delivery[payload]) error {
+		r.arrived(d.Data)
+		time.Sleep(r.work)
+		return nil
+	})
+	sub.Concurrency = handlers
+	if r.batches {
+		sub = mesh.HandleBatch(route, func(_ context.Context, b mesh.Batch[payload]) error {
+			for _, d := range b {
+				r.arrived(d.Data)
+			}
+			time.Sleep(r.work * 10 / 4) // however small the batch is
+			return nil
+		})
+		sub.BatchSize = 10
+	}
+	sub.Ordered = r.ordered
+	if r.fair {
+		sub.FairBy = r.header()
+	}
+	m.Handle(sub)
+	r.programs.Go(func() error { return m.Run(ctx) })
+	return m.WaitStarted(ctx)
+}
+
+// startWebhooks gives each tenant an endpoint. Only that of the flood is slow.
+func (r *run) startWebhooks(ctx context.Context, m *mesh.Mesh) error {
+	receiver := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
+		var p payload
+		if err := json.NewDecoder(request.Body).Decode(&p); err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		r.arrived(p)
+		if p.Quiet == 0 {
+			time.Sleep(r.work)
+		}
+	}))
+	context.AfterFunc(ctx, receiver.Close)
+	if _, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{NoNewQueues: !r.queues}); err != nil {
+		return err
+	}
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: m.Conn(), Mesh: meshConfig, Client: webhook.ClientConfig{AllowPrivateNetworks: true}})
+	if err != nil {
+		return err
+	}
+	r.programs.Go(func() error { return runner.Run(ctx) })
+	for served := !r.queues; !served; {
+		_, served, err = hookqueue.Of(m).Runners(ctx)
+		if err := errors.Join(err, retry.Sleep(ctx, 100*time.Millisecond)); err != nil {
+			return err
+		}
+	}
+	tenants := []string{busyTenant(0)}
+	for n := range quietTenants {
+		tenants = append(tenants, quietTenant(n))
+	}
+	registry := endpoints.NewRegistry(m)
+	for _, tenant := range tenants {
+		e := endpoints.Endpoint{
+			Name: tenant, Consumers: []string{consumer},
+			Settings: webhook.Endpoint{URL: receiver.URL, Concurrency: handlers, Secrets: []webhook.Secret{{Value: "the secret of a benchmark's tenant"}}},
+		}
+		if r.fair {
+			e.Tenant = tenant
+		} else {
+			e.Match = map[string]string{r.header(): tenant}
+		}
+		if e, err = registry.Create(ctx, e, "flood"); err != nil {
+			return err
+		}
+		if err := registry.Place(ctx, &e); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/lab/bench/disk"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func measureAll(ctx context.Context, list []scenario) (err error) {
+	dir, err := disk.MakeFolder()
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	data := filepath.Join(dir, "postgres")
+	if err := postgres.Prepare(ctx, data); err != nil {
+		return err
+	}
+	server, err := postgres.Start(ctx, postgres.Config{Dir: data, Durable: true, Settings: map[string]string{"shared_buffers": "1GB", "max_wal_size": "4GB"}})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Kill()) }() // the data is thrown away
+	for i := range list {
+		s := &list[i]
+		if s.Fair, err = measure(ctx, *s, true, server.URL("postgres"), dir); err != nil {
+			return fmt.Errorf("%s, in turn: %w", s.Name, err)
+		}
+		if s.Plain, err = measure(ctx, *s, false, server.URL("postgres"), dir); err != nil {
+			return fmt.Errorf("%s, in plain order: %w", s.Name, err)
+		}
+		fmt.Fprintf(os.Stderr, "flood: %s: %s s in turn, %s s in plain order\n", s.Name, s.Fair, s.Plain)
+	}
+	return nil
+}
+
+// measure gives one run its outboxes and its NATS server.
+func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string) (_ result, err error) {
+	r := &run{scenario: s, fair: fair, schemas: []outbox.Schema{"one"}}
+	if s.twoOutboxes {
+		r.schemas = append(r.schemas, "two")
+	}
+	if r.pool, err = pgxpool.New(ctx, databaseURL); err != nil {
+		return result{}, err
+	}
+	defer r.pool.Close()
+	for _, schema := range r.schemas {
+		if _, err := r.pool.Exec(ctx, "drop schema if exists "+string(schema)+" cascade"); err != nil {
+			return result{}, err
+		}
+		if err := r.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return schema.Migrate(ctx, conn.Conn()) }); err != nil {
+			return result{}, err
+		}
+	}
+	store := filepath.Join(dir, "nats")
+	defer os.RemoveAll(store)
+	if r.nats, err = natsd.StartSelf(ctx, "-store", store, "-port", "-1"); err != nil {
+		return result{}, err
+	}
+	defer func() { err = errors.Join(err, r.nats.Stop()) }()
+
+	ctx, stop := context.WithCancel(ctx)
+	r.programs, ctx = errgroup.WithContext(ctx)
+	measured, err := r.measure(ctx)
+	stop()
+	if ended := r.programs.Wait(); !errors.Is(ended, context.Canceled) {
+		err = errors.Join(err, ended)
+	}
+	for _, m := range r.meshes {
+		m.Conn().Close()
+	}
+	return measured, err
+}
+
+var meshConfig = mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)}
+
+// connect returns a mesh with a connection of its own.
+func (r *run) connect() (*mesh.Mesh, error) {
+	nc, err := mesh.Connect(r.nats.URL())
+	if err != nil {
+		return nil, err
+	}
+	m, err := mesh.New(nc, meshConfig)
+	if err != nil {
+		nc.Close()
+		return nil, err
+	}
+	r.meshes = append(r.meshes, m)
+	return m, nil
+}
+
+func (r *run) startRelays(ctx context.Context) error {
+	for _, schema := range r.schemas {
+		m, err := r.connect()
+		if err != nil {
+			return err
+		}
+		relay, err := outbox.NewRelay(r.pool, m, outbox.RelayConfig{Schema: schema})
+		if err != nil {
+			return err
+		}
+		r.programs.Go(func() error { return relay.Run(ctx) })
+	}
+	return nil
+}

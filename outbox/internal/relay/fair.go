@@ -1,0 +1,210 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/store"
+)
+
+// A stream delivers in order, so the relay must choose between tenants before it publishes. For a fair consumer it
+// keeps only a short window of undelivered messages in the stream. The other rows stay pending, and their seqs wait in
+// memory, in one queue for each tenant. To the reader a queued row is as good as sent.
+//
+// The queues are only a cache of the table. Whenever a consumer's waiting rows are read again, as in a new session or
+// after a lost message, its queues are dropped and that read refills them. If they are full, further rows wait in the
+// table as those of a lagging owner do, and enter the queues in seq order.
+
+// fairness holds the lanes of the fair consumers.
+type fairness struct {
+	*session
+	routes    *routes
+	publisher *publisher
+	topics    *topics
+
+	watching     context.Context
+	stopWatching context.CancelFunc
+	watchers     sync.WaitGroup
+
+	mu    sync.Mutex       // guards the lanes' fields too
+	lanes map[string]*lane // by consumer; only the reader changes the map
+}
+
+// A lane is the state of one fair consumer.
+type lane struct {
+	turns  turns
+	window window
+	full   bool         // the queues have reached a bound, and have not shrunk by a tenth since
+	watch  retry.Signal // asks for a look at the pacer's durables
+}
+
+const (
+	maxFairTenants = 50_000
+	// While an owner has half of its MaxLag, only tenants with at most shortQueue waiting rows are served. A flood that
+	// retries, or that waits in an ordered owner's process, would otherwise use up the limit for all.
+	shortQueue = 100
+)
+
+func (s *session) newFairness(ctx context.Context, routes *routes, p *publisher, t *topics) *fairness {
+	f := &fairness{session: s, routes: routes, publisher: p, topics: t, lanes: map[string]*lane{}}
+	f.watching, f.stopWatching = context.WithCancel(ctx)
+	return f
+}
+
+func (f *fairness) stop() {
+	f.stopWatching()
+	f.watchers.Wait()
+}
+
+// A placement says what becomes of a row that is to be published.
+type placement int
+
+const (
+	sendNow placement = iota
+	queued
+	overflows // the queues are full
+)
+
+// place queues a row of a fair consumer, unless it is its turn at once. With mustQueue, it never is.
+func (f *fairness) place(it *item, mustQueue bool) placement {
+	p, fair := f.routes.pacerOf(it.event.Consumer)
+	if !fair {
+		return sendNow
+	}
+	ordered := f.routes.inOrder(it.event.Consumer)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l, tenant := f.laneOf(it.event.Consumer), p.tenantOf(it)
+	hadItsTurn := it.tracked != "" && it.tracked != store.StatusPending
+	unconcerned := tenant == "" && p.fairBy == "" // webhooks without tenants have not asked for turns
+	switch {
+	case l.full:
+		return overflows
+	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it) == nil:
+		return sendNow
+	case !mustQueue && l.turns.size == 0 && l.window.room() > 0:
+		l.sent(it)
+		return sendNow
+	}
+	l.turns.add(it, tenant, ordered)
+	l.full = l.turns.size >= f.tuning.MaxFairEvents || len(l.turns.byTenant) >= maxFairTenants
+	l.watch.Send()
+	return queued
+}
+
+func (f *fairness) laneOf(consumer string) *lane {
+	l := f.lanes[consumer]
+	if l == nil {
+		l = &lane{watch: retry.NewSignal()}
+		f.lanes[consumer] = l
+		f.watchers.Go(func() { f.watch(f.watching, consumer, l) })
+	}
+	return l
+}
+
+// sent puts a row in the window. It asks for a look early, so that light traffic never finds the window full.
+func (l *lane) sent(it *item) {
+	l.window.add(it)
+	if l.window.room() <= len(l.window.undelivered) {
+		l.watch.Send()
+	}
+}
+
+func (f *fairness) isFull(consumer string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l := f.lanes[consumer]
+	return l != nil && l.full
+}
+
+// take removes up to limit seqs from a lane's queues, as far as its window has room.
+func (f *fairness) take(l *lane, limit int) []int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l.window.dropUnsent()
+	longest := l.turns.size
+	if l.window.crowded {
+		longest = shortQueue
+	}
+	seqs := l.turns.take(min(l.window.room(), limit), longest)
+	l.full = l.full && (10*l.turns.size > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
+	return seqs
+}
+
+// placeNew is [fairness.place] for a row that the reader has just found. It reports whether the row must wait.
+func (r *reader) placeNew(it *item) bool {
+	place := r.fair.place(it, false)
+	if place == overflows && it.seq <= r.cursor {
+		r.pass(it)
+		r.waiting[it.event.Consumer] = it.seq - 1
+	}
+	return place != sendNow
+}
+
+// dropQueues forgets a consumer's queues, so that the next read of its waiting rows finds their rows again.
+func (r *reader) dropQueues(consumer string) {
+	r.fair.mu.Lock()
+	defer r.fair.mu.Unlock()
+	l := r.fair.lanes[consumer]
+	if l == nil || l.turns.size == 0 {
+		return
+	}
+	from := min(l.turns.lowest(), r.cursor+1)
+	if first, ok := r.passed[consumer]; !ok || from < first {
+		r.passed[consumer] = from
+	}
+	l.turns = turns{}
+	l.full = false
+}
+
+// serveTurns publishes the queued rows whose turn has come, and reports whether there were any.
+func (r *reader) serveTurns(ctx context.Context) (served bool, err error) {
+	for consumer, l := range r.fair.lanes {
+		if !r.routes.accepts(consumer) {
+			continue
+		}
+		seqs := r.fair.take(l, r.readLimit())
+		served = served || len(seqs) > 0
+		slices.Sort(seqs)
+		for len(seqs) > 0 {
+			items, more, err := r.query(ctx, rowsBySeq, seqs)
+			if err != nil {
+				return false, err
+			}
+			read := len(seqs)
+			if more {
+				read, _ = slices.BinarySearch(seqs, items[len(items)-1].seq+1)
+			}
+			seqs = seqs[read:]
+			if err := r.send(ctx, r.admitTurns(l, items)); err != nil {
+				return false, err
+			}
+		}
+	}
+	return served, nil
+}
+
+// admitTurns returns the rows that still need a publish, and may have it now.
+func (r *reader) admitTurns(l *lane, items []*item) (due []*item) {
+	for _, it := range items {
+		switch {
+		case !it.publishable || r.waitsForRetry(it):
+		case r.routes.admit(it.event.Consumer, len(it.event.Payload)):
+			it.waitedItsTurn = true
+			due = append(due, it)
+		default:
+			r.pass(it)
+		}
+	}
+	r.fair.mu.Lock()
+	defer r.fair.mu.Unlock()
+	for _, it := range items {
+		l.turns.release(it)
+	}
+	for _, it := range due {
+		l.sent(it)
+	}
+	return due
+}

@@ -1,0 +1,136 @@
+package relay
+
+import (
+	"hash/maphash"
+	"math"
+	"slices"
+	"strings"
+)
+
+// turns holds the seqs of one consumer's waiting rows, in a queue for each tenant. A turn serves each tenant once.
+// Tenants that begin to wait during a turn alternate with the others, so a quiet tenant does not wait for the turn's end.
+type turns struct {
+	byTenant map[string]*tenantQueue
+	size     int
+
+	current, next, newcomers []*tenantQueue // not served yet in this turn; served; and new
+	newcomerIsNext           bool
+
+	// aggregates keeps the waiting rows of an ordered aggregate in one queue, whichever tenants they name. Aggregates
+	// whose hashes collide merely share a queue.
+	aggregates map[uint64]lastRow
+}
+
+type tenantQueue struct {
+	tenant string
+	seqs   []int64 // sorted, and never empty while it is in turns
+}
+
+func (q *tenantQueue) has(seq int64) bool {
+	_, found := slices.BinarySearch(q.seqs, seq)
+	return found
+}
+
+// A lastRow is an aggregate's latest waiting row.
+type lastRow struct {
+	queue *tenantQueue
+	seq   int64
+}
+
+// maxTenantName bounds memory. Tenants whose names begin with the same bytes share a queue.
+const maxTenantName = 128
+
+var aggregateSeed = maphash.MakeSeed()
+
+func (it *item) aggregateHash() uint64 { return maphash.Comparable(aggregateSeed, it.aggregate()) }
+
+// queueOfAggregate returns the queue in which rows of the item's ordered aggregate wait, or nil.
+func (t *turns) queueOfAggregate(it *item) *tenantQueue {
+	if last, known := t.aggregates[it.aggregateHash()]; known && last.queue.has(last.seq) {
+		return last.queue
+	}
+	return nil
+}
+
+// add queues a row, unless it is queued already.
+func (t *turns) add(it *item, tenant string, ordered bool) {
+	if t.size == 0 {
+		*t = turns{byTenant: map[string]*tenantQueue{}, aggregates: map[uint64]lastRow{}}
+	}
+	q, last := t.queueOfAggregate(it), it.seq
+	if q == nil {
+		q = t.queueOfTenant(tenant[:min(len(tenant), maxTenantName)])
+	} else {
+		last = max(last, t.aggregates[it.aggregateHash()].seq)
+	}
+	if ordered {
+		t.aggregates[it.aggregateHash()] = lastRow{q, last}
+	}
+	if i, found := slices.BinarySearch(q.seqs, it.seq); !found {
+		q.seqs = slices.Insert(q.seqs, i, it.seq)
+		t.size++
+	}
+}
+
+func (t *turns) queueOfTenant(tenant string) *tenantQueue {
+	q := t.byTenant[tenant]
+	if q == nil {
+		q = &tenantQueue{tenant: strings.Clone(tenant)} // the original shares its memory with all headers of the row
+		t.byTenant[q.tenant] = q
+		t.newcomers = append(t.newcomers, q)
+	}
+	return q
+}
+
+// take removes up to n seqs, from one tenant after another. It leaves out queues that are longer than longest.
+func (t *turns) take(n, longest int) (seqs []int64) {
+	for leftOut := 0; len(seqs) < n && t.size > 0 && leftOut < 2*len(t.byTenant); {
+		q := t.nextQueue()
+		if len(q.seqs) > longest {
+			leftOut++
+		} else {
+			seqs = append(seqs, q.seqs[0])
+			q.seqs = q.seqs[1:]
+			t.size--
+		}
+		if len(q.seqs) > 0 {
+			t.next = append(t.next, q)
+		} else {
+			delete(t.byTenant, q.tenant)
+		}
+	}
+	if t.size == 0 {
+		*t = turns{} // maps do not shrink
+	}
+	return seqs
+}
+
+func (t *turns) nextQueue() *tenantQueue {
+	if len(t.current) == 0 {
+		t.current = append(t.newcomers, t.next...)
+		t.newcomers, t.next = nil, nil
+	}
+	from := &t.current
+	if t.newcomerIsNext && len(t.newcomers) > 0 {
+		from = &t.newcomers
+	}
+	t.newcomerIsNext = from == &t.current
+	q := (*from)[0]
+	*from = (*from)[1:]
+	return q
+}
+
+// release forgets an aggregate whose last waiting row was taken.
+func (t *turns) release(it *item) {
+	if hash := it.aggregateHash(); t.aggregates[hash].seq == it.seq {
+		delete(t.aggregates, hash)
+	}
+}
+
+func (t *turns) lowest() int64 {
+	lowest := int64(math.MaxInt64)
+	for _, q := range t.byTenant {
+		lowest = min(lowest, q.seqs[0])
+	}
+	return lowest
+}

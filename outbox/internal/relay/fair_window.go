@@ -1,0 +1,190 @@
+package relay
+
+import (
+	"context"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/internal/retry"
+	"jetmesh/mesh"
+)
+
+// A window holds the messages of a fair consumer that its pacer has not received yet. Its size is the number of recent
+// deliveries. So it lasts about windowTime, and nearly doubles at each look that finds it empty.
+//
+// It counts only this relay's messages. Several outboxes therefore need no coordination: their windows add up to the
+// same time, and minWindow lets each grow to an equal share.
+type window struct {
+	undelivered []*item
+	recent      float64 // deliveries, fading with windowTime
+	lookedAt    time.Time
+
+	position uint64    // the pacer's last delivered message
+	movedAt  time.Time // when position last changed, or the window was empty
+	crowded  bool      // see shortQueue
+	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
+}
+
+const (
+	windowTime = 300 * time.Millisecond
+	minWindow  = 4
+	maxWindow  = 10_000
+
+	quickLook = 10 * time.Millisecond // while the window runs dry
+	usualLook = 100 * time.Millisecond
+	slowLook  = time.Second // while nothing is delivered
+
+	// hookPatience is how long events wait in the table while no webhook endpoint takes any. Endpoints may be disabled
+	// for days, and a consumer without an owner should not keep its rows unsettled for them.
+	hookPatience = 2 * time.Second
+)
+
+func (w *window) fadedRecent() float64 {
+	return w.recent * math.Exp(-float64(time.Since(w.lookedAt))/float64(windowTime))
+}
+
+func (w *window) room() int {
+	if w.open {
+		return maxWindow
+	}
+	return min(minWindow+int(w.fadedRecent()), maxWindow) - len(w.undelivered)
+}
+
+func (w *window) add(it *item) {
+	if len(w.undelivered) == 0 {
+		w.movedAt = time.Now()
+	}
+	if !w.open {
+		w.undelivered = append(w.undelivered, it)
+	}
+}
+
+// dropUnsent frees the room of rows that were held or passed over after all. Only the reader may call it.
+func (w *window) dropUnsent() {
+	w.undelivered = slices.DeleteFunc(w.undelivered, func(it *item) bool { return it.row == nil })
+}
+
+// watch looks at a consumer's pacer when asked to, and then for as long as rows wait.
+func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
+	var race race
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-l.watch:
+		}
+		asked := time.Now()
+		p, _ := f.routes.pacerOf(consumer)
+		d, found := f.fastest(ctx, race.entrants(p.durables))
+		race.leader = d.Name
+		crowded := !p.hooked && f.routes.isHalfFull(d)
+
+		f.mu.Lock()
+		w := &l.window
+		before, delivered := len(w.undelivered), 0
+		if found {
+			delivered = f.removeDelivered(w, d, asked)
+			w.crowded = crowded
+		}
+		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
+		if l.turns.size > 0 || w.open {
+			l.watch.Send()
+		}
+		if l.turns.size > 0 && w.room() > 0 {
+			f.wake.signal()
+		}
+		f.mu.Unlock()
+		retry.Sleep(ctx, pause)
+	}
+}
+
+// adapt resizes the window after a look, and returns the pause before the next. before is the number of messages that
+// the window had, and position the stream sequence that the pacer has reached.
+func (w *window) adapt(before, delivered int, position uint64, hooked bool) (pause time.Duration) {
+	w.recent = w.fadedRecent() + float64(delivered)
+	w.lookedAt = time.Now()
+	if position > w.position {
+		w.position = position
+		w.movedAt = w.lookedAt
+	}
+	still := time.Since(w.movedAt)
+	w.open = hooked && len(w.undelivered) > 0 && still >= hookPatience
+	if 2*len(w.undelivered) < before {
+		return quickLook
+	}
+	return min(max(still/10, usualLook), slowLook)
+}
+
+// A race finds the fastest of up to 200 durables with few requests: each look compares the leader with a few others.
+type race struct {
+	leader string
+	next   int
+}
+
+const maxChallengers = 3
+
+func (r *race) entrants(durables []string) (names []string) {
+	if slices.Contains(durables, r.leader) {
+		names = append(names, r.leader)
+	}
+	for range min(len(durables), maxChallengers) {
+		r.next = (r.next + 1) % len(durables)
+		if durables[r.next] != r.leader {
+			names = append(names, durables[r.next])
+		}
+	}
+	return names
+}
+
+// fastest fetches durables, and returns the one that has received the latest message.
+func (f *fairness) fastest(ctx context.Context, names []string) (best mesh.Durable, found bool) {
+	ctx, cancel := context.WithTimeout(ctx, slowLook)
+	defer cancel()
+	all := make([]mesh.Durable, len(names))
+	var asking sync.WaitGroup
+	for i, name := range names {
+		asking.Go(func() {
+			var err error
+			if all[i], _, err = f.m.Durable(ctx, name); err != nil {
+				f.log.Debug().Err(err).Str("durable", name).Msg("cannot read the durable of a fair consumer")
+			}
+		})
+	}
+	asking.Wait()
+	for _, d := range all {
+		if best.Name == "" || d.Delivered > best.Delivered {
+			best = d
+		}
+	}
+	return best, best.Name != ""
+}
+
+// removeDelivered removes the messages that no longer wait for a durable, and counts those that it has received.
+func (f *fairness) removeDelivered(w *window, d mesh.Durable, asked time.Time) (delivered int) {
+	p := f.publisher
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	w.undelivered = slices.DeleteFunc(w.undelivered, func(it *item) bool {
+		switch row := it.row; {
+		case row == nil: // the reader is about to send it
+			return false
+		case row.settled, row.streamSeq != 0 && row.streamSeq <= d.Delivered:
+			delivered++
+			return true
+		case row.streamSeq == 0:
+			return p.byID[row.id] != row
+		default: // the message may have been erased
+			return d.Pending == 0 && row.publishedAt.Before(asked)
+		}
+	})
+	return delivered
+}
+
+// isHalfFull reports whether an owner has half of the unacked messages that it may have.
+func (t *routes) isHalfFull(d mesh.Durable) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return 2*d.Lag() >= t.lagLimit()
+}
