@@ -9,11 +9,12 @@ import (
 	"strings"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/lab/drill/workload"
 )
 
 // start starts a process behind proxies of its own.
 func (d *drill) start(name, exe string, args ...string) error {
-	env := []string{clockVariable + "=" + d.clock(name)}
+	env := []string{clockVariable + "=" + d.clock(name), fmt.Sprint(workload.SeedVariable, "=", d.cfg.Seed)}
 	if err := stepClock(d.clock(name), 0); err != nil {
 		return err
 	}

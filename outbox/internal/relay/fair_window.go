@@ -4,7 +4,6 @@ import (
 	"context"
 	"math"
 	"slices"
-	"sync"
 	"time"
 
 	"jetmesh/internal/retry"
@@ -23,7 +22,7 @@ type window struct {
 
 	position uint64    // the pacer's last delivered message
 	movedAt  time.Time // when position last changed, or the window was empty
-	crowded  bool      // see shortQueue
+	crowded  bool      // only short queues are served; see shortQueue and [race]
 	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
 }
 
@@ -45,11 +44,13 @@ func (w *window) fadedRecent() float64 {
 	return w.recent * math.Exp(-float64(time.Since(w.lookedAt))/float64(windowTime))
 }
 
+func (w *window) size() int { return min(minWindow+int(w.fadedRecent()), maxWindow) }
+
 func (w *window) room() int {
 	if w.open {
 		return maxWindow
 	}
-	return min(minWindow+int(w.fadedRecent()), maxWindow) - len(w.undelivered)
+	return w.size() - len(w.undelivered)
 }
 
 func (w *window) add(it *item) {
@@ -69,6 +70,7 @@ func (w *window) dropUnsent() {
 // watch looks at a consumer's pacer when asked to, and then for as long as rows wait.
 func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
 	var race race
+	size := minWindow
 	for {
 		select {
 		case <-ctx.Done():
@@ -77,18 +79,18 @@ func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
 		}
 		asked := time.Now()
 		p, _ := f.routes.pacerOf(consumer)
-		d, found := f.fastest(ctx, race.entrants(p.durables))
-		race.leader = d.Name
-		crowded := !p.hooked && f.routes.isHalfFull(d)
+		d, rest := race.judge(f.fetch(ctx, race.entrants(p.durables)), size)
+		crowded := rest || !p.hooked && f.routes.isHalfFull(d)
 
 		f.mu.Lock()
 		w := &l.window
 		before, delivered := len(w.undelivered), 0
-		if found {
+		if d.Name != "" {
 			delivered = f.removeDelivered(w, d, asked)
 			w.crowded = crowded
 		}
 		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
+		size = w.size()
 		if l.turns.size > 0 || w.open {
 			l.watch.Send()
 		}
@@ -115,50 +117,6 @@ func (w *window) adapt(before, delivered int, position uint64, hooked bool) (pau
 		return quickLook
 	}
 	return min(max(still/10, usualLook), slowLook)
-}
-
-// A race finds the fastest of up to 200 durables with few requests: each look compares the leader with a few others.
-type race struct {
-	leader string
-	next   int
-}
-
-const maxChallengers = 3
-
-func (r *race) entrants(durables []string) (names []string) {
-	if slices.Contains(durables, r.leader) {
-		names = append(names, r.leader)
-	}
-	for range min(len(durables), maxChallengers) {
-		r.next = (r.next + 1) % len(durables)
-		if durables[r.next] != r.leader {
-			names = append(names, durables[r.next])
-		}
-	}
-	return names
-}
-
-// fastest fetches durables, and returns the one that has received the latest message.
-func (f *fairness) fastest(ctx context.Context, names []string) (best mesh.Durable, found bool) {
-	ctx, cancel := context.WithTimeout(ctx, slowLook)
-	defer cancel()
-	all := make([]mesh.Durable, len(names))
-	var asking sync.WaitGroup
-	for i, name := range names {
-		asking.Go(func() {
-			var err error
-			if all[i], _, err = f.m.Durable(ctx, name); err != nil {
-				f.log.Debug().Err(err).Str("durable", name).Msg("cannot read the durable of a fair consumer")
-			}
-		})
-	}
-	asking.Wait()
-	for _, d := range all {
-		if best.Name == "" || d.Delivered > best.Delivered {
-			best = d
-		}
-	}
-	return best, best.Name != ""
 }
 
 // removeDelivered removes the messages that no longer wait for a durable, and counts those that it has received.

@@ -62,11 +62,11 @@ func (h *handler) subscriptions() []mesh.Subscription {
 	limited := mesh.Handle(mesh.RawRoute(workload.Limited, workload.EventType), h.handle)
 	limited.Limit = mesh.Limit{Concurrency: workload.MaxRunning, Rate: 50}
 	return withShortWaits(
-		mesh.Handle(mesh.RawRoute(workload.Plain, workload.EventType), h.handle),
-		h.once(),
-		h.ordered(workload.Ordered),
-		limited,
-		mesh.Handle(mesh.RawRoute(workload.Replayed, workload.EventType), h.handleReplayed),
+		fairIfDrawn(workload.Plain, mesh.Handle(mesh.RawRoute(workload.Plain, workload.EventType), h.handle)),
+		fairIfDrawn(workload.Once, h.once()),
+		fairIfDrawn(workload.Ordered, h.ordered(workload.Ordered)),
+		fairIfDrawn(workload.Limited, limited),
+		fairIfDrawn(workload.Replayed, mesh.Handle(mesh.RawRoute(workload.Replayed, workload.EventType), h.handleReplayed)),
 		h.tap(),
 	)
 }

@@ -44,6 +44,7 @@ func (w *writer) publish(ctx context.Context, tx pgx.Tx, a action) (id string, e
 	}
 	e := topic.New(a.aggregate, workload.Posting{N: a.n})
 	e.IdempotencyKey = a.idempotencyKey
+	e.Headers = tenantHeader()
 	published, err := outbox.New(nil).Publish(ctx, tx, e)
 	if err != nil || published[0].Existed {
 		return "", err
@@ -108,7 +109,7 @@ func (h *handler) runSubscriber(ctx context.Context, nc *nats.Conn, s workload.S
 			}
 			sub.Ordered = true
 			sub.HoldOnFailure = s.Is(workload.Holding)
-			m.Handle(withShortWaits(sub)...)
+			m.Handle(withShortWaits(fairIfDrawn(string(s), sub))...)
 		}
 	}
 	g, ctx := errgroup.WithContext(ctx)
