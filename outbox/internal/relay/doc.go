@@ -69,5 +69,5 @@
 // unacked messages or more than its share of a quarter of the stream. The relay reads past these rows and tracks them
 // in the background. It trims the stream up to the first message that is still needed or is younger than
 // StreamRetention. When the stream is over 80% full, it trims further and republishes the unacked events from their
-// rows.
+// rows. Rows also wait in the table for their tenant's turn; see fair.go.
 package relay

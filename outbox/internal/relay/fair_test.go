@@ -1,0 +1,124 @@
+package relay
+
+import (
+	"fmt"
+	"reflect"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/engine/tuning"
+	"jetmesh/mesh"
+)
+
+func rowOf(seq int64, aggregate string) *item {
+	return &item{seq: seq, event: mesh.Event{AggregateID: aggregate}}
+}
+
+func TestEachOfTenThousandTenantsIsServedOnceInATurn(t *testing.T) {
+	t.Parallel()
+	const tenants, each = 10_000, 3
+	var queues turns
+	for seq := range int64(tenants * each) {
+		queues.add(rowOf(seq, ""), fmt.Sprint(seq/each), false)
+	}
+	for turn := range int64(each) {
+		var seqs []int64
+		for range tenants / 8 {
+			seqs = append(seqs, queues.take(8, each)...)
+		}
+		for tenant, seq := range seqs {
+			if want := int64(tenant)*each + turn; seq != want {
+				t.Fatalf("place %d of turn %d has row %d, want %d", tenant, turn, seq, want)
+			}
+		}
+	}
+	if queues.size != 0 {
+		t.Errorf("%d rows are left", queues.size)
+	}
+}
+
+func TestNewcomersNeitherWaitForATurnNorStopIt(t *testing.T) {
+	t.Parallel()
+	var queues turns
+	for seq := range int64(100) {
+		queues.add(rowOf(seq, ""), fmt.Sprint(seq), false)
+	}
+	queues.take(1, 1)
+	for seq := range int64(100) {
+		queues.add(rowOf(1000+seq, ""), fmt.Sprint("new", seq), false)
+	}
+	if got, want := queues.take(4, 1), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
+		t.Errorf("got rows %v, want %v", got, want)
+	}
+}
+
+func TestOrderedAggregateStaysInOneQueueAndARowIsQueuedOnce(t *testing.T) {
+	t.Parallel()
+	var queues turns
+	for range 2 {
+		queues.add(rowOf(1, "x"), "busy", true)
+		queues.add(rowOf(2, "y"), "busy", true)
+		queues.add(rowOf(3, "y"), "quiet", true)
+		queues.add(rowOf(4, "z"), "quiet", true)
+	}
+	if got, want := queues.take(10, 10), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
+		t.Errorf("got rows %v, want %v", got, want)
+	}
+}
+
+// It is not parallel, because it measures the heap.
+func TestFullQueuesTakeUnder64MB(t *testing.T) {
+	heap := func() int64 {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int64(stats.HeapAlloc)
+	}
+	before, padding := heap(), strings.Repeat("x", 200)
+	var queues turns
+	for seq := range int64(tuning.Default().MaxFairEvents) {
+		queues.add(rowOf(seq, fmt.Sprint(seq)), fmt.Sprint(seq%maxFairTenants, padding), true)
+	}
+	used := heap() - before
+	t.Logf("%d rows of %d tenants take %d MB", queues.size, len(queues.byTenant), used/1e6)
+	if used > 64e6 {
+		t.Error("that is more than the manual says")
+	}
+}
+
+func TestWhoSetsThePace(t *testing.T) {
+	t.Parallel()
+	durable := func(name, kind, fairBy string) mesh.Durable {
+		return mesh.Durable{Name: name, Subscription: name, Kind: kind, FairBy: fairBy, Consumers: []string{"c"}}
+	}
+	fair, plain := durable("fair", mesh.KindOwner, "team"), durable("plain", mesh.KindOwner, "")
+	tap, hook, router := durable("tap", mesh.KindTap, ""), durable("hook_1", mesh.KindTap, ""), durable("webhook-router_c", mesh.KindTap, "")
+	for _, c := range []struct {
+		list []mesh.Durable
+		want pacer
+	}{
+		{[]mesh.Durable{plain, tap}, pacer{}},
+		{[]mesh.Durable{tap}, pacer{}},
+		{[]mesh.Durable{hook, plain, router}, pacer{}},
+		{[]mesh.Durable{tap, fair}, pacer{fairBy: "team", durables: []string{"fair"}}},
+		{[]mesh.Durable{tap, router}, pacer{hooked: true, durables: []string{"tap", "webhook-router_c"}}},
+		{[]mesh.Durable{fair, hook}, pacer{fairBy: "team", hooked: true, durables: []string{"fair", "hook_1"}}},
+	} {
+		if got := pacersOf(c.list)["c"]; !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%v: got %+v, want %+v", c.list, got, c.want)
+		}
+	}
+}
+
+func TestFloodRestsForAStragglerButNotForASlowEndpoint(t *testing.T) {
+	t.Parallel()
+	leader := mesh.Durable{Name: "leader", Delivered: 5000, Pending: 50}
+	for pending, want := range map[uint64]bool{100: false, 400: true, 2000: false} {
+		first, rest := new(race).judge([]mesh.Durable{{Name: "other", Delivered: 5050 - pending, Pending: pending}, leader}, 100)
+		if first.Name != leader.Name || rest != want {
+			t.Errorf("with %d pending, %s leads and rest is %t", pending, first.Name, rest)
+		}
+	}
+}
