@@ -11,6 +11,7 @@ type Checkpoint struct {
 	Consumers     []string  `json:"consumers"`
 	Ordered       bool      `json:"ordered,omitempty"`       // the subscription is Ordered
 	HoldOnFailure bool      `json:"holdOnFailure,omitempty"` // the subscription has HoldOnFailure
+	FairBy        string    `json:"fairBy,omitempty"`        // the subscription's FairBy
 	StreamCreated time.Time `json:"streamCreated"`           // distinguishes the stream from a recreated one
 	Seq           uint64    `json:"seq"`                     // stream sequence up to which every message is acked
 	At            time.Time `json:"at"`                      // when it was saved, by the server's clock

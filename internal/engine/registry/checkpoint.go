@@ -23,6 +23,7 @@ func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.S
 	f.Consumers = d.Consumers
 	f.Ordered = d.Ordered
 	f.HoldOnFailure = d.HoldOnFailure
+	f.FairBy = d.FairBy
 	if !sameStream(f, stream) {
 		f.Counted = nil
 	}

@@ -80,6 +80,7 @@ func (reg *Registry) makeDurable(ctx context.Context, f meshtype.Checkpoint, ack
 	}
 	cfg := DurableConfig(reg.bus.Names, f.Kind, f.Subscription, f.Consumers, ackWait, f.Ordered)
 	SetHold(&cfg, f.HoldOnFailure)
+	SetFairBy(&cfg, f.FairBy)
 	if err := StartAtCheckpoint(ctx, &f, stream, &cfg); err != nil {
 		return err
 	}

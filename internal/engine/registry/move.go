@@ -262,7 +262,7 @@ func (reg *Registry) planOwner(ctx context.Context, s meshtype.SubscriptionState
 	}
 	info := stream.CachedInfo()
 	f := meshtype.Checkpoint{
-		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true", HoldOnFailure: Holds(like),
+		Subscription: s.Name, Kind: meshtype.KindOwner, Consumers: consumers, Ordered: like.Metadata[MetaOrdered] == "true", HoldOnFailure: Holds(like), FairBy: FairBy(like),
 		StreamCreated: info.Created, Seq: info.State.LastSeq, At: info.TimeStamp, PausedUntil: reg.bus.Now().Add(meshtype.MaxPause).UTC(),
 	}
 	if s.Floor != nil {

@@ -254,6 +254,14 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 			s.t.Errorf("events have waited for the relay for %s (%v)", backlog.OldestUnpublished(), err)
 		}
 
+		var id string
+		s.must(s.Pool.QueryRow(s.Context(), `select id::text from mesh.outbox where seq = 300`).Scan(&id))
+		waiting, cancel := context.WithTimeout(s.Context(), time.Second)
+		defer cancel()
+		if got, _ := outbox.New(s.Pool).Wait(waiting, id, ""); got.State != outbox.Waiting {
+			s.t.Errorf("Wait says %s", got.State)
+		}
+
 		_, err = s.Pool.Exec(s.Context(), `update mesh.outbox set status = 'skipped', tracked_status = 'skipped', settled_at = now()
 			where status = 'pending' and headers ->> 'tenant' = 'busy'`)
 		s.must(err)
