@@ -121,6 +121,7 @@ func (s *shop) expectQuietTenantToPass() {
 func (s *shop) expectAllHandledOnce() {
 	s.t.Helper()
 	s.AwaitCount(outbox.StatusDispatched, s.written)
+	meshtest.Await(s.t, "all runs", func() bool { return len(s.handled()) >= s.written })
 	got := s.handled()
 	if distinct := len(slices.Compact(slices.Sorted(slices.Values(got)))); len(got) != s.written || distinct != s.written {
 		s.t.Errorf("%d runs of %d events, want %d of each", len(got), distinct, s.written)
@@ -144,6 +145,11 @@ func TestQuietTenantPassesAFloodWhichKeepsItsRate(t *testing.T) {
 			s.publishes = true
 			s.Tuning.MaxUnsettled = 600
 			return s.billing()
+		},
+		"webhooks without an owner": func(s *shop) mesh.Subscription {
+			sub := s.billing()
+			sub.FairBy = ""
+			return mesh.Tap("hook_1", sub)
 		},
 		"many handlers wait for a limit": func(s *shop) mesh.Subscription {
 			sub := s.billing()
@@ -230,20 +236,20 @@ func TestPastItsBoundAFloodGoesInPlainOrderAndDoctorSaysSo(t *testing.T) {
 func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 	inShop(t, func(s *shop) {
 		sub := s.billing()
-		sub.Limit = mesh.Limit{Rate: 1}
+		sub.Limit = mesh.Limit{Rate: 10}
 		m, _ := s.start(sub)
 		s.Relay(outbox.RelayConfig{})
-		s.write("busy", "", 300)
-		s.write("less", "", 100)
-		time.Sleep(70 * time.Second)
+		s.write("busy", "", 900)
+		s.write("less", "", 400)
+		time.Sleep(50 * time.Second)
 
 		state, err := m.Subscription(s.Context(), "billing")
 		s.must(err)
 		health := subhealth.Read(s.Context(), subhealth.Sources{Mesh: m}, []mesh.SubscriptionState{state}).Of(&state)
-		if left := s.written - len(s.handled()); health.State != subhealth.Healthy || health.Waiting < left || health.Waiting > left+5 || time.Since(health.OldestAt) < time.Minute {
+		if left := s.written - len(s.handled()); health.State != subhealth.Healthy || health.Waiting < left || health.Waiting > left+25 || time.Since(health.OldestAt) < 49*time.Second {
 			s.t.Errorf("%d events are left, and the health is %+v", left, health)
 		}
-		if got := state.Durable.FairQueue.Tenants; len(got) != 2 || got[0].Tenant != "busy" || got[0].Events < 250 || got[1].Tenant != "less" {
+		if got := state.Durable.FairQueue.Tenants; len(got) != 2 || got[0].Tenant != "busy" || got[0].Events < 600 || got[1].Tenant != "less" {
 			s.t.Errorf("the tenants are %v", got)
 		}
 		if got := s.warnings(); len(got) > 0 {
@@ -255,7 +261,7 @@ func TestEventsThatWaitForTheirTurnAreCountedAndNotCalledStuck(t *testing.T) {
 		}
 
 		var id string
-		s.must(s.Pool.QueryRow(s.Context(), `select id::text from mesh.outbox where seq = 300`).Scan(&id))
+		s.must(s.Pool.QueryRow(s.Context(), `select id::text from mesh.outbox where seq = 900`).Scan(&id))
 		waiting, cancel := context.WithTimeout(s.Context(), time.Second)
 		defer cancel()
 		if got, _ := outbox.New(s.Pool).Wait(waiting, id, ""); got.State != outbox.Waiting {
