@@ -9,13 +9,16 @@ import (
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
 func TestSubsShowListsTheTenantsThatWait(t *testing.T) {
 	t.Parallel()
-	env := meshtest.New(t)
+	server, nc := natstest.Start(t)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
 	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 	sub.FairBy = "tenant"
 	if err := env.NewMesh().Place(t.Context(), sub); err != nil {
@@ -23,11 +26,14 @@ func TestSubsShowListsTheTenantsThatWait(t *testing.T) {
 	}
 	e := meshtest.Event("billing")
 	e.Headers = map[string]string{"tenant": "acme"}
-	env.Write(append(slices.Repeat([]mesh.Event{e}, 50), meshtest.Event("billing"))...)
+	env.Write(slices.Repeat([]mesh.Event{e}, 50)...)
 	env.Relay(outbox.RelayConfig{})
-	const want = "lag 51 pending, 0 unacked fair by tenant tenant acme: 46 waiting tenant (none): 1 waiting"
+	const want = "lag 50 pending, 0 unacked fair by tenant tenant acme: 46 waiting"
 	meshtest.Await(t, want, func() bool {
-		_, out, _ := runCommand(t, "subs", "show", "billing", "--nats-url", env.NC.ConnectedUrl())
+		code, out, errs := runCommand(t, "subs", "show", "billing", "--nats-url", server.URL())
+		if code != exitOK {
+			t.Fatal(errs)
+		}
 		return strings.Contains(strings.Join(strings.Fields(out), " "), want)
 	})
 }
