@@ -18,7 +18,7 @@ type race struct {
 	leader, straggler string
 	next              int
 
-	scale           uint64    // the window's size before the rest
+	scale           uint64    // the window's recent size, not counting rests
 	restedAt, runTo time.Time // the start of this rest, or zero; and the earliest start of the next
 }
 
@@ -42,7 +42,7 @@ func (r *race) entrants(durables []string) []string {
 func (r *race) judge(entrants []mesh.Durable, windowSize int) (leader mesh.Durable, rest bool) {
 	now, resting := time.Now(), !r.restedAt.IsZero()
 	if !resting {
-		r.scale = uint64(windowSize)
+		r.scale = max(uint64(windowSize), r.scale*9/10) // the window takes a few looks to grow again
 	}
 	var straggler mesh.Durable
 	for _, d := range entrants {

@@ -39,3 +39,11 @@ func TestFillReplacesOnlyItsBlock(t *testing.T) {
 		}
 	}
 }
+
+func TestWaitThatOutlastedItsRunIsALowerBound(t *testing.T) {
+	const output = `[{"title": "Write", "events": 100000, "fair": {"p99_s": 0.5, "flood_per_s": 198}, "plain": {"p99_s": 13, "overtime": true, "flood_per_s": 200}}]`
+	r := report{results{"flood": {Args: []string{"-length", "10s"}, Output: []byte(output)}}, map[string]error{}}
+	if got, want := r.flood(), "| Write | 0.50 | over 13 | 0.99 |"; !strings.Contains(got, want) || len(r.errs) > 0 {
+		t.Errorf("got %q and errors %v, want %q in it", got, r.errs, want)
+	}
+}

@@ -2,7 +2,6 @@
 //
 //	make flood                                   # all cases
 //	make flood FLAGS='-only written,webhooks'
-//	make flood FLAGS='-only written -work 0s'    # empty handlers, which show the relay's cost
 //
 // Each run gets a new database and NATS server. The flood is committed before the relays start. Once they have read or
 // copied it, twenty quiet tenants write twenty events a second between them. An event waits from the start of its

@@ -29,7 +29,7 @@ type scenario struct {
 	published, twoOutboxes, batches, ordered bool
 	webhooks, queues                         bool
 
-	length, work time.Duration
+	length time.Duration
 }
 
 var scenarios = []scenario{
@@ -48,7 +48,6 @@ func main() {
 	natsd.MaybeChildMain()
 	events := flag.Int("events", 100_000, "events in the flood")
 	length := flag.Duration("length", 10*time.Second, "how long the quiet tenants write")
-	work := flag.Duration("work", 80*time.Millisecond, "how long each of 16 handlers takes")
 	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues")
 	output := flag.String("o", "table", "table or json")
 	flag.Parse()
@@ -56,13 +55,12 @@ func main() {
 	defer stop()
 
 	list, err := choose(*only)
-	if *events < 1 || *length < time.Second || *work < 0 || flag.NArg() > 0 || *output != "table" && *output != "json" {
-		err = errors.New("give a positive -events, a -length of at least 1s, a -work of at least 0s, -o table or json, and no arguments")
+	if *events < 1 || *length < time.Second || flag.NArg() > 0 || *output != "table" && *output != "json" {
+		err = errors.New("give a positive -events, a -length of at least 1s, -o table or json, and no arguments")
 	}
 	for i := range list {
 		list[i].Events = *events
 		list[i].length = *length
-		list[i].work = *work
 	}
 	if err == nil {
 		err = measureAll(ctx, list)

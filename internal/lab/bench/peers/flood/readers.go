@@ -15,7 +15,10 @@ import (
 	"jetmesh/webhook/endpoints"
 )
 
-const handlers = 16
+const (
+	handlers = 16
+	work     = 80 * time.Millisecond
+)
 
 func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 	route := topic.For(consumer)
@@ -24,7 +27,7 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 	}
 	sub := mesh.Handle(route, func(_ context.Context, d mesh.Delivery[payload]) error {
 		r.arrived(d.Data)
-		time.Sleep(r.work)
+		time.Sleep(work)
 		return nil
 	})
 	sub.Concurrency = handlers
@@ -33,7 +36,7 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 			for _, d := range b {
 				r.arrived(d.Data)
 			}
-			time.Sleep(r.work * 10 / 4) // however small the batch is
+			time.Sleep(work * 10 / 4) // however small the batch is
 			return nil
 		})
 		sub.BatchSize = 10
@@ -57,7 +60,7 @@ func (r *run) startWebhooks(ctx context.Context, m *mesh.Mesh) error {
 		}
 		r.arrived(p)
 		if p.Quiet == 0 {
-			time.Sleep(r.work)
+			time.Sleep(work)
 		}
 	}))
 	context.AfterFunc(ctx, receiver.Close)
