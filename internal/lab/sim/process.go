@@ -197,6 +197,7 @@ func (i *instance) withMesh(ctx context.Context, role mesh.Role, run func(contex
 		}
 		t.WorthGathering = must(strconv.ParseFloat(i.settings["gather-from"], 64))
 		t.MaxUnsettled = number(i.settings["copies"])
+		t.MaxFairEvents = number(i.settings["fair-bound"])
 		t.CopyBatch = max(t.MaxUnsettled/10, 1)
 		return run(ctx, m)
 	})

@@ -156,7 +156,7 @@ func (w *world) isOrdered(r *reader) bool {
 	return w.history.has("ordered") || r.name == "audit" && w.settings["tap-ordered"] == "yes"
 }
 
-// isBounded reports whether two unfinished events of a consumer keep an event from being sent.
+// isBounded reports whether a few unfinished events of a consumer may keep an event from being sent.
 func (w *world) isBounded(e *event) bool {
-	return w.settings["lag"] == "2" || e.consumer == "" && w.settings["copies"] == "2"
+	return e.tenant != "" || w.history.has("fair") || w.settings["lag"] == "2" || e.consumer == "" && w.settings["copies"] == "2"
 }

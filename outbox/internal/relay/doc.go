@@ -10,6 +10,7 @@
 //	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, readiness
 //	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
 //	route_     tracks the durables and their publish credit; hands unowned events to a new owner
+//	fair_      serves the tenants of a fair consumer in turn
 //	publish_   the publish pipeline: acks, atomic batches, order, held events, retries, duplicates
 //	settle_    writes to the rows: outcomes, dispatching marks, the relay_low watermark
 //	repair_    republishes after NATS or Postgres lost data, or the sequence was reset
@@ -68,5 +69,5 @@
 // unacked messages or more than its share of a quarter of the stream. The relay reads past these rows and tracks them
 // in the background. It trims the stream up to the first message that is still needed or is younger than
 // StreamRetention. When the stream is over 80% full, it trims further and republishes the unacked events from their
-// rows.
+// rows. Rows also wait in the table for their tenant's turn; see fair.go.
 package relay
