@@ -76,7 +76,7 @@ var drawnFaults = []oldFault{
 	{"a new timing applies to the times of an outage", "recurrence,deploys", "occurrence", [][3]string{
 		{"internal/recurring/former.go", "range former {", "range former[:0] {"}}},
 	{"a resume drops the times that were overdue", "recurrence,deploys", "occurrence", [][3]string{
-		{"internal/recurring/store.go", "case when check_at is not null and next_at <= now() + ahead then", "case when false then"}}},
+		{"internal/recurring/store.go", "when next_at > now() + ahead then '[]'", "when true then '[]'"}}},
 	{"a wait ends with a copy that a reset has superseded", "waits,resets,pauses", "wait", [][3]string{
 		{"outbox/internal/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "_ = discountSuperseded"}}},
 	{"a relay's restart skips an occurrence", "recurrence,deploys", "occurrence", [][3]string{

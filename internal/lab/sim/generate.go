@@ -104,7 +104,7 @@ func (g *generator) add(f *feature, stressed bool, drawn []*feature) {
 // lasts a second.
 func (g *generator) episode() {
 	g.focus = map[string]string{}
-	for _, name := range []string{"recipient", "type", "agg", "outbox", "order", "subscriber"} {
+	for _, name := range []string{"recipient", "type", "agg", "outbox", "order", "subscriber", "schedule"} {
 		if words := g.words[name]; len(words) > 0 {
 			g.focus[name] = g.pick(words)
 		}

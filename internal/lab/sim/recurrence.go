@@ -18,20 +18,20 @@ import (
 var recurrence = feature{
 	name:     "recurrence",
 	settings: map[string]string{"timer": "no no 20s 1m"},
-	words:    map[string]string{"change": "timer=20s timer=1m"},
+	words:    map[string]string{"change": "timer=20s timer=1m", "schedule": "a a b"},
 	situations: []situation{
-		{name: "recurring", lines: "recur {new} name=a to={recipient} every={15s|15s|1m} missed={|all|all|none} skip={|yes} in={outbox}; linger 20s"},
-		{name: "overdue", lines: "recur {new} name=a to=orders every={15s|1m} missed=all; linger 20s; stop relay-alpha1; linger {20s|70s}; ...; start relay-alpha1; linger 20s"},
-		{name: "unreported", lines: "stop handler1; recur {new} name=a to=orders every=15s skip=yes; linger 20s; stop relay-alpha1; start handler1; ...; linger 20s; start relay-alpha1; linger 20s"},
-		{name: "suspended", lines: "schedule-op pause name=a; ...; schedule-op resume name=a"},
+		{name: "recurring", lines: "recur {new} name={schedule} to={recipient} every={15s|15s|1m} missed={|all|all|none} skip={|yes} in={outbox}; linger 20s"},
+		{name: "overdue", lines: "recur {new} name={schedule} to=orders every={15s|1m|1m} missed=all; linger 20s; stop relay-alpha1; linger 70s; ...; start relay-alpha1; linger 20s"},
+		{name: "unreported", lines: "stop handler1; recur {new} name={schedule} to=orders every=15s skip=yes; linger 20s; stop relay-alpha1; start handler1; ...; linger 20s; start relay-alpha1; linger 20s"},
+		{name: "suspended", lines: "schedule-op pause name={schedule}; ...; schedule-op resume name={schedule}"},
 		{name: "suspended-timer", lines: "set timer=20s; schedule-op pause name=timer; ...; linger 70s; schedule-op resume name=timer"},
 	},
 	next: map[string]string{
 		"recurring": "schedule-op set-recurring remove-recurring suspended restart-nats", "overdue": "recur set-recurring remove-recurring suspended suspended", "suspended": "linger", "suspended-timer": "erase erase restart retime", "deploying": "linger",
 	},
 	ops: []op{
-		{"recur {new} name={a|a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 2, recur},
-		{"set-recurring {new} name={a|a|b} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script} " + scheduleTxArguments, 3, setRecurring},
+		{"recur {new} name={schedule} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script}", 2, recur},
+		{"set-recurring {new} name={schedule} to={recipient} every={15s|30s|1m} missed={|all|none} skip={||yes} agg={|2} in={outbox} script={script} " + scheduleTxArguments, 3, setRecurring},
 		{"remove-recurring {a|a|b|b|timer} in={outbox} " + scheduleTxArguments, 2, removeRecurring},
 		{"retime timer={20s|1m}", 1, func(w *world, l line) bool { return w.deploy("timer", l.arg("timer")) }},
 		{"schedule-op {pause|resume|resume|run|remove} name={a|b|timer} at={outbox}", 3, changeRecurring},

@@ -33,7 +33,8 @@ var topics = feature{
 	},
 	situations: []situation{
 		{name: "subscribed", lines: "subscribe {subscriber} type={type} from={oldest|now}; publish {new} type={type} agg={agg} in={outbox}; wait 1s"},
-		{name: "uncopied", needs: "deploys", lines: "subscribe {subscriber} type={type}; wait 6s; stop relay-alpha1; publish {new} type={type}; ...; start relay-alpha1"},
+		{name: "uncopied", needs: "deploys", lines: "set copies=2; subscribe {subscriber} type={type}; wait 6s; slow-down {subscriber} for=10s;" +
+			strings.Repeat("publish {new} type={type};", 4) + "wait 1s; stop relay-alpha1; ...; start relay-alpha1"},
 		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} type={type} in={outbox}; ...; idle 100s"},
 	},
 	next: map[string]string{

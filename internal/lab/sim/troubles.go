@@ -105,8 +105,12 @@ func (w *world) delayed(from, to time.Time, roles ...string) bool {
 // vacancies lists the spans in which no process of a role was at work.
 func (w *world) vacancies(role string) []span {
 	troubles := w.troublesOf(role)
+	members := filter(w.processes, func(p *process) bool { return strings.HasPrefix(p.name, role) })
+	if len(members) == 0 {
+		panic("no process has the role " + role)
+	}
 	all := []span{{from: w.began}}
-	for _, p := range filter(w.processes, func(p *process) bool { return strings.HasPrefix(p.name, role) }) {
+	for _, p := range members {
 		var shared []span
 		for _, away := range filter(troubles, func(s span) bool { return s.of == p.name && !s.accident }) {
 			for _, s := range all {

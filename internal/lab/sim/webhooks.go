@@ -73,7 +73,7 @@ func startWebhooks(w *world) {
 		outlasted := slices.ContainsFunc(state.disabled, func(s *span) bool { // an endpoint keeps its events as long as the outbox does
 			return s.overlaps(e.written, time.Now()) && cmp.Or(s.to, time.Now()).Add(aftermath).Sub(e.written) > w.settings.duration("retention")
 		})
-		lagged := (w.delayed(e.written, time.Now(), "sender", "stream") || w.wipedSince(e.written)) && w.mayBeDropped(f, w.reader("hook"), e)
+		lagged := (w.delayed(e.written, time.Now(), "sender") || w.shaken(e.written, time.Now(), "stream") || w.wipedSince(e.written)) && w.mayBeDropped(f, w.reader("hook"), e)
 		if state.id == "" || e.written.Before(state.created) || w.wipedBetween(w.began, e.entered().Add(aftermath)) || outlasted || lagged || len(w.twins(w.reader(consumer), e)) > 0 {
 			return min(d, may)
 		}
