@@ -34,7 +34,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for a service that handles its consumer. `jetmesh doctor` names the consumer: start its service, or skip the events.'
+          summary: 'An event of {{ $labels.job }}/{{ $labels.schema }} has waited for {{ $value | humanizeDuration }} for a service that handles its consumer, or for its turn behind a backlog. `jetmesh doctor` names the consumer: start or scale its service.'
           runbook_url: docs/operating/runbook.md#stuck-events
 
       - alert: JetmeshEventsNotHandled

@@ -67,7 +67,11 @@ func missingRelay(snap *snapshot.Snapshot) []client.Cause {
 
 // slowRelay returns a cause if events wait although a relay holds the lease.
 func slowRelay(snap *snapshot.Snapshot) []client.Cause {
-	if snap.Relay.LeaseHolder == "" || snap.OldestUnsent <= relayPatience {
+	patience := relayPatience
+	if len(subhealth.ServedInTurn(snap.Subscriptions)) > 0 { // the relay needs up to a minute to record that a row waits for its turn
+		patience += time.Minute
+	}
+	if snap.Relay.LeaseHolder == "" || snap.OldestUnsent <= patience {
 		return nil
 	}
 	return []client.Cause{{

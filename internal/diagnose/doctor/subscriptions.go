@@ -138,7 +138,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 	if d.Backlog() > e.Lag && f.Level == OK {
 		f = f.level(Warning, "run more processes, raise Concurrency, or find out why the handler is slow")
 	}
-	if d.Lag() > 10*e.Lag {
+	if d.Backlog() > 10*e.Lag {
 		f.Level = Error
 	}
 	return f

@@ -42,9 +42,7 @@ type lane struct {
 
 const (
 	maxFairTenants = 50_000
-	// While an owner has half of its MaxLag, only tenants with at most shortQueue waiting rows are served. A flood that
-	// retries, or that waits in an ordered owner's process, would otherwise use up the limit for all.
-	shortQueue = 100
+	shortQueue     = 100 // a tenant with no more waiting rows is always served
 )
 
 func (s *session) newFairness(ctx context.Context, routes *routes, p *publisher, t *topics) *fairness {
@@ -77,6 +75,7 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l, tenant := f.laneOf(it.event.Consumer), p.tenantOf(it)
+	l.window.hooked = p.hooked
 	hadItsTurn := it.tracked != "" && it.tracked != store.StatusPending
 	unconcerned := tenant == "" && p.fairBy == "" // webhooks without tenants have not asked for turns
 	switch {
@@ -124,11 +123,7 @@ func (f *fairness) take(l *lane, limit int) []int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l.window.dropUnsent()
-	longest := l.turns.size
-	if l.window.crowded {
-		longest = shortQueue
-	}
-	seqs := l.turns.take(min(l.window.room(), limit), longest)
+	seqs := l.turns.take(min(l.window.room(), limit), l.window.leavesOut)
 	l.full = l.full && (10*l.turns.size > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
 	return seqs
 }
@@ -138,7 +133,7 @@ func (r *reader) placeNew(it *item) bool {
 	place := r.fair.place(it, false)
 	if place == overflows && it.seq <= r.cursor {
 		r.pass(it)
-		r.waiting[it.event.Consumer] = it.seq - 1
+		r.waiting[it.event.Consumer] = r.passed[it.event.Consumer] - 1
 	}
 	return place != sendNow
 }

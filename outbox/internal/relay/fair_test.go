@@ -26,7 +26,7 @@ func TestEachOfTenThousandTenantsIsServedOnceInATurn(t *testing.T) {
 	for turn := range int64(each) {
 		var seqs []int64
 		for range tenants / 8 {
-			seqs = append(seqs, queues.take(8, each)...)
+			seqs = append(seqs, queues.take(8, new(window).leavesOut)...)
 		}
 		for tenant, seq := range seqs {
 			if want := int64(tenant)*each + turn; seq != want {
@@ -45,11 +45,11 @@ func TestNewcomersNeitherWaitForATurnNorStopIt(t *testing.T) {
 	for seq := range int64(100) {
 		queues.add(rowOf(seq, ""), fmt.Sprint(seq), false)
 	}
-	queues.take(1, 1)
+	queues.take(1, new(window).leavesOut)
 	for seq := range int64(100) {
 		queues.add(rowOf(1000+seq, ""), fmt.Sprint("new", seq), false)
 	}
-	if got, want := queues.take(4, 1), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
+	if got, want := queues.take(4, new(window).leavesOut), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -63,7 +63,7 @@ func TestOrderedAggregateStaysInOneQueueAndARowIsQueuedOnce(t *testing.T) {
 		queues.add(rowOf(3, "y"), "quiet", true)
 		queues.add(rowOf(4, "z"), "quiet", true)
 	}
-	if got, want := queues.take(10, 10), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
+	if got, want := queues.take(10, new(window).leavesOut), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -120,5 +120,21 @@ func TestFloodRestsForAStragglerButNotForASlowEndpoint(t *testing.T) {
 		if first.Name != leader.Name || rest != want {
 			t.Errorf("with %d pending, %s leads and rest is %t", pending, first.Name, rest)
 		}
+	}
+}
+
+func TestOnlyTheTenantThatFillsTheLagIsLeftOut(t *testing.T) {
+	var queues turns
+	var w window
+	for seq := range int64(500) {
+		queues.add(&item{seq: seq}, "retrying", false)
+	}
+	queues.take(250, w.leavesOut)
+	w.floodFrom = 250
+	for seq := range int64(200) {
+		queues.add(&item{seq: 1000 + seq}, "healthy", false)
+	}
+	if got := queues.take(1000, w.leavesOut); len(got) != 200 || got[0] != 1000 {
+		t.Errorf("took %d rows, want the 200 of the healthy tenant", len(got))
 	}
 }

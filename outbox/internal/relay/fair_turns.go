@@ -24,6 +24,7 @@ type turns struct {
 type tenantQueue struct {
 	tenant string
 	seqs   []int64 // sorted, and never empty while it is in turns
+	served uint64  // rows that were taken since it was last empty
 }
 
 func (q *tenantQueue) has(seq int64) bool {
@@ -82,15 +83,17 @@ func (t *turns) queueOfTenant(tenant string) *tenantQueue {
 	return q
 }
 
-// take removes up to n seqs, from one tenant after another. It leaves out queues that are longer than longest.
-func (t *turns) take(n, longest int) (seqs []int64) {
+// take removes up to n seqs, from one tenant after another.
+func (t *turns) take(n int, leavesOut func(*tenantQueue) bool) (seqs []int64) {
 	for leftOut := 0; len(seqs) < n && t.size > 0 && leftOut < 2*len(t.byTenant); {
 		q := t.nextQueue()
-		if len(q.seqs) > longest {
+		if leavesOut(q) {
 			leftOut++
 		} else {
 			seqs = append(seqs, q.seqs[0])
 			q.seqs = q.seqs[1:]
+			leftOut = 0
+			q.served++
 			t.size--
 		}
 		if len(q.seqs) > 0 {

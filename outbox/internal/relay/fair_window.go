@@ -22,29 +22,46 @@ type window struct {
 
 	position uint64    // the pacer's last delivered message
 	movedAt  time.Time // when position last changed, or the window was empty
-	crowded  bool      // only short queues are served; see shortQueue and [race]
-	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
+	hooked   bool      // webhook endpoints listen
+	resting  bool      // only short queues are served; see [race]
+	// While an owner has half of its MaxLag, a tenant that may account for half of that must wait. A flood that retries,
+	// or that waits in an ordered owner's process, would otherwise use up the limit for all.
+	floodFrom uint64 // the served rows of such a tenant, or 0
+	open      bool   // no reader of a hooked consumer moves, so the rows go to the stream in plain order
 }
 
 const (
 	windowTime = 300 * time.Millisecond
 	minWindow  = 4
 	maxWindow  = 10_000
+	// minHookWindow keeps small bursts from waiting, since endpoints get turns without asking for them.
+	minHookWindow = 32
 
 	quickLook = 10 * time.Millisecond // while the window runs dry
 	usualLook = 100 * time.Millisecond
 	slowLook  = time.Second // while nothing is delivered
 
 	// hookPatience is how long events wait in the table while no webhook endpoint takes any. Endpoints may be disabled
-	// for days, and a consumer without an owner should not keep its rows unsettled for them.
-	hookPatience = 2 * time.Second
+	// for days, and a consumer without an owner should not keep its rows unsettled for them. It outlasts a deploy of the
+	// senders, and a slow request.
+	hookPatience = 30 * time.Second
 )
 
 func (w *window) fadedRecent() float64 {
 	return w.recent * math.Exp(-float64(time.Since(w.lookedAt))/float64(windowTime))
 }
 
-func (w *window) size() int { return min(minWindow+int(w.fadedRecent()), maxWindow) }
+func (w *window) size() int {
+	size := min(minWindow+int(w.fadedRecent()), maxWindow)
+	if w.hooked {
+		return max(size, minHookWindow)
+	}
+	return size
+}
+
+func (w *window) leavesOut(q *tenantQueue) bool {
+	return len(q.seqs) > shortQueue && (w.resting || w.floodFrom > 0 && q.served >= w.floodFrom)
+}
 
 func (w *window) room() int {
 	if w.open {
@@ -80,14 +97,15 @@ func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
 		asked := time.Now()
 		p, _ := f.routes.pacerOf(consumer)
 		d, rest := race.judge(f.fetch(ctx, race.entrants(p.durables)), size)
-		crowded := rest || !p.hooked && f.routes.isHalfFull(d)
+		floodFrom := f.routes.floodFrom(d)
 
 		f.mu.Lock()
 		w := &l.window
-		before, delivered := len(w.undelivered), 0
-		if d.Name != "" {
-			delivered = f.removeDelivered(w, d, asked)
-			w.crowded = crowded
+		before := len(w.undelivered)
+		delivered := f.removeDelivered(w, d, asked)
+		w.resting = rest
+		if d.Name != "" && !p.hooked {
+			w.floodFrom = floodFrom
 		}
 		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
 		size = w.size()
@@ -113,13 +131,15 @@ func (w *window) adapt(before, delivered int, position uint64, hooked bool) (pau
 	}
 	still := time.Since(w.movedAt)
 	w.open = hooked && len(w.undelivered) > 0 && still >= hookPatience
-	if 2*len(w.undelivered) < before {
+	justFilled := delivered == 0 && still < usualLook/2
+	if 2*len(w.undelivered) < before || justFilled && before > 0 {
 		return quickLook
 	}
 	return min(max(still/10, usualLook), slowLook)
 }
 
 // removeDelivered removes the messages that no longer wait for a durable, and counts those that it has received.
+// d is zero if NATS has not answered. Outcomes then free the window.
 func (f *fairness) removeDelivered(w *window, d mesh.Durable, asked time.Time) (delivered int) {
 	p := f.publisher
 	p.mu.Lock()
@@ -134,15 +154,18 @@ func (f *fairness) removeDelivered(w *window, d mesh.Durable, asked time.Time) (
 		case row.streamSeq == 0:
 			return p.byID[row.id] != row
 		default: // the message may have been erased
-			return d.Pending == 0 && row.publishedAt.Before(asked)
+			return d.Name != "" && d.Pending == 0 && row.publishedAt.Before(asked)
 		}
 	})
 	return delivered
 }
 
-// isHalfFull reports whether an owner has half of the unacked messages that it may have.
-func (t *routes) isHalfFull(d mesh.Durable) bool {
+// floodFrom returns [window].floodFrom for an owner.
+func (t *routes) floodFrom(d mesh.Durable) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return 2*d.Lag() >= t.lagLimit()
+	if 2*d.Lag() < t.lagLimit() {
+		return 0
+	}
+	return max(t.lagLimit()/4, 1)
 }

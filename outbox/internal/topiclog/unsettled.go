@@ -127,6 +127,9 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 		u.pause /= 4
 	}
 	pause := max(u.pause, 2*took)
+	if u.copies > l.Tuning.MaxUnsettled { // a fair subscriber's count is slow, and the others' copies wait for it
+		pause = max(pause, 10*took)
+	}
 	if u.pause == maxCountPause && u.copies >= before {
 		// The subscriber is stalled. Pause so long that counting for all stalled subscribers takes at most a tenth of
 		// the time.

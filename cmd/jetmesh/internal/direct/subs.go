@@ -246,7 +246,11 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
 				if !yes {
-					question := fmt.Sprintf("Remove subscription %s, which has %d waiting messages?", args[0], sub.Lag())
+					backlog := sub.Lag()
+					if sub.Durable != nil {
+						backlog = sub.Durable.Backlog()
+					}
+					question := fmt.Sprintf("Remove subscription %s, which has %d waiting messages?", args[0], backlog)
 					if err := confirm(cmd, question); err != nil {
 						return err
 					}
