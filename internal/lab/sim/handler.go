@@ -192,14 +192,15 @@ func (r *run) end(ctx context.Context, script string, err error) {
 		r.spoiled = r.ended
 	}
 	switch {
-	case err == nil, errors.As(err, new(*mesh.PermanentError)):
+	case err == nil:
+	case r.reader == "hook": // a sender retries any answer, with a backoff of its own
+		r.again = 24 * time.Hour
+	case errors.As(err, new(*mesh.PermanentError)):
 	case errors.As(err, new(*mesh.PostponedError)):
 		r.again = postponement + r.settings.duration("poll") // the relay may have to send it again
 	case script == "tomorrow" && errors.Is(err, errScript):
 		r.again = 24 * time.Hour
 	case r.attempt < r.last:
 		r.again = maxBackoff
-	case r.reader == "hook": // a sender has a backoff of its own
-		r.again = 24 * time.Hour
 	}
 }
