@@ -66,6 +66,9 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 	for _, s := range r.heldUp {
 		list = append(list, s.longer(patience))
 	}
+	if moving := stateOf[hookState](w).moving; r.name == "hook" && moving != nil {
+		w.journal.add(func(*journal) { list = append(list, moving.longer(patience)) })
+	}
 	if r.name == "orders" {
 		start, _ := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
 		list = append(list, span{from: w.began, to: start.started}.longer(startup))

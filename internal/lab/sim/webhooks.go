@@ -11,9 +11,11 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/engine/sibling"
@@ -56,6 +58,7 @@ type hookState struct {
 	id       string
 	created  time.Time
 	disabled []*span
+	moving   *span // from its durable to a queue
 }
 
 func startWebhooks(w *world) {
@@ -97,6 +100,31 @@ func createEndpoint(w *world) {
 	r.subscription = e.Subscription
 	if w.settings["hook-ordered"] == "yes" {
 		r.orderedSince = state.created
+	}
+	if w.settings["hook-queue"] == "yes" {
+		moving := &span{mu: &w.journal.mu, from: time.Now()}
+		state.moving = moving
+		go func() {
+			w.awaitNoDurableOf(e.Id)
+			moving.end()
+		}()
+	}
+}
+
+// awaitNoDurableOf waits until an endpoint has moved from its durable to a queue. Its newer events wait for that.
+func (w *world) awaitNoDurableOf(id string) {
+	js := must(jetstream.New(w.nats.Conn()))
+	for found := true; found; time.Sleep(2 * time.Second) {
+		stream, err := js.Stream(call(), "MESH_EVENTS")
+		if err != nil {
+			continue
+		}
+		names := stream.ConsumerNames(call())
+		found = false
+		for name := range names.Name() {
+			found = found || strings.Contains(name, id)
+		}
+		found = found || names.Err() != nil
 	}
 }
 
