@@ -23,6 +23,7 @@ var moves = feature{
 				w.fail("unfinished", "move", "it keeps failing after all faults have ended: %v", stateOf[moveState](w).err)
 				return
 			}
+			w.finishRebuild() // only one command changes subscriptions at a time
 			time.Sleep(20 * time.Second)
 		}
 	},
