@@ -31,6 +31,7 @@ type process struct {
 type instance struct {
 	world    *world
 	name     string
+	born     time.Time
 	settings settings // as they were deployed at its start
 	log      zerolog.Logger
 	wire     *wire
@@ -66,7 +67,7 @@ func (w *world) instances(prefix string) (list []*instance) {
 
 func (w *world) newInstance(name string) *instance {
 	i := &instance{
-		world: w, name: name, settings: w.settingsOf(w.process(name)), wire: &wire{links: map[*link]bool{}},
+		world: w, name: name, born: time.Now(), settings: w.settingsOf(w.process(name)), wire: &wire{links: map[*link]bool{}},
 		done: make(chan struct{}), pools: map[*database]*pgxpool.Pool{},
 	}
 	i.log = w.log.With().Str("process", name).Logger().Hook(zerolog.HookFunc(func(e *zerolog.Event, _ zerolog.Level, _ string) {

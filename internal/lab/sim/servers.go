@@ -100,6 +100,12 @@ func (w *world) limitStream(room int) bool {
 		}
 		must(js.UpdateStream(call(), cfg))
 	}
+	for _, i := range w.instances("") {
+		if state.lasts != nil && !i.born.Before(state.lasts.from) { // it was configured with the small size
+			w.stop(w.process(i.name))
+			w.start(w.process(i.name))
+		}
+	}
 	state.lasts.end()
 	state.lasts = nil
 	if room > 0 && err == nil {
