@@ -45,18 +45,9 @@ func restartAt(w *world, l line) bool {
 	if p == nil || p.running == nil {
 		return false
 	}
-	i, sent := p.running, make(chan struct{})
-	i.wire.change(func() {
-		i.wire.traps = append(i.wire.traps, &trap{kind: l.arg("request"), spring: func() fate {
-			close(sent)
-			return arrives
-		}})
-	})
+	sent := p.running.watchFor(l.arg("request"), arrives)
 	w.write(line{"write", fmt.Sprint("r", len(w.events)), "agg=9"}, "orders") // so that there are requests
-	select {
-	case <-sent:
-	case <-time.After(3 * time.Second):
-	}
+	sent()
 	return w.stop(p) && w.start(p)
 }
 

@@ -122,6 +122,20 @@ func (w *world) setTrap(l line, kind string, times int, feature string, spring f
 	return false
 }
 
+// watchFor gives the process's next request of a kind a fate. sent waits up to 3 s for that request.
+func (i *instance) watchFor(kind string, f fate) (sent func()) {
+	sprung := make(chan struct{}, 1)
+	t := &trap{kind: kind, spring: func() fate {
+		signal(sprung)
+		return f
+	}}
+	i.wire.change(func() { i.wire.traps = append(i.wire.traps, t) })
+	return func() {
+		await(sprung, time.Now().Add(3*time.Second))
+		i.wire.change(func() { i.wire.traps = filter(i.wire.traps, func(other *trap) bool { return other != t }) })
+	}
+}
+
 func healWires(w *world) {
 	*stateOf[operatorTraps](w) = nil
 	for _, i := range w.instances("") {

@@ -15,17 +15,20 @@ import (
 	"jetmesh/outbox"
 )
 
+// meets names the request of a handler that is under way when NATS stops.
+const meets = "meets={|record|outcome|outcome|ack}"
+
 // natsRestarts stops NATS for a while. It keeps its store.
 var natsRestarts = feature{
 	name: "nats-restarts", fault: true,
-	ops:  []op{{"restart-nats after={0s|3s|20s}", 2, func(w *world, l line) bool { return w.restartNATS(l, func() {}) }}},
+	ops:  []op{{"restart-nats after={0s|3s|20s} " + meets, 2, func(w *world, l line) bool { return w.restartNATS(l, func() {}) }}},
 	next: map[string]string{"burst": "restart-nats", "failing": "restart-nats", "retrying": "restart-nats", "running": "restart-nats", "asking": "restart-nats"},
 }
 
 // natsWipes restarts NATS with an empty store.
 var natsWipes = feature{
 	name: "nats-wipes", fault: true,
-	ops: []op{{"wipe after={0s|3s|20s} apply={|yes}; wait {10ms|6s|6s}", 1, func(w *world, l line) bool {
+	ops: []op{{"wipe after={0s|3s|20s} apply={|yes} " + meets + "; wait {10ms|6s|6s}", 1, func(w *world, l line) bool {
 		if l.arg("apply") != "" {
 			defer w.applyTopology()
 		}
@@ -35,7 +38,7 @@ var natsWipes = feature{
 		})
 	}}},
 	next: map[string]string{
-		"burst": "wipe", "failing": "wipe", "uncopied": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
+		"burst": "wipe", "failing": "wipe wipe", "uncopied": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
 	},
 }
 
@@ -56,6 +59,9 @@ func (w *world) wipedBetween(from, to time.Time) bool {
 }
 
 func (w *world) restartNATS(l line, meanwhile func()) bool {
+	if handlers := w.instances("handler"); l.arg("meets") != "" && len(handlers) > 0 {
+		handlers[0].watchFor(l.arg("meets"), lost)()
+	}
 	defer w.accident("NATS").endIn(patience)
 	w.nats.Stop()
 	meanwhile()
