@@ -31,7 +31,7 @@ var chosenFaults = []oldFault{
 		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "true {\n\t\t\treturn err"}}},
 	{"a failure from a lost stream lets followers pass", "ordering,failures,nats-wipes", "order", [][3]string{
 		{"outbox/internal/relay/settle.go", "then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "then true else"}}},
-	{"subscribing after a lost store moves the place", "topics,nats-wipes,deploys", "twice|repeated|stuck|lost|unwanted", [][3]string{
+	{"subscribing after a lost store moves the place", "topics,nats-wipes,deploys", "twice|repeated|late|stuck|lost|unwanted", [][3]string{
 		{"outbox/topics/subscribe.go", "case !known && len(reports) == 0:", "case false:"}}},
 	{"an ordered tap does not get commit order", "ordering,taps,losses", "order", [][3]string{
 		{"outbox/internal/relay/route.go", "if !d.Ordered {", "if !d.Ordered || d.Kind != mesh.KindOwner {"}}},
@@ -44,7 +44,7 @@ var chosenFaults = []oldFault{
 		{"internal/engine/consume/limit_permits.go", "starved = l.r.order == nil &&", "starved = false && l.r.order == nil &&"}}},
 	{"handlers start during a pause", "pauses,failures,ordering", "pause", [][3]string{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn true\n"}}},
-	{"an outage of Postgres costs attempts", "losses", "attempts", [][3]string{
+	{"an outage of Postgres costs attempts", "postgres-restarts", "attempts", [][3]string{
 		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "away := false && !db.Shared() &&"}}},
 	{"an earlier success answers for a refill", "refills,failures,kills", "unrefilled", [][3]string{
 		{"internal/engine/consume/attempt.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
