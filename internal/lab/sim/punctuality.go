@@ -73,7 +73,7 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 		start, _ := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
 		list = append(list, span{from: w.began, to: start.started}.longer(startup))
 	}
-	if owner := w.reader(r.consumer()); owner != r && owner != nil && (w.isBounded(e) || w.history.has("ordered")) {
+	if owner := w.reader(r.consumer()); owner != r && owner != nil && (w.isBounded(e) || w.history.has("ordered") || e.consumer == "" && w.rebuilt()) {
 		list = append(list, w.holdups(f, owner, e, ready)...) // the event may not be in the stream yet
 	}
 	return list
