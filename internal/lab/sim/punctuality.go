@@ -69,6 +69,9 @@ func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
 	if moving := stateOf[hookState](w).moving; r.name == "hook" && moving != nil {
 		w.journal.add(func(*journal) { list = append(list, moving.longer(patience)) })
 	}
+	if w.mayLackWakeUp(e) {
+		list = append(list, span{from: e.committed, to: e.committed.Add(w.settings.duration("poll"))})
+	}
 	if r.name == "orders" {
 		start, _ := f.firstStart(func(s settings) bool { return s["owner"] != "absent" })
 		list = append(list, span{from: w.began, to: start.started}.longer(startup))
@@ -149,6 +152,12 @@ func (w *world) waitsForWriters(e *event) (list []span) {
 		list = append(list, tx.lasts.longer(startup))
 	}
 	return list
+}
+
+// mayLackWakeUp reports whether a long transaction may have written an event while no relay asked for notifications.
+func (w *world) mayLackWakeUp(e *event) bool {
+	polling := w.settings["gather-from"] != "3" || w.delayed(e.written, e.written, "relay-"+e.outbox.name)
+	return polling && e.committed.Sub(e.written) > time.Millisecond
 }
 
 // isOrdered reports whether a reader has been ordered at any time.
