@@ -55,6 +55,8 @@ type Config struct {
 	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
 	// ContextHeaders lists the headers that a saga's events get from its context; see [outbox.Client.WithContextHeaders].
+	// With "tenant", each tenant has its own Work.IDs, which a process that does not list it cannot see. An ID that was
+	// used without a tenant counts for all.
 	ContextHeaders []string
 	// Service distinguishes the services that share a schema: at most 64 characters of A-Z a-z 0-9 _ . -. Steps are
 	// stored with the code "Service/Code", and each service has its own Work.IDs. After a rename, the relay no longer

@@ -2,17 +2,30 @@ package saga
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"reflect"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/engine/travel"
 )
 
 // A request holds a [Work]'s idempotency key (ID) and its Result pointer.
 type request struct {
 	id     string
 	result any
+}
+
+// scopeOf returns the value of the column service, within which a Work.ID is unique. Each tenant has its own. No
+// service's name has a slash.
+func (x *Executor) scopeOf(ctx context.Context) string {
+	tenant := travel.List(x.cfg.ContextHeaders).Tenant(ctx)
+	if tenant == "" {
+		return x.cfg.Service
+	}
+	return fmt.Sprintf("%s/%x", x.cfg.Service, sha256.Sum256([]byte(tenant)))
 }
 
 // A RepeatedError is returned for a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied]
@@ -109,13 +122,14 @@ type storedRequest struct {
 	id, outcome, cause, result string
 }
 
+// findRequest also finds a request without a tenant, which may be this one from before the service listed the header.
 const findRequest = `
 select id::text, outcome, coalesce(cause, ''), coalesce(result::text, '') from {{schema}}.saga
-where request_id = $1 and service = $2 and name = $3`
+where request_id = $1 and service in ($2, $4) and name = $3 order by service = $4 desc limit 1`
 
 func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	var s storedRequest
-	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name()).
+	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope).
 		Scan(&s.id, &s.outcome, &s.cause, &s.result)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
@@ -156,7 +170,7 @@ insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id,
 // beginRequest replaces sagaLog.Begin for a saga with a Work.ID. It returns ErrInProgress if the ID is taken.
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
-	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.x.cfg.Service,
+	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope,
 		first.Code, nullableJSON(first.Request))
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
@@ -170,7 +184,7 @@ values ($1::uuid, $2, 'committed', '', $3, now(), now(), $4, $5) on conflict do 
 
 // commitRequest records the Work.ID of a saga that called no action, by inserting its row in the business transaction.
 func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
-	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.x.cfg.Service)
+	tag, err := tx.Exec(ctx, r.x.store.schema.SQL(commitRequest), r.header.ID, r.header.Name, r.header.TraceID, r.request.id, r.scope)
 	if err != nil {
 		return fmt.Errorf("saga: store Work.ID: %w", err)
 	}

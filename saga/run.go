@@ -16,6 +16,7 @@ type run struct {
 	x           *Executor
 	works       []anyWork
 	request     request
+	scope       string // see [Executor.scopeOf]
 	logger      zerolog.Logger
 	header      sagaHeader
 	log         sagaLog

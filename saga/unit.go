@@ -45,7 +45,7 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &run{x: u.x, works: u.works, request: request}
+	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx)}
 	return r.run(ctx)
 }
 
