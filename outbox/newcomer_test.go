@@ -288,7 +288,7 @@ func TestQuietLossesAndWaitsAreLogged(t *testing.T) {
 	sub.Ordered = true
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
-	for _, tenant := range []string{"east", "west"} {
+	for _, tenant := range []string{"", "west"} { // two named tenants would get a TakenError
 		e := withSharedKey("a", "1")
 		e.Consumer = name
 		e.Type = name

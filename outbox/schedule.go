@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -49,13 +50,14 @@ func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
 // idempotency key. The relay leaves it alone until the transaction ends. If a written and a published event have the same
-// key, the key names the written one.
+// key, the key names the written one. If the client lists the header "tenant" and the context has one, other tenants'
+// events are not found.
 func (c Client[Tx]) Reschedule(ctx context.Context, tx Tx, idOrKey string, notBefore time.Time) error {
 	conn, err := c.conn(tx)
 	if err != nil {
 		return err
 	}
-	return c.schema.reschedule(ctx, conn, idOrKey, notBefore)
+	return c.schema.reschedule(ctx, conn, idOrKey, c.headers.Tenant(ctx), notBefore)
 }
 
 // Cancel deletes a scheduled event and frees its key, or returns [ErrNotScheduled]. The event is named as for
@@ -65,7 +67,7 @@ func (c Client[Tx]) Cancel(ctx context.Context, tx Tx, idOrKey string) error {
 	if err != nil {
 		return err
 	}
-	return c.schema.cancel(ctx, conn, idOrKey)
+	return c.schema.cancel(ctx, conn, idOrKey, c.headers.Tenant(ctx))
 }
 
 // ListScheduled is [ListScheduled] for this schema.
@@ -121,36 +123,38 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 
 // Reschedule is [Client.Reschedule] for an operator's tool, which has a pool and no transaction.
 func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notBefore time.Time) error {
-	return s.reschedule(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, notBefore)
+	return s.reschedule(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, "", notBefore)
 }
 
-func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey string, notBefore time.Time) error {
+func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey, tenant string, notBefore time.Time) error {
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
-	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $3`, idOrKey, timeText(notBefore))
+	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $4`, idOrKey, tenant, timeText(notBefore))
 }
 
 // Cancel is [Client.Cancel] for an operator's tool, which has a pool and no transaction.
 func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
-	return s.cancel(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey)
+	return s.cancel(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, "")
 }
 
-func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey string) error {
-	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey)
+func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey, tenant string) error {
+	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey, tenant)
 }
 
 // namedEvent selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
-const namedEvent = `select id from {{table}}
-	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))`
+// It leaves out an event of another tenant than $3.
+var namedEvent = `select id from {{table}}
+	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))
+		and not ` + travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$3::text`)
 
 // changeScheduled runs a statement on one scheduled event. It returns ErrNotScheduled only if the user sees no such event.
-func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey string, args ...any) error {
+func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey, tenant string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	name := []any{id, store.CleanText(idOrKey)}
+	name := []any{id, store.CleanText(idOrKey), store.CleanText(tenant)}
 	changed, err := s.changeIn(ctx, db, "{{schema}}.scheduled", privilege, statement, append(name, args...))
 	if err != nil || changed {
 		return err
@@ -170,10 +174,13 @@ func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privi
 			return err
 		})
 	}
-	if err == nil && !changed {
-		return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
+	switch {
+	case err != nil || changed:
+		return err
+	case tenant != "":
+		return fmt.Errorf("%w: %.130q of tenant %.130q", ErrNotScheduled, idOrKey, tenant)
 	}
-	return err
+	return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
 }
 
 // changeIn runs the statement on the named event of one table. A policy makes it skip a row without an error. So does a

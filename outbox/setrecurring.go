@@ -15,8 +15,8 @@ import (
 // event that is not made yet. Setting the same schedule again changes nothing, and a paused one stays paused.
 // The schedule makes no event until the transaction ends.
 //
-// If the schedule is wrong, or its name belongs to one from Recur, SetRecurring returns [mesh.FieldError]s, and the
-// transaction stays usable. Roll back after any other error.
+// If the schedule is wrong, or its name belongs to one from Recur or of another tenant, SetRecurring returns
+// [mesh.FieldError]s, and the transaction stays usable. Roll back after any other error.
 func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error {
 	conn, err := c.conn(tx)
 	if err != nil {
@@ -35,7 +35,8 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 }
 
 // RemoveRecurring removes a schedule in the caller's transaction, and reports whether there was one. It refuses the
-// name of a schedule from [Client.Recur], as [Client.SetRecurring] does.
+// name of a schedule from [Client.Recur], as [Client.SetRecurring] does. If the client lists the header "tenant", it also
+// refuses a schedule of another tenant than the context's.
 //
 // Events that the schedule has made are still delivered. If it is not paused, so are those that are due but that no
 // relay has made yet.
@@ -48,7 +49,7 @@ func (c Client[Tx]) RemoveRecurring(ctx context.Context, tx Tx, name string) (re
 	}
 	err = recurring.CheckName(name)
 	if err == nil {
-		removed, err = recurring.Unset(ctx, conn, c.schema, name)
+		removed, err = recurring.Unset(ctx, conn, c.schema, name, store.CleanText(c.headers.Tenant(ctx)))
 	}
 	if err != nil {
 		return false, fmt.Errorf("outbox: remove recurring event %.128q: %w", name, c.schema.explainMissing(err))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/mesh"
 )
 
@@ -32,8 +33,8 @@ type Written struct {
 // If any event is invalid, Write returns joined [mesh.FieldError]s and [mesh.KeyError]s and writes none. The transaction
 // stays usable after those, and after a [*TakenError]. Roll back after any other error.
 //
-// A known idempotency key is not an error; see [Written]. But if the key belongs to an event for another consumer or of
-// another type, Write returns a [*TakenError], and has written the other events. If a concurrent transaction has written
+// A known idempotency key is not an error; see [Written]. But if the key belongs to an event of another consumer,
+// type or tenant, Write returns a [*TakenError], and has written the other events. If a concurrent transaction has written
 // the same key, Write waits for it, so two that write the same keys in opposite order can deadlock. In a repeatable-read
 // or serializable transaction, Postgres reports a serialization failure instead; retry it as usual. A key is known for as
 // long as its row exists. A settled row is purged after [RelayConfig].Retention, and its key then makes a new event.
@@ -85,8 +86,8 @@ func singleResult(written []Written, err error) (Written, error) {
 	return written[0], err
 }
 
-// A TakenError reports that [Client.Write] did not write an event, because an event for another consumer or of another type
-// has its idempotency key. [Client.Publish] returns it if a published event of another type has the key. The transaction
+// A TakenError reports that [Client.Write] did not write an event, because an event of another consumer, type or tenant
+// has its idempotency key. [Client.Publish] returns it if a published event of another type or tenant has the key. The transaction
 // stays usable. If the event is needed, give it its own key.
 type TakenError struct {
 	Event mesh.Event // the event that was not written
@@ -99,9 +100,16 @@ func (e *TakenError) Error() string {
 	if published {
 		remedy = ": give each event a key of its own, with the type in it"
 	}
+	otherTenant := tenantsDiffer(&e.Event, &e.Row)
+	if otherTenant {
+		remedy = ": put the tenant into the key"
+	}
 	if e.Event.IdempotencyKey == "" || e.Event.IdempotencyKey != e.Row.IdempotencyKey {
 		what = "id " + e.Event.ID
 		remedy = ": leave the id out, and the event gets a new one"
+	}
+	if otherTenant {
+		return fmt.Sprintf("outbox: the event of type %s was not stored: its %s belongs to an event of another tenant%s", e.Event.Type, what, remedy)
 	}
 	if published {
 		return fmt.Sprintf("outbox: the event of type %s was not published: its %s belongs to an event of type %s%s", e.Event.Type, what, e.Row.Type, remedy)
@@ -110,11 +118,15 @@ func (e *TakenError) Error() string {
 		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
 }
 
-// takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer or type.
+func tenantsDiffer(e *mesh.Event, r *Row) bool {
+	return travel.TenantsDiffer(e.Headers[travel.Tenant], r.Headers[travel.Tenant])
+}
+
+// takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer, type or tenant.
 func takenErrors(events []mesh.Event, written []Written) error {
 	var errs []error
 	for i, w := range written {
-		if w.Existed && (w.Row.Consumer != events[i].Consumer || w.Row.Type != events[i].Type) {
+		if w.Existed && (w.Row.Consumer != events[i].Consumer || w.Row.Type != events[i].Type || tenantsDiffer(&events[i], &w.Row)) {
 			errs = append(errs, &TakenError{Event: events[i], Row: w.Row})
 		}
 	}

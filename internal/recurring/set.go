@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 )
@@ -19,13 +20,17 @@ func refuseFromCode(name string) error {
 		"%q belongs to a schedule that Recur declares: choose another, or take it out of the code and run `jetmesh recurring rm %[1]s`", name)}
 }
 
+func refuseOtherTenant(name string) error {
+	return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("%q belongs to a schedule of another tenant: put the tenant into the name", name)}
+}
+
 // upsert stores the row that the SQL function recur would. It does not call that function, which takes a subtransaction,
 // and refuses by aborting the caller's transaction. The first condition avoids locking a row from code.
-const upsert = `
+var upsert = `
 insert into {{schema}}.recurring as r (name, ` + definitionColumns + `)
 select name, ` + definitionColumns + ` from json_populate_record(null::{{schema}}.recurring, $2::json) where not ` + fromCode + `
 on conflict (name) do update set (` + definitionColumns + `) = (select ` + definitionColumns + ` from (select excluded.*) d), changed_at = now()
-where r.version is null`
+where r.version is null and not ` + travel.TenantsDifferSQL(`r.headers ->> 'tenant'`, `excluded.headers ->> 'tenant'`)
 
 // Set creates or changes a schedule that no process declares.
 func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) error {
@@ -34,16 +39,27 @@ func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) er
 		return err
 	}
 	stored, err := tx.Exec(ctx, schema.SQL(upsert), d.Name, string(data))
-	if err == nil && stored == 0 {
+	if err != nil || stored > 0 {
+		return err
+	}
+	var declared bool
+	if err := anydriver.QueryRow(ctx, tx, schema.SQL(`select `+fromCode), []any{d.Name}, &declared); err != nil {
+		return err
+	}
+	if declared {
 		return refuseFromCode(d.Name)
 	}
-	return err
+	return refuseOtherTenant(d.Name)
 }
 
+// ofOtherTenant is the SQL condition that a schedule is of another tenant than $2.
+var ofOtherTenant = travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$2::text`)
+
 // deleteSchedule returns the row as JSON, which all drivers read alike, if it may have times that are due.
-const deleteSchedule = `
-with removed as (delete from {{schema}}.recurring where name = $1::text and version is null returning *)
-select ` + fromCode + `, exists (select from removed), coalesce((
+var deleteSchedule = `
+with removed as (delete from {{schema}}.recurring where name = $1::text and version is null and not ` + ofOtherTenant + ` returning *)
+select ` + fromCode + `, exists (select from {{schema}}.recurring where name = $1::text and ` + ofOtherTenant + `),
+	exists (select from removed), coalesce((
 	select (to_jsonb(r) || jsonb_build_object('every_ms', (extract(epoch from every) * 1000)::bigint, 'now', clock_timestamp() + ahead, 'in_test', ahead > '0'))::text
 	from removed r where check_at is not null and (next_at > clock_timestamp() + ahead) is not true), '')`
 
@@ -63,15 +79,18 @@ type removedRow struct {
 }
 
 // Unset removes a schedule that no process declares. It makes the events that are due, so that they do not depend on
-// whether a relay was quicker.
-func Unset(ctx context.Context, tx anydriver.Conn, schema Schema, name string) (removed bool, err error) {
-	var declared bool
+// whether a relay was quicker. tenant may be empty.
+func Unset(ctx context.Context, tx anydriver.Conn, schema Schema, name, tenant string) (removed bool, err error) {
+	var declared, foreign bool
 	var row string
-	if err := anydriver.QueryRow(ctx, tx, schema.SQL(deleteSchedule), []any{name}, &declared, &removed, &row); err != nil {
+	if err := anydriver.QueryRow(ctx, tx, schema.SQL(deleteSchedule), []any{name, tenant}, &declared, &foreign, &removed, &row); err != nil {
 		return false, err
 	}
 	if declared {
 		return false, refuseFromCode(name)
+	}
+	if foreign {
+		return false, refuseOtherTenant(name)
 	}
 	if row != "" {
 		err = makeLastEvents(ctx, tx, schema, row)

@@ -1,0 +1,129 @@
+//go:build full
+
+package outboxtest_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/outboxtest"
+	"jetmesh/saga"
+	"jetmesh/saga/sagatest"
+)
+
+// commitAs returns the error of fn, and commits all the same: a refusal must leave the transaction usable.
+func commitAs(t *testing.T, env *outboxtest.Env, tenant string, fn func(context.Context, pgx.Tx) error) (err error) {
+	t.Helper()
+	must(t, env.Outbox.InTx(requestOf(t, tenant), func(ctx context.Context, tx pgx.Tx) error {
+		err = fn(ctx, tx)
+		return nil
+	}))
+	return err
+}
+
+func TestTenantsShareNoWorkID(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	x := sagatest.New(t, env, saga.Config{ContextHeaders: []string{"tenant"}}).Executor
+	for _, c := range []struct{ tenant, id, run, want string }{
+		{"acme", "1", "a", "a"}, {"bolt", "1", "b", "b"}, {"acme", "1", "c", "a"}, {"bolt", "1", "d", "b"},
+		{"", "1", "e", "e"}, {"acme", "1", "f", "a"},
+		{"", "2", "g", "g"}, {"acme", "2", "h", "g"}, // as if the first ran before the service listed the header
+	} {
+		var got string
+		must(t, saga.Execute(requestOf(t, c.tenant), x, saga.Work[*notebook]{
+			ID: c.id, Result: &got, Aggregate: new(notebook),
+			Save: func(context.Context, pgx.Tx, *notebook) error { got = c.run; return nil },
+		}))
+		if got != c.want {
+			t.Errorf("%+v: got the result %q", c, got)
+		}
+	}
+}
+
+func TestKeyOfAnotherTenantIsTaken(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	box := env.Outbox.WithContextHeaders("tenant")
+	for key, notBefore := range map[string]time.Time{"now": {}, "later": time.Now().Add(time.Hour)} {
+		for _, e := range []mesh.Event{numbers("reader").New("23", 0), counted.New("23", 0)} {
+			e.IdempotencyKey, e.NotBefore = key, notBefore
+			write := box.Write
+			if e.Consumer == "" {
+				write = box.Publish
+			}
+			as := func(tenant string) error {
+				return commitAs(t, env, tenant, func(ctx context.Context, tx pgx.Tx) error {
+					_, err := write(ctx, tx, e)
+					return err
+				})
+			}
+			must(t, errors.Join(as("acme"), as("acme"), as("")))
+			if err := as("bolt"); !errors.As(err, new(*outbox.TakenError)) || !strings.Contains(err.Error(), "put the tenant into the key") {
+				t.Errorf("key %s for consumer %q: got %v", key, e.Consumer, err)
+			}
+		}
+	}
+}
+
+func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	box := env.Outbox.WithContextHeaders("tenant")
+	for _, e := range []mesh.Event{numbers("reader").New("23", 0), counted.New("23", 0)} {
+		e.IdempotencyKey, e.NotBefore = "due:23", time.Now().Add(time.Hour)
+		write := box.Write
+		if e.Consumer == "" {
+			write = box.Publish
+		}
+		move := func(ctx context.Context, tx pgx.Tx) error { return box.Reschedule(ctx, tx, "due:23", e.NotBefore) }
+		cancel := func(ctx context.Context, tx pgx.Tx) error { return box.Cancel(ctx, tx, "due:23") }
+		must(t, commitAs(t, env, "acme", func(ctx context.Context, tx pgx.Tx) error {
+			_, err := write(ctx, tx, e)
+			return err
+		}))
+		for _, err := range []error{commitAs(t, env, "bolt", move), commitAs(t, env, "bolt", cancel)} {
+			if !errors.Is(err, outbox.ErrNotScheduled) {
+				t.Errorf("consumer %q: another tenant got %v", e.Consumer, err)
+			}
+		}
+		must(t, commitAs(t, env, "", move))
+		must(t, commitAs(t, env, "bolt", func(ctx context.Context, tx pgx.Tx) error { // this client does not list the header
+			return env.Outbox.Reschedule(ctx, tx, "due:23", e.NotBefore)
+		}))
+		must(t, commitAs(t, env, "acme", cancel))
+	}
+}
+
+func TestTenantChangesOnlyItsSchedules(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	box := env.Outbox.WithContextHeaders("tenant")
+	set := func(ctx context.Context, tx pgx.Tx) error {
+		return box.SetRecurring(ctx, tx, outbox.Recurring{Name: "invoice", Cron: "0 6 1 * *", Event: counted.New("1", 0)})
+	}
+	removed := false
+	remove := func(ctx context.Context, tx pgx.Tx) (err error) {
+		removed, err = box.RemoveRecurring(ctx, tx, "invoice")
+		return err
+	}
+	for _, remover := range []string{"acme", ""} {
+		must(t, errors.Join(commitAs(t, env, "acme", set), commitAs(t, env, "acme", set)))
+		for _, err := range []error{commitAs(t, env, "bolt", set), commitAs(t, env, "bolt", remove)} {
+			if !errors.As(err, new(*mesh.FieldError)) || !strings.Contains(err.Error(), "put the tenant into the name") {
+				t.Errorf("another tenant got %v", err)
+			}
+		}
+		must(t, commitAs(t, env, remover, remove))
+		if !removed {
+			t.Errorf("%q found no schedule to remove", remover)
+		}
+	}
+}
