@@ -21,6 +21,7 @@ type AwaitStep[S, T any] struct {
 
 // Await makes a step that waits for an event of the topic whose aggregate id is the flow's id. S is the type of the
 // flow's data: Await[Order](ParcelShipped). If the topic declares an AggregateType, the event must have it.
+// A flow that has the header "tenant" ignores the events of other tenants, and is flagged if the step then times out.
 //
 // An event counts if it commits after the transaction of [Runner.Start] began, or after the event whose handler called
 // Start. One that arrives before the step is kept. One that takes no step, such as a second payment, goes to

@@ -32,14 +32,14 @@ func StartSQL[S any](ctx context.Context, tx outbox.SQLTx, def Definition[S], id
 //
 // Deprecated: use [Runner.Get] or [Runner.GetTx].
 func Get[S any](ctx context.Context, db outbox.Querier, def Definition[S], id string) (Flow[S], error) {
-	return get[S](ctx, anydriver.PgxQuerier{DB: db}, cmp.Or(def.Schema, outbox.DefaultSchema), def, id)
+	return get[S](ctx, anydriver.PgxQuerier{DB: db}, cmp.Or(def.Schema, outbox.DefaultSchema), def, id, "")
 }
 
 // GetSQL reads a flow. db may be a *sql.DB or a transaction.
 //
 // Deprecated: use [Runner.Get] or [Runner.GetTx].
 func GetSQL[S any](ctx context.Context, db outbox.SQLTx, def Definition[S], id string) (Flow[S], error) {
-	return get[S](ctx, txOrPool(db), cmp.Or(def.Schema, outbox.DefaultSchema), def, id)
+	return get[S](ctx, txOrPool(db), cmp.Or(def.Schema, outbox.DefaultSchema), def, id, "")
 }
 
 // Subscription runs the flows with pgx.

@@ -57,6 +57,12 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure
+	if m.Kept && row.Headers[travel.Tenant] != "" {
+		m.Tenant, err = tx.TenantOfKept(ctx, d.AggregateID, m.PublishedID)
+		if err != nil {
+			return err
+		}
+	}
 	switch {
 	case m.Type == flowstate.TypeTimer:
 		m.Expected, m.Unwatched, err = tx.Gaps(ctx, &row.Flow)
@@ -66,6 +72,8 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	case m.PublishedID == "":
 	case !h.def.Concerns(m.Type, m.AggregateType):
 		d.Note("no effect: the flow awaits this event for another type of aggregate")
+	case row.OfOtherTenant(m):
+		d.Note("no effect: the flow with this id belongs to another tenant; put the tenant into the id")
 	case row.Precedes(m.CommittedBy):
 		d.Note("no effect: the event is older than the flow")
 	}
@@ -215,6 +223,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 	default:
 		m.PublishedID = d.PublishedID()
 		m.Time = d.Time
+		m.Tenant = d.Headers[travel.Tenant]
 		m.CommittedBy = committedBy(cmp.Or(d.LoggedAt, d.PublishedAt(), meshNow))
 	}
 	return m

@@ -64,7 +64,8 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // to a day. If that event is older, the flow is flagged when an [Await] times out.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
-// started the same id.
+// started the same id. If the client lists "tenant", and the flow with the id has another tenant than the context, it
+// returns a [mesh.FieldError] instead, as do Cancel and Get.
 //
 // The flow has the context's trace id, or else the one that the transaction's events share. It keeps the context's
 // headers that the client lists, for every request and undo, and for the context of Done, Undone and Late.
@@ -109,7 +110,7 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	}
 	inserted, err := t.Insert(ctx, result)
 	if err == nil && !inserted {
-		return fmt.Errorf("%w: %s %q", ErrExists, def.Name, id)
+		return whyTaken(ctx, t, def.Name, id, r.tenant(ctx))
 	}
 	if err == nil && opening.TakeKept && awaitsEvents(def) {
 		err = t.TakeKept(ctx, def.Name, id)
@@ -132,6 +133,9 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 		return err
 	}
 	row, err := t.Lock(ctx, r.Definition.Name, id)
+	if err == nil {
+		err = checkTenant(&row.Flow, r.tenant(ctx))
+	}
 	if err != nil || row.Cause != nil && row.State != flowstate.Resolved {
 		return err
 	}
@@ -160,14 +164,17 @@ func (r Runner[S, Tx]) GetTx(ctx context.Context, tx Tx, id string) (Flow[S], er
 	if err != nil {
 		return Flow[S]{}, err
 	}
-	return get[S](ctx, t, t.Schema, r.Definition, id)
+	return get[S](ctx, t, t.Schema, r.Definition, id, r.tenant(ctx))
 }
 
-func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, def Definition[S], id string) (f Flow[S], err error) {
+func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema, def Definition[S], id, tenant string) (f Flow[S], err error) {
 	if err := schema.Check(); err != nil {
 		return f, err
 	}
 	row, err := flowstore.Find(ctx, db, schema, def.Name, id)
+	if err == nil {
+		err = checkTenant(&row.Flow, tenant)
+	}
 	if err != nil {
 		return f, err
 	}

@@ -76,7 +76,7 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 		flow.HandleUndo(box, shut, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error { return note(ctx, tx, "shut") }),
 	)
 	flows := sagatest.RunFlows(t, env, runner)
-	stranger := map[string]string{"tenant": "stranger", "baggage": "plan=free"}
+	stranger := map[string]string{"baggage": "plan=free"}
 	sign := func(id string) {
 		env.Headers = stranger
 		outboxtest.Publish(env, signed, id, 0)
@@ -98,7 +98,7 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 	}
 
 	start("cancelled")
-	check(box.InTx(mesh.WithHeader(t.Context(), "tenant", "stranger"), func(ctx context.Context, tx pgx.Tx) error {
+	check(box.InTx(mesh.WithHeader(t.Context(), "baggage", "plan=free"), func(ctx context.Context, tx pgx.Tx) error {
 		return runner.Cancel(ctx, tx, "cancelled", "no")
 	}))
 	flows.Settle()
@@ -115,8 +115,10 @@ func TestFlowKeepsTheHeadersOfItsStart(t *testing.T) {
 
 	env.Headers = nil
 	flows.Start("none", 0)
+	stranger["tenant"] = "stranger" // a flow without a tenant takes any tenant's events
 	sign("none")
 	sign("none")
+	delete(stranger, "tenant")
 	want("open yes", "done")
 
 	env.Headers = map[string]string{"tenant": "kit"}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"jetmesh/internal/engine/travel"
 )
 
 // KeepEvents is how long an awaited event that finds no flow is kept, in case its flow starts later.
@@ -21,6 +23,11 @@ const maxSeen = 200
 func (f *Flow) Precedes(committedBy time.Time) bool {
 	// Release 0.3 stores only the time of Start, whose transaction may have begun earlier.
 	return !committedBy.IsZero() && committedBy.Before(cmp.Or(f.BeganAt, f.StartedAt.Add(-time.Minute)))
+}
+
+// OfOtherTenant reports whether the flow and an awaited event name different tenants.
+func (f *Flow) OfOtherTenant(m Message) bool {
+	return travel.TenantsDiffer(f.Headers[travel.Tenant], m.Tenant)
 }
 
 // CountsFrom returns the time from which events can take a step of the flow.
@@ -117,7 +124,7 @@ func (t *transition) missesUntil(s *Step) bool {
 // ignoresEvent reports whether the message's event is foreign or a duplicate, and records that.
 func (t *transition) ignoresEvent(s *Step) bool {
 	switch {
-	case s == nil || t.Precedes(t.m.CommittedBy):
+	case s == nil || t.Precedes(t.m.CommittedBy) || t.OfOtherTenant(t.m):
 		t.ignore(EntryForeign, "")
 	case slices.Contains(t.Seen, t.m.PublishedID):
 		t.ignore(EntryDuplicate, s.Name)

@@ -190,6 +190,7 @@ type Message struct {
 	// These fields are set for an awaited event. CommittedBy is the latest time at which the event can have committed,
 	// by the same clock as Now.
 	AggregateType, PublishedID string
+	Tenant                     string // its header tenant
 	CommittedBy                time.Time
 	Time                       time.Time // when the event happened according to its publisher; zero if unknown
 

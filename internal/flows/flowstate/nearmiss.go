@@ -16,6 +16,10 @@ func (t *transition) noteNearMiss(s *Step, needed bool) {
 	event := fmt.Sprintf("event %s (%s)", clean(t.m.PublishedID), t.m.Type)
 	older := t.Precedes(t.m.CommittedBy)
 	switch {
+	case t.OfOtherTenant(t.m):
+		if needed && !older {
+			s.NearMiss = event + ", which belongs to another tenant"
+		}
 	case s != nil && needed && older && t.m.Kept:
 		s.NearMiss = event + ", which is older than the flow"
 	case s != nil, older:

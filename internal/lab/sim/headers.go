@@ -172,7 +172,8 @@ func enrolment(box outbox.Client[pgx.Tx]) flow.Runner[visit, pgx.Tx] {
 	}})
 }
 
-// startEnrolment starts a flow. A cancel comes from another tenant, whose header the undo must not get.
+// startEnrolment starts a flow. Another tenant cannot cancel it, unless it has no tenant. The undo must not get the
+// header of a cancel.
 func startEnrolment(w *world, l line) bool {
 	runner := enrolment(tenantClient(nil))
 	return w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
@@ -181,7 +182,17 @@ func startEnrolment(w *world, l line) bool {
 		if err := runner.Start(ctx, tx, v.Mark, v); err != nil || v.Script != "cancelled" {
 			return err
 		}
-		return runner.Cancel(mesh.WithHeader(ctx, "tenant", "stranger"), tx, v.Mark, "the script says so")
+		err := runner.Cancel(mesh.WithHeader(ctx, "tenant", "stranger"), tx, v.Mark, "the script says so")
+		if v.Tenant == "" {
+			return err
+		}
+		if err == nil {
+			w.fail("header", "cancel", "another tenant has cancelled %s", v.Mark)
+		}
+		if !errors.As(err, new(*mesh.FieldError)) {
+			return err
+		}
+		return runner.Cancel(mesh.WithHeader(ctx, "tenant", ""), tx, v.Mark, "the script says so")
 	}, func() {})
 }
 

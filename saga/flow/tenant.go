@@ -1,0 +1,42 @@
+package flow
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/mesh"
+)
+
+// tenant returns the context's tenant, if the runner's client lists that header.
+func (r Runner[S, Tx]) tenant(ctx context.Context) string {
+	return outboxaccess.Private.ContextHeaders(r.Outbox).Tenant(ctx)
+}
+
+// checkTenant refuses a flow of another tenant.
+func checkTenant(f *flowstate.Flow, tenant string) error {
+	if !travel.TenantsDiffer(f.Headers[travel.Tenant], tenant) {
+		return nil
+	}
+	return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "id", Reason: fmt.Sprintf(
+		"%.80q belongs to another tenant's flow of %s: put the tenant into the id, or use a context without a tenant", f.AggregateID, f.Definition)})
+}
+
+// whyTaken returns the error for a new flow whose id is taken. Callers take [ErrExists] for a harmless repeat, so
+// another tenant must not get it.
+func whyTaken(ctx context.Context, tx flowstore.Tx, definition, id, tenant string) error {
+	exists := fmt.Errorf("%w: %s %q", ErrExists, definition, id)
+	if tenant == "" {
+		return exists
+	}
+	row, err := flowstore.Find(ctx, tx, tx.Schema, definition, id)
+	if errors.Is(err, flowstore.ErrNotFound) { // it was purged meanwhile
+		return exists
+	}
+	return cmp.Or(err, checkTenant(&row.Flow, tenant), exists)
+}
