@@ -37,7 +37,7 @@ type Erasure struct {
 	// erasure.
 	OtherOutboxes []string `json:"otherOutboxes"`
 	NotReached    []string `json:"notReached"` // data that jetmesh cannot erase, described for an operator
-	// Warnings says if nothing is known of the aggregate, as when its type is misspelt.
+	// Warnings says if nothing is known of the aggregate, as when its type is misspelt, or if several tenants have it.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -4342,7 +4342,7 @@ components:
         unfinished: {type: array, description: 'ids of the first 1,000 events and commands that were not handled yet', items: {type: string}}
         otherOutboxes: {type: array, description: ids of other outboxes with events of the aggregate in NATS, items: {type: string}}
         notReached: {type: array, description: data that jetmesh cannot erase, items: {type: string}}
-        warnings: {type: array, description: 'present if the outbox knows nothing of the aggregate, as when its type is misspelt', items: {type: string}}
+        warnings: {type: array, description: 'present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it', items: {type: string}}
     ErasedPlace:
       type: object
       required: [name, count]

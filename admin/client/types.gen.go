@@ -1892,7 +1892,7 @@ type Erasure struct {
 	// Unfinished ids of the first 1,000 events and commands that were not handled yet
 	Unfinished []string `json:"unfinished,omitempty,omitzero"`
 
-	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt
+	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it
 	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 

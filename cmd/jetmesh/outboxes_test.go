@@ -72,6 +72,8 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	says("erase order O-2 --yes --all-outboxes", 0, "billing", "done")
 	says("erase orders O-2 --yes --all-outboxes", 0, "nothing found", `billing: nothing was found of "orders"`, "aggregate type order")
 	says("erase orders O-2 --yes --all-outboxes -o json", 0, `"warnings"`, "aggregate type order")
+	must(billing.Pool.Exec(t.Context(), `select mesh.write('nobody', 'a', 'permit', '21', '{}', headers => jsonb_build_object('tenant', t)) from unnest('{acme,bolt}'::text[]) t`))(t)
+	says("erase permit 21 --dry-run --all-outboxes", 0, "searched", "billing: 2 tenants have")
 
 	billing.Write(meshtest.Event("stray"), meshtest.Event("stray"))
 	says("events skip --consumer stray --status pending --yes", 0, "0 skipped", "Other outboxes are not covered: billing.")

@@ -74,7 +74,7 @@ type erasure struct {
 	durables []mesh.Durable
 	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
 	// executors that may have kept their data.
-	ids, unfinished, otherOutboxes, recipients map[string]bool
+	ids, unfinished, otherOutboxes, recipients, tenants map[string]bool
 
 	hasPublished bool // the aggregate has published events, erased or not
 }
@@ -95,7 +95,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return report, err
 	}
 	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID,
-		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}}
+		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
@@ -119,6 +119,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	report.OtherOutboxes = sorted(x.otherOutboxes)
 	report.NotReached = append(sorted(x.recipients), unerasableData...)
 	report.Warnings, err = x.warnIfUnknown(ctx)
+	if err == nil && report.Warnings == nil {
+		report.Warnings, err = x.warnOfTenants(ctx)
+	}
 	if err != nil {
 		return Report{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
@@ -29,6 +30,7 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				}
 				continue
 			}
+			x.tenants[f.Headers[travel.Tenant]] = true
 			x.addEvent(f.ID, "", !f.Erased && !f.State.Finished())
 			if !f.Erased {
 				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })

@@ -44,14 +44,14 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				return err
 			}
 			defer e.DB.Close()
+			e.Schema = outbox.Schema(s.Schema)
 			if !yes && !e.DryRun {
-				if err := confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q permanently?", args[0], args[1])); err != nil {
+				if err := confirmErasure(s, cmd, e, args[0], args[1]); err != nil {
 					return err
 				}
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				e.Mesh = m
-				e.Schema = outbox.Schema(s.Schema)
 				e.By = shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
@@ -79,6 +79,21 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
 	settings.CommandLineOnly(cmd, "all-outboxes", "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
+}
+
+// confirmErasure shows the warnings of a dry run, and then asks.
+func confirmErasure(s *settings.Settings, cmd *cobra.Command, e admin.Eraser, aggregateType, aggregateID string) error {
+	err := withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+		e.Mesh = m
+		e.DryRun = true
+		report, err := e.Erase(ctx, aggregateType, aggregateID)
+		printList(cmd.ErrOrStderr(), "Warning", report.Warnings)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return confirm(cmd, fmt.Sprintf("Erase the payloads and headers of %q %q permanently?", aggregateType, aggregateID))
 }
 
 // printErasureJSON prints a report with the outboxes that it leaves out. Its field otherOutboxes has only those with

@@ -67,7 +67,7 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		done = "searched"
 	}
 	table := operate.NewTable(w, "OUTBOX", count, "UNFINISHED", "RESULT")
-	var reasons, notReached, warnings []string
+	var reasons, notReached, unknown, warnings []string
 	found := false
 	for _, job := range result.Items {
 		var e client.Erasure
@@ -78,16 +78,21 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		for _, place := range e.Places {
 			n += place.Count
 		}
+		nothingFound := n == 0 && len(e.Warnings) > 0
 		var entries any = n
 		if job.Result != client.JobResultComplete {
 			entries = ""
 			state = string(job.Result)
-		} else if len(e.Warnings) > 0 {
+		} else if nothingFound {
 			state = "nothing found"
 		}
-		found = found || len(e.Warnings) == 0
+		found = found || !nothingFound
 		for _, text := range e.Warnings {
-			warnings = append(warnings, job.Outbox+": "+text)
+			if nothingFound {
+				unknown = append(unknown, job.Outbox+": "+text)
+			} else {
+				warnings = append(warnings, job.Outbox+": "+text)
+			}
 		}
 		table.Row(job.Outbox, entries, len(e.Unfinished), state)
 		for _, refusal := range job.Refused {
@@ -114,8 +119,9 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 	printList(w, "Outboxes that are no longer listed have events of this aggregate in NATS", unlistedOutboxes(result))
 	printList(w, "Not reached", notReached)
 	if !found { // few aggregates are in every outbox
-		printList(w, "Warning", warnings)
+		warnings = unknown
 	}
+	printList(w, "Warning", warnings)
 	return err
 }
 
