@@ -151,3 +151,29 @@ func TestDomainIsOneToken(t *testing.T) {
 		t.Errorf("got %s, want the flag to be refused", &out)
 	}
 }
+
+func TestEmptyFilterDoesNotWidenAnAction(t *testing.T) {
+	t.Parallel()
+	for command, flags := range map[string]string{
+		"webhooks create": "tenant owner",
+		"rules create":    "consumer type",
+		"subs refill a":   "type aggregate-type aggregate-id",
+		"subs give-up a":  "type",
+		"events replay":   "status consumer type aggregate-type aggregate-id key trace-id",
+		"commands skip":   "consumer aggregate-id",
+		"dead discard":    "subscription consumer type",
+	} {
+		for _, flag := range strings.Fields(flags) {
+			for value, refused := range map[string]bool{"": true, "a": false} {
+				cmd, args, err := newRoot(nil).Find(strings.Fields(command))
+				if err = errors.Join(err, cmd.ParseFlags([]string{"--" + flag, value})); err != nil {
+					t.Fatal(err)
+				}
+				err = cmd.ValidateArgs(args)
+				if got := settings.IsUsageError(err) && strings.Contains(err.Error(), "--"+flag+" is empty"); got != refused {
+					t.Errorf("%s --%s %q: got %v", command, flag, value, err)
+				}
+			}
+		}
+	}
+}
