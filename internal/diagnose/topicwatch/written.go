@@ -3,6 +3,7 @@ package topicwatch
 import (
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"time"
@@ -21,15 +22,21 @@ const WrittenWithin = 24 * time.Hour
 // A Route is a consumer's handler of one event type.
 type Route struct{ Consumer, Type string }
 
+// keptTypes tells of each published type whether a log still has events of it.
+func (m *Mesh) keptTypes() map[string]bool {
+	kept := map[string]bool{}
+	for _, r := range m.Reports {
+		for eventType, t := range r.Types {
+			kept[eventType] = kept[eventType] || t.Kept > 0
+		}
+	}
+	return kept
+}
+
 // notSubscribed returns the routes of published types to which their consumers have never subscribed, each with the
 // subscriptions that run it.
 func (m *Mesh) notSubscribed(processes []roster.Process) map[Route][]string {
-	published := map[string]bool{}
-	for _, r := range m.Reports {
-		for eventType, t := range r.Types {
-			published[eventType] = published[eventType] || t.Kept > 0
-		}
-	}
+	published := m.keptTypes()
 	registered := map[Route]bool{}
 	for _, s := range m.Subscribers {
 		for eventType := range s.Topics {
@@ -68,8 +75,25 @@ from unnest($1::text[], $2::text[]) r (consumer, event_type)`
 // ReadUnwritten returns the routes that take only written events of a type that this outbox publishes, and does not
 // write for them. It calls read, which runs a function in a transaction, only if there may be such a route.
 func (m *Mesh) ReadUnwritten(ctx context.Context, read func(context.Context, func(pgx.Tx) error) error, schema outbox.Schema, processes []roster.Process) (map[Route]bool, error) {
+	return m.readUnwritten(ctx, read, schema, maps.Keys(m.notSubscribed(processes)))
+}
+
+// ReadMissed is like [Mesh.ReadUnwritten], for routes that no process lists, such as those of webhook endpoints.
+func (m *Mesh) ReadMissed(ctx context.Context, read func(context.Context, func(pgx.Tx) error) error, schema outbox.Schema, routes map[Route]bool) (map[Route]bool, error) {
+	published := m.keptTypes()
+	routes = maps.Clone(routes)
+	maps.DeleteFunc(routes, func(r Route, _ bool) bool { return !published[r.Type] || m.unreadable.Has(r.Consumer) })
+	for _, s := range m.Subscribers {
+		for _, eventType := range s.Active() {
+			delete(routes, Route{s.Consumer, eventType})
+		}
+	}
+	return m.readUnwritten(ctx, read, schema, maps.Keys(routes))
+}
+
+func (m *Mesh) readUnwritten(ctx context.Context, read func(context.Context, func(pgx.Tx) error) error, schema outbox.Schema, routes iter.Seq[Route]) (map[Route]bool, error) {
 	var consumers, types []string
-	for r := range m.notSubscribed(processes) {
+	for r := range routes {
 		consumers = append(consumers, r.Consumer)
 		types = append(types, r.Type)
 	}
