@@ -24,6 +24,9 @@ import (
 // leave its transaction idle for a minute at most. Its lock_timeout is 250 ms, so that the read model's readers do not
 // queue behind it for longer.
 //
+// A statement of empty fails if row-level security applies to it, so use truncate. If your policies let it reach all
+// rows, begin with `set local row_security = on`.
+//
 // Each of the consumer's handlers takes one more round trip.
 func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Context, tx Tx) error) mesh.Subscription {
 	db := c.inbox()

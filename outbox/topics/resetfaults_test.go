@@ -300,3 +300,30 @@ func TestResetNeedsOnResetOnTheHandlersDatabase(t *testing.T) {
 	e.AwaitCount(outbox.StatusDispatched, 6)
 	e.expectSeen([2]int{1, 3})
 }
+
+func TestResetFailsIfRowSecurityHidesTheReadModel(t *testing.T) {
+	t.Parallel()
+	var statement atomic.Value
+	statement.Store(`delete from seen`)
+	e, _ := filled(t, func(e *env) mesh.Subscription {
+		return outbox.OnReset(outbox.New(e.Pool), "loyalty", func(ctx context.Context, tx pgx.Tx) error {
+			// Policies do not bind the tests' own user.
+			_, err := tx.Exec(ctx, `set local role service_`+e.Pool.Config().ConnConfig.Database+`; `+statement.Load().(string)+`; reset role`)
+			return err
+		})
+	})
+	role := "service_" + e.Pool.Config().ConnConfig.Database
+	_, err := e.Pool.Exec(t.Context(), `create role `+role+`; grant all on seen to `+role+`; alter table seen enable row level security`)
+	e.check(err)
+	t.Cleanup(func() { _, _ = e.Pool.Exec(context.Background(), `drop owned by `+role+`; drop role `+role) })
+
+	_, err = e.rebuild(topics.RebuildOptions{Reset: true})
+	if err == nil || !strings.Contains(err.Error(), "use truncate") {
+		t.Fatalf("got %v, want a failure with a remedy", err)
+	}
+	e.expectSeen([2]int{1, 3})
+
+	statement.Store(`truncate seen`)
+	e.AwaitCount(outbox.StatusDispatched, 6)
+	e.expectSeen([2]int{1, 3})
+}

@@ -141,7 +141,7 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 	if _, err := tx.Exec(ctx, outwaitVacuum); err != nil {
 		return r, err
 	}
-	err = empty()
+	err = emptyAllRows(ctx, tx, empty)
 	if anydriver.SQLState(err) == "55P03" { // lock_not_available
 		return r, fmt.Errorf("%w: %w", errBlocked, err)
 	}
@@ -152,6 +152,23 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 		return r, err
 	}
 	return row{next.Run, asked.ID, next}, m.confirm(ctx, mesh, asked.ID)
+}
+
+// emptyAllRows calls empty so that a statement fails if row-level security would hide rows from it. Those rows would
+// stay, and count twice.
+func emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func() error) error {
+	if _, err := tx.Exec(ctx, `set local row_security = off`); err != nil {
+		return err
+	}
+	err := empty()
+	if anydriver.SQLState(err) == "42501" { // insufficient_privilege
+		return fmt.Errorf("%w; OnReset must reach all rows: under row-level security use truncate, and grant it", err)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = tx.Exec(ctx, `set local row_security to default`)
+	return err
 }
 
 // stopHandlers waits for the running handlers, and keeps others from starting until tx ends.
