@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"jetmesh/internal/recurring"
+	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -22,6 +23,7 @@ func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error 
 	if err != nil {
 		return err
 	}
+	inbox.NoteWrite(ctx)
 	c.headers.Fill(ctx, &r.Event)
 	r.Event.Headers = store.WithoutOwnHeaders(r.Event.Headers)
 	definition, err := r.definition()
@@ -46,6 +48,7 @@ func (c Client[Tx]) RemoveRecurring(ctx context.Context, tx Tx, name string) (re
 	if err != nil {
 		return false, err
 	}
+	inbox.NoteWrite(ctx)
 	err = recurring.CheckName(name)
 	if err == nil {
 		removed, err = recurring.Unset(ctx, conn, c.schema, name)

@@ -196,14 +196,23 @@ func TestResetOfADividedSubscriptionIsRefused(t *testing.T) {
 func TestResetOfHandlersThatPublishNeedsForce(t *testing.T) {
 	t.Parallel()
 	derived := mesh.Topic[int]{Type: "points.earned", AggregateType: "order"}
-	for _, kind := range []string{"single", "batch", "event of a batch"} {
+	for _, kind := range []string{"single", "batch", "event of a batch", "sets a schedule", "removes a schedule"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
 			e := newEnv(t)
 			publish := func(ctx context.Context, tx pgx.Tx) error { return outbox.Publish(ctx, tx, derived, "0", 1) }
 			box, route := outbox.New(e.Pool), placed.Subscriber("loyalty", mesh.FromOldest)
-			sub := outbox.Handle(box, route, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error { return publish(ctx, tx) })
-			if kind != "single" {
+			sub := outbox.Handle(box, route, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
+				switch kind {
+				case "sets a schedule":
+					return box.SetRecurring(ctx, tx, outbox.Recurring{Name: "points", Cron: "0 6 1 1 *", Event: derived.New("0", 1)})
+				case "removes a schedule":
+					_, err := box.RemoveRecurring(ctx, tx, "points")
+					return err
+				}
+				return publish(ctx, tx)
+			})
+			if strings.HasSuffix(kind, "batch") {
 				sub = outbox.HandleBatch(box, route, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 					if kind == "event of a batch" {
 						ctx = b[0].Context()
