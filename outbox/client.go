@@ -30,7 +30,7 @@ type Client[Tx any] struct {
 
 	headers travel.List
 	invalid error // of headers
-	before  func(context.Context, Tx) error
+	before  []func(context.Context, Tx) error
 }
 
 // New returns a client for pgx. db is a pool or a wrapper of one. It may be nil if the client only writes in the

@@ -9,7 +9,7 @@ import (
 )
 
 // WithContextHeaders returns a client whose events get the named headers from their context: those of [mesh.WithHeader],
-// and in a handler those of its event. An event's own header wins, even if it is empty. The list replaces an earlier one.
+// and in a handler those of its event. An event's own header wins, even if it is empty. Each call adds to the list.
 //
 //	box = box.WithContextHeaders("tenant", "baggage")
 //
@@ -21,8 +21,8 @@ import (
 // The list has at most 16 names, and none of the mesh, of flows or of webhooks. An invalid list is reported by each use of
 // a transaction, and by [mesh.Mesh.Run] for the client's handlers.
 func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
-	c.headers = slices.Clone(names)
-	c.invalid = nil
+	added := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(c.headers, name) })
+	c.headers = slices.Concat(c.headers, added)
 	if err := c.headers.Check(); err != nil {
 		c.invalid = fmt.Errorf("outbox: %w", err)
 	}
@@ -30,11 +30,15 @@ func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
 }
 
 // WithBeforeHandler returns a client that calls fn in the transaction of each of its handlers, after the inbox note and
-// before the handler. An error fails the attempt. It replaces an earlier function, and nil removes that. For row-level
+// before the handler. An error fails the attempt. The functions of several calls run in their order. For row-level
 // security:
 //
 //	box = box.WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
-//		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, mesh.Header(ctx, "tenant"))
+//		tenant := mesh.Header(ctx, "tenant")
+//		if tenant == "" {
+//			return errors.New("the event has no tenant")
+//		}
+//		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, tenant)
 //		return err
 //	})
 //
@@ -42,21 +46,22 @@ func (c Client[Tx]) WithContextHeaders(names ...string) Client[Tx] {
 // [Client.InTx] or [OnReset], which have no event. [mesh.Mesh.Run] refuses a [HandleBatch] with such a client, because one
 // transaction may hold the events of several tenants.
 func (c Client[Tx]) WithBeforeHandler(fn func(ctx context.Context, tx Tx) error) Client[Tx] {
-	c.before = fn
+	if fn != nil {
+		c.before = append(slices.Clip(c.before), fn)
+	}
 	return c
 }
 
 func (c Client[Tx]) runBefore(ctx context.Context, tx Tx) error {
-	if c.before == nil {
-		return nil
-	}
-	if err := c.before(ctx, tx); err != nil {
-		return fmt.Errorf("outbox: before the handler: %w", err)
+	for _, fn := range c.before {
+		if err := fn(ctx, tx); err != nil {
+			return fmt.Errorf("outbox: before the handler: %w", err)
+		}
 	}
 	return nil
 }
 
-// withBefore returns a handler that first calls the function of [Client.WithBeforeHandler]. A nil fn stays nil.
+// withBefore returns a handler that first calls the functions of [Client.WithBeforeHandler]. A nil fn stays nil.
 func withBefore[Tx, T any](c Client[Tx], fn func(context.Context, Tx, mesh.Delivery[T]) error) func(context.Context, Tx, mesh.Delivery[T]) error {
 	if c.before == nil || fn == nil {
 		return fn
@@ -71,5 +76,5 @@ func withBefore[Tx, T any](c Client[Tx], fn func(context.Context, Tx, mesh.Deliv
 
 func errBatchWithBefore(consumer string) error {
 	return &mesh.FieldError{Field: "client", Reason: fmt.Sprintf("of the batch handler of %.80s has WithBeforeHandler, but a batch may hold several tenants "+
-		"in one transaction: use Handle, or give HandleBatch the client's WithBeforeHandler(nil) and run the statement for each event", consumer)}
+		"in one transaction: use Handle, or give HandleBatch a client without WithBeforeHandler and run the statement for each event", consumer)}
 }

@@ -22,6 +22,7 @@ type anyClient interface {
 	shared() bool
 	contextHeaders() travel.List
 	anyBefore(ctx context.Context, tx any) error
+	plain() any
 }
 
 func (c Client[Tx]) anyConn(tx any) (txConn, error) {
@@ -34,6 +35,14 @@ func (c Client[Tx]) shared() bool { return c.turn != nil }
 func (c Client[Tx]) contextHeaders() travel.List { return c.headers }
 
 func (c Client[Tx]) anyBefore(ctx context.Context, tx any) error { return c.runBefore(ctx, tx.(Tx)) }
+
+func (c Client[Tx]) plain() any {
+	c.headers = nil
+	c.before = nil
+	return c
+}
+
+func (private) Plain(client any) any { return client.(anyClient).plain() }
 
 func (private) ContextHeaders(client any) travel.List { return client.(anyClient).contextHeaders() }
 

@@ -218,3 +218,24 @@ func TestWrongSettingsOfAClientAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestSettingsOfAClientAddUp(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	var seen lines
+	note := func(name string) func(context.Context, pgx.Tx) error {
+		return func(context.Context, pgx.Tx) error { seen.add(name); return nil }
+	}
+	base := env.Outbox.WithContextHeaders("tenant", "region").WithBeforeHandler(note("first"))
+	box := base.WithContextHeaders("baggage", "region").WithBeforeHandler(note("second")).WithBeforeHandler(nil)
+	_ = base.WithContextHeaders("other").WithBeforeHandler(note("of another client"))
+	env.Handle(mesh.Handle(numbers("reader"), record(&seen)),
+		outbox.Handle(box, numbers("once"), func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
+			_, err := box.Write(ctx, tx, numbers("reader").New("child", 0))
+			return err
+		}))
+	env.Headers = map[string]string{"tenant": "acme", "baggage": "plan=gold"}
+	env.Write(numbers("once").New("1", 0))
+	env.Settle()
+	wantLines(t, seen.take(), "first", "second", "child acme gold")
+}

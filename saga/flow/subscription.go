@@ -23,7 +23,7 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 	h := &handler[S, Tx]{Runner: r}
 	consumer := flowstate.Consumer(d.Name)
 	// The client's function must wait until the flow and its headers are read; see [handler.call].
-	sub := meshaccess.Private.BuiltIn(outbox.Handle(r.Outbox.WithBeforeHandler(nil), mesh.RawRoute(consumer, mesh.AnyType), h.handle))
+	sub := meshaccess.Private.BuiltIn(outbox.Handle(outboxaccess.Plain(r.Outbox), mesh.RawRoute(consumer, mesh.AnyType), h.handle))
 	var err error
 	if h.def, err = d.compile(); err != nil {
 		return sub.Invalid(err)

@@ -35,7 +35,7 @@ type Tx struct {
 // Open returns the Tx for a transaction of a client.
 func Open[T any](box outbox.Client[T], tx T) (Tx, error) {
 	conn, traced, err := outboxaccess.Private.Open(box, tx)
-	return Tx{Conn: conn, Schema: box.Schema(), Write: writer(box, tx), Traced: traced, send: writer(box.WithContextHeaders(), tx)}, err
+	return Tx{Conn: conn, Schema: box.Schema(), Write: writer(box, tx), Traced: traced, send: writer(outboxaccess.Plain(box), tx)}, err
 }
 
 func writer[T any](box outbox.Client[T], tx T) func(context.Context, ...mesh.Event) error {

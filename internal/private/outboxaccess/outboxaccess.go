@@ -21,9 +21,16 @@ var Private = sibling.Outbox.(interface {
 	Shared(client any) bool
 	// ContextHeaders returns the list of [outbox.Client.WithContextHeaders].
 	ContextHeaders(client any) travel.List
-	// BeforeHandler calls the function of [outbox.Client.WithBeforeHandler], if there is one.
+	// BeforeHandler calls the functions of [outbox.Client.WithBeforeHandler].
 	BeforeHandler(ctx context.Context, client, tx any) error
+	// Plain is the untyped form of [Plain].
+	Plain(client any) any
 })
+
+// Plain returns the client without its context headers and its functions before handlers. An invalid client stays so.
+func Plain[Tx any](client outbox.Client[Tx]) outbox.Client[Tx] {
+	return Private.Plain(client).(outbox.Client[Tx])
+}
 
 // AnySQL returns a client for the deprecated functions that take any [outbox.SQLTx].
 func AnySQL() outbox.Client[outbox.SQLTx] {
