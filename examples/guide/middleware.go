@@ -40,7 +40,11 @@ func RunWithMiddleware(ctx context.Context, subs []mesh.Subscription) error {
 
 func WithRowSecurity(box outbox.Client[pgx.Tx]) outbox.Client[pgx.Tx] {
 	return box.WithBeforeHandler(func(ctx context.Context, tx pgx.Tx) error {
-		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, mesh.Header(ctx, "tenant"))
+		tenant := mesh.Header(ctx, "tenant")
+		if tenant == "" {
+			return errors.New("the event has no tenant")
+		}
+		_, err := tx.Exec(ctx, `select set_config('app.tenant', $1, true)`, tenant)
 		return err
 	})
 }

@@ -13,3 +13,12 @@ func TestTenantOfARequestReachesTheHandlersTransaction(t *testing.T) {
 	s.Settle()
 	s.want(`select tenant from members`, "acme")
 }
+
+func TestEventWithoutATenantIsNotHandled(t *testing.T) {
+	s := newShop(t)
+	s.Handle(Loyalty(WithRowSecurity(TenantClient(s.Pool))))
+	s.check(PlaceOrder(t.Context(), s.box, order))
+	s.Settle()
+	s.want(`select count(*) from members`, "0")
+	s.RequireExhausted(s.value(`select id from mesh.outbox`), "no tenant")
+}
