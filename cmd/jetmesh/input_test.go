@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -152,7 +153,7 @@ func TestDomainIsOneToken(t *testing.T) {
 	}
 }
 
-func TestEmptyFilterDoesNotWidenAnAction(t *testing.T) {
+func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 	t.Parallel()
 	for command, flags := range map[string]string{
 		"webhooks create": "tenant owner",
@@ -164,14 +165,16 @@ func TestEmptyFilterDoesNotWidenAnAction(t *testing.T) {
 		"dead discard":    "subscription consumer type",
 	} {
 		for _, flag := range strings.Fields(flags) {
-			for value, refused := range map[string]bool{"": true, "a": false} {
+			for value, named := range map[string]bool{"": true, "a": false} {
 				cmd, args, err := newRoot(nil).Find(strings.Fields(command))
 				if err = errors.Join(err, cmd.ParseFlags([]string{"--" + flag, value})); err != nil {
 					t.Fatal(err)
 				}
+				var out strings.Builder
+				cmd.SetErr(&out)
 				err = cmd.ValidateArgs(args)
-				if got := settings.IsUsageError(err) && strings.Contains(err.Error(), "--"+flag+" is empty"); got != refused {
-					t.Errorf("%s --%s %q: got %v", command, flag, value, err)
+				if strings.Contains(fmt.Sprint(err, &out), "--"+flag+" is empty") != named || settings.IsUsageError(err) != (named && flag == "tenant") {
+					t.Errorf("%s --%s %q: got %v and %q", command, flag, value, err, &out)
 				}
 			}
 		}

@@ -306,7 +306,8 @@ func TestResetFailsIfRowSecurityHidesTheReadModel(t *testing.T) {
 	var statement atomic.Value
 	statement.Store(`delete from seen`)
 	e, _ := filled(t, func(e *env) mesh.Subscription {
-		return outbox.OnReset(outbox.New(e.Pool), "loyalty", func(ctx context.Context, tx pgx.Tx) error {
+		box := outbox.New(e.Pool).WithBeforeHandler(func(context.Context, pgx.Tx) error { return nil })
+		return outbox.OnReset(box, "loyalty", func(ctx context.Context, tx pgx.Tx) error {
 			// Policies do not bind the tests' own user.
 			_, err := tx.Exec(ctx, `set local role service_`+e.Pool.Config().ConnConfig.Database+`; `+statement.Load().(string)+`; reset role`)
 			return err

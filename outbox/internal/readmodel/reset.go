@@ -141,7 +141,7 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 	if _, err := tx.Exec(ctx, outwaitVacuum); err != nil {
 		return r, err
 	}
-	err = emptyAllRows(ctx, tx, empty)
+	err = m.emptyAllRows(ctx, tx, empty)
 	if anydriver.SQLState(err) == "55P03" { // lock_not_available
 		return r, fmt.Errorf("%w: %w", errBlocked, err)
 	}
@@ -156,7 +156,10 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 
 // emptyAllRows calls empty so that a statement fails if row-level security would hide rows from it. Those rows would
 // stay, and count twice.
-func emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func() error) error {
+func (m *Model) emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func() error) error {
+	if !m.PerTenant {
+		return empty()
+	}
 	if _, err := tx.Exec(ctx, `set local row_security = off`); err != nil {
 		return err
 	}

@@ -84,7 +84,7 @@ Without --before it also unsubscribes the consumer from published types, in the 
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	settings.CommandLineOnly(cmd, "type", "before", "dry-run", "yes")
-	settings.RefuseEmpty(cmd, "type")
+	settings.CheckEmpty(cmd, "type")
 	return cmd
 }
 

@@ -116,7 +116,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
 	flags.BoolVar(&dismiss, "dismiss", false, "send nothing, and end doctor's advice to refill passed-over events")
 	settings.CommandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
-	settings.RefuseEmpty(cmd, "type", "aggregate-type", "aggregate-id")
+	settings.CheckEmpty(cmd, "type", "aggregate-type", "aggregate-id")
 	return cmd
 }
 

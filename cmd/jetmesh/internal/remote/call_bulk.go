@@ -335,7 +335,7 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
-	settings.RefuseEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text")
+	settings.CheckEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text")
 	if k == eventResource {
 		bulk.registerAllOutboxes(cmd)
 	}

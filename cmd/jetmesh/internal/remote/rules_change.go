@@ -165,7 +165,7 @@ func newRulesCreate(s *settings.Settings) *cobra.Command {
 		})
 	})
 	f.register(cmd, false)
-	settings.RefuseEmpty(cmd, "consumer", "type")
+	settings.CheckEmpty(cmd, "consumer", "type")
 	return cmd
 }
 

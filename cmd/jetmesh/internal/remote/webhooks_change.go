@@ -221,7 +221,7 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
 	settings.CommandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
-	settings.RefuseEmpty(cmd, "owner", "tenant")
+	settings.CheckEmpty(cmd, "owner", "tenant")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
