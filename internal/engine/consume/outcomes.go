@@ -74,6 +74,7 @@ func (b *batch) reuse() {
 // row unsettled. It returns when the channel is closed and drained, or when ctx ends. The server redelivers events
 // whose outcomes were not stored.
 func (pool *Pool) writeOutcomes(ctx context.Context) {
+	pool.gatherer.Worth = pool.bus.Tuning.WorthGathering
 	slots := make(chan struct{}, maxBatchesInFlight)
 	defer func() {
 		for range maxBatchesInFlight {
@@ -126,7 +127,6 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	gathered = map[batchKey]*batch{}
 	size, n, before := 0, 0, 0
 	began := time.Now()
-	pool.gatherer.Worth = pool.bus.Tuning.WorthGathering
 	defer func() { pool.gatherer.Add(time.Now(), n) }()
 	wait := outcomeWait
 	if pool.gatherer.Gathers(began) {
