@@ -46,6 +46,9 @@ func reorder(w *world, l line) bool {
 	}
 	w.deploy("ordered", to)
 	for _, r := range handlers {
+		if r.holds && to != "hold" {
+			r.released = time.Now()
+		}
 		r.holds = to == "hold" && r.owner == nil
 		if to != "no" {
 			r.orderedSince = time.Now()

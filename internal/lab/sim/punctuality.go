@@ -119,8 +119,12 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 			continue
 		}
 		wait := span{from: ended, to: ended.Add(run.again)}
-		if run.again == 0 && (own || ahead && w.history.has("ordered=hold")) { // only an operator ends this wait
+		switch {
+		case run.again > 0:
+		case own || ahead && r.holds: // only an operator ends this wait
 			wait.to = w.decidedAt(run)
+		case ahead && r.released.After(ended):
+			wait.to = r.released
 		}
 		if next := slices.IndexFunc(runs[i+1:], run.isOfSameEvent); next >= 0 {
 			list = append(list, wait.within(span{to: runs[i+1+next].began})...)

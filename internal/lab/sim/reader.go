@@ -16,6 +16,7 @@ type reader struct {
 	subscription string    // its present name in the mesh
 	orderedSince time.Time // zero if it is not ordered
 	holds        bool
+	released     time.Time         // when its hold on failure was last switched off
 	stopped      string            // why an operator keeps it from running
 	heldUp       []*span           // when that was so, or a command or its database kept it waiting
 	stop         *span             // the present one of those
