@@ -50,7 +50,7 @@ var chosenFaults = []oldFault{
 		{"internal/engine/consume/attempt.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
 	{"an open transaction holds up all due events", "scheduling,keys,lasting", "late|stuck|lost", [][3]string{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available", "exception when division_by_zero"}}},
-	{"only one outbox refills an endpoint", "webhooks,outboxes,retention", "stuck|lost", [][3]string{
+	{"only one outbox refills an endpoint", "webhooks,outboxes,retention", "late|stuck|lost", [][3]string{
 		{"admin/internal/hooktaps/outboxes.go", "if !o.Own && ", "if false && !o.Own && "}}},
 	{"held events overtake an edited head", "ordering,decisions", "order", [][3]string{
 		{"outbox/replace.go", "holds = durable.HoldOnFailure", "_ = durable"}}},

@@ -28,7 +28,7 @@ var natsRestarts = feature{
 // natsWipes restarts NATS with an empty store.
 var natsWipes = feature{
 	name: "nats-wipes", fault: true,
-	ops: []op{{"wipe after={0s|3s|20s} apply={|yes} " + meets + "; wait {10ms|6s|6s}", 1, func(w *world, l line) bool {
+	ops: []op{{"wipe after={0s|3s|20s} apply={|yes|yes} " + meets + "; wait {10ms|6s|6s}", 1, func(w *world, l line) bool {
 		if l.arg("apply") != "" {
 			defer w.applyTopology()
 		}
@@ -38,7 +38,7 @@ var natsWipes = feature{
 		})
 	}}},
 	next: map[string]string{
-		"burst": "wipe", "failing": "wipe wipe", "uncopied": "wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
+		"burst": "wipe", "failing": "wipe wipe", "uncopied": "wipe wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
 	},
 }
 
