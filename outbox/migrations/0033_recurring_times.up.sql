@@ -121,8 +121,13 @@ begin
             (excluded.cron, excluded.zone, excluded.every, excluded.missed, excluded.skip_unsettled, excluded.consumer, excluded.event_type,
             excluded.aggregate_type, excluded.aggregate_id, excluded.payload, excluded.content_type, excluded.headers, excluded.max_retries),
         version = null, former = null, declared_at = null, contested_at = null, changed_at = now()
-    where (r.declared_at > now() - interval '3 minutes') is not true;
+    where (r.declared_at > now() - interval '3 minutes') is not true
+        and (nullif(r.headers ->> 'tenant', '') <> nullif(excluded.headers ->> 'tenant', '')) is not true;
     if not found then
+        perform from {{schema}}.recurring r where r.name = name and nullif(r.headers ->> 'tenant', '') <> nullif(headers ->> 'tenant', '');
+        if found then
+            raise unique_violation using message = format('outbox: the name "%s" belongs to a schedule of another tenant: put the tenant into the name', name);
+        end if;
         raise unique_violation using message = format('outbox: a running process declares the recurring event "%s": choose another name', name);
     end if;
 end $$;

@@ -127,3 +127,27 @@ func TestTenantChangesOnlyItsSchedules(t *testing.T) {
 		}
 	}
 }
+
+func TestSQLRefusesTheKeyOfAnotherTenant(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	for _, call := range []string{
+		`write('reader', 'a', 'a', '1', '1', idempotency_key => 'now'`,
+		`schedule(now() + '1 h', 'reader', 'a', 'a', '1', '1', idempotency_key => 'later'`,
+		`publish('a', 'a', '1', '1', idempotency_key => 'now'`,
+		`publish('a', 'a', '1', '1', idempotency_key => 'later', not_before => now() + '1 h'`,
+		`recur('invoice', 'reader', 'a', 'a', '1', '1', every => '1 h'`,
+	} {
+		as := func(tenant string) error {
+			return env.Outbox.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+				_, err := tx.Exec(ctx, `select mesh.`+call+`, headers => jsonb_build_object('tenant', $1::text))`, tenant)
+				return err
+			})
+		}
+		must(t, errors.Join(as("acme"), as("acme")))
+		if err := as("bolt"); err == nil || !strings.Contains(err.Error(), "put the tenant into the") {
+			t.Errorf("%s: got %v", call, err)
+		}
+		must(t, as(""))
+	}
+}
