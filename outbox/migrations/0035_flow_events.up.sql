@@ -10,13 +10,14 @@ create table if not exists {{schema}}.flow_kept (
     event_type     text not null default '',
     aggregate_type text not null default '',
     trace_id       text not null default '',
+    tenant         text,
     content_type   text not null default '',
     payload        bytea not null default '',
     primary key (aggregate_id, definition, kind, event_id)
 ) with (autovacuum_vacuum_scale_factor = 0.05);
 create index if not exists flow_kept_age on {{schema}}.flow_kept (committed_by);
 -- ANALYZE would copy sample values into pg_statistic, where an erasure cannot delete them.
-alter table {{schema}}.flow_kept alter column payload set statistics 0;
+alter table {{schema}}.flow_kept alter column payload set statistics 0, alter column tenant set statistics 0;
 
 -- flow_take_kept() schedules the events that are kept for a flow, if it exists. The flow decides which of them count. It also gets
 -- those from before it began, so that it can report a near miss, unless they are from the time of an earlier flow with its id.
@@ -40,8 +41,8 @@ begin
     )
     insert into {{schema}}.scheduled (id, not_before, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, headers)
     select gen_random_uuid(), now(), 'flow-' || definition, kind, aggregate_type, aggregate_id, payload, content_type, trace_id,
-        jsonb_build_object('flow-event-type', event_type, 'flow-event-id', event_id,
-            'flow-event-time', to_char(committed_by at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"'))
+        jsonb_strip_nulls(jsonb_build_object('flow-event-type', event_type, 'flow-event-id', event_id, 'flow-event-tenant', tenant,
+            'flow-event-time', to_char(committed_by at time zone 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')))
     from taken order by committed_by;
 end $$;
 grant execute on function {{schema}}.flow_take_kept(text, text) to public;

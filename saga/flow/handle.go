@@ -57,12 +57,6 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure
-	if m.Kept && row.Headers[travel.Tenant] != "" {
-		m.Tenant, err = tx.TenantOfKept(ctx, d.AggregateID, m.PublishedID)
-		if err != nil {
-			return err
-		}
-	}
 	switch {
 	case m.Type == flowstate.TypeTimer:
 		m.Expected, m.Unwatched, err = tx.Gaps(ctx, &row.Flow)
@@ -208,6 +202,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		m.Reason = r.Reason
 	case flowstate.TypeKept:
 		m.Kept = true
+		m.Tenant = d.Headers[flowstate.HeaderKeptTenant]
 		m.Type = d.Headers[flowstate.HeaderKeptType]
 		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
 		m.CommittedBy, _ = time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])

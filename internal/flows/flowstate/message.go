@@ -30,6 +30,8 @@ const (
 	HeaderKeptType = "flow-event-type"
 	HeaderKeptID   = "flow-event-id"
 	HeaderKeptTime = "flow-event-time"
+	// HeaderKeptTenant stands for the header tenant, which would show a kept event to that tenant's webhooks.
+	HeaderKeptTenant = "flow-event-tenant"
 )
 
 // UndoneWithoutRequest is the payload of a [TypeUndone] whose request never passed the participant's barrier.

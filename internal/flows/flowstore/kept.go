@@ -11,28 +11,8 @@ import (
 )
 
 const insertKept = `
-insert into {{schema}}.flow_kept (definition, aggregate_id, kind, event_id, committed_by, event_type, aggregate_type, trace_id, content_type, payload)
-values ($1, $2, $3, $4::uuid, $5::text::timestamptz, $6, $7, $8, $9, decode($10, 'base64')) on conflict do nothing`
-
-// A kept event has no headers, so a second row holds its tenant. That row names no definition, so no flow takes it. It is
-// purged and erased like the event.
-const (
-	insertKeptTenant = `
-insert into {{schema}}.flow_kept (definition, kind, aggregate_id, event_id, committed_by, aggregate_type, payload)
-values ('', 'tenant', $1, $2::uuid, $3::text::timestamptz, $4, convert_to($5, 'UTF8')) on conflict do nothing`
-	selectKeptTenant = `
-select coalesce((select convert_from(payload, 'UTF8') from {{schema}}.flow_kept
-	where aggregate_id = $1 and definition = '' and kind = 'tenant' and event_id = $2::uuid), '')`
-)
-
-// TenantOfKept returns the tenant of an event that was kept, or "".
-func (tx Tx) TenantOfKept(ctx context.Context, aggregateID, eventID string) (tenant string, err error) {
-	if !isUUID(eventID) {
-		return "", nil
-	}
-	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectKeptTenant), []any{aggregateID, eventID}, &tenant)
-	return tenant, Explain("read the tenant of a kept event", err)
-}
+insert into {{schema}}.flow_kept (definition, aggregate_id, kind, event_id, committed_by, event_type, aggregate_type, trace_id, content_type, payload, tenant)
+values ($1, $2, $3, $4::uuid, $5::text::timestamptz, $6, $7, $8, $9, decode($10, 'base64'), nullif($11, '')) on conflict do nothing`
 
 // Keep stores an awaited event that found no flow. The flow gets it as a scheduled event if it starts in time.
 func (tx Tx) Keep(ctx context.Context, definition, aggregateID, traceID string, m flowstate.Message) error {
@@ -44,10 +24,7 @@ func (tx Tx) Keep(ctx context.Context, definition, aggregateID, traceID string, 
 		id = m.EventID
 	}
 	_, err := tx.Exec(ctx, tx.Schema.SQL(insertKept), definition, aggregateID, kind, id, timeText(m.CommittedBy), m.Type, m.AggregateType, traceID,
-		m.Answer.ContentType, base64.StdEncoding.EncodeToString(m.Answer.Payload))
-	if err == nil && m.Tenant != "" {
-		_, err = tx.Exec(ctx, tx.Schema.SQL(insertKeptTenant), aggregateID, id, timeText(m.CommittedBy), m.AggregateType, m.Tenant)
-	}
+		m.Answer.ContentType, base64.StdEncoding.EncodeToString(m.Answer.Payload), m.Tenant)
 	if err == nil {
 		// flow_wake waits for a transaction that is committing the flow's start.
 		_, err = tx.Exec(ctx, tx.Schema.SQL(`select {{schema}}.flow_wake($1, $2, false), {{schema}}.flow_take_kept($1, $2)`), definition, aggregateID)
