@@ -118,7 +118,7 @@ func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	}
 	f.SetProcesses(s.Processes)
 	f.SetSubscribers(s.Topics.Mesh)
-	f.SetWebhooks(s.Subscriptions)
+	f.SetDurables(s.Subscriptions)
 	for name, n := range t.failures {
 		f.Failures[name] = subhealth.Failures{Retrying: n.retrying, Exhausted: n.exhausted, Postponed: n.retrying - n.unacked}
 	}

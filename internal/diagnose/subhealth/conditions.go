@@ -55,7 +55,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.busyHandlers, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.busyHandlers, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
 		check()
 	}
 	return s.found
@@ -273,6 +273,32 @@ func (s *subject) backlog() {
 	}
 	c.Remedy = s.remedyOfCause(c.Remedy)
 	s.add(c)
+}
+
+// pacers returns the fair owners for which a tap's events wait. Those events are no sign that the tap has stalled.
+func (s *subject) pacers() (owners []*mesh.Durable) {
+	if s.sub.Kind != mesh.KindTap || IsWebhooks(s.sub) {
+		return nil
+	}
+	for _, consumer := range s.sub.Consumers {
+		if owner := s.fairOwners[consumer]; owner != nil && !slices.Contains(owners, owner) {
+			owners = append(owners, owner)
+		}
+	}
+	return owners
+}
+
+func (s *subject) pace() {
+	for _, owner := range s.pacers() {
+		q := owner.FairQueue
+		if waited := s.Now.Sub(q.OldestAt); waited >= cmp.Or(s.BehindAfter, behindAfter) {
+			s.add(Condition{
+				State: Behind, Level: attentionIf(waited >= stuckAfter && !s.waitsOnPurpose()), Since: q.OldestAt,
+				Evidence: fmt.Sprintf("is behind: %s waiting for %s, whose FairBy sets its pace", count(q.Events, "event"), owner.Subscription),
+				Remedy:   fmt.Sprintf("see `jetmesh subs show %s`", owner.Subscription),
+			})
+		}
+	}
 }
 
 func (s *subject) doubt() {

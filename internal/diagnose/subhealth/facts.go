@@ -35,6 +35,7 @@ type Facts struct {
 	stuck          map[string][]topicwatch.Problem // by consumer
 	webhooksPull   bool                            // a process pulls for some endpoint or router
 	webhooksListed bool                            // the roster has a process of the role webhook
+	fairOwners     map[string]*mesh.Durable        // by consumer, if events wait for their turn
 	unrouted       map[string]int                  // by consumer: the events that are not in the endpoints' queues yet
 }
 
@@ -97,10 +98,17 @@ func (f *Facts) SetSubscribers(known *topicwatch.Mesh) {
 	}
 }
 
-// SetWebhooks takes facts from the durables of endpoints, and of the routers in front of their queues.
-func (f *Facts) SetWebhooks(subs []mesh.SubscriptionState) {
+// SetDurables takes facts from the durables that others depend on: those of fair owners, of endpoints, and of the routers
+// in front of their queues.
+func (f *Facts) SetDurables(subs []mesh.SubscriptionState) {
 	f.unrouted = map[string]int{}
+	f.fairOwners = map[string]*mesh.Durable{}
 	for i := range subs {
+		if d := subs[i].Durable; d != nil && d.FairBy != "" && d.FairQueue != nil {
+			for _, consumer := range d.Consumers {
+				f.fairOwners[consumer] = d
+			}
+		}
 		if d := subs[i].Durable; d != nil && d.Waiting > 0 && IsWebhooks(&subs[i]) {
 			f.webhooksPull = true
 		}

@@ -106,6 +106,9 @@ func (h *Health) Find(states ...string) (_ Condition, found bool) {
 func (f *Facts) Of(sub *mesh.SubscriptionState) Health {
 	s := f.subject(sub)
 	h := Health{Retrying: s.failures.Retrying, Exhausted: s.failures.Exhausted, Waiting: s.waiting, OldestAt: s.ages.oldest}
+	for _, owner := range s.pacers() {
+		h.Waiting += owner.FairQueue.Events
+	}
 	if !sub.Exists() {
 		h.State = Removed
 		h.Level = OK

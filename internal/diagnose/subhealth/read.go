@@ -43,7 +43,7 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 	defer cancel()
 	m := from.Mesh
 	f := &Facts{Now: m.Now()}
-	f.SetWebhooks(subs)
+	f.SetDurables(subs)
 	var mu sync.Mutex
 	var reading sync.WaitGroup
 	read := func(fact string, do func() error) {
