@@ -50,7 +50,7 @@ func (r *runner) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.bindFairBy(ctx, c.CachedInfo().Config); err != nil {
+	if err := r.bindFairBy(ctx, c.CachedInfo()); err != nil {
 		return err
 	}
 	if err := bus.Together(

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"context"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -14,13 +15,18 @@ import (
 const minFairAhead = 2
 
 // bindFairBy gives the durable the code's FairBy. The process that started last decides. So a process that binds again
-// during a deploy only restores a setting that is missing.
-func (r *runner) bindFairBy(ctx context.Context, cfg jetstream.ConsumerConfig) error {
-	have := registry.FairBy(cfg)
-	if have == r.sub.FairBy || r.consumer != nil && have != "" {
-		return nil
+// only restores the setting of a durable that was created anew without one.
+func (r *runner) bindFairBy(ctx context.Context, durable *jetstream.ConsumerInfo) error {
+	have := registry.FairBy(durable.Config)
+	created, again := r.pool.boundDurables.Load(r.sub.Name)
+	decided := again && (have != "" || durable.Created.Equal(created.(time.Time)))
+	if have != r.sub.FairBy && !decided {
+		if err := r.registry.ChangeFairBy(ctx, durable.Config, r.sub.FairBy); err != nil {
+			return err
+		}
 	}
-	return r.registry.ChangeFairBy(ctx, cfg, r.sub.FairBy)
+	r.pool.boundDurables.Store(r.sub.Name, durable.Created)
+	return nil
 }
 
 // leastAhead is how many unstarted messages a fair process may always hold: enough to fill a batch for each handler.

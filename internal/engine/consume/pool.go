@@ -45,6 +45,8 @@ type Pool struct {
 	handlers     handlerCache
 	notices      map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
+	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
+
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
 }

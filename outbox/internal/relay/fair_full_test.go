@@ -303,6 +303,39 @@ func TestDeployTurnsFairnessOnAndOff(t *testing.T) {
 	})
 }
 
+func TestProcessThatBindsAgainDoesNotBringFairByBack(t *testing.T) {
+	inShop(t, func(s *shop) {
+		old, _ := s.start(s.billing())
+		plain := s.billing()
+		plain.FairBy = ""
+		_, stop := s.start(plain)
+		stop()
+		s.must(old.SetSubscription(s.Context(), "billing", mesh.Settings{Ordered: new(true)}, 30*time.Second))
+		time.Sleep(10 * time.Second)
+		state, err := old.Subscription(s.Context(), "billing")
+		if err != nil || state.Durable.FairBy != "" {
+			s.t.Errorf("the durable is %+v (%v)", state.Durable, err)
+		}
+	})
+}
+
+func TestTapIsBehindWhileItsFairOwnerIsAway(t *testing.T) {
+	inShop(t, func(s *shop) {
+		_, stop := s.start(s.billing())
+		m, _ := s.start(mesh.Tap("audit", mesh.Handle(placed.For("billing"), func(context.Context, mesh.Delivery[int]) error { return nil })))
+		stop()
+		s.Relay(outbox.RelayConfig{})
+		s.write("busy", "", 50)
+		time.Sleep(6 * time.Minute)
+		subs, err := m.Subscriptions(s.Context())
+		s.must(err)
+		tap := &subs[slices.IndexFunc(subs, func(sub mesh.SubscriptionState) bool { return sub.Name == "audit" })]
+		if health := subhealth.Read(s.Context(), subhealth.Sources{Mesh: m}, subs).Of(tap); health.State != subhealth.Behind || health.Waiting != 46 {
+			s.t.Errorf("the health is %+v", health)
+		}
+	})
+}
+
 func TestFairOwnerDoesNotSetThePaceOfAnEndpoint(t *testing.T) {
 	inShop(t, func(s *shop) {
 		s.start(s.billing())
