@@ -84,7 +84,18 @@ func onRow(act func(*world, line, *database, client.Event) bool) func(*world, li
 func (w *world) replay(db *database, row client.Event, reset bool) bool {
 	w.lift(row.Consumer, row.TraceId)
 	_, err := w.admin(db).ReplayEvent(call(), row.Id, client.ReplayAction{ResetRetries: reset})
+	if r := w.reader(row.Consumer); r != nil && !r.once && !refused(err) && w.skipMetRun(r, row) {
+		r.repeats[row.TraceId]++
+	}
 	return err == nil
+}
+
+// skipMetRun reports whether a row was skipped while its handler was running. That run may succeed unrecorded.
+func (w *world) skipMetRun(r *reader, row client.Event) bool {
+	at := row.SettledAt.Add(-w.settings.duration("skew"))
+	return row.Status == client.EventStatusSkipped && slices.ContainsFunc(w.observe().runsOf(r.name, row.TraceId), func(run run) bool {
+		return run.began.Before(at.Add(2*time.Second)) && (run.ended.IsZero() || run.ended.After(at.Add(-time.Second)))
+	})
 }
 
 // lift ends the skips of a mark, or of all marks, because an operator may have overruled them.
