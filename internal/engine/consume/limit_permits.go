@@ -11,6 +11,10 @@ import (
 // arrive.
 const idleSlotKeepTime = 5 * time.Millisecond
 
+// secondOfferAfter is how long a process without permits keeps an event that it has just put back and got again. NATS
+// may prefer its request at each first offer, but makes the second to another process.
+const secondOfferAfter = 500 * time.Millisecond
+
 // A permit lets one handler start under a [meshtype.Limit].
 type permit struct {
 	since   time.Time // when the delivery's message arrived
@@ -32,6 +36,7 @@ type permits struct {
 	slots   int       // slots in use or spare; the shared state counts at least as many
 	turn    time.Time // until this time the process may reuse its slots without asking NATS
 	served  time.Time // when the last permit was granted
+	gaveUp  time.Time // when a delivery last waited for AckWait in vain
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
 	late    int       // permits whose handler missed its start time; see [limiter.suspendRate]
@@ -70,7 +75,13 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 // await waits until p is granted. It gives up if the process gets no permit for AckWait, because a process far from
 // NATS may lose every compare-and-set.
 func (l *limiter) await(ctx context.Context, p *permit) bool {
-	for starved := false; !starved; {
+	l.mu.Lock()
+	patience := l.r.sub.AckWait
+	if time.Since(l.gaveUp) < secondOfferAfter {
+		patience = secondOfferAfter
+	}
+	l.mu.Unlock()
+	for starved := false; !starved; patience = l.r.sub.AckWait {
 		select {
 		case <-p.granted:
 			return true
@@ -78,10 +89,13 @@ func (l *limiter) await(ctx context.Context, p *permit) bool {
 			return false
 		case <-l.r.stopping:
 			return false
-		case <-time.After(l.r.sub.AckWait):
+		case <-time.After(patience):
 		}
 		l.mu.Lock()
 		starved = l.r.order == nil && time.Since(l.served) > l.r.sub.AckWait
+		if starved && patience == l.r.sub.AckWait {
+			l.gaveUp = time.Now()
+		}
 		l.mu.Unlock()
 	}
 	return false
