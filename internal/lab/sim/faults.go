@@ -99,20 +99,23 @@ func (w *world) onWire(l line, lasts time.Duration, fault func(*wire)) bool {
 // setTrap waits for requests of the line's process. The fault counts only once it springs.
 func (w *world) setTrap(l line, kind string, times int, feature string, spring func(*instance) fate) bool {
 	arm := func(i *instance) {
-		i.wire.change(func() {
-			i.wire.traps = append(i.wire.traps, &trap{kind: kind, times: times, alternate: l.arg("alternate") == "yes", spring: func() fate {
-				fate := spring(i)
-				w.acted(feature)
-				switch fate {
-				case fatal:
-					w.accident(i.name).end()
-					i.crashed.Store(w.absence(i.name))
-				case lost, unanswered:
-					w.accident(i.name).endIn(patience)
-				}
-				return fate
-			}})
-		})
+		t := &trap{kind: kind, times: times, alternate: l.arg("alternate") == "yes"}
+		t.spring = func() fate {
+			fate := spring(i)
+			w.acted(feature)
+			switch {
+			case fate == arrives:
+			case fate == fatal:
+				w.accident(i.name).end()
+				i.crashed.Store(w.absence(i.name))
+			case requestKinds["pull"].MatchString(t.caught):
+				w.accident(i.name).endIn(pullPatience)
+			default:
+				w.accident(i.name).endIn(patience)
+			}
+			return fate
+		}
+		i.wire.change(func() { i.wire.traps = append(i.wire.traps, t) })
 	}
 	if p := w.process(l.target()); p != nil && p.running != nil {
 		arm(p.running)

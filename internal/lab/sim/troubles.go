@@ -13,9 +13,10 @@ import (
 // A rule that accepts a trouble as an excuse names the processes and the span of time that concern its events.
 
 const (
-	patience  = 5 * time.Second  // for which a sender waits for a lost request, or reconnects
-	aftermath = 45 * time.Second // within which an accident stops showing in leases, timeouts and unacked messages
-	startup   = 2 * time.Second  // within which a process that starts is at work
+	patience     = 5 * time.Second  // for which a sender waits for a lost request, or reconnects
+	pullPatience = 30 * time.Second // after which a process misses the heartbeats of a lost pull request
+	aftermath    = 45 * time.Second // within which an accident stops showing in leases, timeouts and unacked messages
+	startup      = 2 * time.Second  // within which a process that starts is at work
 )
 
 // A span is a time during which something lasts.

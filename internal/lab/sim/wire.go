@@ -28,7 +28,8 @@ type trap struct {
 
 	alternate bool // every second request passes, such as the repeat of an unanswered one
 	seen      int
-	lasting   bool // only the repair removes it
+	caught    string // the latest request that has sprung it
+	lasting   bool   // only the repair removes it
 }
 
 type fate int
@@ -68,6 +69,7 @@ func (w *wire) catch(request func() string) *trap {
 			if t.alternate && t.seen%2 == 0 {
 				continue
 			}
+			t.caught = request()
 			t.times--
 			if t.times <= 0 {
 				w.traps = slices.Delete(w.traps, i, i+1)
