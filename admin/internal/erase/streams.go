@@ -86,9 +86,24 @@ func (x *erasure) messages(stream string) finder {
 				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
 			}
 			x.addEvent(e.ID, e.Consumer, stream == hookstream.Of(x.Mesh.Names).Queues() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
-			return deleteStep(ctx, s, msg.Seq)
+			return func() error {
+				if err := deleteStep(ctx, s, msg.Seq)(); err != nil || stream != x.Mesh.Names.EventsStream() {
+					return err
+				}
+				return x.tellTaps(ctx, e.Consumer, msg)
+			}
 		})
 	}
+}
+
+// tellTaps notes an erased message for the taps that had not received it.
+func (x *erasure) tellTaps(ctx context.Context, consumer string, msg *streamread.Message) (err error) {
+	for _, d := range x.durables {
+		if d.Kind == mesh.KindTap && d.Delivered < msg.Seq && slices.Contains(d.Consumers, consumer) {
+			err = errors.Join(err, meshaccess.Engine(x.Mesh).Registry.NoteErased(ctx, d, msg.Seq))
+		}
+	}
+	return err
 }
 
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)

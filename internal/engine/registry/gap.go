@@ -211,6 +211,18 @@ func countLostMessages(ctx context.Context, stream jetstream.Stream, filters []s
 	return old.Pending - min(old.Pending, delivered+stored), nil
 }
 
+// NoteErased keeps [DetectGap] from taking an erased message for one that a tap has missed.
+func (reg *Registry) NoteErased(ctx context.Context, tap meshtype.Durable, seq uint64) error {
+	_, err := kv.Change(ctx, reg.Checkpoints.Bucket, tap.Name, func(f *meshtype.Checkpoint, _ bool) bool {
+		counted := f.Ahead != nil && f.Ahead.Pending > 0 && f.Ahead.Delivered < seq && seq <= f.Ahead.Last
+		if counted {
+			f.Ahead.Pending--
+		}
+		return counted
+	})
+	return err
+}
+
 // MarkRefilled records that a consumer's events between from and to were republished to a tap. It closes the gaps
 // within that range for the consumer.
 func (reg *Registry) MarkRefilled(ctx context.Context, subscription, consumer string, from, to time.Time) error {
