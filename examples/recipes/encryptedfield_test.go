@@ -67,7 +67,10 @@ func TestEncryptedFieldOutlastsARotationAndATimeout(t *testing.T) {
 			}
 			return nil
 		}))
+	plain := mesh.Topic[encryptedfield.Customer]{Type: topic.Type, AggregateType: topic.AggregateType}
+	env.Handle(mesh.Handle(plain.Subscriber("earlier", mesh.FromOldest), func(context.Context, mesh.Delivery[encryptedfield.Customer]) error { return nil }))
 	env.Settle()
+	env.RequireExhausted(env.Copy(ids["b"], "earlier"), "cannot unmarshal object")
 	env.RequireExhausted(env.Copy(ids["a"], "billing"), `key "a": no such key`)
 	env.RequireExhausted(swappedID, "message authentication failed")
 	env.RequireHandled(env.Copy(ids["b"], "billing"))

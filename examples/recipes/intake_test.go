@@ -78,6 +78,7 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
 	const secret = "whsec_YW4gZXhhbXBsZSBrZXksIG5vdCBhIHNlY3JldC4uLi4="
+	kind := "payment.made"
 	post := func(id, body string, want int) {
 		t.Helper()
 		signed := webhook.Message{EventID: id, Timestamp: time.Now().Unix(), Body: []byte(payment)}
@@ -85,6 +86,7 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 		check(t, err)
 		r, w := httptest.NewRequest("POST", "/hooks", strings.NewReader(body)), httptest.NewRecorder()
 		r.Header.Set("Webhook-Id", id)
+		r.Header.Set("Webhook-Event-Type", kind)
 		r.Header.Set(webhook.HeaderTimestamp, fmt.Sprint(signed.Timestamp))
 		r.Header.Set(webhook.HeaderSignature, signature)
 		intake.FromWebhook(env.Outbox, secret)(w, r)
@@ -99,6 +101,8 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	post("p-1", payment, http.StatusOK)
 	post("p 2", payment, http.StatusOK)
 	post("p-3", `{"customer": "bob"}`, http.StatusUnauthorized)
+	kind = "payment.refunded"
+	post("r-1", payment, http.StatusOK)
 	env.Handle(intake.Rewards(env.Outbox))
 	env.Settle()
 	env.RequireEvents(2, outbox.Filter{})

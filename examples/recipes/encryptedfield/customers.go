@@ -16,11 +16,15 @@ import (
 // A Customer is what publishers and handlers see.
 type Customer struct{ ID, IBAN string }
 
-// sealed is what Postgres, NATS and the console see.
+// sealed is what Postgres, NATS and the console see. IBAN is an object, so that a reader of plain text fails.
 type sealed struct {
-	ID    string `json:"id"`
-	KeyID string `json:"keyId"`
-	IBAN  []byte `json:"iban"`
+	ID   string `json:"id"`
+	IBAN secret `json:"iban"`
+}
+
+type secret struct {
+	KeyID      string `json:"keyId"`
+	Ciphertext []byte `json:"ciphertext"`
 }
 
 // A KeyStore has keys of 32 bytes. It must be safe for concurrent use, and should cache them.
@@ -48,7 +52,7 @@ func (c codec) seal(from *Customer) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(sealed{from.ID, keyID, aead.Seal(nil, nil, []byte(from.IBAN), []byte(from.ID))})
+	return json.Marshal(sealed{from.ID, secret{keyID, aead.Seal(nil, nil, []byte(from.IBAN), []byte(from.ID))}})
 }
 
 func (c codec) open(payload []byte, into *Customer) error {
@@ -56,14 +60,14 @@ func (c codec) open(payload []byte, into *Customer) error {
 	if err := json.Unmarshal(payload, &s); err != nil {
 		return err
 	}
-	aead, err := c.cipher(s.KeyID)
+	aead, err := c.cipher(s.IBAN.KeyID)
 	if errors.Is(err, ErrNoKey) {
 		return err // exhausts the event
 	}
 	if err != nil {
 		return mesh.RetryAfter(5*time.Second, err)
 	}
-	iban, err := aead.Open(nil, nil, s.IBAN, []byte(s.ID))
+	iban, err := aead.Open(nil, nil, s.IBAN.Ciphertext, []byte(s.ID))
 	*into = Customer{s.ID, string(iban)}
 	return err
 }

@@ -4,6 +4,7 @@ package intake
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -65,12 +66,24 @@ func FromWebhook(box outbox.Client[pgx.Tx], secret string) http.HandlerFunc {
 			http.Error(w, err.Error(), webhook.Status(err))
 			return
 		}
+		if !isPayment(r, body) { // such as a ping or a refund
+			return
+		}
 		id := cmp.Or(r.Header.Get(webhook.HeaderEventID), r.Header.Get("Webhook-Id")) // the one that is signed
 		if err := take(r.Context(), box, "partner", id, body); err != nil {
 			slog.Error("cannot take in a webhook", "id", id, "error", err)
 			http.Error(w, "try again", http.StatusServiceUnavailable)
 		}
 	}
+}
+
+// isPayment reads the type from jetmesh's header, or from the body as Standard Webhooks has it. A request without a
+// type is taken in, so that an operator sees it if it is malformed.
+func isPayment(r *http.Request, body []byte) bool {
+	var standard struct{ Type string }
+	_ = json.Unmarshal(body, &standard)
+	kind := cmp.Or(r.Header.Get("Webhook-Event-Type"), standard.Type)
+	return kind == "" || kind == "payment.made"
 }
 
 // A Payment is the JSON that both senders send.
