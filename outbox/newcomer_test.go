@@ -183,10 +183,13 @@ func TestDebounceKeepsTenantsApart(t *testing.T) {
 		e.Debounce.Quiet = time.Hour
 		return e
 	}
-	e := of("acme")
-	env.Write(e, of("globex"))
+	e, earlier := of("acme"), of("")
+	earlier.Headers = nil
+	env.Write(earlier) // from before the service named tenants
+	env.Write(e)
+	env.Write(of("globex"))
 	exec(t, env, `select mesh.debounce('1 h', 'mail', $1, $2, '42', '{}', headers => '{"tenant": "acme"}')`, e.Type, e.AggregateType)
-	const waiting = `select coalesce(string_agg(headers ->> 'tenant', ' ' order by headers ->> 'tenant'), '') from mesh.scheduled`
+	const waiting = `select coalesce(string_agg(coalesce(headers ->> 'tenant', 'nobody'), ' ' order by headers ->> 'tenant'), '') from mesh.scheduled`
 	if got := scan[string](t, env, waiting); got != "acme globex" {
 		t.Errorf("the events of %q wait", got)
 	}

@@ -6,25 +6,28 @@ create index if not exists topic_scheduled_debounce_former on {{schema}}.topic_s
 
 -- The default key is the aggregate's type and id, and a digest of any tenant. They are joined by a control
 -- character, which no explicit key can hold.
--- Release 0.4 uses the id alone. A write joins such an event of its own aggregate, which could otherwise be delivered
--- after it, with older content.
+-- Release 0.4 uses the id alone, and a writer may not have known the tenant yet. A write joins such an event of its own
+-- aggregate, which could otherwise be delivered after it, with older content.
 create or replace function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
+declare
+    shorter text[] := array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id];
+    waiting text;
 begin
     if tg_op = 'UPDATE' then
         new.debounce_former_key := old.debounce_key;
         return new;
     elsif tg_table_name = 'scheduled' then
-        perform from {{schema}}.scheduled where debounce_key = new.aggregate_id and event_type = new.event_type and consumer = new.consumer
+        select debounce_key into waiting from {{schema}}.scheduled
+        where debounce_key = any(shorter) and event_type = new.event_type and consumer = new.consumer
             and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
-            and headers ->> 'tenant' is not distinct from new.headers ->> 'tenant';
+            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant');
     else
-        perform from {{schema}}.topic_scheduled where debounce_key = new.aggregate_id and event_type = new.event_type
+        select debounce_key into waiting from {{schema}}.topic_scheduled
+        where debounce_key = any(shorter) and event_type = new.event_type
             and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
-            and headers ->> 'tenant' is not distinct from new.headers ->> 'tenant';
+            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant');
     end if;
-    if found then
-        new.debounce_key := new.aggregate_id;
-    end if;
+    new.debounce_key := coalesce(waiting, new.debounce_key);
     return new;
 end $$;
 
