@@ -50,8 +50,8 @@ func ListScheduled(ctx context.Context, db Querier, f ScheduledFilter, limit int
 
 // Reschedule gives a scheduled event another time, or returns [ErrNotScheduled]. The event is named by its id or its
 // idempotency key. The relay leaves it alone until the transaction ends. If a written and a published event have the same
-// key, the key names the written one. If the client lists the header "tenant" and the context has one, other tenants'
-// events are not found.
+// key, the key names the written one. If the client lists the header "tenant" and the context has one, another tenant's
+// event is refused with a [mesh.FieldError].
 func (c Client[Tx]) Reschedule(ctx context.Context, tx Tx, idOrKey string, notBefore time.Time) error {
 	conn, err := c.conn(tx)
 	if err != nil {
@@ -142,11 +142,14 @@ func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey, tenan
 	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey, tenant)
 }
 
-// namedEvent selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
-// It leaves out an event of another tenant than $3.
-var namedEvent = `select id from {{table}}
-	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))
-		and not ` + travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$3::text`)
+// selectNamed selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
+const selectNamed = `select id from {{table}}
+	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))`
+
+var (
+	ofOtherTenant = travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$3::text`)
+	namedEvent    = selectNamed + ` and not ` + ofOtherTenant
+)
 
 // changeScheduled runs a statement on one scheduled event. It returns ErrNotScheduled only if the user sees no such event.
 func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey, tenant string, args ...any) error {
@@ -174,13 +177,29 @@ func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privi
 			return err
 		})
 	}
-	switch {
-	case err != nil || changed:
+	if err == nil && !changed && tenant != "" {
+		err = s.refuseOtherTenant(ctx, db, idOrKey, name)
+	}
+	if err != nil || changed {
 		return err
-	case tenant != "":
-		return fmt.Errorf("%w: %.130q of tenant %.130q", ErrNotScheduled, idOrKey, tenant)
 	}
 	return fmt.Errorf("%w: %.130q", ErrNotScheduled, idOrKey)
+}
+
+// refuseOtherTenant returns an error if the event that name has not found is that of another tenant.
+func (s Schema) refuseOtherTenant(ctx context.Context, db anydriver.Querier, idOrKey string, name []any) error {
+	search := func(table string) error {
+		statement := strings.ReplaceAll(selectNamed+` and `+ofOtherTenant, "{{table}}", table)
+		found, err := s.queryScheduled(ctx, db, statement, name, scanNothing)
+		if found {
+			return &mesh.FieldError{Field: "idOrKey", Reason: fmt.Sprintf("%.130q belongs to an event of another tenant: use a context with that tenant, or with none", idOrKey)}
+		}
+		return err
+	}
+	if err := search("{{schema}}.scheduled"); err != nil {
+		return err
+	}
+	return s.ifScheduledPublishes(ctx, db, "select", func() error { return search("{{schema}}.topic_scheduled") })
 }
 
 // changeIn runs the statement on the named event of one table. A policy makes it skip a row without an error. So does a

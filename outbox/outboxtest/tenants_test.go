@@ -90,7 +90,7 @@ func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
 			return err
 		}))
 		for _, err := range []error{commitAs(t, env, "bolt", move), commitAs(t, env, "bolt", cancel)} {
-			if !errors.Is(err, outbox.ErrNotScheduled) {
+			if errors.Is(err, outbox.ErrNotScheduled) || !errors.As(err, new(*mesh.FieldError)) {
 				t.Errorf("consumer %q: another tenant got %v", e.Consumer, err)
 			}
 		}
@@ -99,6 +99,9 @@ func TestTenantChangesOnlyItsScheduledEvents(t *testing.T) {
 			return env.Outbox.Reschedule(ctx, tx, "due:23", e.NotBefore)
 		}))
 		must(t, commitAs(t, env, "acme", cancel))
+		if err := commitAs(t, env, "acme", cancel); !errors.Is(err, outbox.ErrNotScheduled) {
+			t.Errorf("consumer %q: a second cancel got %v", e.Consumer, err)
+		}
 	}
 }
 
