@@ -118,7 +118,11 @@ func (e *TakenError) Error() string {
 		e.Event.Consumer, e.Event.Type, what, e.Row.Consumer, e.Row.Type, remedy)
 }
 
+// tenantsDiffer takes an erased event, which has lost its tenant, for another tenant's if its aggregate is another.
 func tenantsDiffer(e *mesh.Event, r *Row) bool {
+	if r.ContentType == mesh.ErasedContentType {
+		return e.Headers[travel.Tenant] != "" && (r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID)
+	}
 	return travel.TenantsDiffer(e.Headers[travel.Tenant], r.Headers[travel.Tenant])
 }
 

@@ -1,8 +1,11 @@
 -- write(), publish() and schedule() refuse an event whose key belongs to another tenant, instead of dropping it as a repeat.
+-- An erased event has lost its tenant, so its aggregate decides.
 do $$
 declare
     repeated constant text := $text$    return jsonb_build_object('id', known.id, 'existed', true,$text$;
-    refusal constant text := $text$    if nullif(known.headers ->> 'tenant', '') <> nullif(headers ->> 'tenant', '') then
+    refusal constant text := $text$    if nullif(known.headers ->> 'tenant', '') <> nullif(headers ->> 'tenant', '')
+        or known.content_type = 'application/vnd.jetmesh.erased' and headers ->> 'tenant' <> '' and (known.aggregate_type, known.aggregate_id) <> (aggregate_type, aggregate_id)
+    then
         raise unique_violation using message = 'outbox: the event was not stored: its idempotency key or id belongs to an event of another tenant: put the tenant into the key';
     end if;
 $text$;

@@ -154,3 +154,26 @@ func TestSQLRefusesTheKeyOfAnotherTenant(t *testing.T) {
 		must(t, as(""))
 	}
 }
+
+func TestKeyOfAnotherTenantsErasedEventIsTaken(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	write := func(tenant string) error {
+		e := numbers("reader").New(tenant+"-20", 0)
+		e.IdempotencyKey = "paid:20"
+		return commitAs(t, env, tenant, func(ctx context.Context, tx pgx.Tx) error {
+			_, err := env.Outbox.WithContextHeaders("tenant").Write(ctx, tx, e)
+			return err
+		})
+	}
+	must(t, write("acme"))
+	_, err := env.Pool.Exec(t.Context(), `update mesh.outbox set headers = '{}', content_type = $1`, mesh.ErasedContentType)
+	must(t, errors.Join(err, write("acme")))
+	if err := write("bolt"); !errors.As(err, new(*outbox.TakenError)) {
+		t.Errorf("Write got %v", err)
+	}
+	_, err = env.Pool.Exec(t.Context(), `select mesh.write(consumer, event_type, aggregate_type, 'bolt-20', '0'::text, 'paid:20', '{"tenant": "bolt"}') from mesh.outbox`)
+	if err == nil || !strings.Contains(err.Error(), "another tenant") {
+		t.Errorf("SQL got %v", err)
+	}
+}
