@@ -16,7 +16,7 @@ import (
 // event that is not made yet. Setting the same schedule again changes nothing, and a paused one stays paused.
 // The schedule makes no event until the transaction ends.
 //
-// If the schedule is wrong, or its name belongs to one from Recur or of another tenant, SetRecurring returns
+// If the schedule is wrong, or its name belongs to one from Recur or of a tenant that the event lacks, SetRecurring returns
 // [mesh.FieldError]s, and the transaction stays usable. Roll back after any other error.
 func (c Client[Tx]) SetRecurring(ctx context.Context, tx Tx, r Recurring) error {
 	conn, err := c.conn(tx)

@@ -21,16 +21,16 @@ func refuseFromCode(name string) error {
 }
 
 func refuseOtherTenant(name string) error {
-	return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("%q belongs to a schedule of another tenant: put the tenant into the name", name)}
+	return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("%q belongs to a schedule of another tenant: give the call that tenant, or put the tenant into the name", name)}
 }
 
 // upsert stores the row that the SQL function recur would. It does not call that function, which takes a subtransaction,
 // and refuses by aborting the caller's transaction. The first condition avoids locking a row from code.
-var upsert = `
+const upsert = `
 insert into {{schema}}.recurring as r (name, ` + definitionColumns + `)
 select name, ` + definitionColumns + ` from json_populate_record(null::{{schema}}.recurring, $2::json) where not ` + fromCode + `
 on conflict (name) do update set (` + definitionColumns + `) = (select ` + definitionColumns + ` from (select excluded.*) d), changed_at = now()
-where r.version is null and not ` + travel.TenantsDifferSQL(`r.headers ->> 'tenant'`, `excluded.headers ->> 'tenant'`)
+where r.version is null and coalesce(r.headers ->> 'tenant', '') in ('', excluded.headers ->> 'tenant')`
 
 // Set creates or changes a schedule that no process declares.
 func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) error {

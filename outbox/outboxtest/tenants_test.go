@@ -119,7 +119,7 @@ func TestTenantChangesOnlyItsSchedules(t *testing.T) {
 	}
 	for _, remover := range []string{"acme", ""} {
 		must(t, errors.Join(commitAs(t, env, "acme", set), commitAs(t, env, "acme", set)))
-		for _, err := range []error{commitAs(t, env, "bolt", set), commitAs(t, env, "bolt", remove)} {
+		for _, err := range []error{commitAs(t, env, "bolt", set), commitAs(t, env, "", set), commitAs(t, env, "bolt", remove)} {
 			if !errors.As(err, new(*mesh.FieldError)) || !strings.Contains(err.Error(), "put the tenant into the name") {
 				t.Errorf("another tenant got %v", err)
 			}
