@@ -12,10 +12,17 @@ import (
 // plainBacklog is more messages than a fair relay leaves in the stream once a flood has ended.
 const plainBacklog = 10_000
 
+// A fair relay sends what a subscription handles in under a second. So it has not sent slowBacklog messages that last
+// for slowBacklogAge.
+const (
+	slowBacklog    = 500
+	slowBacklogAge = 10 * time.Second
+)
+
 // fairFindings reports the subscriptions whose tenants are not served in turn, although they should be.
-func fairFindings(subs []mesh.SubscriptionState) (findings []Finding) {
+func fairFindings(subs []mesh.SubscriptionState, facts *subhealth.Facts) (findings []Finding) {
 	for i := range subs {
-		if f, found := fairFinding(&subs[i], subs); found {
+		if f, found := fairFinding(&subs[i], subs, facts); found {
 			f.Check = "subscription.fair"
 			f.Subject = subs[i].Name
 			findings = append(findings, f)
@@ -24,7 +31,7 @@ func fairFindings(subs []mesh.SubscriptionState) (findings []Finding) {
 	return findings
 }
 
-func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState) (_ Finding, found bool) {
+func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts *subhealth.Facts) (_ Finding, found bool) {
 	d := s.Durable
 	if d == nil || d.FairBy == "" && d.FairQueue == nil {
 		return Finding{}, false
@@ -33,6 +40,8 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState) (_ Fin
 		shares := slices.ContainsFunc(tap.Consumers, func(c string) bool { return slices.Contains(d.Consumers, c) })
 		return shares && tap.Durable != nil && tap.Kind == mesh.KindTap && subhealth.IsWebhooks(&tap)
 	})
+	oldest := facts.Of(s).OldestAt
+	lasts := d.Pending > slowBacklog && d.FairQueue == nil && !oldest.IsZero() && facts.Now.Sub(oldest) > slowBacklogAge
 	switch q := d.FairQueue; {
 	case q != nil && q.Overflows:
 		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).
@@ -40,7 +49,7 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState) (_ Fin
 	case hooked && d.FairBy != "":
 		return ok("webhook endpoints listen to its consumer and must not wait for it, so it gets a flood in plain order").
 			level(Warning, "publish the events, and let the endpoints take them through the consumer %s", endpoints.TopicsConsumer), true
-	case d.Pending > plainBacklog && d.FairBy != "":
+	case (d.Pending > plainBacklog || lasts) && d.FairBy != "":
 		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
 			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true
 	case q != nil && d.FairBy != "" && len(q.Tenants) == 1 && q.Tenants[0].Tenant == "":

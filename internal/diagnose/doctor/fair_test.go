@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/mesh"
 )
 
@@ -11,7 +12,7 @@ func TestFairByAHeaderThatNoEventHasIsNamed(t *testing.T) {
 	t.Parallel()
 	examine := func(fairBy string, tenants ...mesh.TenantEvents) []Finding {
 		durable := &mesh.Durable{FairBy: fairBy, FairQueue: &mesh.FairQueue{Events: 90, Tenants: tenants}}
-		return fairFindings([]mesh.SubscriptionState{{Durable: durable}})
+		return fairFindings([]mesh.SubscriptionState{{Durable: durable}}, new(subhealth.Facts))
 	}
 	nameless := mesh.TenantEvents{Events: 90}
 	if got := examine("customer", nameless); len(got) != 1 || got[0].Level != Warning || !strings.Contains(got[0].Found, "header customer") {

@@ -59,7 +59,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 		}
 		findings = append(findings, e.subscriptionFindings(&list[i], h)...)
 	}
-	return append(findings, fairFindings(list)...), err
+	return append(findings, fairFindings(list, facts)...), err
 }}
 
 // findUnlistedProcesses adds to running the subscriptions whose durables are in use, although the roster lists no process

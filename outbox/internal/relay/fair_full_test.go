@@ -303,6 +303,24 @@ func TestDeployTurnsFairnessOnAndOff(t *testing.T) {
 	})
 }
 
+func TestDoctorNamesAFloodThatWasSentInPlainOrder(t *testing.T) {
+	inShop(t, func(s *shop) {
+		sub := s.billing()
+		sub.Limit = mesh.Limit{Rate: 10}
+		sub.FairBy = ""
+		_, stop := s.start(sub)
+		s.Relay(outbox.RelayConfig{})
+		s.write("busy", "", 900)
+		time.Sleep(15 * time.Second)
+		stop()
+		sub.FairBy = "tenant"
+		s.start(sub)
+		if got := s.warnings(); len(got) != 1 || !strings.HasSuffix(got[0], "in plain order") {
+			s.t.Errorf("doctor says %q", got)
+		}
+	})
+}
+
 func TestProcessThatBindsAgainDoesNotBringFairByBack(t *testing.T) {
 	inShop(t, func(s *shop) {
 		old, _ := s.start(s.billing())
