@@ -43,7 +43,7 @@ func (s Schedule) Explain() (what, advice string) {
 	case Undeclared:
 		return "still makes events, but no process declares it", "start its service, or run `jetmesh recurring rm " + s.Name + "`"
 	case Contested:
-		return "is declared in two ways by running processes", "finish the deploy, or give each schedule a name of its own"
+		return "is declared in two ways by running processes", "finish the deploy, give each schedule a name of its own, or keep its payload the same at each start"
 	}
 	return "", ""
 }
