@@ -9,7 +9,7 @@ export function Tenants({ sub }: { sub: Subscription }): JSX.Element | null {
   return (
     <section class="sec" aria-label="Tenants with the most waiting events">
       <div class="sec-head"><h3>Tenants with the most waiting events</h3></div>
-      <dl class="kv">{sub.tenants.map(({ tenant, events }) => <><dt key={tenant}>{tenant || 'No tenant'}</dt><dd>{number(events)}</dd></>)}</dl>
+      <dl class="kv names">{sub.tenants.map(({ tenant, events }) => <><dt key={tenant}>{tenant || 'No tenant'}</dt><dd>{number(events)}</dd></>)}</dl>
     </section>
   );
 }
