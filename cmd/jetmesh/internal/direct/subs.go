@@ -127,7 +127,7 @@ func stateOf(s mesh.SubscriptionState) string {
 		return "removed"
 	case s.Durable.Paused:
 		return "paused until " + s.Durable.PausedUntil.UTC().Format(time.RFC3339)
-	case s.Durable.Waiting > 0:
+	case s.Durable.Waiting > 0, s.Durable.AckPending > 0 && time.Since(s.Durable.AckedAt) < 10*time.Second: // a busy process has no request open
 		return "consumed"
 	default:
 		return "idle"
