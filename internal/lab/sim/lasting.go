@@ -68,6 +68,8 @@ func (w *world) waitsForRepair(r *reader, e *event) string {
 		return "has no sender"
 	case keyIsLocked, e.id != "" && w.isReplaced(e):
 		return "waits for the transaction that has its key"
+	case slices.ContainsFunc(e.lockedBy, func(tx *openTx) bool { return !tx.ended }):
+		return "waits for the transaction that cancels it"
 	}
 	return ""
 }
