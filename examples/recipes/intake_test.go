@@ -103,9 +103,13 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	post("p-3", `{"customer": "bob"}`, http.StatusUnauthorized)
 	kind = "payment.refunded"
 	post("r-1", payment, http.StatusOK)
+	kind = "webhook.batch"
+	post("b-1", payment, http.StatusUnprocessableEntity)
+	envelope := env.Write(intake.Received.New("e-1", []byte(`{"data": `+payment+`}`)))
 	env.Handle(intake.Rewards(env.Outbox))
 	env.Settle()
-	env.RequireEvents(2, outbox.Filter{})
+	env.RequireEvents(3, outbox.Filter{})
+	env.RequireExhausted(envelope, "customer")
 	if n := scan[int](t, env.Pool, `select count(*) from rewards`); n != 2 {
 		t.Errorf("%d rewards, want 2", n)
 	}

@@ -4,7 +4,6 @@ package intake
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -66,7 +65,12 @@ func FromWebhook(box outbox.Client[pgx.Tx], secret string) http.HandlerFunc {
 			http.Error(w, err.Error(), webhook.Status(err))
 			return
 		}
-		if !isPayment(r, body) { // such as a ping or a refund
+		switch r.Header.Get("Webhook-Event-Type") {
+		case "", "payment.made": // only jetmesh sends the header
+		case "webhook.batch":
+			http.Error(w, "send single events", http.StatusUnprocessableEntity)
+			return
+		default: // such as a ping or a refund
 			return
 		}
 		id := cmp.Or(r.Header.Get(webhook.HeaderEventID), r.Header.Get("Webhook-Id")) // the one that is signed
@@ -77,15 +81,6 @@ func FromWebhook(box outbox.Client[pgx.Tx], secret string) http.HandlerFunc {
 	}
 }
 
-// isPayment reads the type from jetmesh's header, or from the body as Standard Webhooks has it. A request without a
-// type is taken in, so that an operator sees it if it is malformed.
-func isPayment(r *http.Request, body []byte) bool {
-	var standard struct{ Type string }
-	_ = json.Unmarshal(body, &standard)
-	kind := cmp.Or(r.Header.Get("Webhook-Event-Type"), standard.Type)
-	return kind == "" || kind == "payment.made"
-}
-
 // A Payment is the JSON that both senders send.
 type Payment struct {
 	Customer string `json:"customer"`
@@ -94,9 +89,11 @@ type Payment struct {
 
 // Rewards rewards each payment once. Its route has no codec, so it reads the bytes as JSON.
 func Rewards(box outbox.Client[pgx.Tx]) mesh.Subscription {
-	return outbox.Handle(box, mesh.Route[Payment]{Consumer: Received.Consumer, Type: Received.Type},
+	rewards := outbox.Handle(box, mesh.Route[Payment]{Consumer: Received.Consumer, Type: Received.Type},
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
 			_, err := tx.Exec(ctx, `insert into rewards (customer, points) values ($1, $2)`, d.Data.Customer, d.Data.Cents/100)
 			return err
 		})
+	rewards.Payloads.RequireFields = true // or other JSON would be a payment of nothing
+	return rewards
 }
