@@ -174,7 +174,7 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueueRes
 		return err
 	}
 	if a.differs {
-		c.printHint("The existing record has another payload, consumer or type: the key is already used for something else.")
+		c.printHint("The existing record has another payload, consumer, type or tenant: the key is already used for something else.")
 	}
 	return nil
 }
