@@ -105,6 +105,9 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 			ended = cmp.Or(run.ended, time.Now())
 		}
 		list = append(list, span{from: run.began, to: ended})
+		if run.settings["limit"] == "one" && run.ended.IsZero() { // its process may have left with the slot
+			list = append(list, span{from: ended, to: ended.Add(takeover)})
+		}
 		if run.settings["limit"] == "rate" {
 			list = append(list, span{from: run.began, to: run.began.Add(time.Second)})
 		}
