@@ -7,7 +7,7 @@ create index if not exists topic_scheduled_debounce_former on {{schema}}.topic_s
 -- The default key is the aggregate's type and id, and a digest of any tenant. They are joined by a control
 -- character, which no explicit key can hold.
 -- Release 0.4 uses the id alone, and a writer may not have known the tenant yet. A write joins such an event of its own
--- aggregate, which could otherwise be delivered after it, with older content.
+-- aggregate, which could otherwise be delivered after it, with older content. The lock lets only one tenant join.
 create or replace function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
 declare
     shorter text[] := array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id];
@@ -20,12 +20,12 @@ begin
         select debounce_key into waiting from {{schema}}.scheduled
         where debounce_key = any(shorter) and event_type = new.event_type and consumer = new.consumer
             and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
-            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant');
+            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant') for update;
     else
         select debounce_key into waiting from {{schema}}.topic_scheduled
         where debounce_key = any(shorter) and event_type = new.event_type
             and aggregate_type = new.aggregate_type and aggregate_id = new.aggregate_id
-            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant');
+            and (headers ->> 'tenant' is null or headers ->> 'tenant' = new.headers ->> 'tenant') for update;
     end if;
     new.debounce_key := coalesce(waiting, new.debounce_key);
     return new;

@@ -177,3 +177,28 @@ func TestKeyOfAnotherTenantsErasedEventIsTaken(t *testing.T) {
 		t.Errorf("SQL got %v", err)
 	}
 }
+
+func TestOnlyOneTenantJoinsADebouncedEventWithoutOne(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	const debounce = `select mesh.debounce('1 h', 'reader', 'a', 'a', '1', '1', headers => $1)`
+	_, err := env.Pool.Exec(t.Context(), debounce, `{}`)
+	must(t, err)
+	second := make(chan error, 1)
+	must(t, pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		_, err := tx.Exec(t.Context(), debounce, `{"tenant": "acme"}`)
+		go func() {
+			_, err := env.Pool.Exec(t.Context(), debounce, `{"tenant": "bolt"}`)
+			second <- err
+		}()
+		for waits := false; err == nil && !waits; {
+			err = tx.QueryRow(t.Context(), `select exists (select from pg_locks where not granted and transactionid = pg_current_xact_id()::xid)`).Scan(&waits)
+		}
+		return err
+	}))
+	var waiting int
+	must(t, errors.Join(<-second, env.Pool.QueryRow(t.Context(), `select count(*) from mesh.scheduled`).Scan(&waiting)))
+	if waiting != 2 {
+		t.Errorf("%d events wait, want one of each tenant", waiting)
+	}
+}
