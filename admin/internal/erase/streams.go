@@ -90,16 +90,17 @@ func (x *erasure) messages(stream string) finder {
 				if err := deleteStep(ctx, s, msg.Seq)(); err != nil || stream != x.Mesh.Names.EventsStream() {
 					return err
 				}
-				return x.tellTaps(ctx, e.Consumer, msg)
+				return x.tellTaps(ctx, &e, msg)
 			}
 		})
 	}
 }
 
 // tellTaps notes an erased message for the taps that had not received it.
-func (x *erasure) tellTaps(ctx context.Context, consumer string, msg *streamread.Message) (err error) {
+func (x *erasure) tellTaps(ctx context.Context, e *mesh.Event, msg *streamread.Message) (err error) {
 	for _, d := range x.durables {
-		if d.Kind == mesh.KindTap && d.Delivered < msg.Seq && slices.Contains(d.Consumers, consumer) {
+		wanted := msg.Subject == x.Mesh.Names.EventSubject(e.Consumer, e.Type) || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
+		if d.Kind == mesh.KindTap && wanted && d.Delivered < msg.Seq && slices.Contains(d.Consumers, e.Consumer) {
 			err = errors.Join(err, meshaccess.Engine(x.Mesh).Registry.NoteErased(ctx, d, msg.Seq))
 		}
 	}
