@@ -13,7 +13,7 @@ import (
 const plainBacklog = 10_000
 
 // A fair relay sends what a subscription handles in under a second. So it has not sent slowBacklog messages that last
-// for slowBacklogAge.
+// for slowBacklogAge, unless the subscription has stopped or retries.
 const (
 	slowBacklog    = 500
 	slowBacklogAge = 10 * time.Second
@@ -40,8 +40,9 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 		shares := slices.ContainsFunc(tap.Consumers, func(c string) bool { return slices.Contains(d.Consumers, c) })
 		return shares && tap.Durable != nil && tap.Kind == mesh.KindTap && subhealth.IsWebhooks(&tap)
 	})
-	oldest := facts.Of(s).OldestAt
-	lasts := d.Pending > slowBacklog && d.FairQueue == nil && !oldest.IsZero() && facts.Now.Sub(oldest) > slowBacklogAge
+	h := facts.Of(s)
+	flows := h.Retrying == 0 && facts.Now.Sub(d.AckedAt) < slowBacklogAge
+	lasts := flows && d.Pending > slowBacklog && d.FairQueue == nil && !h.OldestAt.IsZero() && facts.Now.Sub(h.OldestAt) > slowBacklogAge
 	switch q := d.FairQueue; {
 	case q != nil && q.Overflows:
 		return ok("%d events wait for their tenant's turn, which is the limit: further events wait in plain order", q.Events).fact("events", q.Events).

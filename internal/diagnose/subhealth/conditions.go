@@ -277,11 +277,12 @@ func (s *subject) backlog() {
 
 // pacers returns the fair owners for which a tap's events wait. Those events are no sign that the tap has stalled.
 func (s *subject) pacers() (owners []*mesh.Durable) {
-	if s.sub.Kind != mesh.KindTap || IsWebhooks(s.sub) {
+	if s.sub.Kind != mesh.KindTap || IsWebhooks(s.sub) || !s.sub.Exists() {
 		return nil
 	}
+	untapped := func(consumer string) bool { return !slices.Contains(s.sub.Consumers, consumer) } // an owner's queue is that of all its consumers
 	for _, consumer := range s.sub.Consumers {
-		if owner := s.fairOwners[consumer]; owner != nil && !slices.Contains(owners, owner) {
+		if owner := s.fairOwners[consumer]; owner != nil && !slices.Contains(owners, owner) && !slices.ContainsFunc(owner.Consumers, untapped) {
 			owners = append(owners, owner)
 		}
 	}

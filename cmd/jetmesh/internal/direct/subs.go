@@ -160,7 +160,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 			keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
 		}
 		related := []mesh.SubscriptionState{sub}
-		if subhealth.IsWebhooks(&sub) { // it shares routers and processes with other endpoints
+		if subhealth.IsWebhooks(&sub) || sub.Kind == mesh.KindTap { // it depends on routers, other endpoints or a fair owner
 			if related, err = m.Subscriptions(ctx); err != nil {
 				return err
 			}
