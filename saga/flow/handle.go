@@ -213,6 +213,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 			break
 		}
 		m.PublishedID = d.Headers[flowstate.HeaderKeptID]
+		m.Tenant = d.Headers[flowstate.HeaderKeptTenant]
 		kept, _ := time.Parse(time.RFC3339Nano, d.Headers[flowstate.HeaderKeptTime])
 		m.CommittedBy = cmp.Or(kept, committedBy(d.Time)) // a report has the time at which its event entered the log
 	default:
