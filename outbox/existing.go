@@ -76,8 +76,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 		if r.ID == lineage.FromContext(ctx).ID && logging.IsNew("own event", e.Type) {
 			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
 		}
-		repeatsErased := r.ContentType == mesh.ErasedContentType && r.AggregateType == e.AggregateType && r.AggregateID == e.AggregateID
-		if otherAggregate && !repeatsErased && !tenantsDiffer(e, r) && logging.IsNew("shared key", e.Type) {
+		if otherAggregate && !tenantsDiffer(e, r) && logging.IsNew("shared key", e.Type) {
 			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
 		}
 	}

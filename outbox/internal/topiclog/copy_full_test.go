@@ -97,8 +97,8 @@ func TestKeysAndIDsOfCopies(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)
 	long := strings.Repeat("k", 128)
-	e.publish("a", 1, 7)
-	e.exec(e.Pool, `update mesh.topic_event set headers = '{"tenant": "acme"}' where idempotency_key in ('a-2', 'a-7')`)
+	e.publish("a", 1, 8)
+	e.exec(e.Pool, `update mesh.topic_event set headers = '{"tenant": "acme"}' where idempotency_key in ('a-2', 'a-7', 'a-8')`)
 	e.exec(e.Pool, `update mesh.topic_event set idempotency_key = case idempotency_key when 'a-4' then $1 end where idempotency_key in ('a-4', 'a-5')`, long)
 	e.exec(e.Pool, `update mesh.topic_event set content_type = $1, payload = '' where idempotency_key = 'a-6'`, mesh.ErasedContentType)
 	same, other := meshtest.Event("c"), meshtest.Event("c")
@@ -108,13 +108,17 @@ func TestKeysAndIDsOfCopies(t *testing.T) {
 	foreign := same
 	foreign.IdempotencyKey = "c:a-7"
 	foreign.Headers = map[string]string{"tenant": "bolt"}
-	e.Write(same, other, foreign)
+	erased := same
+	erased.IdempotencyKey = "c:a-8"
+	erased.AggregateID = "bolt-8"
+	e.Write(same, other, foreign, erased)
+	e.exec(e.Pool, `update mesh.outbox set content_type = $1, payload = '' where idempotency_key = 'c:a-8'`, mesh.ErasedContentType)
 	e.subscribe("c", oldest, "a")
 	e.relay()
-	await(e, 7, `select coalesce(max(place), 0) from mesh.topic_subscriber`)
+	await(e, 8, `select coalesce(max(place), 0) from mesh.topic_subscriber`)
 	got := scan[string](e, `select string_agg(convert_from(o.payload, 'UTF8') || '=' || regexp_replace(coalesce(o.idempotency_key, 'none'), '[.]key:\w{32}$', '.digest'), ' ' order by o.seq)
 		from mesh.outbox o join mesh.topic_event e on e.id::text = o.headers ->> $1 and o.id = mesh.topic_copy_id(e.id, 'c', 0) and o.occurred_at = e.created_at`, mesh.PublishedIDHeader)
-	if want := "1=c:a-1 3=c.digest 4=" + mesh.Keyf("c:%s", long) + " 5=none 7=c.digest"; got != want {
+	if want := "1=c:a-1 3=c.digest 4=" + mesh.Keyf("c:%s", long) + " 5=none 7=c.digest 8=c.digest"; got != want {
 		t.Errorf("the copies are %s, want %s", got, want)
 	}
 }
