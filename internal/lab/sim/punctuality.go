@@ -106,7 +106,7 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 		}
 		list = append(list, span{from: run.began, to: ended})
 		if run.settings["limit"] == "one" && run.ended.IsZero() { // its process may have left with the slot
-			list = append(list, span{from: ended, to: ended.Add(takeover)})
+			list = append(list, span{from: ended, to: ended.Add(run.settings.duration("ack-wait"))})
 		}
 		if run.settings["limit"] == "rate" {
 			list = append(list, span{from: run.began, to: run.began.Add(time.Second)})
