@@ -203,6 +203,26 @@ func TestSkippedReplyOrEventFlagsItsFlowUntilItIsReplayed(t *testing.T) {
 	w.wantEffects("event", "undone(card.tried: no answer within 1h0m0s) late(card paid)")
 }
 
+func TestSkippedEventOfAnotherTenantIsNoLooseEnd(t *testing.T) {
+	w, def := newWorld(t), define(cardStep)
+	stop := w.handleWithLate(def)
+	w.awaitRows("mesh.topic_subscriber", 1)
+	stop()
+	box := outbox.New(w.Pool).WithContextHeaders("tenant")
+	w.check(w.inTx(func(tx pgx.Tx) error {
+		return flow.New(box, def).Start(mesh.WithHeader(t.Context(), "tenant", "acme"), tx, "A", order{Item: "book"})
+	}))
+	w.check(w.inTx(func(tx pgx.Tx) error {
+		_, err := box.Publish(mesh.WithHeader(t.Context(), "tenant", "bolt"), tx, cardTried.New("A", "paid"))
+		return err
+	}))
+	w.skip(outbox.Operator{DB: w.Pool, Mesh: w.NewMesh()}, cardTried.Type)
+	w.handleWithLate(def)
+	w.awaitRows("mesh.outbox where event_type = 'flow.skipped' and status = 'dispatched'", 1)
+	w.tryCard("A", "paid")
+	w.await("A", "done")
+}
+
 func TestSkipTellsNoConsumerThatIsOnlyNamedLikeAFlow(t *testing.T) {
 	w := newWorld(t)
 	m, stop := w.Handle(mesh.Handle(cardTried.Subscriber("flow-meter", mesh.FromOldest), func(context.Context, mesh.Delivery[string]) error { return nil }))
