@@ -72,6 +72,17 @@ func TestOneKeyInTwoOutboxesIsARepeatOnlyForOneAggregate(t *testing.T) {
 			outboxOf.AwaitStatus(outboxOf.Write(e)[0].Row.ID, outbox.StatusDispatched)
 		}
 		requireEffects(t, env, "1 2 4 5 8 9")
+
+		for i, tenants := range [][2]string{{"", "acme"}, {"acme", ""}} { // but a deploy that adds the header, or its rollback, repeats nothing
+			for j, tenant := range tenants {
+				second.IdempotencyKey = fmt.Sprint("deploy:", i)
+				second.Headers = map[string]string{"tenant": tenant}
+				second.Payload = fmt.Append(nil, 10+2*i+j)
+				again(t, env, m, second.Event)
+				awaitAcked(t, env, "orders", uint64(12+2*i+j))
+			}
+		}
+		requireEffects(t, env, "1 2 4 5 8 9 10 12")
 	}
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()

@@ -295,3 +295,15 @@ func TestScheduledEventOutlivesTheUseOfItsKeyByAnotherTenant(t *testing.T) {
 		t.Error("the event of the other tenant was dropped")
 	}
 }
+
+func TestScheduledEventIsARepeatOfOneThatOnlyAddsItsTenant(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `select mesh.publish('a', 'a', '1', '1', idempotency_key => 'k', not_before => now())`)
+	exec(t, env, `select mesh.publish('a', 'a', '1', '1', idempotency_key => 'k', headers => '{"tenant": "west"}')`)
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the event's time", func() bool { return scan[bool](t, env, `select not exists (select from mesh.topic_scheduled)`) })
+	if n := scan[int](t, env, `select count(*) from mesh.topic_event`); n != 1 {
+		t.Errorf("the log has %d events, want 1", n)
+	}
+}

@@ -32,10 +32,17 @@ func Key(e *mesh.Event) string {
 }
 
 // Aggregate returns a digest of the event's aggregate, which the note stores in place of its type and id. Two tenants
-// may use one id.
+// may use one id, so its lower half is of the tenant. That half is 0 without a tenant, and then matches any.
 func Aggregate(e *mesh.Event) string {
-	sum := sha256.Sum256([]byte(e.AggregateType + "\x00" + e.AggregateID + "\x00" + e.Headers[store.TenantHeader]))
-	return strconv.FormatInt(int64(binary.BigEndian.Uint64(sum[:])), 10)
+	half := func(text string) int64 {
+		sum := sha256.Sum256([]byte(text))
+		return int64(binary.BigEndian.Uint32(sum[:]))
+	}
+	digest := half(e.AggregateType+"\x00"+e.AggregateID) << 32
+	if tenant := e.Headers[store.TenantHeader]; tenant != "" {
+		digest |= half(tenant)
+	}
+	return strconv.FormatInt(digest, 10)
 }
 
 // Keys returns the keys that an event's note may have. The second is for a key or id that another aggregate has

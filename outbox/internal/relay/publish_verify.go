@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -111,14 +112,15 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	}
 }
 
-// sameAction reports whether two events have the same idempotency key, consumer, type, aggregate and tenant.
+// sameAction reports whether two events have the same idempotency key, consumer, type and aggregate, and do not name
+// different tenants.
 func sameAction(a, b *mesh.Event) bool {
 	return a.IdempotencyKey != "" && a.IdempotencyKey == b.IdempotencyKey && sameTarget(a, b)
 }
 
 func sameTarget(a, b *mesh.Event) bool {
 	return a.Consumer == b.Consumer && a.Type == b.Type && a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
-		a.Headers[store.TenantHeader] == b.Headers[store.TenantHeader]
+		!travel.TenantsDiffer(a.Headers[travel.Tenant], b.Headers[travel.Tenant])
 }
 
 // skipDuplicate settles a row whose action another outbox has published.

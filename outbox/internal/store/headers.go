@@ -35,10 +35,10 @@ func WithoutOwnHeaders(headers map[string]string) map[string]string {
 // TenantHeader names the customer that an event belongs to.
 const TenantHeader = "tenant"
 
-// SameAggregate is the SQL condition that the events e and s are about one aggregate of one tenant. An erased event e
-// has lost its tenant.
+// SameAggregate is the SQL condition that the events e and s are about one aggregate, and do not name different tenants.
+// An event may be from before its writer named tenants, or erased.
 const SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, s.aggregate_id)
-	and (e.headers ->> 'tenant' is not distinct from s.headers ->> 'tenant' or e.content_type = '` + mesh.ErasedContentType + `'))`
+	and (nullif(e.headers ->> 'tenant', '') = nullif(s.headers ->> 'tenant', '')) is not false)`
 
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.

@@ -42,7 +42,8 @@ const DeleteInboxNotes = `
 with gone as (
 	delete from {{schema}}.inbox i
 	using unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[]::bigint[]) as u (subscription, consumer, event_type, key, aggregate)
-	where (i.subscription, i.consumer, i.event_type, i.key) = (u.subscription, u.consumer, u.event_type, u.key) and (i.aggregate = u.aggregate) is not false
+	where (i.subscription, i.consumer, i.event_type, i.key) = (u.subscription, u.consumer, u.event_type, u.key)
+		and (i.aggregate in (u.aggregate, u.aggregate >> 32 << 32) or i.aggregate >> 32 << 32 = u.aggregate) is not false
 	returning 1
 )
 select count(*) from gone`
