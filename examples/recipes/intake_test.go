@@ -105,10 +105,12 @@ func TestPartnersWebhookIsTakenInOnce(t *testing.T) {
 	post("r-1", payment, http.StatusOK)
 	kind = "webhook.batch"
 	post("b-1", payment, http.StatusUnprocessableEntity)
+	unpaid := env.Write(intake.Received.New("n-1", []byte(`{"customer": "bob", "cents": null}`)))
 	envelope := env.Write(intake.Received.New("e-1", []byte(`{"data": `+payment+`}`)))
 	env.Handle(intake.Rewards(env.Outbox))
 	env.Settle()
-	env.RequireEvents(3, outbox.Filter{})
+	env.RequireEvents(4, outbox.Filter{})
+	env.RequireExhausted(unpaid, "no amount")
 	env.RequireExhausted(envelope, "customer")
 	if n := scan[int](t, env.Pool, `select count(*) from rewards`); n != 2 {
 		t.Errorf("%d rewards, want 2", n)

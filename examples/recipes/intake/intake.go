@@ -4,6 +4,7 @@ package intake
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -65,12 +66,13 @@ func FromWebhook(box outbox.Client[pgx.Tx], secret string) http.HandlerFunc {
 			http.Error(w, err.Error(), webhook.Status(err))
 			return
 		}
-		switch r.Header.Get("Webhook-Event-Type") {
+		switch kind := r.Header.Get("Webhook-Event-Type"); kind {
 		case "", "payment.made": // only jetmesh sends the header
 		case "webhook.batch":
 			http.Error(w, "send single events", http.StatusUnprocessableEntity)
 			return
 		default: // such as a ping or a refund
+			slog.Info("ignored a webhook", "type", kind)
 			return
 		}
 		id := cmp.Or(r.Header.Get(webhook.HeaderEventID), r.Header.Get("Webhook-Id")) // the one that is signed
@@ -91,6 +93,9 @@ type Payment struct {
 func Rewards(box outbox.Client[pgx.Tx]) mesh.Subscription {
 	rewards := outbox.Handle(box, mesh.Route[Payment]{Consumer: Received.Consumer, Type: Received.Type},
 		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
+			if d.Data.Cents <= 0 {
+				return mesh.Permanent(errors.New("the payment has no amount"))
+			}
 			_, err := tx.Exec(ctx, `insert into rewards (customer, points) values ($1, $2)`, d.Data.Customer, d.Data.Cents/100)
 			return err
 		})
