@@ -205,7 +205,9 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 		if r.stopped != "" && w.settings.duration("stream-retention") < time.Hour { // a refill covers whole seconds, and comes after newer events
 			r.holdUp().endIn(aftermath)
 			w.resend(before, r)
-			for _, e := range filter(w.events, func(e *event) bool { return !e.entered().Before(state.disabled[0].from.Add(-2 * time.Second)) }) {
+			for _, e := range filter(w.events, func(e *event) bool {
+				return !e.entered().Before(state.disabled[0].from.Add(-2*time.Second - w.settings.duration("skew").Abs()))
+			}) {
 				r.repeats[e.Mark]++
 			}
 		}
