@@ -80,8 +80,17 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 	}
 }
 
-// gapSkew is the assumed clock skew between Postgres and NATS. Events this close to a missed period may be sent twice.
-const gapSkew = 2 * time.Second
+// widen makes a missed period, which has the times of NATS, cover its rows, which may have those of Postgres.
+func widen(ctx context.Context, o outbox.Operator, gap hookqueue.Gap) (hookqueue.Gap, error) {
+	var now time.Time
+	if err := (readcommitted.DB{Pool: o.DB}).QueryRow(ctx, `select clock_timestamp()`).Scan(&now); err != nil {
+		return gap, fmt.Errorf("admin: read the database's clock: %w", err)
+	}
+	ahead := now.Sub(o.Mesh.Now()).Truncate(time.Second)
+	gap.Since = gap.Since.Add(min(ahead, 0) - ClockSkew)
+	gap.Until = gap.Until.Add(max(ahead, 0) + ClockSkew)
+	return gap, nil
+}
 
 var errQueueLimit = errors.New("the queue has no more room")
 
@@ -89,11 +98,12 @@ var errQueueLimit = errors.New("the queue has no more room")
 // It does nothing until that period has ended. The gap must belong to this outbox.
 func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	wide := gap
-	wide.Since = gap.Since.Add(-gapSkew)
-	wide.Until = gap.Until.Add(gapSkew)
-	if o.Mesh.Now().Before(wide.Until) {
+	if o.Mesh.Now().Before(gap.Until.Add(ClockSkew)) {
 		return done, nil
+	}
+	wide, err := widen(ctx, o, gap)
+	if err != nil {
+		return done, err
 	}
 	err = eachRowInPeriod(ctx, o, wide, true, s, func(r periodRow) error {
 		if done.Published >= limit {

@@ -30,7 +30,7 @@ func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Re
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
 const reconcileInterval = 15 * time.Second
 
-// ClockSkew is the assumed clock skew between Postgres and NATS. Events this close to a missed period are sent again.
+// ClockSkew is the margin for comparing times of Postgres and NATS. Events this close to a missed period are sent again.
 const ClockSkew = 2 * time.Second
 
 // Run calls Reconcile every reconcileInterval until ctx ends.
@@ -173,7 +173,11 @@ func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) erro
 }
 
 func (t *Reconciler) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
-	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, gap.Since.Add(-ClockSkew), gap.Until.Add(ClockSkew))
+	wide, err := widen(ctx, t.deps.Operator, gap)
+	if err != nil {
+		return err
+	}
+	done, err := t.deps.Operator.Refill(ctx, tap, gap.Consumer, wide.Since, wide.Until)
 	if err == nil {
 		t.log.Info().Str("subscription", tap).Str("consumer", gap.Consumer).Int("events", done.Published).Int("missing", done.Missing).
 			Msg("refilled a webhook endpoint with events that the stream no longer holds")
