@@ -10,7 +10,7 @@ create index if not exists topic_scheduled_debounce_former on {{schema}}.topic_s
 -- aggregate, which could otherwise be delivered after it, with older content. The lock lets only one tenant join.
 create or replace function {{schema}}.debounce_keyed() returns trigger language plpgsql as $$
 declare
-    shorter text[] := array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id];
+    shorter text[] := array_remove(array[new.aggregate_id, new.aggregate_type || chr(31) || new.aggregate_id], new.debounce_key);
     waiting text;
 begin
     if tg_op = 'UPDATE' then
