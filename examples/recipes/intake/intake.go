@@ -31,7 +31,7 @@ func take(ctx context.Context, box outbox.Client[pgx.Tx], source, id string, bod
 	})
 }
 
-// FromNATS returns the function for Consume of a durable consumer on another team's stream.
+// FromNATS returns the function for Consume of a durable JetStream consumer on another team's stream.
 func FromNATS(ctx context.Context, box outbox.Client[pgx.Tx]) jetstream.MessageHandler {
 	return func(msg jetstream.Msg) {
 		id, err := messageID(msg)

@@ -53,7 +53,7 @@ const deleteUnused = `delete from documents d
 	and not exists (select from mesh.outbox where aggregate_type = 'document' and aggregate_id = d.id)`
 
 // Cleanup deletes, once a day, the documents whose events the relay has purged. The publisher runs it. Each
-// database needs a consumer of its own.
+// database needs a subscriber name of its own.
 func Cleanup(box outbox.Client[pgx.Tx]) []mesh.Subscription {
 	due := mesh.Route[struct{}]{Consumer: "documents", Type: "cleanup.due", AggregateType: "cleanup"}
 	return []mesh.Subscription{
