@@ -20,7 +20,7 @@ var (
 func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.Subscription {
 	sub := mesh.Handle(OrderPaid.Subscriber("labels", mesh.FromNow),
 		func(ctx context.Context, d mesh.Delivery[Order]) error {
-			err := buyLabel(ctx, d.ID, d.Data)
+			err := buyLabel(ctx, d.PublishedID(), d.Data)
 			switch {
 			case errors.Is(err, ErrBadAddress):
 				return mesh.Permanent(err) // a retry cannot help
