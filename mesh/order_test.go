@@ -13,9 +13,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/mesh"
 )
 
@@ -344,6 +347,44 @@ func TestFollowersOfAMessageThatWentElsewhereWaitForIt(t *testing.T) {
 		await(t, "all of them", func() bool { return len(r.of("stolen")) == len(more) })
 		if !slices.Equal(r.of("stolen"), ids(more)) {
 			t.Errorf("handled %v, want %v", r.of("stolen"), ids(more))
+		}
+	})
+}
+
+// The server redelivers nothing while it has no pull request, however long AckWait is over.
+func TestTakeoverOutlastsALostPullRequest(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, nil, func(t *testing.T) {
+		dropper := &pullDropper{server: faketime.NATS(t, natsd.Config{})}
+		e := on(t, small, func(opts ...nats.Option) (*nats.Conn, error) {
+			return mesh.Connect("nats://in-process", append(opts, nats.InProcessServer(dropper))...)
+		})
+		r := newRuns()
+		sub := inOrder(r.around(succeed))
+		e.bind(sub)
+		c, err := e.js.Consumer(t.Context(), e.EventsStream(), e.OwnerDurable("orders"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		events := []mesh.Event{e.eventOf("o"), e.eventOf("o")}
+		var held []jetstream.Msg
+		for _, event := range events {
+			e.publish(event)
+			msg, err := c.Next()
+			if err != nil {
+				t.Fatal(err)
+			}
+			held = append(held, msg)
+		}
+		// The next pull request comes after 5 s. It gets the follower at once, and the head a second later.
+		if err := held[0].NakWithDelay(6 * time.Second); err != nil {
+			t.Fatal(err)
+		}
+		dropper.armed.Store(true)
+		e.handle(sub)
+		await(t, "both", func() bool { return len(r.of("o")) == 2 })
+		if !slices.Equal(r.of("o"), ids(events)) {
+			t.Errorf("handled %v, want %v", r.of("o"), ids(events))
 		}
 	})
 }

@@ -29,7 +29,7 @@ import (
 // during which it pulls messages but starts no handler:
 //
 //   - A new holder reads how many messages are unacked, and the last delivered sequence. The takeover ends when it
-//     has that many messages of that range, or when AckWait has passed.
+//     has that many messages of that range, or when it has pulled in vain for AckWait.
 //   - Delivery numbers have no gaps. A missing number means that another process got the message or that it was
 //     lost, so a new takeover begins. It ends when the holder has as many messages as the server counts as unacked.
 //   - If a former holder acks some messages meanwhile, that count is never reached. The holder then counts again as

@@ -22,6 +22,9 @@ type takeover struct {
 	// asked is the state of the durable that resolvedLocked compares with, kept until its deliveries have all arrived.
 	asked *jetstream.ConsumerInfo
 
+	// pulled is how long the server has had a pull request since the last outage. Without one it redelivers nothing.
+	pulled time.Duration
+
 	grace    time.Duration // time to wait before first requesting redelivery
 	recalls  int
 	recalled time.Time // when redelivery was last requested
@@ -103,6 +106,9 @@ func (o *order) completeTakeovers(ctx context.Context) {
 		if err != nil || info.Paused || now != breaks {
 			breaks = now
 			t.since = time.Now() // nothing was delivered meanwhile
+			t.pulled = 0
+		} else if info.NumWaiting > 0 {
+			t.pulled += takeoverPollInterval
 		}
 		if err == nil && t == o.takeover && o.resolvedLocked(t, info) {
 			o.takeover = nil
@@ -162,7 +168,9 @@ func (o *order) recallMissing(ctx context.Context, t *takeover, info *jetstream.
 
 // resolvedLocked reports whether this process holds every unacked message.
 func (o *order) resolvedLocked(t *takeover, info *jetstream.ConsumerInfo) bool {
-	if quiet := o.r.sub.AckWait + takeoverMargin; time.Since(t.since) > quiet && time.Since(o.lastRedelivery) > takeoverMargin/2 {
+	quiet := o.r.sub.AckWait + takeoverMargin
+	mayHaveMore := info.NumAckPending > len(o.lanes.bySeq) && t.pulled < quiet
+	if !mayHaveMore && time.Since(t.since) > quiet && time.Since(o.lastRedelivery) > takeoverMargin/2 {
 		o.r.log.Info().Int("held", len(o.lanes.bySeq)).Int("unanswered", info.NumAckPending).Msg("AckWait has passed: messages that were not redelivered count as acked")
 		return true
 	}
