@@ -5,12 +5,26 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"time"
 
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/retry"
 )
 
 // maxTries bounds how often a write is repeated after a conflict.
 const maxTries = 10
+
+// tries yields once for each try of a write, with growing pauses from the third on. A cluster reports a conflict for as
+// long as it replicates another write of the key.
+func tries(ctx context.Context) func(yield func() bool) {
+	return func(yield func() bool) {
+		for n := 0; n < maxTries && yield(); n++ {
+			if n > 0 && n < maxTries-1 {
+				retry.Sleep(ctx, retry.Delay(n, 10*time.Millisecond, time.Second)) // if ctx ends, the next try says so
+			}
+		}
+	}
+}
 
 // Load reads a key like [Bucket.Get], and decodes its JSON into value.
 func (b *Bucket) Load(ctx context.Context, key string, value any) (revision uint64, found bool, err error) {
@@ -37,7 +51,7 @@ func (b *Bucket) Save(ctx context.Context, key string, value any, revision uint6
 
 // Change reads a key, lets fn change its value, and stores it unless fn reports false; it retries after a conflict.
 func Change[T any](ctx context.Context, b *Bucket, key string, fn func(value *T, found bool) (store bool)) (T, error) {
-	for range maxTries {
+	for range tries(ctx) {
 		var value T
 		revision, found, err := b.Load(ctx, key, &value)
 		if err != nil || !fn(&value, found) {
@@ -52,7 +66,7 @@ func Change[T any](ctx context.Context, b *Bucket, key string, fn func(value *T,
 
 // DeleteUnless deletes a key unless keep returns true for its value. It retries after a conflict.
 func DeleteUnless[T any](ctx context.Context, b *Bucket, key string, keep func(T) bool) error {
-	for range maxTries {
+	for range tries(ctx) {
 		var value T
 		revision, found, err := b.Load(ctx, key, &value)
 		if err != nil || !found || keep(value) {
