@@ -4,7 +4,7 @@ package main
 
 import (
 	"fmt"
-	"math/rand/v2"
+	"hash/crc32"
 	"os"
 
 	"jetmesh/internal/lab/drill/workload"
@@ -12,8 +12,9 @@ import (
 )
 
 // tenantHeader gives most events to one tenant, so that each outage leaves a flood. An aggregate's events differ in it.
-func tenantHeader() map[string]string {
-	switch n := rand.IntN(20); {
+// An action keeps its tenant when it is repeated, or the repeat would be another tenant's action.
+func tenantHeader(idempotencyKey string) map[string]string {
+	switch n := crc32.ChecksumIEEE([]byte(idempotencyKey)) % 20; {
 	case n == 0:
 		return nil
 	case n < 6:

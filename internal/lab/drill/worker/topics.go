@@ -44,7 +44,7 @@ func (w *writer) publish(ctx context.Context, tx pgx.Tx, a action) (id string, e
 	}
 	e := topic.New(a.aggregate, workload.Posting{N: a.n})
 	e.IdempotencyKey = a.idempotencyKey
-	e.Headers = tenantHeader()
+	e.Headers = tenantHeader(e.IdempotencyKey)
 	published, err := outbox.New(nil).Publish(ctx, tx, e)
 	if err != nil || published[0].Existed {
 		return "", err

@@ -244,7 +244,7 @@ func (w *writer) write(ctx context.Context, tx pgx.Tx, a action) (id string, err
 		MaxRetries: workload.FateOf(a.consumer, id).MaxRetries(),
 		Payload:    fmt.Appendf(nil, `{"n":%d}`, a.n),
 		NotBefore:  due.Time,
-		Headers:    tenantHeader(),
+		Headers:    tenantHeader(a.idempotencyKey),
 	})
 	if err != nil || written.Existed {
 		return "", err
