@@ -66,17 +66,21 @@ func (s *servers) listings() []listing {
 	}
 }
 
-// baseline reads the entries while the cluster is healthy. It retries until the result is not empty.
-func (l listing) baseline(ctx context.Context) (entries map[string]bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+// baseline reads the entries before the fault. It retries until the result is not empty, and gives a busy cluster as
+// much time as after a fault.
+func (l listing) baseline(ctx context.Context, logf func(string, ...any)) (entries map[string]bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	for {
+	for first := true; ; first = false {
 		entries, err = l.read(ctx)
 		if err == nil && len(entries) > 0 {
 			return entries, nil
 		}
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("drill: the list of %s has %d entries: %w", l.name, len(entries), cmp.Or(err, ctx.Err()))
+		}
+		if first {
+			logf("a list of %s before a replace ended after %d entries, trying again: %v", l.name, len(entries), err)
 		}
 		retry.Sleep(ctx, 100*time.Millisecond)
 	}
@@ -89,7 +93,7 @@ func (d *drill) replace(ctx context.Context, node *natscluster.Node, f Fault) er
 	before := map[string]map[string]bool{}
 	for _, l := range s.listings() {
 		var err error
-		if before[l.name], err = l.baseline(ctx); err != nil {
+		if before[l.name], err = l.baseline(ctx, d.logf); err != nil {
 			return err
 		}
 	}
