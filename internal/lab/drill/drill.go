@@ -156,6 +156,11 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err := d.awaitEvents(ctx); err != nil {
 		return report, err
 	}
+	stopWatching, err := d.watchRecoveries(ctx)
+	if err != nil {
+		return report, err
+	}
+	defer stopWatching()
 	d.begun = time.Now()
 	stopSaying := d.logProgress(ctx)
 	stopJobs := d.runJobs(ctx)
@@ -180,6 +185,7 @@ func (d *drill) run(ctx context.Context) (Report, error) {
 	if err != nil {
 		return report, err
 	}
+	evidence.Recoveries = stopWatching()
 	report.Faults = d.faultCounts
 	report.Events = len(evidence.Orders)
 	report.Repeats = evidence.repeats(workload.Succeeded)

@@ -24,7 +24,8 @@ type Evidence struct {
 	Journal []workload.Entry // entries of writers and handlers; each process's entries are in time order
 	Wipes   []span           // when the stream store was lost
 
-	Failovers []span // when Postgres lost outcomes of events
+	Failovers  []span // when Postgres lost outcomes of events
+	Recoveries []span // around failovers; see [recoveries]
 
 	Commands []Command // commands that the business committed
 

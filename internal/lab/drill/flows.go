@@ -65,7 +65,7 @@ const (
 	purgeTimers = `select timer_id from mesh.flow where state in ('done', 'undone') and timer_id is not null`
 	// flowName is the id that the business gave to a flow. The record of a lost flow has it in its error.
 	flowName = `coalesce(substring(progress::text from 'for (\S+), whose flow is lost'), aggregate_id)`
-	// nearFailover allows for the relay's lease, by which it tells when commits were lost, and for its return.
+	// nearFailover allows for the relay's lease, by which it tells when commits were lost, and for a prompt return.
 	nearFailover = 20 * time.Second
 )
 
@@ -154,7 +154,8 @@ func (o *oracle) checkFlow(f StartedFlow, end FlowEnd, effects []FlowEffect, nam
 	if failedOver {
 		counts.FailedOver++
 	}
-	if named && !inFlightDuring(o.e.Failovers, Row{CreatedAt: f.StartedAt.Add(-nearFailover), UpdatedAt: end.At.Add(nearFailover)}) {
+	near := inFlightDuring(o.e.Failovers, Row{CreatedAt: f.StartedAt.Add(-nearFailover), UpdatedAt: end.At.Add(nearFailover)})
+	if named && !near && !inFlightDuring(o.e.Recoveries, Row{CreatedAt: f.StartedAt, UpdatedAt: end.At}) {
 		o.addFinding("flow-named", "", "%s is named, but was open from %s to %s, far from any failover", f.ID, f.StartedAt.Format(time.TimeOnly), end.At.Format(time.TimeOnly))
 	}
 	var got []int // a step for its effect, and the negative for its undo

@@ -61,7 +61,7 @@ func (f Finding) String() string {
 //	flow-end      Every committed flow ended once, as done or undone, and was purged. A done flow applied each answer once.
 //	flow-effects  A done flow has each effect once. An undone flow has none left, and undid them in reverse order. Flows
 //	              that the product has named after a failover are only counted.
-//	flow-named    A named flow was open near a failover.
+//	flow-named    A named flow was open near a failover, or between a relay's checkpoints before and after it.
 //
 // Events that wait for a replay or a late owner follow the same rules: they must be handled in the end.
 //
