@@ -34,7 +34,7 @@ type Erasure struct {
 	// webhook endpoints.
 	Unfinished []string `json:"unfinished"`
 	// OtherOutboxes has the source ids of other outboxes with events of the aggregate in NATS. Each needs its own
-	// erasure.
+	// erasure. The events of a retired outbox are erased with this one's.
 	OtherOutboxes []string `json:"otherOutboxes"`
 	NotReached    []string `json:"notReached"` // data that jetmesh cannot erase, described for an operator
 	// Warnings says if nothing is known of the aggregate, as when its type is misspelt, or if several tenants have it.

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/admin"
 	"jetmesh/admin/notify"
@@ -116,6 +117,9 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 		}
 		meshtest.Await(t, "the tap to fail", func() bool { r, _, _ := m.Record(ctx, "archive", w[2].Row.ID); return r != nil })
 	}
+	must(m.JetStream().CreateConsumer(ctx, m.Names.OutcomesStream(), jetstream.ConsumerConfig{ // as that outbox's relay does
+		Durable: m.Names.OutcomesDurable("other-outbox"), FilterSubject: m.Names.OutcomeSubject("other-outbox"), AckPolicy: jetstream.AckExplicitPolicy,
+	}))
 	foreign := mesh.Event{ID: "e1", Source: "other-outbox", Consumer: "crm", Type: "t", AggregateType: "customer", AggregateID: "42", Payload: []byte(`"foreign"`)}
 	must(nil, relay.NC.PublishMsg(foreign.Message("mesh.events.crm.t", "e1")))
 	o.AwaitCount(outbox.StatusDispatched, 4)
@@ -174,7 +178,11 @@ func TestEraseLeavesNoContentOfTheAggregate(t *testing.T) {
 	if other := all.with("private-7"); !slices.Equal(other, before) || !slices.Contains(all.with(`"foreign"`), m.Names.EventsStream()) {
 		t.Errorf("another customer's content is in %s, and was in %s", other, before)
 	}
-	again := answers[admin.Erasure](o, exitOK, "erase customer 42 --yes")[0]
+	type printed struct {
+		admin.Erasure
+		OutboxesNotCovered []string
+	}
+	again := answers[printed](o, exitOK, "erase customer 42 --yes")[0]
 	for _, p := range again.Places {
 		if p.Count > 0 || len(again.OtherOutboxes) != 1 || again.Warnings != nil {
 			t.Fatalf("the second run found %+v", again)

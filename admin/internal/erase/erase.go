@@ -71,10 +71,13 @@ type erasure struct {
 	aggregateType, aggregateID string
 
 	outbox   bucket.OutboxID
+	listed   map[string]bool // the source ids of the mesh's outboxes
 	durables []mesh.Durable
 	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
 	// executors that may have kept their data.
 	ids, unfinished, otherOutboxes, recipients, tenants map[string]bool
+	// The ids of the aggregate's events in NATS, from spared sources and from the others.
+	sparedIDs, sentIDs map[string]bool
 
 	hasPublished bool // the aggregate has published events, erased or not
 }
@@ -95,9 +98,13 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return report, err
 	}
 	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID,
-		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{}}
+		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{},
+		sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
+		return report, err
+	}
+	if x.listed, err = x.listedSources(ctx); err != nil {
 		return report, err
 	}
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {

@@ -46,19 +46,6 @@ func (x *erasure) ifStreamExists(stream string, find func(string) finder) finder
 	}
 }
 
-// belongsToAggregate reports whether an event belongs to the aggregate and to this outbox. Another outbox may use the
-// same name for a different aggregate, and would republish a deleted message.
-func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID string) bool {
-	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {
-		return false
-	}
-	if x.ids[id] || source == "" || x.outbox.Owns(source) {
-		return true
-	}
-	x.otherOutboxes[source] = true
-	return false
-}
-
 // deleteStep returns a step that overwrites a message on the server's disk. A message that is already gone counts as
 // deleted.
 func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() error {
@@ -110,7 +97,7 @@ func (x *erasure) tellTaps(ctx context.Context, e *mesh.Event, msg *streamread.M
 var anyUUID = regexp.MustCompile(`[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
 
 func (x *erasure) containsID(data []byte) bool {
-	return slices.ContainsFunc(anyUUID.FindAll(data, -1), func(id []byte) bool { return x.ids[string(id)] })
+	return slices.ContainsFunc(anyUUID.FindAll(data, -1), func(id []byte) bool { return x.hasID(string(id)) })
 }
 
 // logEntries finds the entries of a log stream that contain the id of one of the aggregate's events or commands.
@@ -126,7 +113,7 @@ func (x *erasure) logEntries(stream string) finder {
 }
 
 func (x *erasure) covers(n *notify.Notification) bool {
-	return x.ids[n.BusinessID] || x.belongsToAggregate(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
+	return x.hasID(n.BusinessID) || x.belongsToAggregate(n.BusinessID, n.OutboxID, n.AggregateType, n.AggregateID)
 }
 
 // sentNotifications finds the aggregate's notifications in the notifications stream. They may outlive the rows that
@@ -224,7 +211,7 @@ func (x *erasure) responseHasAggregate(a *idempotency.Response) bool {
 		Record record
 	}
 	wanted := record{x.aggregateType, x.aggregateID}
-	return x.outbox.Accepts(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
+	return !x.spares(a.Outbox) && json.Unmarshal(a.Body, &body) == nil && (body.record == wanted || body.Record == wanted)
 }
 
 // storedResponses finds the responses that are stored for Idempotency-Keys. Only their bodies are erased, so a repeated

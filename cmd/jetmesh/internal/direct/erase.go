@@ -128,7 +128,7 @@ func printErasure(w io.Writer, report admin.Erasure, dryRun bool) error {
 	}
 	err := table.Flush()
 	printList(w, unfinished, report.Unfinished)
-	printList(w, "Other outboxes have events of this aggregate; run the command on their databases too", report.OtherOutboxes)
+	printList(w, "Other outboxes have events of this aggregate; run the command on their databases too. If one is gone, retire it and erase again", report.OtherOutboxes)
 	printList(w, "Not reached", report.NotReached)
 	printList(w, "Warning", report.Warnings)
 	return err
