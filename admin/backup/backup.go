@@ -78,7 +78,7 @@ func (b *Backup) Revoke(ctx context.Context, id string, document []byte) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, saveTimeout)
 	defer cancel()
-	r, err := b.newRow(Token, Token.prefix+id, document, 0, 0)
+	r, err := b.newRow(Token, Token.prefix+id, document, 0, 0, b.cfg.Mesh.Now())
 	if err != nil {
 		return err
 	}
@@ -123,8 +123,8 @@ func (b *Backup) Run(ctx context.Context) error {
 	return nil
 }
 
-// Lost counts the documents that NATS has lost, and that [Backup.Restore] would bring back. While [Backup.Run] runs, it
-// returns the count of the last sync.
+// Lost counts the documents that NATS has lost or has in an outdated version, and that [Backup.Restore] would mend. While
+// [Backup.Run] runs, it returns the count of the last sync.
 func (b *Backup) Lost(ctx context.Context) (n int, err error) {
 	if b == nil {
 		return 0, nil

@@ -66,7 +66,7 @@ func (f *fixture) awaitCopies(ids ...string) {
 	slices.Sort(ids)
 	meshtest.Await(f.t, fmt.Sprintf("copies of %q", ids), func() bool {
 		var got []string
-		err := f.Pool.QueryRow(f.t.Context(), `select coalesce(array_agg(id order by id collate "C"), '{}') from (select substr(key, strpos(key, '.') + 1) as id from mesh.admin_backup) b`).Scan(&got)
+		err := f.Pool.QueryRow(f.t.Context(), `select coalesce(array_agg(id order by id collate "C"), '{}') from (select substr(key, strpos(key, '.') + 1) as id from mesh.admin_backup where key not like 'deleted.%') b`).Scan(&got)
 		if err != nil {
 			f.t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -14,14 +15,21 @@ import (
 
 // A difference lists the keys on which a bucket and its copies in Postgres disagree.
 type difference struct {
-	streamID     int64    // the creation time of the bucket's stream, which reveals a recreated stream
-	lastRevision uint64   // the stream's last sequence
-	rolledBack   bool     // a copy has a later revision than the stream
-	rekeyed      bool     // a copy was encrypted with another key
-	stale        []string // keys whose copy is missing or out of date
-	revoked      []string // tokens that are revoked in Postgres but not in NATS
-	deleted      []string // keys that were deleted in NATS but still have a copy
-	lost         []string // keys that have a copy and vanished from NATS without being deleted
+	streamID     int64               // the creation time of the bucket's stream, which reveals a recreated stream
+	lastRevision uint64              // the stream's last sequence
+	rolledBack   bool                // a copy has a later revision than the stream
+	rekeyed      bool                // a copy was encrypted with another key
+	stale        []string            // keys whose copy is missing or out of date
+	deleted      []deletion          // keys that were deleted in NATS, but have a copy or no tombstone
+	lost         []string            // keys that vanished from NATS without being deleted, and the outdated ones
+	outdated     map[string]outdated // keys whose latest change is only in Postgres
+}
+
+// An outdated document has changed in Postgres since. That happens if NATS was restored to an earlier state, or was
+// down during a revocation.
+type outdated struct {
+	revision uint64 // in NATS
+	deleted  bool   // the change was its deletion
 }
 
 // stream opens the stream behind a kind's bucket, with fresh stream info.
@@ -42,7 +50,11 @@ func streamIDOf(s jetstream.Stream) int64 { return s.CachedInfo().Created.UnixNa
 
 // diff compares a kind's documents in NATS with their copies. It changes nothing.
 func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
-	copies, err := b.rows(ctx, k) // read the copies first, so that the bucket's listing is no older than they are
+	copies, err := b.rows(ctx, k, k.prefix) // read the copies first, so that the bucket's listing is no older than they are
+	if err != nil {
+		return nil, err
+	}
+	tombstones, err := b.rows(ctx, k, tombstonePrefix+k.prefix)
 	if err != nil {
 		return nil, err
 	}
@@ -50,21 +62,26 @@ func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &difference{streamID: streamIDOf(s), lastRevision: s.CachedInfo().State.LastSeq}
+	d := &difference{streamID: streamIDOf(s), lastRevision: s.CachedInfo().State.LastSeq, outdated: map[string]outdated{}}
 	documents, seen := k.documents(b.cfg.Mesh), map[string]bool{}
 	source := streamread.Source{JS: b.cfg.Mesh.JetStream(), Stream: documents.Stream(), Subject: documents.Subject(k.prefix + ">"), HeadersOnly: k != Token}
 	err = source.All(ctx, func(m *streamread.Message) bool {
 		key := m.Subject[len(documents.Subject("")):]
-		c := copies[key]
+		c, tombstone := copies[key], tombstones[tombstonePrefix+key]
 		seen[key] = true
+		delete(d.outdated, key) // the key may have changed during the listing
 		switch {
+		case c.laterThan(m), c != nil && c.revoked && !m.Deleted() && !isRevoked(m.Data):
+			d.outdated[key] = outdated{revision: m.Seq}
+			return true
 		case m.Deleted():
-			if c != nil {
-				d.deleted = append(d.deleted, key)
+			if c != nil || tombstone == nil {
+				d.deleted = append(d.deleted, deletion{key, m.Seq, m.Time})
 			}
 			return true
-		case c != nil && c.revoked && !isRevoked(m.Data):
-			d.revoked = append(d.revoked, key)
+		case tombstone.laterThan(m):
+			d.outdated[key] = outdated{revision: m.Seq, deleted: true}
+			return true
 		}
 		otherKey := c != nil && c.sealedBy != nil && b.key != nil && *c.sealedBy != b.key.fingerprint
 		d.rekeyed = d.rekeyed || otherKey && *c.sealedBy != ""
@@ -81,11 +98,12 @@ func (b *Backup) diff(ctx context.Context, k *Kind) (*difference, error) {
 		switch {
 		case seen[key]:
 		case c.streamID == d.streamID && c.revision > 0 && c.revision <= d.lastRevision: // the key was deleted, and its delete marker has expired
-			d.deleted = append(d.deleted, key)
+			d.deleted = append(d.deleted, deletion{key, d.lastRevision, b.cfg.Mesh.Now()})
 		default:
 			d.lost = append(d.lost, key)
 		}
 	}
+	d.lost = slices.AppendSeq(d.lost, maps.Keys(d.outdated))
 	slices.Sort(d.lost)
 	return d, nil
 }
@@ -106,12 +124,18 @@ func (b *Backup) syncKind(ctx context.Context, k *Kind) (lost int, err error) {
 			return 0, err
 		}
 	}
-	for _, key := range d.revoked {
-		if err := b.applyRevocation(ctx, key); err != nil {
+	lost = len(d.lost)
+	var errs []error // one bad document must not stop the others from being copied
+	for key := range d.outdated {
+		repeated, err := b.repeatChange(ctx, k, key, d)
+		if errors.Is(err, errDatabase) || ctx.Err() != nil {
 			return 0, err
 		}
+		errs = append(errs, err)
+		if repeated {
+			lost--
+		}
 	}
-	var errs []error // one bad document must not stop the others from being copied
 	for _, key := range d.stale {
 		if err := b.copyKey(ctx, k, key); errors.Is(err, errDatabase) || ctx.Err() != nil {
 			return 0, err
@@ -119,10 +143,12 @@ func (b *Backup) syncKind(ctx context.Context, k *Kind) (lost int, err error) {
 			errs = append(errs, err)
 		}
 	}
-	if len(d.deleted) > 0 {
-		errs = append(errs, b.deleteCopies(ctx, k, d.deleted))
+	for _, deleted := range d.deleted {
+		if err := b.deleteCopy(ctx, k, d.streamID, deleted); err != nil {
+			return 0, err
+		}
 	}
-	return len(d.lost), errors.Join(errs...)
+	return lost, errors.Join(errs...)
 }
 
 // copyKey backs up a key's current value, or deletes its copy if the key was deleted.
@@ -140,29 +166,25 @@ func (b *Backup) copyKey(ctx context.Context, k *Kind, key string) error {
 		return fmt.Errorf("backup: read bucket %s: %w", documents.Bucket, err)
 	}
 	if (&streamread.Message{Header: msg.Header}).Deleted() {
-		return b.deleteCopies(ctx, k, []string{key})
+		return b.deleteCopy(ctx, k, streamIDOf(s), deletion{key, msg.Sequence, msg.Time})
 	}
-	r, err := b.newRow(k, key, msg.Data, streamIDOf(s), msg.Sequence)
+	r, err := b.newRow(k, key, msg.Data, streamIDOf(s), msg.Sequence, msg.Time)
 	if err != nil {
 		return err
 	}
 	return b.upsert(ctx, r)
 }
 
-// applyRevocation revokes a token in NATS that is revoked only in Postgres. That happens if NATS was down during the
-// revocation, or was restored to an earlier state.
-func (b *Backup) applyRevocation(ctx context.Context, key string) error {
-	r, err := b.row(ctx, Token, key)
-	if err != nil || r == nil {
-		return err
+// repeatChange brings an outdated document in NATS up to date. It reports false if the copy's secrets are not
+// available: only an operator may replace a working document with a disabled one.
+func (b *Backup) repeatChange(ctx context.Context, k *Kind, key string, d *difference) (bool, error) {
+	change, err := b.loadCopy(ctx, k, key, d, false)
+	if err != nil || change.Partial || change.Err != nil {
+		return false, err
 	}
-	documents := Token.documents(b.cfg.Mesh)
-	data, revision, found, err := documents.Get(ctx, key)
-	if err != nil || !found || isRevoked(data) {
-		return err
+	stored, err := b.put(ctx, []*pendingRestore{change}) // if a concurrent writer wins, the next comparison checks its version
+	if stored {
+		b.cfg.Logger.Warn().Stringer("kind", k).Str("id", change.ID).Msg("repeated a change of a token, rule or webhook endpoint that NATS lacked")
 	}
-	if _, err = documents.Put(ctx, key, r.document, revision, 0); errors.Is(err, mesh.ErrConflict) {
-		return nil // a concurrent writer won; the next comparison checks its copy
-	}
-	return err
+	return err == nil, err
 }

@@ -6,8 +6,10 @@
 //
 // NATS remains the source of truth. Each copy records the stream and the revision that it was taken from. That shows
 // whether a document missing from NATS was deleted (the stream is the same) or lost (the stream was recreated or rolled
-// back). Token revocations are the one exception: they are written to Postgres first, and a token that is revoked there
-// is also revoked in NATS.
+// back). A deleted document leaves a tombstone in place of its copy.
+//
+// There are two exceptions. If NATS was rolled back, a copy or tombstone that is later than the document wins. And token
+// revocations are written to Postgres first, so a token that is revoked there is also revoked in NATS.
 //
 // A document that holds secrets is encrypted as a whole with AES-256-GCM. Only the fields that the admin API shows are
 // also stored in clear text.

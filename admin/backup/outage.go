@@ -31,7 +31,7 @@ func (b *Backup) Documents(ctx context.Context, k *Kind) (map[string][]byte, err
 		return nil, errNoBackup
 	}
 	rows, err := b.query(ctx, k, `
-		select bucket, key, document, null::bytea, sealed_by, store, revision, false
+		select bucket, key, document, null::bytea, sealed_by, store, revision, saved_at, false
 		from {{schema}}.admin_backup where bucket = $1 and starts_with(key, $2)`, k.prefix)
 	documents := make(map[string][]byte, len(rows))
 	for key, r := range rows {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -14,42 +15,44 @@ import (
 
 // A Restored is the result of restoring one lost document.
 type Restored struct {
-	Kind    *Kind
-	ID      string
-	Name    string
-	Partial bool  // the document was restored disabled, because its secrets were not available
-	Err     error // why the document could not be restored
+	Kind     *Kind
+	ID       string
+	Name     string
+	Partial  bool  // the document was restored disabled, because its secrets were not available
+	Outdated bool  // NATS had an earlier version of the document
+	Deleted  bool  // the document was deleted again; it has no Name
+	Err      error // why the document could not be restored
 }
 
 // reasonNoSecrets is the reason stored with an endpoint that is restored disabled.
 const reasonNoSecrets = "restored without its secrets: give URL, headers and secret again, then enable it"
 
-// Restore restores the documents that NATS has lost, and calls report for each. It leaves alone documents that exist or
-// were deleted in NATS, so it is safe to repeat. A document that cannot be decrypted is restored, without its secrets,
-// only if partial is set.
+// Restore restores the documents that NATS has lost, repeats the changes and deletions that a rollback of NATS has
+// undone, and calls report for each. It leaves alone what was written or deleted in NATS since, so it is safe to repeat.
+// A document that cannot be decrypted is restored, without its secrets, only if partial is set.
 func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored)) error {
-	lost := map[*Kind][]string{}
+	diffs := map[*Kind]*difference{}
 	for _, k := range kinds {
 		d, err := b.diff(ctx, k)
 		if err != nil {
 			return err
 		}
-		lost[k] = d.lost
+		diffs[k] = d
 	}
 	for _, k := range kinds {
-		for _, key := range lost[k] {
-			d, err := b.loadCopy(ctx, k, key, partial)
+		for _, key := range diffs[k].lost {
+			d, err := b.loadCopy(ctx, k, key, diffs[k], partial)
 			if err != nil {
 				return err
 			}
 			together := []*pendingRestore{d}
-			if k == Endpoint {
-				state, err := b.stateOf(ctx, d, lost[State])
+			if k == Endpoint && !d.Deleted {
+				state, err := b.stateOf(ctx, d, diffs[State])
 				if err != nil {
 					return err
 				}
 				// The state comes back with its endpoint or not at all. Alone, an admin server would remove it and its copy.
-				lost[State] = slices.DeleteFunc(lost[State], func(key string) bool { return key == state.key })
+				diffs[State].lost = slices.DeleteFunc(diffs[State].lost, func(key string) bool { return key == state.key })
 				if d.data != nil {
 					together = []*pendingRestore{state, d}
 				}
@@ -69,14 +72,19 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 // A pendingRestore is a document that is about to be written back to NATS.
 type pendingRestore struct {
 	Restored
-	key  string
-	row  *row   // nil if the document has no copy
-	data []byte // nil if there is nothing to restore
+	key      string
+	row      *row   // nil if the document has no copy
+	data     []byte // nil if there is nothing to store
+	replaces uint64 // the key's revision in NATS; 0 if the key is missing
 }
 
-// loadCopy reads a copy and decrypts it.
-func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, partial bool) (*pendingRestore, error) {
-	d := &pendingRestore{Restored: Restored{Kind: k, ID: k.id(key)}, key: key}
+// loadCopy reads the copy of a lost key, and decrypts it.
+func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, diff *difference, partial bool) (*pendingRestore, error) {
+	old, isOutdated := diff.outdated[key]
+	d := &pendingRestore{Restored: Restored{Kind: k, ID: k.id(key), Outdated: isOutdated, Deleted: old.deleted}, key: key, replaces: old.revision}
+	if d.Deleted {
+		return d, nil
+	}
 	r, err := b.row(ctx, k, key)
 	if err != nil || r == nil {
 		return d, err
@@ -103,33 +111,41 @@ func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, partial bool
 
 // stateOf returns the state to restore together with an endpoint. If the endpoint lacks its secrets, the state disables
 // it.
-func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, lost []string) (*pendingRestore, error) {
+func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, states *difference) (*pendingRestore, error) {
 	key := State.prefix + endpoints.SubscriptionOf(endpoint.ID) + "." + endpoints.StateKey
 	state := &pendingRestore{Restored: Restored{Kind: State}, key: key}
-	if slices.Contains(lost, key) {
+	if slices.Contains(states.lost, key) {
 		var err error
-		if state, err = b.loadCopy(ctx, State, key, false); err != nil {
+		if state, err = b.loadCopy(ctx, State, key, states, false); err != nil {
 			return nil, err
 		}
 	}
 	if !endpoint.Partial {
 		return state, nil
 	}
-	var err error
+	_, revision, _, err := State.documents(b.cfg.Mesh).Get(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	state.replaces = revision
+	state.Deleted = false
 	state.data, err = json.Marshal(webhook.State{Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC()})
 	return state, err
 }
 
-// put writes the documents whose keys do not exist, and reports whether it wrote the last one. It writes them back to
-// back, because an endpoint must not run before its state exists, and admin servers remove a state that has no
-// endpoint.
+// put writes the documents whose keys have not changed since the comparison, and reports whether it wrote the last one.
+// It writes them back to back, because an endpoint must not run before its state exists, and admin servers remove a
+// state that has no endpoint.
 func (b *Backup) put(ctx context.Context, together []*pendingRestore) (stored bool, err error) {
 	revisions := make([]uint64, len(together))
 	for i, d := range together {
-		if d.data == nil {
-			continue
+		documents := d.Kind.documents(b.cfg.Mesh)
+		switch {
+		case d.Deleted && d.Kind == State: // Documents.Put would give the delete marker a TTL, which this bucket does not allow
+			revisions[i], err = kv.Open(b.cfg.Mesh.JetStream(), documents.Bucket).Put(ctx, d.key, nil, d.replaces)
+		case d.Deleted || d.data != nil:
+			revisions[i], err = documents.Put(ctx, d.key, d.data, d.replaces, 0)
 		}
-		revisions[i], err = d.Kind.documents(b.cfg.Mesh).Put(ctx, d.key, d.data, 0, 0)
 		if err != nil && !errors.Is(err, mesh.ErrConflict) {
 			return false, err
 		}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"jetmesh/internal/natsx/streamread"
 )
 
 // DB is a [pgx.Conn] or a pool.
@@ -25,7 +27,18 @@ type row struct {
 	sealedBy    *string // fingerprint of the encryption key; nil if the document has no secret; "" if no key was set
 	streamID    int64
 	revision    uint64
-	revoked     bool // the document is a revoked token
+	savedAt     time.Time // when NATS stored that revision; servers before 0.5 give the time of copying
+	revoked     bool      // the document is a revoked token
+}
+
+// tombstonePrefix, followed by a document's key, is the key of the row that records its deletion. It matches no kind's
+// prefix, so servers before 0.5 do not take the row for a copy.
+const tombstonePrefix = "deleted."
+
+// laterThan reports whether the row records a later change than a message of its key. The revision alone cannot tell,
+// because a stream that was rolled back uses revisions again. A nil row is not later.
+func (r *row) laterThan(m *streamread.Message) bool {
+	return r != nil && (r.revision == 0 || r.revision > m.Seq) && r.savedAt.After(m.Time)
 }
 
 // errDatabase is wrapped by every Postgres error, to tell it from NATS errors.
@@ -43,17 +56,17 @@ func (b *Backup) exec(ctx context.Context, statement string, args ...any) error 
 	return nil
 }
 
-// rows returns the metadata of all copies of a kind, by key.
-func (b *Backup) rows(ctx context.Context, k *Kind) (map[string]*row, error) {
+// rows returns the metadata of a kind's rows whose keys have a prefix, by key.
+func (b *Backup) rows(ctx context.Context, k *Kind, prefix string) (map[string]*row, error) {
 	return b.query(ctx, k, `
-		select bucket, key, null::json, null::bytea, sealed_by, store, revision, document->>'revokedAt' is not null
-		from {{schema}}.admin_backup where bucket = $1 and starts_with(key, $2)`, k.prefix)
+		select bucket, key, null::json, null::bytea, sealed_by, store, revision, saved_at, document->>'revokedAt' is not null
+		from {{schema}}.admin_backup where bucket = $1 and starts_with(key, $2)`, prefix)
 }
 
 // row returns one copy, or nil if there is none.
 func (b *Backup) row(ctx context.Context, k *Kind, key string) (*row, error) {
 	found, err := b.query(ctx, k, `
-		select bucket, key, document, sealed, sealed_by, store, revision, document->>'revokedAt' is not null
+		select bucket, key, document, sealed, sealed_by, store, revision, saved_at, document->>'revokedAt' is not null
 		from {{schema}}.admin_backup where bucket = $1 and key = $2`, key)
 	return found[key], err
 }
@@ -67,7 +80,7 @@ func (b *Backup) query(ctx context.Context, k *Kind, query, arg string) (map[str
 	}
 	byKey := map[string]*row{}
 	r := new(row)
-	_, err = pgx.ForEachRow(found, []any{&r.bucket, &r.key, &r.document, &r.sealed, &r.sealedBy, &r.streamID, &r.revision, &r.revoked}, func() error {
+	_, err = pgx.ForEachRow(found, []any{&r.bucket, &r.key, &r.document, &r.sealed, &r.sealedBy, &r.streamID, &r.revision, &r.savedAt, &r.revoked}, func() error {
 		one := *r
 		byKey[r.key] = &one
 		return nil
@@ -79,8 +92,8 @@ func (b *Backup) query(ctx context.Context, k *Kind, query, arg string) (map[str
 }
 
 // newRow builds the row for a document, encrypting it if it holds secrets.
-func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision uint64) (*row, error) {
-	r := &row{bucket: k.documents(b.cfg.Mesh).Bucket, key: key, document: data, streamID: store, revision: revision}
+func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision uint64, at time.Time) (*row, error) {
+	r := &row{bucket: k.documents(b.cfg.Mesh).Bucket, key: key, document: data, streamID: store, revision: revision, savedAt: at}
 	_, without, err := k.strip(data)
 	if err != nil {
 		return nil, fmt.Errorf("backup: the value of %s in bucket %s is not a valid %s", key, r.bucket, k) // do not wrap err: it may quote a secret
@@ -102,17 +115,30 @@ func (b *Backup) newRow(k *Kind, key string, data []byte, store int64, revision 
 // upsert writes a copy unless a newer one is stored. It never undoes a token's revocation.
 func (b *Backup) upsert(ctx context.Context, r *row) error {
 	return b.exec(ctx, `
-		insert into {{schema}}.admin_backup as b (bucket, key, document, sealed, sealed_by, store, revision) values ($1, $2, $3, $4, $5, $6, $7)
+		insert into {{schema}}.admin_backup as b (bucket, key, document, sealed, sealed_by, store, revision, saved_at) values ($1, $2, $3, $4, $5, $6, $7, $8)
 		on conflict (bucket, key) do update
-		set document = excluded.document, sealed = excluded.sealed, sealed_by = excluded.sealed_by, store = excluded.store, revision = excluded.revision, saved_at = now()
+		set document = excluded.document, sealed = excluded.sealed, sealed_by = excluded.sealed_by, store = excluded.store, revision = excluded.revision, saved_at = excluded.saved_at
 		where (b.document->>'revokedAt' is null or excluded.document->>'revokedAt' is not null)
-			and (b.store <> excluded.store or b.revision < excluded.revision or b.revision = excluded.revision and excluded.sealed is not null)`,
-		r.bucket, r.key, string(r.document), r.sealed, r.sealedBy, r.streamID, int64(r.revision))
+			and (b.store <> excluded.store or b.revision < excluded.revision or b.saved_at < excluded.saved_at
+				or b.revision = excluded.revision and excluded.sealed is not null)`,
+		r.bucket, r.key, string(r.document), r.sealed, r.sealedBy, r.streamID, int64(r.revision), r.savedAt)
 }
 
-// deleteCopies deletes the copies of the given keys.
-func (b *Backup) deleteCopies(ctx context.Context, k *Kind, keys []string) error {
-	return b.exec(ctx, `delete from {{schema}}.admin_backup where bucket = $1 and key = any($2)`, k.documents(b.cfg.Mesh).Bucket, keys)
+// A deletion says that a key was deleted, at the latest at this revision and time.
+type deletion struct {
+	key      string
+	revision uint64
+	at       time.Time
+}
+
+// deleteCopy replaces a key's copy with a tombstone.
+func (b *Backup) deleteCopy(ctx context.Context, k *Kind, store int64, d deletion) error {
+	bucket := k.documents(b.cfg.Mesh).Bucket
+	err := b.upsert(ctx, &row{bucket: bucket, key: tombstonePrefix + d.key, document: []byte("{}"), streamID: store, revision: d.revision, savedAt: d.at})
+	if err != nil {
+		return err
+	}
+	return b.exec(ctx, `delete from {{schema}}.admin_backup where bucket = $1 and key = $2`, bucket, d.key)
 }
 
 // resetRevisions handles a stream that was rolled back to an earlier state. It zeroes the revision of every later copy,

@@ -4,6 +4,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +15,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -219,6 +221,38 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	}
 	m.expect(exitOK, "", "", replay+times+" --yes")
 	meshtest.Await(t, "the webhook that was waiting", func() bool { return signed.has(waiting) })
+}
+
+func TestReplayAfterARollbackEndsAtTheRestore(t *testing.T) {
+	t.Parallel()
+	m := lossy(t, backupKey)
+	earlier := filepath.Join(t.TempDir(), "earlier")
+	restart := func(meanwhile func() error) {
+		t.Helper()
+		before := m.NC.Stats().Reconnects
+		m.server.Kill()
+		if err := errors.Join(meanwhile(), m.server.Restart(t.Context())); err != nil {
+			t.Fatal(err)
+		}
+		meshtest.Await(t, "the connection to be back", func() bool { return m.NC.Stats().Reconnects > before && m.NC.IsConnected() })
+	}
+	restart(func() error { return os.CopyFS(earlier, os.DirFS(m.store)) })
+	events, err := m.admin.Service.Mesh.Events(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the stream to be older than the range's precision", func() bool { return time.Since(events.CachedInfo().Created) > 2*time.Second })
+	m.expect(exitOK, "was created", "", "webhooks create --name acme --consumer orders --url https://hooks.example.com/in")
+	meshtest.Await(t, "the endpoint's copy", func() (copied bool) {
+		err := m.Pool.QueryRow(t.Context(), `select exists (select from mesh.admin_backup where key like 'endpoint.%')`).Scan(&copied)
+		return err == nil && copied
+	})
+	restart(func() error { return errors.Join(os.RemoveAll(m.store), os.CopyFS(m.store, os.DirFS(earlier))) })
+
+	said := m.expect(exitOK, "(acme)", "", "topology restore")
+	if times := regexp.MustCompile(`--since (\S+) --until (\S+)`).FindStringSubmatch(said); times == nil || times[1] >= times[2] {
+		t.Errorf("want a replay with --since before --until, got:\n%s", said)
+	}
 }
 
 const receiverSecret = "s3cr3t of the receiver"

@@ -111,7 +111,7 @@ var checkLostDocuments = check{"admin.backup", func(ctx context.Context, e *exam
 		return nil, nil
 	}
 	if n, _ := e.Lost(ctx, e.db, e.m); n > 0 {
-		return []Finding{ok("NATS has lost %d tokens, notification rules or webhook endpoints, which therefore do nothing", n).
+		return []Finding{ok("NATS has lost %d tokens, notification rules or webhook endpoints, or their latest changes: they do nothing, or work as they did earlier", n).
 			level(Warning, "run `jetmesh topology restore`").fact("lost", n).stopsWork()}, nil
 	}
 	return nil, nil

@@ -29,8 +29,9 @@ func newTopologyRestore(s *settings.Settings) *cobra.Command {
 		Short: "Restore tokens, notification rules and webhook endpoints after the loss of a NATS store",
 		Long: `Restore tokens, notification rules and webhook endpoints after the loss of a NATS store, one line for each.
 
-The admin server keeps a copy of them in its database. Entries that exist or were deleted in NATS are left alone, so the
+The admin server keeps a copy of them in its database. Entries that are current or were deleted in NATS are left alone, so the
 command can be repeated. A token that was revoked comes back revoked, an endpoint that was disabled stays so.
+If NATS was restored from a backup, the command repeats the changes and deletions since that backup.
 Webhooks that were waiting are lost with the store: it prints the commands that send them again.
 
 It needs the streams (jetmesh topology apply), the admin user of nats.conf, the owner of the schema in Postgres, and the
@@ -50,12 +51,14 @@ admin server's --backup-key, which has encrypted the secrets.`,
 				all, failed, restored := 0, 0, map[string]bool{}
 				report := func(r backup.Restored) {
 					all++
-					restored[r.ID] = r.Err == nil
+					restored[r.ID] = r.Err == nil && !r.Outdated
 					what := fmt.Sprintf("%-8s %s (%s)", r.Kind, r.ID, operate.Printable(r.Name))
 					switch {
 					case r.Err != nil:
 						failed++
 						fmt.Fprintf(cmd.OutOrStdout(), "missing  %s: %v\n", what, r.Err)
+					case r.Deleted:
+						fmt.Fprintf(cmd.OutOrStdout(), "deleted  %-8s %s\n", r.Kind, r.ID)
 					case r.Partial:
 						fmt.Fprintf(cmd.OutOrStdout(), "disabled %s: its secrets were not copied. Give them again, then enable it\n", what)
 					default:
@@ -116,7 +119,7 @@ func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, resto
 	if err != nil {
 		return err
 	}
-	until := natsconn.FirstCreated(events.CachedInfo())
+	created := natsconn.FirstCreated(events.CachedInfo())
 	fmt.Fprint(out, `
 The webhooks that were waiting are lost. To send them again from the rows, run these commands
 against the admin server of each outbox. They also repeat what was delivered in that time: set
@@ -127,6 +130,10 @@ against the admin server of each outbox. They also repeat what was delivered in 
 		st, err := webhook.NewStates(m).Get(ctx, endpoints.SubscriptionOf(e.ID), endpoints.StateKey)
 		if err != nil {
 			return err
+		}
+		until := created
+		if e.CreatedAt.After(created) { // the stream is from a backup, which does not tell when it was restored
+			until = m.Now()
 		}
 		since := until
 		if st.Disabled && st.ChangedAt.Before(since) {
