@@ -3,6 +3,7 @@ package saga
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -59,9 +60,21 @@ type notApplied struct{ err error }
 func (e *notApplied) Error() string { return e.err.Error() }
 func (e *notApplied) Unwrap() error { return e.err }
 
-// IsNotApplied reports whether err is a refusal: marked with [NotApplied], or [ErrCompensated].
+// IsNotApplied reports whether err is a refusal: marked with [NotApplied], or [ErrCompensated]. Of a
+// [*CompensationError] only the Cause counts, since a refused undo leaves its call in effect.
 func IsNotApplied(err error) bool {
-	return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
+	if !errors.As(err, new(*CompensationError)) {
+		return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
+	}
+	switch e := err.(type) {
+	case *notApplied:
+		return true
+	case *CompensationError:
+		return IsNotApplied(e.Cause)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), IsNotApplied)
+	}
+	return IsNotApplied(errors.Unwrap(err))
 }
 
 // A FailedCompensation is the error of one step that could not be undone.
