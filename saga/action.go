@@ -34,7 +34,8 @@ type Action[A, R, T any] struct {
 	Compensate func(ctx context.Context, k Key, r R, answer *T) error
 	// Lookup asks the external system whether a call was applied. It is meant for systems without a [Barrier], and runs
 	// before a call of unknown outcome is compensated. It returns the call's answer, or a [NotApplied] error if the
-	// call was not applied and never can be. Any other error counts as a failed compensation. Optional.
+	// call was not applied and never can be. Any other error counts as a failed compensation, and so does a network
+	// error in NotApplied. Optional.
 	Lookup func(ctx context.Context, k Key, r R) (T, error)
 	// Timeout bounds Forward. Default 30 s. If a function has not returned one second after its timeout, the saga stops
 	// waiting ([ErrGivenUp]) and leaves it running, so Forward must not use the aggregate after its timeout.

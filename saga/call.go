@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"runtime/debug"
 	"sync/atomic"
 	"time"
@@ -138,7 +139,7 @@ func (c caller) compensate(ctx context.Context, request, result []byte) error {
 			return c.act.lookup(ctx, c.step, requirement)
 		}, nil)
 		switch {
-		case IsNotApplied(found.err):
+		case IsNotApplied(found.err) && !errors.As(found.err, new(*net.OpError)): // a failed connection says nothing about the call
 			return nil
 		case found.err != nil:
 			return fmt.Errorf("look the call up: %w", found.err)

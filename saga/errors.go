@@ -46,8 +46,8 @@ var (
 )
 
 // NotApplied wraps an error of Action.Forward or Action.Lookup to say that the call certainly had no effect and never
-// will. Examples are a business refusal, or a connection that was never established. The saga does not compensate such
-// a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
+// will. Examples are a business refusal or, in Forward only, a connection that was never established. The saga does not
+// compensate such a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
 func NotApplied(err error) error {
 	if err == nil {
 		return nil
