@@ -68,6 +68,7 @@ type action struct {
 	lookup          func(ctx context.Context, k Key, r any) (answer any, err error) // nil if Action.Lookup is not set
 	compensate      func(ctx context.Context, k Key, r, answer any) error
 	decode          func(request, result []byte) (r, answer any, err error)
+	checkStored     func(request, result []byte) error
 
 	forwardCall, lookupCall, compensateCall callback
 }
@@ -88,6 +89,7 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 			return act.Compensate(ctx, k, r.(R), answer.(*T))
 		},
 		decode:         decodeStep[R, T],
+		checkStored:    checkStoredStep[R, T],
 		forwardCall:    callback{name: "Forward", timeout: timeout},
 		lookupCall:     callback{name: "Lookup", timeout: cmp.Or(act.LookupTimeout, timeout)},
 		compensateCall: callback{name: "Compensate", timeout: cmp.Or(act.CompensateTimeout, timeout)},
@@ -120,6 +122,12 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 		}
 	}
 	return r, answer, nil
+}
+
+// checkStoredStep fails if a field of R or T seems to have been renamed since the step was stored.
+func checkStoredStep[R, T any](request, result []byte) error {
+	// An answer's type often belongs to a library, and has many optional fields. Their absence is no sign of a rename.
+	return errors.Join(checkRenamed[R](request, []string{}), checkRenamed[T](result, nil))
 }
 
 // check reports all mistakes in the action at once. With strict it also rejects a type R that does not survive JSON

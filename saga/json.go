@@ -1,12 +1,15 @@
 package saga
 
 import (
+	"bytes"
 	"encoding"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
 	"unicode/utf8"
+
+	"jetmesh/internal/jsonx/shape"
 )
 
 // encode marshals v to JSON. It rejects invalid UTF-8, which Postgres would not store.
@@ -21,6 +24,22 @@ func encode(v any) (data []byte, err error) {
 func decode(data []byte, v any) (err error) {
 	defer recoverJSON(&err)
 	return json.Unmarshal(data, v)
+}
+
+// checkRenamed fails if V lacks a stored value and has a field that is not stored. See [shape.Drift.Added] for blank.
+func checkRenamed[V any](stored []byte, blank []string) error {
+	var v V
+	if decode(stored, &v) != nil {
+		return nil // decodeStep reports it
+	}
+	if again, _ := encode(v); bytes.Equal(again, stored) {
+		return nil // MarshalJSON may write more than the type's fields
+	}
+	t := reflect.TypeFor[V]()
+	if renamed := shape.DriftOf(shape.OfReader(t), stored).Renamed(blank); renamed != "" {
+		return fmt.Errorf("%v %s: keep the old field, and read it in Compensate, until the older sagas have ended", t, renamed)
+	}
+	return nil
 }
 
 // recoverJSON turns a panic in a user's MarshalJSON or UnmarshalJSON into an error, so that it cannot crash the relay.

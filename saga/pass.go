@@ -34,7 +34,7 @@ func (r *Relay) runNextPass(ctx context.Context, claimed func()) (Stats, error) 
 }
 
 func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats) error {
-	w := compensator{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, exhausted: c.exhausted}
+	w := compensator{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, takenOver: true, exhausted: c.exhausted}
 	failures, err := w.walk(ctx, c.Ref)
 	if err != nil {
 		if ctx.Err() != nil && !c.exhausted {

@@ -20,6 +20,7 @@ type compensator struct {
 	lease       time.Duration
 	metrics     metrics
 	retry       bool // retry each step according to Action.Retry; if false, try once
+	takenOver   bool // another version of the program may have stored the steps
 	uncalledSeq int  // number of a step that may be logged although its call was never made; 0 if unknown
 	exhausted   bool // the last allowed pass was interrupted: try only the steps that it did not reach
 }
@@ -108,6 +109,11 @@ var errNoPassesLeft = errors.New("no compensation pass is left")
 var errNoHandler = errors.New("no handler: no action of this code is registered in this process")
 
 func (w *compensator) compensate(ctx context.Context, c caller, s loggedStep) error {
+	if w.takenOver {
+		if err := c.act.checkStored(s.Request, s.Result); err != nil {
+			return err
+		}
+	}
 	calling := ctx
 	if w.inMemory() && ctx.Err() != nil { // no relay will follow, so this is the step's only try
 		calling = context.WithoutCancel(ctx)
