@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -56,63 +55,8 @@ func isOtherReply[R any](payload []byte) bool {
 
 // warnOfLoss only warns, because the flow may never need the value. data must have been encoded, which rules out a cycle.
 func warnOfLoss(ctx context.Context, place string, data any) {
-	field, remedy := lostValue(reflect.ValueOf(data), false)
+	field, remedy := jsonfields.Lost(data)
 	if remedy != "" && logging.IsNew("lost "+field, place) {
 		logging.From(ctx).Warn().Str("in", place).Str("field", strings.TrimPrefix(field, ".")).Str("remedy", remedy).Msg("a value in a flow's data does not survive JSON")
 	}
-}
-
-// lostValue finds a value that differs after it is stored and read back. untyped means that v is inside an interface.
-func lostValue(v reflect.Value, untyped bool) (field, remedy string) {
-	const maxExact = 1 << 53 // of a float64
-	if !v.IsValid() || v.IsZero() {
-		return "", ""
-	}
-	pointer := reflect.PointerTo(v.Type())
-	switch {
-	case v.Type() == reflect.TypeFor[time.Time]() && v.CanInterface():
-		at := v.Interface().(time.Time)
-		if _, change := at.ZoneBounds(); !change.IsZero() && at.Location() != time.Local {
-			return "", "only the time's offset is stored: keep the zone's name in another field"
-		}
-	case v.Kind() == reflect.Pointer, v.Kind() == reflect.Interface:
-		return lostValue(v.Elem(), untyped || v.Kind() == reflect.Interface)
-	case jsonfields.Marshals(pointer), jsonfields.MarshalsText(pointer):
-	case untyped && (v.CanInt() && (v.Int() > maxExact || v.Int() < -maxExact) || v.CanUint() && v.Uint() > maxExact):
-		return "", "the number comes back as a rounded float64: use an integer type instead of any"
-	default:
-		return lostPart(v, untyped)
-	}
-	return "", ""
-}
-
-func lostPart(v reflect.Value, untyped bool) (field, remedy string) {
-	switch v.Kind() {
-	case reflect.Struct:
-		for f, value := range v.Fields() {
-			if isStored(f) {
-				field, remedy = lostValue(value, untyped)
-			} else if f.Tag.Get("json") != "-" && !value.IsZero() {
-				remedy = "export the field"
-			}
-			if remedy != "" {
-				return "." + f.Name + field, remedy
-			}
-		}
-	case reflect.Slice, reflect.Array:
-		for i := 0; i < v.Len() && v.Type().Elem().Kind() != reflect.Uint8; i++ {
-			field, remedy = lostValue(v.Index(i), untyped)
-			if remedy != "" {
-				return "[]" + field, remedy
-			}
-		}
-	case reflect.Map:
-		for entry := v.MapRange(); entry.Next(); {
-			field, remedy = lostValue(entry.Value(), untyped)
-			if remedy != "" {
-				return ".*" + field, remedy // a key may be personal data
-			}
-		}
-	}
-	return "", ""
 }
