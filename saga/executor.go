@@ -55,6 +55,7 @@ type Config struct {
 	// Schema is the outbox's schema. Default "mesh".
 	Schema outbox.Schema
 	// ContextHeaders lists the headers that a saga's events get from its context; see [outbox.Client.WithContextHeaders].
+	// A durable saga stores them, and a relay gives them to Lookup and Compensate.
 	// With "tenant", each tenant has its own Work.IDs, which a process that does not list it cannot see. An ID that was
 	// used without a tenant counts for all.
 	ContextHeaders []string

@@ -22,6 +22,8 @@ type sagaHeader struct {
 	Owner   string // identifies this execution as the holder of the saga's lease
 	TraceID string
 	Lease   time.Duration
+
+	undoState string // the JSON of a [storedFailure] with the context's listed headers; "" if there are none
 }
 
 // A loggedStep is one action call as the saga log stores it.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/travel"
 )
 
 // runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
@@ -34,6 +36,10 @@ func (r *Relay) runNextPass(ctx context.Context, claimed func()) (Stats, error) 
 }
 
 func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats) error {
+	var stored storedFailure
+	if decode([]byte(c.undoState), &stored) == nil && len(stored.Headers) > 0 {
+		ctx = travel.Only(ctx, stored.Headers)
+	}
 	w := compensator{log: r.log, actions: r.actions, logger: log, lease: r.cfg.Lease, metrics: r.metrics, takenOver: true, exhausted: c.exhausted}
 	failures, err := w.walk(ctx, c.Ref)
 	if err != nil {

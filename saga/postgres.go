@@ -26,8 +26,19 @@ with h as (
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
 
+// The schema of release 0.1 lacks the column result, so only a saga with headers names it.
+const beginSagaWithHeaders = `
+with h as (
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, result) values ($1::uuid, $2, $3, $4, now() + $5::interval, $9::json) returning id
+)
+insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
+
 func (p *postgresLog) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
-	return p.execFenced(ctx, "begin a saga", beginSaga, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, nullableJSON(first.Request))
+	args := []any{h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, nullableJSON(first.Request)}
+	if h.undoState != "" {
+		return p.execFenced(ctx, "begin a saga", beginSagaWithHeaders, append(args, h.undoState)...)
+	}
+	return p.execFenced(ctx, "begin a saga", beginSaga, args...)
 }
 
 // The share lock makes an append wait for a relay's uncommitted claim, so that it sees the new epoch.

@@ -37,12 +37,14 @@ type RepeatedError struct {
 	failure storedFailure
 }
 
-// A storedFailure classifies a saga's error. It is stored next to the error's text, to build the RepeatedError for a
-// repeated request.
+// A storedFailure is the column result of a saga that has not committed. It classifies the saga's error, to build the
+// RepeatedError for a repeated request. It has the Headers from the start, for a relay's compensations.
 type storedFailure struct {
 	Broken     RuleErrors `json:"broken,omitempty"`
 	NotApplied bool       `json:"notApplied,omitempty"`
 	Conflict   bool       `json:"conflict,omitempty"`
+
+	Headers map[string]string `json:"headers,omitempty"`
 }
 
 func (e *RepeatedError) Error() string {
@@ -162,8 +164,8 @@ func (s *storedRequest) repeatOutcome(q request) error {
 
 const beginRequest = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service)
-	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7) on conflict do nothing returning id
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result)
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $10::json) on conflict do nothing returning id
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
 
@@ -171,7 +173,7 @@ insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id,
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
 	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope,
-		first.Code, nullableJSON(first.Request))
+		first.Code, nullableJSON(first.Request), nullIfEmpty(h.undoState))
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}
@@ -194,11 +196,15 @@ func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
-	if r.request.result == nil {
+// storeResult stores Work.Result. Without one it removes the stored headers, which a repeat would take for the result.
+func (r *run) storeResult(ctx context.Context, tx pgx.Tx) (err error) {
+	var result []byte
+	switch {
+	case r.request.result != nil:
+		result, err = encode(r.request.result)
+	case r.request.id == "" || r.loggedSteps == 0 || len(r.headers) == 0:
 		return nil
 	}
-	result, err := encode(r.request.result)
 	if err == nil {
 		_, err = tx.Exec(ctx, r.x.store.schema.SQL(`update {{schema}}.saga set result = $2::json where id = $1::uuid`), r.header.ID, nullableJSON(result))
 	}
@@ -211,7 +217,7 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
 // storeFailure stores the classification of cause for repeated requests. It runs before the saga is settled, so that a
 // repeated request never sees the failure without its broken rules.
 func (r *run) storeFailure(ctx context.Context, cause error) error {
-	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict)}
+	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict), r.headers}
 	if r.request.id == "" || len(f.Broken) == 0 && !f.NotApplied && !f.Conflict {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
@@ -21,6 +22,7 @@ type run struct {
 	scope       string // see [Executor.scopeOf]
 	logger      zerolog.Logger
 	header      sagaHeader
+	headers     map[string]string // those of the context that Config.ContextHeaders lists
 	log         sagaLog
 	queue       []queuedRequirement
 	events      []mesh.Event
@@ -152,6 +154,12 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 	r.header = sagaHeader{
 		Ref: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
+	}
+	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)
+	r.headers = traced.Headers
+	if len(r.headers) > 0 {
+		state, _ := encode(storedFailure{Headers: r.headers}) // strings always encode
+		r.header.undoState = string(state)
 	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)
 	r.logger = r.x.cfg.Logger.With().Ctx(ctx).Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
