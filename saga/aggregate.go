@@ -23,6 +23,7 @@ type Aggregate interface {
 type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
+	unfinished   string // the work that took changes from before its start, and has not succeeded; see [Unit.noteChanges]
 }
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
@@ -120,6 +121,7 @@ func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
 // anyWork is a type-erased [Work], so that one [Unit] can hold aggregates of different types.
 type anyWork interface {
 	name() string
+	identity() string
 	request() request
 	aggregate() any
 	logic(ctx context.Context) error

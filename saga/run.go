@@ -20,6 +20,7 @@ type run struct {
 	works       []anyWork
 	request     request
 	scope       string // see [Executor.scopeOf]
+	dropped     error  // see [Unit.noteChanges]; a repeated ID still gets its first outcome
 	logger      zerolog.Logger
 	header      sagaHeader
 	headers     map[string]string // those of the context that Config.ContextHeaders lists
@@ -59,6 +60,9 @@ func (r *run) run(ctx context.Context) (err error) {
 func (r *run) hasDurableSteps() bool { return r.x.cfg.Log != nil && r.loggedSteps > 0 }
 
 func (r *run) execute(ctx context.Context) (err error) {
+	if r.dropped != nil {
+		return r.dropped
+	}
 	if err := r.logic(ctx); err != nil {
 		return err
 	}

@@ -24,11 +24,13 @@ func Add[A Aggregate](u *Unit, c Work[A]) { u.works = append(u.works, &c) }
 // in one transaction. If rules are broken, it opens no transaction and returns the [*RuleError]s of all aggregates,
 // joined. A second Commit returns [ErrUnitDone].
 //
-// Commit clears the aggregates' events and requirements, whether or not it succeeds.
+// Commit clears the aggregates' events and requirements, whether or not it succeeds. It refuses to retry a work
+// without those that the aggregate had collected before the failed try.
 func (u *Unit) Commit(ctx context.Context) error {
 	if u.done.Swap(true) {
 		return ErrUnitDone
 	}
+	dropped := u.noteChanges()
 	defer u.clear()
 	if len(u.works) == 0 {
 		return nil
@@ -45,8 +47,12 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx)}
-	return r.run(ctx)
+	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx), dropped: dropped}
+	if err := r.run(ctx); err != nil {
+		return err
+	}
+	u.noteSuccess()
+	return nil
 }
 
 // DryRun runs the Logic and the Rules of all works, without writing, calling, locking or publishing anything. Broken
@@ -56,6 +62,7 @@ func (u *Unit) DryRun(ctx context.Context) (Verdict, error) {
 	if u.done.Swap(true) {
 		return Verdict{}, ErrUnitDone
 	}
+	_ = u.noteChanges() // a dry run saves nothing, so it need not be refused
 	defer u.clear()
 	if err := checkAggregates(u.works); err != nil {
 		return Verdict{}, err
