@@ -124,6 +124,7 @@ type anyWork interface {
 	identity() string
 	request() request
 	aggregate() any
+	hasLogic() bool
 	logic(ctx context.Context) error
 	rules(ctx context.Context) error
 	save(ctx context.Context, tx pgx.Tx) error
@@ -134,6 +135,7 @@ type anyWork interface {
 func (c *Command[A]) name() string     { return c.Name }
 func (c *Command[A]) request() request { return request{c.ID, c.Result} }
 func (c *Command[A]) aggregate() any   { return c.Aggregate }
+func (c *Command[A]) hasLogic() bool   { return c.Logic != nil }
 
 func (c *Command[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {

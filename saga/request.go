@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -100,7 +101,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 		return false, err
 	}
 	if first != nil {
-		return true, first.repeatOutcome(r.request)
+		return true, r.repeat(first)
 	}
 	if err = r.execute(ctx); err == nil || r.loggedSteps > 0 {
 		return false, err
@@ -112,7 +113,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	case first == nil:
 		return false, err
 	case first.id != r.header.ID:
-		return true, first.repeatOutcome(r.request)
+		return true, r.repeat(first)
 	case r.inDoubt:
 		return false, nil
 	}
@@ -122,17 +123,19 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 // A storedRequest is the saga of a request's first execution.
 type storedRequest struct {
 	id, outcome, cause, result string
+	codes                      []string // of its steps
 }
 
 // findRequest also finds a request without a tenant, which may be this one from before the service listed the header.
 const findRequest = `
-select id::text, outcome, coalesce(cause, ''), coalesce(result::text, '') from {{schema}}.saga
+select id::text, outcome, coalesce(cause, ''), coalesce(result::text, ''), array(select code from {{schema}}.saga_step where saga_id = h.id order by seq)
+from {{schema}}.saga h
 where request_id = $1 and service in ($2, $4) and name = $3 order by service = $4 desc limit 1`
 
 func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	var s storedRequest
 	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope).
-		Scan(&s.id, &s.outcome, &s.cause, &s.result)
+		Scan(&s.id, &s.outcome, &s.cause, &s.result, &s.codes)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -140,6 +143,33 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 		return nil, fmt.Errorf("saga: look up Work.ID: %w", explainSchema(err))
 	}
 	return &s, nil
+}
+
+// repeat answers a request whose ID is taken. Works without a name share their IDs, so it may be another work's.
+func (r *run) repeat(first *storedRequest) error {
+	named := slices.ContainsFunc(r.works, func(e anyWork) bool { return e.name() != "" })
+	if !named && r.isOtherWork(first.codes) {
+		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name", first.id, first.codes[0])
+	}
+	return first.repeatOutcome(r.request)
+}
+
+// isOtherWork reports whether the unit has no action in common with the stored steps. A repeat runs no Logic, so a unit
+// whose requirements are not all known is judged by its aggregates.
+func (r *run) isOtherWork(codes []string) bool {
+	for _, e := range r.works {
+		r.collect(e)
+	}
+	return len(codes) > 0 && !slices.ContainsFunc(codes, func(code string) bool {
+		act := r.x.actions.find(code)
+		switch {
+		case act == nil: // it may have been renamed
+			return true
+		case len(r.queue) > 0 && !slices.ContainsFunc(r.works, anyWork.hasLogic):
+			return slices.ContainsFunc(r.queue, func(q queuedRequirement) bool { return reflect.TypeOf(q.value) == act.requirementType })
+		}
+		return slices.ContainsFunc(r.works, func(e anyWork) bool { return reflect.TypeOf(e.aggregate()).AssignableTo(act.aggregateType) })
+	})
 }
 
 // repeatOutcome returns Execute's result for a repeated request, and fills in Work.Result if the first execution

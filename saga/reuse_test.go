@@ -1,0 +1,103 @@
+//go:build full
+
+package saga_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/saga"
+)
+
+func saveNothing[A any](context.Context, pgx.Tx, A) error { return nil }
+
+func TestRetryWithoutTheDroppedChangesIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	x := s.executor()
+	cancelled, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, name := range []string{"sell", ""} {
+		var failure error
+		work := func(o *order, id string) saga.Work[*order] {
+			return saga.Work[*order]{Name: name, ID: id, Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return failure }}
+		}
+		failed := func(id string) *order {
+			o := new(order)
+			o.Require(thing{ok})
+			failure = errSave
+			expectError(t, "the first try", saga.Execute(t.Context(), x, work(o, id)), errSave.Error())
+			s.expectCalls("the first try", 1, 1)
+			failure = nil
+			return o
+		}
+
+		o := failed("a")
+		if err := saga.Execute(t.Context(), x, work(o, "a")); !errors.As(err, new(*saga.RepeatedError)) {
+			t.Errorf("%q: the same ID got %v, want a RepeatedError", name, err)
+		}
+		for range 2 {
+			expectError(t, "a new ID", saga.Execute(t.Context(), x, work(o, "b")), "load it again")
+		}
+		o.Require(thing{ok})
+		if err := errors.Join(saga.Execute(t.Context(), x, work(o, "c")), saga.Execute(t.Context(), x, work(o, "d"))); err != nil {
+			t.Errorf("%q: after a new Require: %v", name, err)
+		}
+		s.expectCalls("a new Require", 1, 0)
+
+		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Aggregate: failed(""), Save: saveNothing[*order]}); err != nil {
+			t.Errorf("%q: another work, which records the failure: %v", name, err)
+		}
+
+		o = new(order)
+		o.Raise(meshtest.Event("orders"))
+		expectError(t, "a cancelled context", saga.Execute(cancelled, x, work(o, "e")), "canceled")
+		expectError(t, "a dropped event", saga.Execute(t.Context(), x, work(o, "e")), "load it again")
+
+		o = new(order)
+		o.Require(thing{ok})
+		must(saga.DryRun(t.Context(), func(context.Context) (saga.Work[*order], error) { return work(o, ""), nil }))
+		expectError(t, "after a dry run", saga.Execute(t.Context(), x, work(o, "")), "load it again")
+	}
+
+	o := s.order("save", ok)
+	expectError(t, "with Logic", saga.Execute(t.Context(), x, o.command()), errSave.Error())
+	o.Fail = ""
+	if err := saga.Execute(t.Context(), x, o.command()); err != nil {
+		t.Errorf("a retry whose Logic requires again: %v", err)
+	}
+	s.expectCalls("with Logic", 2, 1)
+}
+
+func TestUnnamedWorkWithAnotherWorksIDIsRefused(t *testing.T) {
+	t.Parallel()
+	type locker struct{ Number int }
+	type member struct{ saga.AggregateRoot }
+	s := newShop(t)
+	x := s.executor(func(c *saga.Config) { c.Actions = append(c.Actions, idle[*order, locker, int]("rent")) })
+	execute := func(name string, requirements ...any) error {
+		o := new(order)
+		o.Require(requirements...)
+		return saga.Execute(t.Context(), x, saga.Work[*order]{Name: name, ID: "O-1", Aggregate: o, Save: saveNothing[*order]})
+	}
+	err := errors.Join(execute("", thing{ok}), execute("", thing{ok}), execute(""), execute("", locker{1}, thing{ok}),
+		execute("sell", thing{ok}), execute("sell", locker{1}))
+	if err != nil {
+		t.Errorf("repeats: %v", err)
+	}
+	s.expectCalls("repeats", 2, 0)
+	expectError(t, "another action", execute("", locker{1}), "Work.Name")
+	other := saga.Work[*member]{ID: "O-1", Aggregate: new(member), Save: saveNothing[*member]}
+	expectError(t, "another aggregate", saga.Execute(t.Context(), x, other), "Work.Name")
+
+	s.act.Code = "renamed"
+	x = s.executor()
+	if err := execute("", thing{ok}); err != nil {
+		t.Errorf("a repeat after the action was renamed: %v", err)
+	}
+	s.expectCalls("a renamed action", 0, 0)
+}
