@@ -87,7 +87,8 @@ type Work[A Aggregate] = Command[A]
 //
 // Deprecated: use [Work].
 type Command[A Aggregate] struct {
-	// Name identifies the use case, such as place-order. At most 256 bytes. Default: Config.Name.
+	// Name identifies the use case, such as place-order. Each name has its own IDs, so after a rename a repeated request
+	// runs again. At most 256 bytes. Default: Config.Name.
 	Name string
 	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
 	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first

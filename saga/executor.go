@@ -61,7 +61,8 @@ type Config struct {
 	ContextHeaders []string
 	// Service distinguishes the services that share a schema: at most 64 characters of A-Z a-z 0-9 _ . -. Steps are
 	// stored with the code "Service/Code", and each service has its own Work.IDs. After a rename, the relay no longer
-	// finds the actions of unfinished sagas. Optional.
+	// finds the actions of unfinished sagas. After setting or changing it, a repeat of an earlier Work.ID runs again.
+	// Optional.
 	Service string
 	// Actions fulfil the requirements of aggregates.
 	Actions Actions

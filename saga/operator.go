@@ -47,6 +47,8 @@ type Decision struct {
 // Replay makes a saga due for compensation now: a dead saga gets five new passes, and a waiting saga skips its backoff.
 // It returns the updated saga. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is
 // neither dead nor waiting for its next pass.
+//
+// A participant that has purged the call's key answers with success and undoes nothing; see [Participant.Purge].
 func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
 	return o.modifyIdleSaga(ctx, "replay", id, d, func(tx pgx.Tx, _ Saga) error {
