@@ -34,7 +34,8 @@ type Action[A, R, T any] struct {
 	Compensate func(ctx context.Context, k Key, r R, answer *T) error
 	// Lookup asks the external system whether a call was applied. It is meant for systems without a [Barrier], and runs
 	// before a call of unknown outcome is compensated. It returns the call's answer, or a [NotApplied] error if the
-	// call was not applied and never can be. Any other error counts as a failed compensation. Optional.
+	// call was not applied and never can be. Any other error counts as a failed compensation, and so does a network
+	// error in NotApplied. Optional.
 	Lookup func(ctx context.Context, k Key, r R) (T, error)
 	// Timeout bounds Forward. Default 30 s. If a function has not returned one second after its timeout, the saga stops
 	// waiting ([ErrGivenUp]) and leaves it running, so Forward must not use the aggregate after its timeout.
@@ -67,6 +68,7 @@ type action struct {
 	lookup          func(ctx context.Context, k Key, r any) (answer any, err error) // nil if Action.Lookup is not set
 	compensate      func(ctx context.Context, k Key, r, answer any) error
 	decode          func(request, result []byte) (r, answer any, err error)
+	checkStored     func(request, result []byte) error
 
 	forwardCall, lookupCall, compensateCall callback
 }
@@ -87,6 +89,7 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 			return act.Compensate(ctx, k, r.(R), answer.(*T))
 		},
 		decode:         decodeStep[R, T],
+		checkStored:    checkStoredStep[R, T],
 		forwardCall:    callback{name: "Forward", timeout: timeout},
 		lookupCall:     callback{name: "Lookup", timeout: cmp.Or(act.LookupTimeout, timeout)},
 		compensateCall: callback{name: "Compensate", timeout: cmp.Or(act.CompensateTimeout, timeout)},
@@ -119,6 +122,12 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 		}
 	}
 	return r, answer, nil
+}
+
+// checkStoredStep fails if a field of R or T seems to have been renamed since the step was stored.
+func checkStoredStep[R, T any](request, result []byte) error {
+	// An answer's type often belongs to a library, and has many optional fields. Their absence is no sign of a rename.
+	return errors.Join(checkRenamed[R](request, []string{}), checkRenamed[T](result, nil))
 }
 
 // check reports all mistakes in the action at once. With strict it also rejects a type R that does not survive JSON

@@ -23,6 +23,7 @@ type Aggregate interface {
 type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
+	unfinished   string // the work that took changes from before its start, and has not succeeded; see [Unit.noteChanges]
 }
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
@@ -86,7 +87,8 @@ type Work[A Aggregate] = Command[A]
 //
 // Deprecated: use [Work].
 type Command[A Aggregate] struct {
-	// Name identifies the use case, such as place-order. At most 256 bytes. Default: Config.Name.
+	// Name identifies the use case, such as place-order. Each name has its own IDs, so after a rename a repeated request
+	// runs again. At most 256 bytes. Default: Config.Name.
 	Name string
 	// ID is an idempotency key, such as the Idempotency-Key header of an HTTP request: the work runs at most once. If
 	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first
@@ -120,8 +122,10 @@ func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
 // anyWork is a type-erased [Work], so that one [Unit] can hold aggregates of different types.
 type anyWork interface {
 	name() string
+	identity() string
 	request() request
 	aggregate() any
+	hasLogic() bool
 	logic(ctx context.Context) error
 	rules(ctx context.Context) error
 	save(ctx context.Context, tx pgx.Tx) error
@@ -132,6 +136,7 @@ type anyWork interface {
 func (c *Command[A]) name() string     { return c.Name }
 func (c *Command[A]) request() request { return request{c.ID, c.Result} }
 func (c *Command[A]) aggregate() any   { return c.Aggregate }
+func (c *Command[A]) hasLogic() bool   { return c.Logic != nil }
 
 func (c *Command[A]) logic(ctx context.Context) error {
 	if c.Logic == nil {

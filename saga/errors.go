@@ -3,6 +3,7 @@ package saga
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -45,8 +46,8 @@ var (
 )
 
 // NotApplied wraps an error of Action.Forward or Action.Lookup to say that the call certainly had no effect and never
-// will. Examples are a business refusal, or a connection that was never established. The saga does not compensate such
-// a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
+// will. Examples are a business refusal or, in Forward only, a connection that was never established. The saga does not
+// compensate such a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
 func NotApplied(err error) error {
 	if err == nil {
 		return nil
@@ -59,9 +60,21 @@ type notApplied struct{ err error }
 func (e *notApplied) Error() string { return e.err.Error() }
 func (e *notApplied) Unwrap() error { return e.err }
 
-// IsNotApplied reports whether err is a refusal: marked with [NotApplied], or [ErrCompensated].
+// IsNotApplied reports whether err is a refusal: marked with [NotApplied], or [ErrCompensated]. Of a
+// [*CompensationError] only the Cause counts, since a refused undo leaves its call in effect.
 func IsNotApplied(err error) bool {
-	return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
+	if !errors.As(err, new(*CompensationError)) {
+		return errors.As(err, new(*notApplied)) || errors.Is(err, ErrCompensated)
+	}
+	switch e := err.(type) {
+	case *notApplied:
+		return true
+	case *CompensationError:
+		return IsNotApplied(e.Cause)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), IsNotApplied)
+	}
+	return IsNotApplied(errors.Unwrap(err))
 }
 
 // A FailedCompensation is the error of one step that could not be undone.

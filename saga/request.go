@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -37,12 +38,14 @@ type RepeatedError struct {
 	failure storedFailure
 }
 
-// A storedFailure classifies a saga's error. It is stored next to the error's text, to build the RepeatedError for a
-// repeated request.
+// A storedFailure is the column result of a saga that has not committed. It classifies the saga's error, to build the
+// RepeatedError for a repeated request. It has the Headers from the start, for a relay's compensations.
 type storedFailure struct {
 	Broken     RuleErrors `json:"broken,omitempty"`
 	NotApplied bool       `json:"notApplied,omitempty"`
 	Conflict   bool       `json:"conflict,omitempty"`
+
+	Headers map[string]string `json:"headers,omitempty"`
 }
 
 func (e *RepeatedError) Error() string {
@@ -98,7 +101,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 		return false, err
 	}
 	if first != nil {
-		return true, first.repeatOutcome(r.request)
+		return true, r.repeat(first)
 	}
 	if err = r.execute(ctx); err == nil || r.loggedSteps > 0 {
 		return false, err
@@ -110,7 +113,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	case first == nil:
 		return false, err
 	case first.id != r.header.ID:
-		return true, first.repeatOutcome(r.request)
+		return true, r.repeat(first)
 	case r.inDoubt:
 		return false, nil
 	}
@@ -120,17 +123,19 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 // A storedRequest is the saga of a request's first execution.
 type storedRequest struct {
 	id, outcome, cause, result string
+	codes                      []string // of its steps
 }
 
 // findRequest also finds a request without a tenant, which may be this one from before the service listed the header.
 const findRequest = `
-select id::text, outcome, coalesce(cause, ''), coalesce(result::text, '') from {{schema}}.saga
+select id::text, outcome, coalesce(cause, ''), coalesce(result::text, ''), array(select code from {{schema}}.saga_step where saga_id = h.id order by seq)
+from {{schema}}.saga h
 where request_id = $1 and service in ($2, $4) and name = $3 order by service = $4 desc limit 1`
 
 func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	var s storedRequest
 	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope).
-		Scan(&s.id, &s.outcome, &s.cause, &s.result)
+		Scan(&s.id, &s.outcome, &s.cause, &s.result, &s.codes)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}
@@ -138,6 +143,33 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 		return nil, fmt.Errorf("saga: look up Work.ID: %w", explainSchema(err))
 	}
 	return &s, nil
+}
+
+// repeat answers a request whose ID is taken. Works without a name share their IDs, so it may be another work's.
+func (r *run) repeat(first *storedRequest) error {
+	named := slices.ContainsFunc(r.works, func(e anyWork) bool { return e.name() != "" })
+	if !named && r.isOtherWork(first.codes) {
+		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name", first.id, first.codes[0])
+	}
+	return first.repeatOutcome(r.request)
+}
+
+// isOtherWork reports whether the unit has no action in common with the stored steps. A repeat runs no Logic, so a unit
+// whose requirements are not all known is judged by its aggregates.
+func (r *run) isOtherWork(codes []string) bool {
+	for _, e := range r.works {
+		r.collect(e)
+	}
+	return len(codes) > 0 && !slices.ContainsFunc(codes, func(code string) bool {
+		act := r.x.actions.find(code)
+		switch {
+		case act == nil: // it may have been renamed
+			return true
+		case len(r.queue) > 0 && !slices.ContainsFunc(r.works, anyWork.hasLogic):
+			return slices.ContainsFunc(r.queue, func(q queuedRequirement) bool { return reflect.TypeOf(q.value) == act.requirementType })
+		}
+		return slices.ContainsFunc(r.works, func(e anyWork) bool { return reflect.TypeOf(e.aggregate()).AssignableTo(act.aggregateType) })
+	})
 }
 
 // repeatOutcome returns Execute's result for a repeated request, and fills in Work.Result if the first execution
@@ -162,8 +194,8 @@ func (s *storedRequest) repeatOutcome(q request) error {
 
 const beginRequest = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service)
-	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7) on conflict do nothing returning id
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result)
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $10::json) on conflict do nothing returning id
 )
 insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
 
@@ -171,7 +203,7 @@ insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id,
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
 	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope,
-		first.Code, nullableJSON(first.Request))
+		first.Code, nullableJSON(first.Request), nullIfEmpty(h.undoState))
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}
@@ -194,11 +226,15 @@ func (r *run) commitRequest(ctx context.Context, tx pgx.Tx) error {
 	return nil
 }
 
-func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
-	if r.request.result == nil {
+// storeResult stores Work.Result. Without one it removes the stored headers, which a repeat would take for the result.
+func (r *run) storeResult(ctx context.Context, tx pgx.Tx) (err error) {
+	var result []byte
+	switch {
+	case r.request.result != nil:
+		result, err = encode(r.request.result)
+	case r.request.id == "" || r.loggedSteps == 0 || len(r.headers) == 0:
 		return nil
 	}
-	result, err := encode(r.request.result)
 	if err == nil {
 		_, err = tx.Exec(ctx, r.x.store.schema.SQL(`update {{schema}}.saga set result = $2::json where id = $1::uuid`), r.header.ID, nullableJSON(result))
 	}
@@ -211,7 +247,7 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) error {
 // storeFailure stores the classification of cause for repeated requests. It runs before the saga is settled, so that a
 // repeated request never sees the failure without its broken rules.
 func (r *run) storeFailure(ctx context.Context, cause error) error {
-	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict)}
+	f := storedFailure{BrokenRules(cause), IsNotApplied(cause), errors.Is(cause, ErrConflict), r.headers}
 	if r.request.id == "" || len(f.Broken) == 0 && !f.NotApplied && !f.Conflict {
 		return nil
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/google/uuid"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
 
@@ -17,8 +20,10 @@ type run struct {
 	works       []anyWork
 	request     request
 	scope       string // see [Executor.scopeOf]
+	dropped     error  // see [Unit.noteChanges]; a repeated ID still gets its first outcome
 	logger      zerolog.Logger
 	header      sagaHeader
+	headers     map[string]string // those of the context that Config.ContextHeaders lists
 	log         sagaLog
 	queue       []queuedRequirement
 	events      []mesh.Event
@@ -55,6 +60,9 @@ func (r *run) run(ctx context.Context) (err error) {
 func (r *run) hasDurableSteps() bool { return r.x.cfg.Log != nil && r.loggedSteps > 0 }
 
 func (r *run) execute(ctx context.Context) (err error) {
+	if r.dropped != nil {
+		return r.dropped
+	}
 	if err := r.logic(ctx); err != nil {
 		return err
 	}
@@ -151,6 +159,12 @@ func (r *run) begin(ctx context.Context) (context.Context, error) {
 		Ref: sagaRef{ID: id.String(), Epoch: 1}, Name: r.name(), Owner: r.x.cfg.Instance + "#" + id.String()[24:],
 		TraceID: traced.TraceID, Lease: r.x.cfg.Lease,
 	}
+	travel.List(r.x.cfg.ContextHeaders).Fill(ctx, &traced)
+	r.headers = traced.Headers
+	if len(r.headers) > 0 {
+		state, _ := encode(storedFailure{Headers: r.headers}) // strings always encode
+		r.header.undoState = string(state)
+	}
 	ctx = mesh.WithTraceID(ctx, traced.TraceID)
 	r.logger = r.x.cfg.Logger.With().Ctx(ctx).Str("saga_id", r.header.ID).Str("name", r.header.Name).Str("trace_id", r.header.TraceID).Logger()
 	r.log = r.x.cfg.Log
@@ -244,6 +258,7 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 
 // call runs the step's Forward and keeps the outcome in r.lastCall.
 func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
+	r.warnOfLoss(s.Code, q.value)
 	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
@@ -260,6 +275,19 @@ func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequi
 	if err != nil {
 		return nil, fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
 	}
+	r.warnOfLoss(s.Code, reply.answer)
 	r.lastCall = &callOutcome{Seq: s.Seq, State: StepExecuted, Result: result}
 	return reply.answer, nil
+}
+
+// warnOfLoss only warns, because Compensate may need nothing but the key.
+func (r *run) warnOfLoss(code string, stored any) {
+	field, remedy := jsonfields.Lost(stored)
+	if remedy == "" {
+		return
+	}
+	field = fmt.Sprintf("%T%s", stored, field)
+	if logging.IsNew("lost "+field, code) {
+		r.logger.Warn().Str("code", code).Str("field", field).Str("remedy", remedy).Msg("a value of a saga's step does not survive JSON, so Compensate will not get it")
+	}
 }
