@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/travel"
 	"jetmesh/mesh"
 )
 
@@ -44,7 +45,7 @@ type Command struct {
 	Payload []byte `json:"payload"`
 	// ContentType of the payload; default application/json.
 	ContentType string `json:"contentType"`
-	// Headers follow the same rules as the headers of a [mesh.Event].
+	// Headers follow the same rules as the headers of a [mesh.Event]. The handler's context has them too.
 	Headers map[string]string `json:"headers,omitempty"`
 	// TraceID ties the command to the request that caused it. It defaults to the context's trace id, or a new one.
 	TraceID string `json:"traceId"`
@@ -192,6 +193,30 @@ func (c *Command) differs(from *Command) bool {
 		return c.digest() != from.Digest
 	}
 	return c.IdempotencyKey != from.IdempotencyKey || c.ContentType != from.ContentType || !bytes.Equal(c.Payload, from.Payload)
+}
+
+// checkKey returns a [mesh.FieldError] if stored, which has c's key or id, is of another consumer, type or tenant.
+func (c *Command) checkKey(stored *Command) error {
+	switch {
+	case c.Consumer != stored.Consumer || c.Type != stored.Type:
+		return c.keyTaken(fmt.Sprintf("for consumer %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the consumer and the type in it")
+	case travel.TenantsDiffer(c.Headers[travel.Tenant], stored.Headers[travel.Tenant]):
+		return c.keyOfAnotherTenant()
+	}
+	return nil
+}
+
+func (c *Command) keyOfAnotherTenant() error {
+	return c.keyTaken("of another tenant", "put the tenant into the key")
+}
+
+func (c *Command) keyTaken(whose, remedy string) error {
+	field, value := "idempotencyKey", c.IdempotencyKey
+	if value == "" {
+		field, value = "id", c.ID
+		remedy = "leave the id out, and the command gets a new one"
+	}
+	return fmt.Errorf("command: refused: %w", &mesh.FieldError{Field: field, Reason: fmt.Sprintf("%q belongs to a command %s: %s", value, whose, remedy)})
 }
 
 // settled reports whether the command has succeeded or was skipped.

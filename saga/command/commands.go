@@ -30,7 +30,7 @@ type Enqueued struct {
 	// Existed is true if a command with this idempotency key (or id) already existed. Command is then the existing
 	// command, and nothing was written.
 	Existed bool
-	// Differs is true if the existing command has a different payload, content type, consumer, type or aggregate.
+	// Differs is true if the existing command has a different payload, content type, consumer, type, aggregate or tenant.
 	Differs bool
 }
 
@@ -38,7 +38,12 @@ type Enqueued struct {
 // [mesh.FieldError]s and [mesh.KeyError]s. A duplicate key is not an error, see [Enqueued]. A new command is refused
 // with [ErrFull] while the bucket is over 90% full.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
-	return c.enqueue(ctx, cmd, "")
+	e, err := c.enqueue(ctx, cmd, "")
+	if e.Existed && cmd.checkKey(&e.Command) != nil {
+		c.Mesh.Logger().Warn().Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).
+			Msg("a command was not enqueued: its key belongs to a command of another consumer, type or tenant")
+	}
+	return e, err
 }
 
 // enqueue implements Enqueue. outbox is the source id of the outbox that holds the command's row, or "" for none.
@@ -57,6 +62,9 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 		}
 		stored, revision, err := s.getFrom(ctx, bucket, cmd.ID)
 		if err == nil {
+			if cmd.checkKey(&stored) != nil { // the outbox must not follow another action's command
+				return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: true}, nil
+			}
 			if outbox != "" && !stored.settled() && !slices.Contains(stored.Outboxes, outbox) {
 				stored.Outboxes = append(stored.Outboxes, outbox)
 				if revision, err = s.put(ctx, stored, revision); errors.Is(err, ErrConflict) {

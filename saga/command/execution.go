@@ -3,6 +3,7 @@ package command
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -91,6 +93,7 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		origin.Time = cmd.NotBefore
 	}
 	ctx = event.TraceContext(lineage.Handling(ctx, lineage.Cause{ID: cmd.ID}, origin))
+	ctx = travel.Only(ctx, maps.Clone(cmd.Headers))
 	if tracer := e.runner.executor.m.Tracer(); tracer != nil {
 		options := []trace.SpanStartOption{trace.WithSpanKind(trace.SpanKindConsumer), trace.WithAttributes(
 			semconv.MessagingSystemKey.String("nats"), semconv.MessagingDestinationName(cmd.Consumer), semconv.MessagingMessageID(cmd.ID),
@@ -106,7 +109,7 @@ func (e *execution) call(ctx context.Context, handler Handler, cmd Command) {
 		}()
 	}
 	invoke.Try(ctx, e.runner.executor.cfg.Timeout, &e.failure, func(ctx context.Context) error {
-		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1})
+		return handler.fn(ctx, Delivery[[]byte]{Command: cmd, Data: cmd.Payload, Attempt: cmd.lastAttempt() + 1}, &e.log)
 	})
 }
 

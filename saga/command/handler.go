@@ -5,7 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 )
 
@@ -19,7 +24,7 @@ type Delivery[T any] struct {
 // A Handler executes the commands of one type. Make one with [On] or [OnRaw].
 type Handler struct {
 	consumer, commandType string
-	fn                    func(context.Context, Delivery[[]byte]) error
+	fn                    func(context.Context, Delivery[[]byte], *zerolog.Logger) error
 	err                   error
 }
 
@@ -31,31 +36,46 @@ type Handler struct {
 // command's trace id, and ends at the executor's Timeout or when the claim on the command is lost.
 //
 // The payload is decoded from JSON into T; unknown fields are ignored. If the payload cannot be decoded, the
-// command is exhausted at once.
+// command is exhausted at once. So it is if T has a field without omitempty or omitzero, and the payload has only
+// unknown fields. If the payload lacks such a field and has an unknown one, as after a rename, a warning is logged once.
 func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T]) error) Handler {
 	if fn == nil {
 		return OnRaw(consumer, commandType, nil)
 	}
-	return OnRaw(consumer, commandType, func(ctx context.Context, raw Delivery[[]byte]) error {
+	h := newHandler(consumer, commandType)
+	h.fn = func(ctx context.Context, raw Delivery[[]byte], log *zerolog.Logger) error {
 		d := Delivery[T]{Command: raw.Command, Attempt: raw.Attempt}
 		if err := json.Unmarshal(raw.Data, &d.Data); err != nil {
 			return mesh.Undecodable(d.Data, err)
 		}
+		unread, lacking := jsonfields.Mismatch(reflect.TypeFor[T](), raw.Data)
+		if unread {
+			return mesh.Undecodable(d.Data, errors.New("none of its fields would be read: match the names, or tag the type's fields omitempty"))
+		}
+		if lacking != "" && logging.IsNew("renamed field of a command", consumer+" "+commandType) {
+			log.Warn().Str("field", lacking).Msg("a field of a command may have been renamed: the handler gets its zero value")
+		}
 		return fn(ctx, d)
-	})
+	}
+	return h
 }
 
 // OnRaw is the untyped form of [On]. The command type [mesh.AnyType] matches every type that has no handler of its own.
 func OnRaw(consumer, commandType string, fn func(context.Context, Delivery[[]byte]) error) Handler {
-	e := mesh.Event{Consumer: consumer, Type: commandType, AggregateType: "-", AggregateID: "-", Payload: []byte("{}")}
-	if commandType == mesh.AnyType {
-		e.Type = "any"
-	}
-	h := Handler{consumer: consumer, commandType: commandType, fn: fn, err: renameTypeField(e.Validate())}
+	h := newHandler(consumer, commandType)
+	h.fn = func(ctx context.Context, d Delivery[[]byte], _ *zerolog.Logger) error { return fn(ctx, d) }
 	if fn == nil {
 		h.err = errors.Join(h.err, &mesh.FieldError{Field: "handler", Reason: fmt.Sprintf("for %s %s is nil", consumer, commandType)})
 	}
 	return h
+}
+
+func newHandler(consumer, commandType string) Handler {
+	e := mesh.Event{Consumer: consumer, Type: commandType, AggregateType: "-", AggregateID: "-", Payload: []byte("{}")}
+	if commandType == mesh.AnyType {
+		e.Type = "any"
+	}
+	return Handler{consumer: consumer, commandType: commandType, err: renameTypeField(e.Validate())}
 }
 
 // isInvalid reports whether err is a validation error, which no retry can fix.

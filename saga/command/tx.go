@@ -29,8 +29,14 @@ const bridgeRetries = 1000
 // It goes through the outbox as an event for [BridgeConsumer], and a process that runs [Bridge] turns it into the
 // command. An invalid command is reported before anything is written, and leaves the transaction usable.
 //
-// Existed and Differs refer only to the outbox. If the command was enqueued in another way, or its row was purged, only
-// the bridge notices the duplicate. The bridge keeps the existing command, and logs a warning if the two differ.
+// The command gets the context's headers that box lists; see [outbox.Client.WithContextHeaders].
+//
+// A known key is not an error, unless it belongs to a command of another consumer, type or tenant. Write then returns a
+// [mesh.FieldError], and the transaction stays usable.
+//
+// Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
+// The bridge keeps the existing command. It exhausts the event of another consumer, type or tenant, and logs a warning
+// for any other difference.
 func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
 	_, traced, err := outboxaccess.Private.Open(box, tx)
 	if err != nil {
@@ -39,6 +45,9 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 	if cmd.TraceID == "" {
 		ctx = traced(ctx)
 	}
+	event := cmd.event()
+	outboxaccess.Private.ContextHeaders(box).Fill(ctx, &event)
+	cmd.Headers = event.Headers
 	cmd, err = prepare(ctx, cmd)
 	if err != nil {
 		return Enqueued{}, err
@@ -53,6 +62,9 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		ID: cmd.ID, Consumer: BridgeConsumer, Type: BridgeType, AggregateType: cmd.AggregateType, AggregateID: cmd.AggregateID,
 		Payload: data, TraceID: cmd.TraceID, TraceParent: cmd.TraceParent, TraceState: cmd.TraceState, MaxRetries: bridgeRetries,
 	})
+	if taken, ok := errors.AsType[*outbox.TakenError](err); ok && taken.Row.Consumer == BridgeConsumer && taken.Row.Type == BridgeType {
+		return Enqueued{}, cmd.keyOfAnotherTenant()
+	}
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
@@ -62,6 +74,9 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		var before Command
 		if err := json.Unmarshal(written.Row.Payload, &before); err != nil {
 			return Enqueued{}, fmt.Errorf("command: the existing outbox row for command %s is not a command: %w", cmd.ID, err)
+		}
+		if err := cmd.checkKey(&before); err != nil {
+			return Enqueued{}, err
 		}
 		e.Command = before
 		e.Differs = cmd.differs(&before)
@@ -85,6 +100,9 @@ func Bridge(c Commands) mesh.Subscription {
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)
 		if e.Existed && e.Differs {
+			if err := cmd.checkKey(&e.Command); err != nil {
+				return mesh.Permanent(err)
+			}
 			c.Mesh.Logger().Warn().Str("command_id", cmd.ID).Str("consumer", e.Command.Consumer).Str("type", e.Command.Type).Str("trace_id", cmd.TraceID).
 				Msg("a command written in a transaction reuses another command's key; the existing command is kept")
 		}

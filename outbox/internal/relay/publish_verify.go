@@ -60,6 +60,10 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	// Ids are unique only within an outbox: a handler may forward an event under its id.
 	sameEvent := parseErr == nil && other.ID == it.event.ID && (p.s.owns(other.Source) || sameTarget(&other, &it.event))
 	switch {
+	case parseErr == nil && it.event.Consumer == store.CommandsConsumer && !p.s.owns(other.Source):
+		// A command's id comes from its key, so other outboxes may use it too. Only the bridge can compare the commands.
+		p.s.stats.duplicateOther.Add(1)
+		return again(own)
 	case sameEvent && other.Generation < it.event.Generation:
 		// The event was published before the operator's decision, but its row does not record that publish.
 		p.s.stats.duplicateOwn.Add(1)

@@ -1,0 +1,127 @@
+//go:build full
+
+package command_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+)
+
+// writeAs writes a command through a client that lists the header tenant. It commits even if Write fails.
+func writeAs(t *testing.T, db *meshtest.Env, tenant string, c command.Command) (refusal error) {
+	t.Helper()
+	ctx := mesh.WithHeader(mesh.WithHeader(t.Context(), "tenant", tenant), "unlisted", "x")
+	err := pgx.BeginFunc(ctx, db.Pool, func(tx pgx.Tx) error {
+		_, refusal = command.Write(ctx, outbox.New(db.Pool).WithContextHeaders("tenant"), tx, c)
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return refusal
+}
+
+func TestWriteRefusesTheKeyOfAnotherAction(t *testing.T) {
+	t.Parallel()
+	_, db := withDatabase(t)
+	first := keyed("order-8")
+	for range 2 {
+		if err := writeAs(t, db, "acme", first); err != nil {
+			t.Fatal(err)
+		}
+	}
+	otherConsumer, otherType, ownTenant := first, first, first
+	otherConsumer.Consumer = "depot"
+	otherType.Type = "payment.charge"
+	ownTenant.Headers = map[string]string{"tenant": "zenith"}
+	for _, c := range []struct {
+		tenant string
+		cmd    command.Command
+		want   string
+	}{
+		{"acme", otherConsumer, "a key of its own"},
+		{"acme", otherType, "a key of its own"},
+		{"zenith", first, "put the tenant into the key"},
+		{"", ownTenant, "put the tenant into the key"},
+	} {
+		err := writeAs(t, db, c.tenant, c.cmd)
+		if !slices.Equal(fields(err), []string{"idempotencyKey"}) || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s %s as %q: got %v, want a FieldError for idempotencyKey with %q", c.cmd.Consumer, c.cmd.Type, c.tenant, err, c.want)
+		}
+	}
+}
+
+func TestKeyOfAnotherOutboxFailsTheEventOfAnotherAction(t *testing.T) {
+	t.Parallel()
+	e, a := withDatabase(t)
+	a.Handle(command.Bridge(e.Commands))
+	another := func() *meshtest.Env {
+		db := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), e.nc)
+		db.Relay(outbox.RelayConfig{})
+		return db
+	}
+	refund := keyed("order-8")
+	id := e.enqueueTx(a, refund).Command.ID
+	a.AwaitStatus(id, outbox.StatusDispatched)
+
+	// The same action from another outbox is a mere duplicate.
+	same := another()
+	e.enqueueTx(same, refund)
+	same.AwaitStatus(id, outbox.StatusDispatched)
+
+	release := refund
+	release.Consumer = "depot"
+	b := another()
+	e.enqueueTx(b, release)
+	if row := b.AwaitStatus(id, outbox.StatusFailed); row.NextRetryAt != nil || !strings.Contains(row.ErrorMessage, "a key of its own") {
+		t.Errorf("got %+v, want an exhausted row with the remedy", row)
+	}
+	if got := e.get(id); got.Consumer != refund.Consumer || len(got.Outboxes) != 2 {
+		t.Errorf("got %+v, want the refund, with only the two outboxes that wrote it", got)
+	}
+	a.AwaitStatus(id, outbox.StatusDispatched)
+}
+
+func TestEnqueueWarnsOfTheKeyOfAnotherAction(t *testing.T) {
+	t.Parallel()
+	e := start(t)
+	var log logtest.Log
+	e.log = zerolog.New(&log)
+	_, e.Mesh = e.mesh(mesh.Config{})
+	c := keyed("order-8")
+	e.enqueue(c)
+	c.Consumer = "depot"
+	if id := e.enqueue(c).ID; !log.Has(`"warn"`, id, "depot", "was not enqueued") {
+		t.Errorf("got the log %s, want a warning", log.String())
+	}
+}
+
+func TestListedHeadersReachTheHandler(t *testing.T) {
+	t.Parallel()
+	e, db := withDatabase(t)
+	db.Handle(command.Bridge(e.Commands))
+	seen := make(chan []string, 10)
+	e.execute(quick(), command.OnRaw("payment", mesh.AnyType, func(ctx context.Context, d command.Delivery[[]byte]) error {
+		seen <- []string{d.Headers["tenant"], mesh.Header(ctx, "tenant"), d.Headers["unlisted"]}
+		return nil
+	}))
+	if err := writeAs(t, db, "acme", keyed("order-8")); err != nil {
+		t.Fatal(err)
+	}
+	e.awaitCommand(command.CommandID("order-8"))
+	if got, want := <-seen, []string{"acme", "acme", ""}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
