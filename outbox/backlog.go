@@ -38,6 +38,9 @@ type oldestAges struct{ relay, owner, outcome time.Duration }
 // OldestUnpublished is the age of the oldest event that waits for the relay, and not for an owner; 0 if there is none.
 func (b Backlog) OldestUnpublished() time.Duration { return b.oldest.relay }
 
+// OldestSent is the age of the oldest event that was sent or replayed, and has no outcome yet; 0 if there is none.
+func (b Backlog) OldestSent() time.Duration { return b.oldest.outcome }
+
 // TrackedStates are the keys of [Backlog].Tracked.
 var TrackedStates = []string{
 	StatusPending,        // waiting for an absent or lagging owner

@@ -42,6 +42,7 @@ type View struct {
 // A listing is a view's in-memory copy of the bucket.
 type listing struct {
 	byID    map[string]*entry
+	open    map[string]bool // ids of the commands that will need an executor
 	trimmed map[uuid.UUID]trimmedTimes
 	order   []*entry // ordered by CreatedAt and id, if sorted is true
 	sorted  bool
@@ -51,7 +52,7 @@ type listing struct {
 }
 
 func newListing() *listing {
-	return &listing{byID: map[string]*entry{}, trimmed: map[uuid.UUID]trimmedTimes{}, groups: groupIndex{}, sorted: true}
+	return &listing{byID: map[string]*entry{}, open: map[string]bool{}, trimmed: map[uuid.UUID]trimmedTimes{}, groups: groupIndex{}, sorted: true}
 }
 
 // count returns the number of documents that the bucket should hold.
@@ -154,6 +155,10 @@ func (l *listing) insert(id string, c *entry, stored bool) (changed bool) {
 	if stored {
 		l.tally.Add(c.tallyEntry())
 	}
+	delete(l.open, id)
+	if stored && !c.dueAt().IsZero() {
+		l.open[id] = true
+	}
 	switch {
 	case old == nil && !stored:
 	case old == nil:
@@ -223,6 +228,7 @@ func (v *View) markSynced(streamread.Moment) {
 			over := v.isExpired(c, now)
 			if over {
 				delete(l.byID, c.ID)
+				delete(l.open, c.ID)
 				l.groups.remove(c)
 				l.tally.Remove(c.tallyEntry())
 			}

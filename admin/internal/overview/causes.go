@@ -11,10 +11,12 @@ import (
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 // eventCauses adds overdue scheduled events, stalled topics and the groups of failed events. Events that are only
@@ -92,6 +94,9 @@ func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 }
 
 func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview) {
+	if !s.CommandView.Freshness().Stale { // in a stale view, every open command becomes overdue
+		o.Causes = append(o.Causes, overdueCommandCauses(s.CommandView.Overdue())...)
+	}
 	groups := s.CommandView.Exhausted()
 	if len(groups) == 0 {
 		return
@@ -103,6 +108,19 @@ func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview) {
 			Text:    fmt.Sprintf("Command %s is failing in %s (%d exhausted).", g.Latest.Type, g.Latest.Consumer, g.Total),
 			Command: "commands ls --status failed --consumer " + g.Latest.Consumer + " --type " + g.Latest.Type})
 	}
+}
+
+// overdueCommandCauses returns a cause for each group of overdue commands. Its code is that of [overdueCauses].
+func overdueCommandCauses(groups []command.OverdueGroup) (causes []client.Cause) {
+	for _, g := range groups {
+		c := &g.Sample
+		causes = append(causes, client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_overdue", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
+			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID,
+			Text:    fmt.Sprintf("Command %s is overdue in %s (%d waiting).", c.Type, c.Consumer, g.Total),
+			Remedy:  sentence(doctor.OverdueCommandAdvice),
+			Command: "commands ls --status " + c.Status + " --consumer " + c.Consumer + " --type " + c.Type})
+	}
+	return causes
 }
 
 func sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {

@@ -94,7 +94,12 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
 			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, pending), Count: int(w.Rows),
 			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer,
 		}
-		if c.Subscription == "" && w.Consumer != saga.DefaultDeadConsumer && snap.IsCurrent(snapshot.NATSServer) {
+		switch {
+		case c.Subscription != "" || !snap.IsCurrent(snapshot.NATSServer):
+		case w.Consumer == saga.DefaultDeadConsumer:
+			c.Text = fmt.Sprintf("Consumer %s, which is told of dead sagas, has no owner: %s pending.", w.Consumer, pending)
+			c.Remedy = "An owner is optional. Once the sagas are repaired, skip the events."
+		default:
 			c.Text = fmt.Sprintf("Consumer %s has no owner: %s pending.", w.Consumer, pending)
 			c.Remedy = "Start the service that handles it. If its name is a mistake, skip the events."
 			c.NeedsPerson = w.Oldest >= subhealth.UnservedAfter

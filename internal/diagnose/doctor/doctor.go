@@ -83,8 +83,9 @@ type examination struct {
 	lease    outbox.LeaseState // set by checkLease
 	leaseEnd time.Time         // by this machine's clock
 
-	waitedForRelay time.Duration            // the age of the oldest event that waits for the relay; set by checkBacklog
-	subscriptions  []mesh.SubscriptionState // set by checkSubscriptions
+	waitedForRelay   time.Duration            // the age of the oldest event that waits for the relay; set by checkBacklog
+	waitedForOutcome time.Duration            // the same for events that were sent
+	subscriptions    []mesh.SubscriptionState // set by checkSubscriptions
 
 	onlyOutages bool // see Outages
 	tableLocked bool // a lock blocks reads of an outbox table
@@ -104,6 +105,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	}
 	if e.m != nil {
 		findings = append(findings, e.run(ctx, checkSubscriptions)...)
+		e.excuseDeadSagaEvents(findings)
 		e.excuseTurns(findings)
 		e.nameEndpoints(ctx, findings)
 		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
@@ -181,7 +183,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkHoldingProcesses, checkUnfinishedChange, checkDeadLetters, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkHoldingProcesses, checkUnfinishedChange, checkDeadLetters, checkCommands, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 		if e.noJetStream { // every later check would fail for that reason
 			e.closeNATS()

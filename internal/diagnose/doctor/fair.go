@@ -69,23 +69,19 @@ func (e *examination) excuseTurns(findings []Finding) {
 	if len(inTurn) == 0 {
 		return
 	}
-	excuse := func(f *Finding) {
-		f.Level = OK
-		f.Advice = ""
-	}
 	// The relay needs up to a minute to record that a row waits for its owner.
 	explained := e.waitedForRelay < max(e.Unpublished, time.Minute)
 	for i := range findings {
 		if f := &findings[i]; f.Check == checkWaitingConsumers.name && inTurn[f.Subject] {
 			f.Found = "its events wait for their tenant's turn"
-			excuse(f)
+			f.excuse()
 		} else if f.Check == checkWaitingConsumers.name && f.Level != OK {
 			explained = false
 		}
 	}
 	for i := range findings {
 		if f := &findings[i]; f.Check == "outbox.unpublished" && explained && e.lease.Held() {
-			excuse(f)
+			f.excuse()
 		}
 	}
 }

@@ -12,10 +12,7 @@ const maxListedJobs = 20
 // checkJobs reports bulk jobs, of any outbox, that make no progress. It is skipped unless the NATS user may read jobs,
 // as the admin role may.
 var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) ([]Finding, error) {
-	asking, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
-	defer cancel()
-	info, unknown := askUserInfo(asking, e.m)
-	if rights := info.Data.Permissions; unknown != nil || rights != nil && !rights.Publish.AllowsAll("$JS.API.STREAM.MSG.GET.KV_"+e.m.Names.AdminBucket()) {
+	if !e.mayRead(ctx, "KV_"+e.m.Names.AdminBucket()) {
 		return nil, nil
 	}
 	jobs, err := upkeep.StalledJobs(ctx, e.m, upkeep.JobStalledAfter)

@@ -78,6 +78,7 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 		return nil, err
 	}
 	e.waitedForRelay = b.OldestUnpublished()
+	e.waitedForOutcome = b.OldestSent()
 	about := ""
 	if b.Estimated {
 		about = "about "
@@ -149,36 +150,6 @@ var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e 
 	}
 	return findings, nil
 }}
-
-// checkSagas reports dead and overdue sagas. It counts at most 100,000 of each kind using partial indexes.
-var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Finding, error) {
-	var dead, open int64
-	var overdue float64
-	err := e.read(ctx, func(tx pgx.Tx) error {
-		return tx.QueryRow(ctx, e.Schema.SQL(`select
-			(select count(*) from (select from {{schema}}.saga where outcome <> 'committed' and outcome = 'dead' limit 100000) d),
-			(select count(*) from (select from {{schema}}.saga where outcome in ('running', 'aborting') limit 100000) o),
-			(select coalesce(extract(epoch from now() - min(due_at)), 0) from {{schema}}.saga where outcome in ('running', 'aborting') and due_at < now())::float8`)).
-			Scan(&dead, &open, &overdue)
-	})
-	if err != nil {
-		return nil, err
-	}
-	waits := time.Duration(overdue * float64(time.Second))
-	f := ok("%d in progress, %d dead", open, dead).fact("open", open).fact("dead", dead).fact("overdueSeconds", seconds(waits))
-	switch {
-	case waits > sagaOverdueAfter:
-		f.Found += fmt.Sprintf("; one has waited for a relay for %s", formatAge(waits))
-		f = f.level(Warning, "run the saga.Relay (Executor.Run) of the service that started the saga; if that service is gone, `jetmesh serve --roles saga` marks it dead").stopsWork()
-	case dead > 0:
-		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them")
-	}
-	return []Finding{f}, nil
-}}
-
-// sagaOverdueAfter is how long a due saga may wait before doctor warns. It is the longest wait under a healthy relay
-// (the lease of a dead relay), plus a margin.
-const sagaOverdueAfter = 5 * time.Minute
 
 const (
 	maxDeadRows     = 100_000 // warn only if a table has more dead rows than this

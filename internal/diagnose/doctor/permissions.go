@@ -82,3 +82,12 @@ func orDash(s string) string {
 	}
 	return s
 }
+
+// mayRead reports whether the NATS user is known to have the right to get a stream's messages.
+func (e *examination) mayRead(ctx context.Context, stream string) bool {
+	ctx, cancel := context.WithTimeout(ctx, min(permissionsTimeout, e.Timeout/2))
+	defer cancel()
+	info, err := askUserInfo(ctx, e.m)
+	rights := info.Data.Permissions
+	return err == nil && (rights == nil || rights.Publish.AllowsAll("$JS.API.STREAM.MSG.GET."+stream))
+}

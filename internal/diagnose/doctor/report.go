@@ -117,6 +117,12 @@ func (f Finding) level(l, advice string, args ...any) Finding {
 	return f
 }
 
+// excuse takes back a warning or an error that a later check has explained.
+func (f *Finding) excuse() {
+	f.Level = OK
+	f.Advice = ""
+}
+
 // stopsWork marks a finding for the overview; see [Outages].
 func (f Finding) stopsWork() Finding {
 	f.outage = true

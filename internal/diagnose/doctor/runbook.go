@@ -31,6 +31,8 @@ func runbook(check string) string {
 		return "docs/operating/runbook.md#failed-events"
 	case "outbox.held", "subscription.hold":
 		return "docs/operating/runbook.md#held-events"
+	case "commands.overdue":
+		return "docs/operating/runbook.md#overdue-commands"
 	case "sagas":
 		return "docs/operating/runbook.md#dead-sagas"
 	case "flows.dead", "flows.stalled", "flows.overdue", "flows.flagged", "flows.failover":

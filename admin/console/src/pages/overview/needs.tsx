@@ -119,7 +119,7 @@ function pageOf(c: Cause): string {
       if (c.code === 'events-waiting') return link('events', { outbox, status: 'pending', consumer: c.consumer });
       if (c.consoleUrl && !isReachable(c.source)) return `${c.consoleUrl.replace(/\/$/, '')}/${link('failures', failures, { outbox: '' }).slice(root.length)}`;
       return link('failures', { outbox }, failures);
-    case 'commands': return link('commands', { status: 'failed', consumer: c.consumer, commandType: c.eventType });
+    case 'commands': return link('commands', { status: c.code === 'commands-exhausted' ? 'failed' : undefined, consumer: c.consumer, commandType: c.eventType });
     case 'saga': return c.sagaId ? link('sagas', c.sagaId, { outbox }) : link('sagas', { outbox, outcome: 'dead' });
     case 'subscription': return link('subscriptions', c.subscription ?? '');
     case 'webhook': return link('webhooks', c.endpointId ?? '');

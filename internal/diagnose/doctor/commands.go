@@ -1,0 +1,27 @@
+package doctor
+
+import (
+	"context"
+
+	"jetmesh/saga/command"
+)
+
+// OverdueCommandAdvice is the remedy for overdue commands, which the overview gives too.
+const OverdueCommandAdvice = "start an executor for the consumer, or more of them; if its name is a mistake, enqueue the commands with new keys and skip these"
+
+// checkCommands names one overdue command of each consumer and type. It is skipped unless the NATS user may read hints,
+// as the admin role may.
+var checkCommands = check{"commands.overdue", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	if !e.mayRead(ctx, e.m.Names.CommandsStream()) {
+		return nil, nil
+	}
+	groups, err := command.Commands{Mesh: e.m}.Overdue(ctx)
+	for _, g := range groups {
+		c, waits := &g.Sample, e.m.Now().Sub(g.Since)
+		f := ok("command %s (%s) has waited for an executor for %s", c.ID, c.Type, formatAge(waits)).level(Warning, OverdueCommandAdvice).
+			fact("commandId", c.ID).fact("commandType", c.Type).fact("overdueSeconds", seconds(waits))
+		f.Subject = c.Consumer
+		findings = append(findings, f)
+	}
+	return findings, err
+}}
