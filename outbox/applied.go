@@ -135,5 +135,25 @@ func (s Schema) status(ctx context.Context, conn anydriver.Conn) ([]Migration, e
 	if oldest > known {
 		return nil, &SchemaError{fmt.Sprintf("schema %s is at version %d, newer than this program knows (%d): upgrade to a program that knows version %d or newer", string(s), all[len(all)-1].Version, known, oldest)}
 	}
+	if err := s.checkNotRenamed(ctx, conn); err != nil {
+		return nil, err
+	}
 	return all, nil
+}
+
+// selectMigratedName finds the name under which a schema was migrated in the body of one of its functions.
+const selectMigratedName = `
+select coalesce((select substring(p.prosrc from '(\w+)"?\.meta') from pg_proc p join pg_namespace n on n.oid = p.pronamespace
+	where n.nspname = $1::text and p.proname = 'fence' limit 1), $1::text)`
+
+// checkNotRenamed returns an error if the schema was renamed. Its functions then use the tables of the former name.
+func (s Schema) checkNotRenamed(ctx context.Context, conn anydriver.Conn) error {
+	var migrated string
+	if err := anydriver.QueryRow(ctx, conn, selectMigratedName, []any{string(s)}, &migrated); err != nil {
+		return fmt.Errorf("outbox: read the functions of schema %s: %w", string(s), err)
+	}
+	if migrated != string(s) {
+		return &SchemaError{fmt.Sprintf("schema %s was migrated as %s, and its functions still use that name: run `alter schema %[1]q rename to %[2]q`", string(s), migrated)}
+	}
+	return nil
 }

@@ -135,7 +135,7 @@ var checkSchema = check{"schema.migrations", func(ctx context.Context, e *examin
 	all, err := e.Schema.MigrationStatus(ctx, conn.Conn())
 	var wrong *outbox.SchemaError
 	if errors.As(err, &wrong) {
-		f := ok("%s", wrong.Reason).level(Error, "use the jetmesh version that migrated the schema")
+		f := ok("%s", wrong.Reason).level(Error, "use the jetmesh version and the schema name with which it was migrated")
 		return []Finding{f}, nil
 	}
 	if err != nil {

@@ -1,0 +1,35 @@
+//go:build full
+
+package outbox_test
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/outbox"
+)
+
+func TestRenamedSchemaIsRefusedUntilItHasItsNameAgain(t *testing.T) {
+	t.Parallel()
+	ctx, renamed := t.Context(), outbox.Schema("events")
+	conn := connect(t, pgtest.Pool(t, meshtest.Migrate).Config().ConnString())
+	if _, err := conn.Exec(ctx, `alter schema mesh rename to events`); err != nil {
+		t.Fatal(err)
+	}
+	const remedy = `alter schema "events" rename to "mesh"`
+	_, status := renamed.MigrationStatus(ctx, conn)
+	for name, err := range map[string]error{"MigrationStatus": status, "ValidateMigrations": renamed.ValidateMigrations(ctx, conn), "Migrate": renamed.Migrate(ctx, conn)} {
+		if !errors.As(err, new(*outbox.SchemaError)) || !strings.Contains(err.Error(), remedy) {
+			t.Errorf("%s: %v; want a SchemaError that advises %s", name, err, remedy)
+		}
+	}
+	if _, err := conn.Exec(ctx, remedy); err != nil {
+		t.Fatal(err)
+	}
+	if err := outbox.DefaultSchema.ValidateMigrations(ctx, conn); err != nil {
+		t.Error(err)
+	}
+}
