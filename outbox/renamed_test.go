@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -31,5 +32,21 @@ func TestRenamedSchemaIsRefusedUntilItHasItsNameAgain(t *testing.T) {
 	}
 	if err := outbox.DefaultSchema.ValidateMigrations(ctx, conn); err != nil {
 		t.Error(err)
+	}
+}
+
+func TestConsumerThatWasRenamedWithItsOwnerIsToldToKeepItsName(t *testing.T) {
+	t.Parallel()
+	env := effects(t)
+	m := env.NewMesh()
+	if err := m.Place(t.Context(), outbox.OnceRaw(env.Pool, "wallet", mesh.AnyType, effect)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := operator(env, m).Move(t.Context(), mesh.Move{From: "wallet", To: "purse"}, outbox.MoveOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	err := m.Place(t.Context(), outbox.OnceRaw(env.Pool, "purse", mesh.AnyType, effect))
+	if want := `keep consumer wallet in its routes and set Subscription.Name to "purse"`; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v; want the advice to %s", err, want)
 	}
 }

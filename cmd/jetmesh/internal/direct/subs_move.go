@@ -64,7 +64,7 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s owns %s already: nothing to do\n", mv.To, consumers)
 				default:
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s now owns %s: %d inbox notes copied, %d unsettled events to be delivered again\n"+
-						"next: deploy the code that handles %[2]s in subscription %[1]s\n", mv.To, consumers, done.Notes, done.Unsettled)
+						"next: deploy the code that handles %[2]s in subscription %[1]s: set Subscription.Name, and rename no consumer\n", mv.To, consumers, done.Notes, done.Unsettled)
 				}
 				return err
 			})
