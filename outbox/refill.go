@@ -41,10 +41,7 @@ type RefillOptions struct {
 	// ForgetNotes deletes the events' notes from Inbox, so that [Handle] handlers have their effect again, on every call.
 	// For a tap, the refill fails if Inbox has no note of that tap at all.
 	ForgetNotes bool
-	// Inbox is the database of the subscription's [Handle] handlers. If the subscription was renamed or got the consumer
-	// after the span began, the refill fails unless Inbox shows that the notes came along. Without such handlers, name the
-	// operator's database then.
-	Inbox Database
+	Inbox       Database
 	// CountIgnored counts the events that will not reach the handler, see [Refilled]. It costs further reads.
 	CountIgnored bool
 }
@@ -110,15 +107,6 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			run += strconv.Itoa(types.Round)
 		}
 	}
-	former, err := meshaccess.Engine(o.Mesh).Registry.Predecessors(ctx, s, consumer, from)
-	if err != nil {
-		return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
-	}
-	if len(former) > 0 && !opts.ForgetNotes {
-		if err := inbox.requireMovedNotes(ctx, subscription, consumer, former, opts.Inbox != Database{}); err != nil {
-			return done, err
-		}
-	}
 	if opts.ForgetNotes {
 		if err = inbox.require(ctx, "inbox", "select", "delete"); err == nil && tap {
 			err = inbox.requireNotes(ctx, subscription)
@@ -168,11 +156,6 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			return done, err
 		}
 		if opts.ForgetNotes {
-			for _, name := range former { // or the next refill would take their notes for the remains of a restore
-				if _, err := inbox.forgetNotes(ctx, name, batch); err != nil {
-					return done, err
-				}
-			}
 			n, err := inbox.forgetNotes(ctx, subscription, batch)
 			done.Forgotten += n
 			if err != nil {

@@ -157,9 +157,7 @@ func TestChangeMoveToAServiceWithAnotherDatabase(t *testing.T) {
 	move(exitOK, "mailer now owns mail", "--to-inbox-url", url, "--outbox-url", url)
 	c.deploy("new", serviceCode{name: "mailer", consumers: "mail", inbox: theirs})
 	c.works("new")
-	refill := []string{"subs", "refill", "mailer", "--consumer", "mail", "--from", "1h", "--owner"}
-	c.jetmesh(operate.ExitConflict, "by --inbox-url", refill...)
-	c.jetmesh(exitOK, "sent to mailer", append(refill, "--inbox-url", url)...) // only the notes keep these from running
+	c.jetmesh(exitOK, "sent to mailer", "subs", "refill", "mailer", "--consumer", "mail", "--from", "1h", "--owner") // only the notes keep these from running
 	c.eachOnce()
 }
 

@@ -46,6 +46,9 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 			if consumer == "" || since.IsZero() {
 				return settings.NewUsageError(errors.New("which events? Give --consumer and --from"))
 			}
+			if inbox != "" && !opts.ForgetNotes {
+				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
+			}
 			if dismiss {
 				if opts.ForgetNotes || opts.AggregateType+opts.AggregateID != "" {
 					return settings.NewUsageError(errors.New("--dismiss sends nothing: leave out --forget-notes, --aggregate-type and --aggregate-id"))
