@@ -101,7 +101,7 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 		return nil, postpone(jitter(disabledRecheckInterval), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
 	}
 	if pause := l.pauseRemaining(); pause > 0 {
-		return nil, postpone(pause+rand.N(minPostpone), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
+		return nil, postpone(min(pause+rand.N(minPostpone), jitter(disabledRecheckInterval)), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
 	}
 	if l.breaker.State() == gobreaker.StateOpen {
 		return nil, l.breakerOpenError()
@@ -203,6 +203,15 @@ func postpone(d time.Duration, code, format string, args ...any) error {
 
 // jitter returns a random duration between d/2 and 3d/2, so that events postponed together do not return together.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d) }
+
+// ownDelay returns how much of a Retry-After pause goes into the retry delay of the event that got it. An operator can
+// end a stored pause, but no retry delay. So the delay lasts only until every process knows of the pause.
+func (l *lane) ownDelay(pause time.Duration) time.Duration {
+	if l.states == nil {
+		return pause
+	}
+	return min(pause, stateRefreshInterval)
+}
 
 // pauseRemaining returns how much is left of a pause requested by Retry-After.
 func (l *lane) pauseRemaining() time.Duration {

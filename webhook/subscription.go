@@ -261,7 +261,7 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 	}
 	l.recordRefusal(ctx, a)
 	if a.retryAfter > 0 { // Retry-After can lengthen the backoff, but not shorten it
-		return mesh.RetryAfter(max(a.retryAfter, h.cfg.Backoff.Delay(d.Attempt)), a.Err)
+		return mesh.RetryAfter(max(l.ownDelay(a.retryAfter), h.cfg.Backoff.Delay(d.Attempt)), a.Err)
 	}
 	return a.Err
 }

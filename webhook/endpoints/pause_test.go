@@ -4,11 +4,13 @@ package endpoints_test
 
 import (
 	"net/http"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -46,4 +48,47 @@ func TestPauseHoldsAQueuedRequestThatWaitsForTheRate(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.await(t, "slow", 2)
+}
+
+func TestEnableSendsTheEventThatGotRetryAfter(t *testing.T) {
+	t.Parallel()
+	for name, queued := range map[string]bool{"durable": false, "queue": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var asked atomic.Bool
+			p := newPartners(t, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
+				w.Header().Set("Retry-After", "3000")
+				return asked.Swap(true)
+			})
+			var f *fixture
+			e := endpoints.Endpoint{Name: "busy", Ordered: true, Settings: settings(p.URL + "/busy")}
+			if queued {
+				f = newQueueFixture(t)
+				f.run()
+				f.awaitRunners(1)
+				e = f.queued(p, e)
+			} else {
+				f = newFixture(t)
+				f.run()
+				e = f.create(e)
+			}
+			f.Write(numbered(1, "a", nil), numbered(2, "a", nil))
+			name := endpoints.SubscriptionOf(e.ID)
+			meshtest.Await(t, "the pause", func() bool {
+				st, _ := f.states.Get(t.Context(), name, endpoints.StateKey)
+				return !st.PausedUntil.IsZero()
+			})
+			f.Write(numbered(3, "b", nil))
+			meshtest.Await(t, "an event that waits for the pause to end", func() bool {
+				return promtest.Gather(t, f.metrics)[`jetmesh_webhook_postponed_total{endpoint="default",reason="unavailable",subscription="`+name+`"}`] > 0
+			})
+			if _, err := f.states.Enable(t.Context(), name, endpoints.StateKey, "ann", ""); err != nil {
+				t.Fatal(err)
+			}
+			p.await(t, "busy", 3)
+			if got := p.bodies("busy"); slices.Index(got, "1") > slices.Index(got, "2") {
+				t.Errorf("got %q, want 1 before 2", got)
+			}
+		})
+	}
 }

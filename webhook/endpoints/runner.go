@@ -101,13 +101,20 @@ func (r *Runner) Meshes() []*mesh.Mesh {
 
 // A subscriptionPlan describes a subscription that should run: an endpoint with a durable, or a router.
 type subscriptionPlan struct {
-	revision uint64 // the subscription restarts when this revision changes
+	revision planRevision // the subscription restarts when this revision changes
 	make     func() ([]mesh.Subscription, error)
+}
+
+// A planRevision changes with an endpoint's settings, and when it is enabled. The restart then releases the events that
+// wait for a pause or for the circuit breaker.
+type planRevision struct {
+	settings uint64
+	switched int64 // [webhook.State].ChangedAt
 }
 
 // A runningPlan is the handle of a plan's goroutine.
 type runningPlan struct {
-	revision uint64
+	revision planRevision
 	cancel   context.CancelFunc
 	ended    chan struct{}
 }
@@ -132,7 +139,8 @@ func (r *Runner) Run(ctx context.Context) error {
 	all.Go(func() {
 		webhook.NewStates(r.m).Follow(ctx, func(k webhook.Known) {
 			if id, ok := IDOf(k.Subscription); ok {
-				switched := k.Disabled != r.disabled(id)
+				old := r.stateOf(id)
+				switched := k.Disabled != old.Disabled || !k.ChangedAt.Equal(old.ChangedAt)
 				r.updateState(id, k.State)
 				if switched {
 					notify()
@@ -226,8 +234,9 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 	}
 	plans, routed := map[string]subscriptionPlan{}, map[string]time.Time{}
 	for _, e := range list {
-		if e.HasDurable() && !r.disabled(e.ID) {
-			plans[SubscriptionOf(e.ID)] = subscriptionPlan{e.Revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
+		if st := r.stateOf(e.ID); e.HasDurable() && !st.Disabled {
+			revision := planRevision{e.Revision, st.ChangedAt.UnixMicro()}
+			plans[SubscriptionOf(e.ID)] = subscriptionPlan{revision, func() ([]mesh.Subscription, error) { return r.subscriptionsOf(e) }}
 		}
 		for _, consumer := range e.Consumers {
 			if since, known := routed[consumer]; e.Queued() && (!known || e.routerStart().Before(since)) {
@@ -247,10 +256,10 @@ func (r *Runner) plans() map[string]subscriptionPlan {
 	return plans
 }
 
-func (r *Runner) disabled(id string) bool {
+func (r *Runner) stateOf(id string) webhook.State {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.states[id].Disabled
+	return r.states[id]
 }
 
 // subscriptionsOf builds the subscriptions of an endpoint that has a durable.
