@@ -3649,6 +3649,7 @@ components:
         erasure: {$ref: '#/components/schemas/Erasure', x-go-type-skip-optional-pointer: false}
         otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
+        otherJobs: {type: array, description: 'in the response to a webhook replay in all outboxes: the ids of the jobs in the others', items: {type: string}}
     JobPage:
       type: object
       required: [items]
@@ -4600,6 +4601,8 @@ components:
         updatedAt: {type: string, format: date-time}
         updatedBy: {type: string}
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
+        lostSince: {type: string, format: date-time, description: 'events from this time may have been purged before they were sent; enable clears it'}
+        unorderedSince: {type: string, format: date-time, description: 'a refill sent the events from this time out of order; enable clears it'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}

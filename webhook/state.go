@@ -29,6 +29,10 @@ type State struct {
 	// FailedFor is how long requests have failed between FailingSince and CountedAt. Time without requests is left out.
 	FailedFor time.Duration `json:"failedForNs,omitempty"`
 	CountedAt time.Time     `json:"countedAt,omitzero"` // when FailedFor was last updated; zero means FailingSince
+
+	// An admin server sets these when it refills the endpoint. Enabling or disabling the endpoint clears them.
+	LostSince      time.Time `json:"lostSince,omitzero"`      // events from this time may have been purged before they were sent
+	UnorderedSince time.Time `json:"unorderedSince,omitzero"` // the endpoint is ordered, but got the events from this time after newer ones
 }
 
 func (st *State) disabledByOperator() bool {
@@ -129,13 +133,32 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 			return false
 		}
 		overrules := to.disabledByOperator() && !st.disabledByOperator()
-		if !overrules && st.Disabled == to.Disabled && st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) {
+		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) && st.LostSince.IsZero() && st.UnorderedSince.IsZero()
+		if !overrules && st.Disabled == to.Disabled && calm {
 			return false
 		}
 		*st = to
 		st.ChangedAt = s.m.Now().UTC()
 		return true
 	})
+}
+
+// NoteRefill moves [State].LostSince and UnorderedSince back to the given times, and reports whether the state changed.
+// It ignores a zero time.
+func (s States) NoteRefill(ctx context.Context, subscription, endpoint string, lost, unordered time.Time) (changed bool, err error) {
+	moveBack := func(since *time.Time, to time.Time) {
+		if !to.IsZero() && (since.IsZero() || to.Before(*since)) {
+			*since = to.UTC()
+			changed = true
+		}
+	}
+	_, err = s.change(ctx, subscription, endpoint, func(st *State) bool {
+		changed = false
+		moveBack(&st.LostSince, lost)
+		moveBack(&st.UnorderedSince, unordered)
+		return changed
+	})
+	return changed, err
 }
 
 // change applies fn to the state and stores the result, unless fn returns false. It retries after a conflict.

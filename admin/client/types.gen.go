@@ -2581,6 +2581,9 @@ type Job struct {
 	Incomplete bool    `json:"incomplete,omitempty,omitzero"`
 	Kind       JobKind `json:"kind"`
 
+	// OtherJobs in the response to a webhook replay in all outboxes: the ids of the jobs in the others
+	OtherJobs []string `json:"otherJobs,omitempty,omitzero"`
+
 	// OtherOutboxes in the response to a bulk request: the outboxes whose events it leaves out
 	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
 
@@ -3991,12 +3994,15 @@ type WebhookEndpoint struct {
 	Headers  map[string]string `json:"headers,omitempty,omitzero"`
 
 	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
-	Health     *SubscriptionHealth `json:"health,omitempty"`
-	Id         string              `json:"id"`
-	Match      map[string]string   `json:"match,omitempty,omitzero"`
-	MaxRetries int                 `json:"maxRetries,omitempty,omitzero"`
-	Method     string              `json:"method,omitempty,omitzero"`
-	Name       string              `json:"name"`
+	Health *SubscriptionHealth `json:"health,omitempty"`
+	Id     string              `json:"id"`
+
+	// LostSince events from this time may have been purged before they were sent; enable clears it
+	LostSince  time.Time         `json:"lostSince,omitempty,omitzero"`
+	Match      map[string]string `json:"match,omitempty,omitzero"`
+	MaxRetries int               `json:"maxRetries,omitempty,omitzero"`
+	Method     string            `json:"method,omitempty,omitzero"`
+	Name       string            `json:"name"`
 
 	// Oauth Client credentials, by which requests get a bearer token. An update without them keeps them; {} removes them
 	Oauth   *WebhookOAuth `json:"oauth,omitempty"`
@@ -4031,8 +4037,11 @@ type WebhookEndpoint struct {
 	// Tls PEM. An update without it keeps it; {} removes it
 	Tls       *WebhookTLS `json:"tls,omitempty"`
 	Transform string      `json:"transform,omitempty,omitzero"`
-	UpdatedAt time.Time   `json:"updatedAt,omitempty,omitzero"`
-	UpdatedBy string      `json:"updatedBy,omitempty,omitzero"`
+
+	// UnorderedSince a refill sent the events from this time out of order; enable clears it
+	UnorderedSince time.Time `json:"unorderedSince,omitempty,omitzero"`
+	UpdatedAt      time.Time `json:"updatedAt,omitempty,omitzero"`
+	UpdatedBy      string    `json:"updatedBy,omitempty,omitzero"`
 
 	// Url its host; empty if configured
 	Url string `json:"url"`

@@ -173,6 +173,9 @@ func (t *Reconciler) Refill(ctx context.Context, s *mesh.SubscriptionState) erro
 }
 
 func (t *Reconciler) refillTap(ctx context.Context, tap string, gap hookqueue.Gap) error {
+	if err := t.noteHarm(ctx, tap, gap); err != nil {
+		return err
+	}
 	wide, err := widen(ctx, t.deps.Operator, gap)
 	if err != nil {
 		return err

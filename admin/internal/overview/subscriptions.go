@@ -80,7 +80,7 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 		})
 	}
 	for _, state := range []string{subhealth.Divided, subhealth.Missed} {
-		if c, found := h.Find(state); found {
+		if c, found := h.Find(state); found && c.Endpoint == "" { // webhookCauses reports the endpoints
 			causes = append(causes, conditionCause(sub.Name, &subhealth.Health{}, c))
 		}
 	}

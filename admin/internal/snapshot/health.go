@@ -152,6 +152,7 @@ func (s *Snapshot) endpointStates() map[string][]subhealth.Endpoint {
 func EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
 	return subhealth.Endpoint{ID: e.Id, State: webhook.State{
 		Disabled: !e.Enabled, Reason: e.EnabledReason, ChangedBy: e.EnabledChangedBy, ChangedAt: e.EnabledChangedAt, FailingSince: e.FailingSince, PausedUntil: e.PausedUntil,
+		LostSince: e.LostSince, UnorderedSince: e.UnorderedSince,
 	}}
 }
 

@@ -112,6 +112,8 @@ func withState(to client.WebhookEndpoint, st *webhook.State) client.WebhookEndpo
 	to.EnabledChangedBy = st.ChangedBy
 	to.EnabledChangedAt = st.ChangedAt
 	to.FailingSince = st.FailingSince
+	to.LostSince = st.LostSince
+	to.UnorderedSince = st.UnorderedSince
 	if st.PausedUntil.After(time.Now()) {
 		to.PausedUntil = st.PausedUntil
 	}

@@ -99,7 +99,7 @@ func (e *examination) subscriptionFindings(s *mesh.SubscriptionState, h subhealt
 		findings = append(findings, e.lagFinding(s, h))
 	}
 	for _, c := range h.Conditions {
-		if name := checkByState[c.State]; name != "" {
+		if name := checkByState[c.State]; name != "" && c.Endpoint == "" {
 			findings = append(findings, conditionFinding(name, s.Name, c))
 		}
 	}

@@ -54,6 +54,23 @@ func (e Endpoint) Conditions(now time.Time) []Condition {
 			Facts:    map[string]any{"failingSince": e.FailingSince},
 		})
 	}
+	dismiss := fmt.Sprintf("; then `jetmesh webhooks enable %s` clears this", e.ID)
+	if since := e.LostSince.UTC().Format(time.RFC3339); !e.LostSince.IsZero() {
+		found = append(found, Condition{
+			State: Missed, Level: Attention, Since: e.LostSince, Endpoint: e.ID,
+			Evidence: "may have lost events since " + since + ", because the outbox did not reach back that far",
+			Remedy:   "tell its owner" + dismiss,
+			Facts:    map[string]any{"lostSince": e.LostSince},
+		})
+	}
+	if since := e.UnorderedSince.UTC().Format(time.RFC3339); !e.UnorderedSince.IsZero() {
+		found = append(found, Condition{
+			State: Missed, Level: Attention, Since: e.UnorderedSince, Endpoint: e.ID,
+			Evidence: "was refilled out of order with the events since " + since,
+			Remedy:   fmt.Sprintf("if the receiver needs the order, run `jetmesh webhooks replay %s --since %s` at a quiet time", e.ID, since) + dismiss,
+			Facts:    map[string]any{"unorderedSince": e.UnorderedSince},
+		})
+	}
 	return Health{}.with(found...).Conditions
 }
 

@@ -90,6 +90,8 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("enabled", enabled)
 	t.Field("failing since", e.FailingSince)
 	t.Field("paused until", e.PausedUntil)
+	t.Field("may lack events since", e.LostSince)
+	t.Field("out of order since", e.UnorderedSince)
 	if e.Queued {
 		t.Field("waiting", operate.Count(e.Waiting, "event", "events"))
 	}

@@ -1,0 +1,136 @@
+//go:build full
+
+package admin_test
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func ignoreEvent(context.Context, mesh.Delivery[[]byte]) error { return nil }
+
+// awaitEndpointCause waits until the overview asks for a person because of an endpoint.
+func awaitEndpointCause(s *server, endpoint, text string) {
+	s.t.Helper()
+	meshtest.Await(s.t, "the overview to say "+text, func() bool {
+		return slices.ContainsFunc(as[client.Overview](s, s.token, "GET", "/overview", "", 200).Causes, func(c client.Cause) bool {
+			return c.EndpointId == endpoint && c.NeedsPerson && strings.Contains(c.Text, text)
+		})
+	})
+}
+
+func TestRefillNamesEventsThatWerePurged(t *testing.T) {
+	t.Parallel()
+	for _, queued := range []bool{false, true} {
+		env := meshtest.New(t)
+		s := serve(t, env)
+		env.Relay(outbox.RelayConfig{})
+		m, token := s.admin.Service.Mesh, tenantToken(t, s)
+		if queued {
+			runQueues(t, env, m, 0)
+		}
+		env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+		row := env.AwaitStatus(writeFor(env, "globex"), outbox.StatusDispatched)
+		if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set created_at = now() - interval '2 h', published_at = now() - interval '2 h', settled_at = now() - interval '2 h'`); err != nil {
+			t.Fatal(err)
+		}
+		state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// refilled returns an endpoint after the refill of a gap. The outbox reaches back two hours.
+		refilled := func(age time.Duration) client.WebhookEndpoint {
+			e := as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints", publicEndpoint, 201)
+			since := time.Now().Add(-age)
+			gap := mesh.Gap{Consumers: []string{row.Consumer}, Open: []string{row.Consumer}, Count: 1, Since: since, Until: since.Add(time.Minute)}
+			if queued {
+				err = hookqueue.Of(m).AddGap(t.Context(), e.Subscription, hookqueue.Gap{Consumer: row.Consumer, Source: state.Source, Since: gap.Since, Until: gap.Until})
+			} else {
+				_, err = kv.Change(t.Context(), meshaccess.Engine(m).Registry.Checkpoints.Bucket, m.Names.TapDurable(e.Subscription), func(c *mesh.Checkpoint, _ bool) bool {
+					c.Gaps = []mesh.Gap{gap}
+					return true
+				})
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			meshtest.Await(t, "the gap to close", func() bool {
+				s.admin.LookAtEndpoints(t.Context())
+				ofQueues, err := hookqueue.Of(m).Gaps(t.Context())
+				ofTap, err2 := m.Gaps(t.Context(), e.Subscription)
+				return err == nil && err2 == nil && len(ofQueues) == 0 && (queued || !ofTap[0].RefilledAt.IsZero())
+			})
+			return as[client.WebhookEndpoint](s, token, "GET", "/webhook-endpoints/"+e.Id, "", 200)
+		}
+		if e := refilled(time.Hour); !e.LostSince.IsZero() {
+			t.Errorf("queued %t: got a loss since %s, although the outbox has older events", queued, e.LostSince)
+		}
+		e := refilled(3 * time.Hour)
+		if e.LostSince.IsZero() {
+			t.Errorf("queued %t: the tenant sees no loss", queued)
+			continue
+		}
+		awaitEndpointCause(s, e.Id, "may have lost")
+		if e = as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200); !e.LostSince.IsZero() {
+			t.Errorf("queued %t: enable has left the loss since %s", queued, e.LostSince)
+		}
+	}
+}
+
+func TestRefillNamesTheOrderThatItBreaks(t *testing.T) {
+	t.Parallel()
+	for name, queued := range map[string]bool{"trimmed stream": false, "full queue": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			s := serve(t, env)
+			env.Relay(outbox.RelayConfig{})
+			env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), ignoreEvent))
+			c, m := newCustomer(t), s.admin.Service.Mesh
+			if queued {
+				runQueues(t, env, m, 2)
+			}
+			var paths []string
+			for _, settings := range []string{`,"ordered":true`, `,"ordered":true,"tenant":"globex"`, ""} {
+				path := "/webhook-endpoints/" + as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", c.endpoint(settings), 201).Id
+				as[client.WebhookEndpoint](s, s.token, "POST", path+"/disable", "", 200)
+				paths = append(paths, path)
+			}
+			var ids []string
+			for range 3 {
+				ids = append(ids, env.AwaitStatus(writeFor(env, "acme"), outbox.StatusDispatched).ID)
+			}
+			if queued {
+				meshtest.Await(t, "two full queues", func() bool { gaps, _ := hookqueue.Of(m).Gaps(t.Context()); return len(gaps) == 2 })
+			} else {
+				trim(t, m, "orders")
+				runEndpoints(t, env)
+			}
+			for _, path := range paths {
+				as[client.WebhookEndpoint](s, s.token, "POST", path+"/enable", "", 200)
+			}
+			s.admin.LookAtEndpoints(t.Context())
+			c.await(t, 2, ids...)
+			for i, path := range paths {
+				e := as[client.WebhookEndpoint](s, s.token, "GET", path, "", 200)
+				if e.UnorderedSince.IsZero() == (i == 0) || !e.LostSince.IsZero() {
+					t.Fatalf("endpoint %d: unordered since %s, lost since %s; want only the first unordered, and no loss", i, e.UnorderedSince, e.LostSince)
+				}
+				if i == 0 {
+					awaitEndpointCause(s, e.Id, "out of order")
+				}
+			}
+		})
+	}
+}
