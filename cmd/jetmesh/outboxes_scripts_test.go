@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/outbox"
 )
 
 // threeOutboxes returns outboxes without relays. Commands ask shop's admin server.
@@ -80,4 +82,37 @@ func TestRecurringEventIsFoundInItsOutbox(t *testing.T) {
 	shop.expect(3, "", "give --outbox billing or stock", "recurring pause cleanup")
 	shop.expect(3, "", "No other outbox has it", "recurring pause nothing")
 	shop.expect(3, "", "give --outbox billing", "recurring rm invoices")
+}
+
+func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
+	t.Parallel()
+	billing := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "billing" })
+	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
+	var replays []string // each has its own endpoint, because no process sends the replayed events
+	for range 3 {
+		id, _ := shop.createHook("--url http://127.0.0.1 --consumer orders --tenant acme")
+		replays = append(replays, "webhooks replay "+id+" --since 1h --yes")
+	}
+	for _, o := range []*operatedMesh{shop, billing} {
+		o.Relay(outbox.RelayConfig{})
+		e := meshtest.Event("orders")
+		e.Headers = map[string]string{"tenant": "acme"}
+		o.AwaitStatus(o.Write(e)[0].Row.ID, outbox.StatusDispatched)
+	}
+	_, token, err := shop.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme", Consumers: []string{"orders"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	setVariable(t, "JETMESH_TOKEN", token)
+	replay := replays[0]
+	shop.await("2 events would be", replay+" --dry-run")
+	if code, out, errs := runCommand(t, strings.Fields(replay)...); code != exitOK || !strings.Contains(out, "2 replayed") {
+		t.Errorf("got code %d, %q, %q; want 2 replayed", code, out, errs)
+	}
+
+	meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC).Relay(outbox.RelayConfig{}) // an outbox without an admin server
+	shop.await(`"incomplete": true`, replay+" --dry-run -o json")
+	shop.expect(6, "2 replayed", "incomplete", replays[1])
+	shop.expect(6, `"incomplete": true`, "incomplete", replays[2]+" -o json")
+	shop.expect(exitOK, "2 events would be", "incomplete", replay+" --dry-run")
 }

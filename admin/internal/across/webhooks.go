@@ -65,7 +65,10 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request)
 		preview.Incomplete, preview.OtherOutboxes = leftOut(ctx, missing)
 		return handler.Out{Body: preview}, err
 	}
-	job, missing, err := sumUp(ctx, s, r, goOn, func(sum, j *client.Job) { sum.Total += j.Total })
+	job, missing, err := sumUp(ctx, s, r, goOn, func(sum, j *client.Job) {
+		sum.Total += j.Total
+		sum.OtherJobs = append(sum.OtherJobs, j.Id)
+	})
 	job.Incomplete, job.OtherOutboxes = leftOut(ctx, missing)
 	return handler.Out{Status: http.StatusAccepted, Location: peers.BasePath + "/jobs/" + job.Id, Body: job}, err
 }

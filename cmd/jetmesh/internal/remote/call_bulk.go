@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -81,11 +82,14 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return err
 		}
 		c.hintAtLeftOut(preview.Value.OtherOutboxes)
+		if preview.Value.Incomplete {
+			c.printHint("The count is incomplete: some %ss cannot be reached now.", k.noun)
+		}
 		if bulk.dryRun {
 			return c.printPreview(k, v, preview)
 		}
 		if preview.Value.Count == 0 {
-			return c.reportEmptyBatch(k, v, preview)
+			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete))
 		}
 		if err := c.confirm(batchQuestion(k, v, preview.Value)); err != nil {
 			return err
@@ -114,14 +118,23 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if bulk.yes {
 		defer c.hintAtLeftOut(started.Value.OtherOutboxes)
 	}
-	if bulk.detach {
-		if c.json {
-			return operate.PrintJSON(c.out, started.Body)
-		}
-		_, err := fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
-		return err
+	switch {
+	case !bulk.detach:
+		err = c.waitForJob(started.Value.Id, started.Value.OtherJobs...)
+	case c.json:
+		err = operate.PrintJSON(c.out, started.Body)
+	default:
+		_, err = fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 	}
-	return c.waitForJob(started.Value.Id)
+	return cmp.Or(err, incompleteError(k, started.Value.Incomplete))
+}
+
+// incompleteError returns the error for an action in which an outbox did not do its part, or nil.
+func incompleteError(k resource, incomplete bool) error {
+	if !incomplete {
+		return nil
+	}
+	return operate.Partial(fmt.Sprintf("incomplete: some %ss cannot be reached now; try again later", k.noun))
 }
 
 func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[client.BatchPreview]) error {
@@ -239,9 +252,38 @@ func (c *adminCall) followJob(id string) (operate.Answer[client.Job], error) {
 	return c.awaitOutcomes(job), nil
 }
 
-// waitForJob follows a job, and prints its result.
-func (c *adminCall) waitForJob(id string) error {
+// followJobs follows a job and its parts in other outboxes. It returns the job with the counts of all.
+func (c *adminCall) followJobs(id string, others []string) (operate.Answer[client.Job], error) {
 	job, err := c.followJob(id)
+	if err != nil || len(others) == 0 {
+		return job, err
+	}
+	sum := &job.Value
+	sum.OtherJobs = others
+	for _, other := range others {
+		part, err := c.followJob(other)
+		if err != nil {
+			return job, err
+		}
+		sum.Total += part.Value.Total
+		sum.Done += part.Value.Done
+		sum.Pending += part.Value.Pending
+		sum.FailedAgain += part.Value.FailedAgain
+		sum.FailedAgainTotal += part.Value.FailedAgainTotal
+		sum.Replayed += part.Value.Replayed
+		sum.RefusedCount += part.Value.RefusedCount
+		sum.Refused = append(sum.Refused, part.Value.Refused...)
+		if part.Value.State != client.JobStateSucceeded {
+			sum.State = part.Value.State
+		}
+	}
+	job.Body, err = json.Marshal(sum)
+	return job, err
+}
+
+// waitForJob follows a job and its parts in other outboxes, and prints the result.
+func (c *adminCall) waitForJob(id string, others ...string) error {
+	job, err := c.followJobs(id, others)
 	if err != nil {
 		return err
 	}
