@@ -226,6 +226,9 @@ func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 	if text := divisionWarning(e.Transform); text != "" {
 		warnings = append(warnings, text)
 	}
+	if before.ID != "" && e.narrows(before) {
+		warnings = append(warnings, "waiting events that the new filters exclude are dropped: to send them, restore the filters and replay them")
+	}
 	if e.DefaultScheme && before.newestIsStandard() && !e.newestIsStandard() {
 		warnings = append(warnings, "the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end with the old secret. "+
 			"If the receiver verifies Standard Webhooks, rotate to a whsec_ secret")

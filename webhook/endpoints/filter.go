@@ -45,3 +45,16 @@ func (e *Endpoint) Wants(event *mesh.Event) bool {
 
 // WantsType reports whether an event type passes the endpoint's type filter.
 func (e *Endpoint) WantsType(eventType string) bool { return webhook.MatchesType(e.Types, eventType) }
+
+// narrows reports whether the endpoint's filters may exclude an event that passed those of before.
+func (e *Endpoint) narrows(before *Endpoint) bool {
+	for name, value := range e.Match {
+		if before.Match[name] != value {
+			return true
+		}
+	}
+	if len(before.Types) == 0 {
+		return !e.WantsType("*")
+	}
+	return slices.ContainsFunc(before.Types, func(t string) bool { return !e.WantsType(t) })
+}

@@ -19,14 +19,20 @@ type Query struct {
 	Among             func(id string) bool // a filter on endpoint ids
 	Succeeded, Failed bool                 // Failed searches the failure log, which reaches further back
 	Status            int
-	EventID, Type     string // EventID may also be a batch id
+	EventID, Type     string   // EventID may also be a batch id
+	CopyIDs           []string // ids that match in place of EventID: those of a published event's copies
 	From, To          time.Time
 }
 
 func (q *Query) matches(a *Attempt) bool {
 	return (!q.Succeeded || a.Succeeded) && (!q.Failed || !a.Succeeded) && cmp.Or(q.Status, a.Status) == a.Status &&
-		(q.EventID == "" || q.EventID == a.BatchID() || slices.Contains(a.EventIDs(), q.EventID)) && cmp.Or(q.Type, a.EventType) == a.EventType &&
+		q.matchesEvent(a) && cmp.Or(q.Type, a.EventType) == a.EventType &&
 		!a.StartedAt.Before(q.From) && (q.To.IsZero() || a.StartedAt.Before(q.To))
+}
+
+func (q *Query) matchesEvent(a *Attempt) bool {
+	return q.EventID == "" || q.EventID == a.BatchID() ||
+		slices.ContainsFunc(a.EventIDs(), func(id string) bool { return id == q.EventID || slices.Contains(q.CopyIDs, id) })
 }
 
 // open returns an endpoint's part of the failure log, if failures is set and that stream exists. Otherwise it returns

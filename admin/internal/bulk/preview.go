@@ -96,6 +96,14 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 			if kind.Letter == jobs.OpDiscard {
 				return nil
 			}
+			err := t.CheckWanted(ctx, s.Mesh)
+			if outbox.Refused(err) {
+				errs[i] = err
+				return nil
+			}
+			if err != nil {
+				return err
+			}
 			rec, _, err := s.Mesh.Record(ctx, t.Subscription, t.ID)
 			if rec != nil && rec.Status != mesh.RecordFailed && rec.Status != mesh.RecordSkipped {
 				errs[i] = &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}

@@ -124,6 +124,9 @@ func (t Target) PermissionError() error {
 // replayDead replays a dead letter. A missing letter counts as a success if its failure record shows that this job
 // replayed it.
 func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) error {
+	if err := t.CheckWanted(ctx, j.Bucket.Mesh); err != nil {
+		return err
+	}
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
 		return err

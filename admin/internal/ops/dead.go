@@ -7,6 +7,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/upkeep"
@@ -57,6 +58,9 @@ func (s *Handlers) outboxNames() map[string]string {
 // ReplayDeadLetter delivers a dead letter's event again to the subscription that gave up on it.
 func (s *Handlers) ReplayDeadLetter(ctx context.Context, r handler.In[client.ReplayDeadLetterParams, client.ReplayAction]) (handler.Out, error) {
 	if err := s.checkLetterPermission(ctx, r.Seq); err != nil {
+		return handler.Out{}, err
+	}
+	if err := jobs.CheckLetterWanted(ctx, s.Mesh, uint64(r.Seq)); err != nil {
 		return handler.Out{}, err
 	}
 	done, err := s.Operator.ReplayDead(ctx, uint64(r.Seq), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: r.Body.ResetRetries})

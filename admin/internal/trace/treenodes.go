@@ -2,7 +2,6 @@ package trace
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"time"
@@ -150,7 +149,7 @@ func (c *collector) publishedNodes(e *published.Event) []client.TraceNode {
 			c.markIncomplete(fmt.Sprintf("subscribers beyond %d for each published event", maxSubscribers))
 			break
 		}
-		handler := handlerNode(&event, cmp.Or(s.CopyID, firstCopyID(e.ID, s.Consumer)), s.Consumer, string(s.State))
+		handler := handlerNode(&event, cmp.Or(s.CopyID, render.FirstCopyID(uuid.MustParse(e.ID), s.Consumer)), s.Consumer, string(s.State))
 		handler.RecordId = s.CopyID
 		handler.Failures = s.RetryCount
 		if s.State == published.NotCopied {
@@ -159,15 +158,6 @@ func (c *collector) publishedNodes(e *published.Event) []client.TraceNode {
 		nodes = append(nodes, handler)
 	}
 	return nodes
-}
-
-// firstCopyID is the SQL function topic_copy_id for a subscriber that was never rebuilt. The log outlives the copies,
-// and the events that a purged copy caused still name it.
-func firstCopyID(publishedID, consumer string) string {
-	id := uuid.MustParse(publishedID) // read from a column of type uuid
-	sum := sha256.Sum256(slices.Concat(id[:], []byte{0, 0, 0, 0}, []byte(consumer)))
-	copy(id[9:], sum[:])
-	return id.String()
 }
 
 func (c *collector) commandNodes(cmd *command.Command) []client.TraceNode {

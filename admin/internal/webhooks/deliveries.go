@@ -3,7 +3,11 @@ package webhooks
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"strconv"
+
+	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/handler"
@@ -25,14 +29,19 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 		Endpoint: p.EndpointId, Succeeded: p.Outcome == "succeeded", Failed: p.Outcome == "failed", Status: p.Status, EventID: p.EventId, Type: p.EventType,
 		From: p.From, To: p.To,
 	}
+	var searched []*endpoints.Endpoint
 	if q.Endpoint != "" {
-		_, _, err = s.matchCreatedEndpoint(ctx, q.Endpoint, "")
+		var e endpoints.Endpoint
+		e, _, err = s.matchCreatedEndpoint(ctx, q.Endpoint, "")
+		searched = append(searched, &e)
 	} else {
-		q.Among, err = s.visibleIDs(ctx)
+		searched, err = s.visibleEndpoints(ctx)
+		q.Among = among(searched)
 	}
 	if err != nil {
 		return handler.Out{}, err
 	}
+	q.CopyIDs = copyIDs(q.EventID, searched...)
 	var before uint64
 	if p.Cursor != "" {
 		if before, err = strconv.ParseUint(p.Cursor, 10, 64); err != nil || before == 0 {
@@ -51,15 +60,31 @@ func (s *Handlers) SearchWebhookDeliveries(ctx context.Context, r handler.In[cli
 	return handler.Out{Body: answer}, err
 }
 
-// visibleIDs returns a filter for the ids of the endpoints that the caller may see. It also excludes notification
-// rules, which share the log.
-func (s *Handlers) visibleIDs(ctx context.Context) (func(string) bool, error) {
-	list, err := s.visibleEndpoints(ctx)
+// copyIDs returns the ids under which endpoints get a published event.
+func copyIDs(published string, list ...*endpoints.Endpoint) (ids []string) {
+	id, err := uuid.Parse(published)
+	if err != nil {
+		return nil
+	}
+	consumers := map[string]bool{}
+	for _, e := range list {
+		for _, consumer := range e.Consumers {
+			consumers[consumer] = true
+		}
+	}
+	for _, consumer := range slices.Sorted(maps.Keys(consumers)) {
+		ids = append(ids, render.FirstCopyID(id, consumer))
+	}
+	return ids
+}
+
+// among returns a filter for the ids of endpoints. It also excludes notification rules, which share the log.
+func among(list []*endpoints.Endpoint) func(string) bool {
 	ids := make(map[string]bool, len(list))
 	for _, e := range list {
 		ids[e.ID] = true
 	}
-	return func(id string) bool { return ids[id] }, err
+	return func(id string) bool { return ids[id] }
 }
 
 // GetWebhookStats returns the success rate and latency of an endpoint's latest requests.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -35,21 +36,22 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 	if err != nil {
 		return handler.Out{}, err
 	}
-	if e.Tenant != "" {
-		row, _, err := s.Schema.Get(ctx, s.DB, r.Body.EventId)
-		if errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&row.Event) { // a missing and an unwanted event get the same error: the event may be another tenant's
-			err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
-		}
-		if err != nil {
-			return handler.Out{}, err
-		}
+	event, err := s.findEvent(ctx, &e, r.Body.EventId)
+	if e.Tenant != "" && (errors.Is(err, outbox.ErrNotFound) || err == nil && !e.Wants(&event)) { // a missing and an unwanted event get the same error: the event may be another tenant's
+		err = fmt.Errorf("%w: event %s for this endpoint", problem.ErrNotFound, r.Body.EventId)
 	}
-	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
-	dead, err := s.Failures.DeadLettersOf(ctx, r.Body.EventId)
+	if err == nil && slices.Contains(e.Consumers, event.Consumer) { // Redeliver refuses the events of other consumers
+		err = jobs.CheckWanted(&e, &event)
+	}
 	if err != nil {
 		return handler.Out{}, err
 	}
-	if err := s.Operator.Redeliver(ctx, tap, r.Body.EventId, action); err != nil {
+	tap, action := endpoints.SubscriptionOf(r.Id), outbox.Action{By: access.ActorOf(ctx).Name, Reason: r.Body.Reason, ResetRetries: true}
+	dead, err := s.Failures.DeadLettersOf(ctx, event.ID)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	if err := s.Operator.Redeliver(ctx, tap, event.ID, action); err != nil {
 		return handler.Out{}, err
 	}
 	for _, letter := range dead {
@@ -60,7 +62,21 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r handler.In[
 			return handler.Out{}, err
 		}
 	}
-	return handler.Out{Body: client.WebhookRedelivered{Id: r.Id, EventId: r.Body.EventId}}, nil
+	return handler.Out{Body: client.WebhookRedelivered{Id: r.Id, EventId: event.ID}}, nil
+}
+
+// findEvent reads an event by its id, or the endpoint's copy of the published event with that id.
+func (s *Handlers) findEvent(ctx context.Context, e *endpoints.Endpoint, id string) (mesh.Event, error) {
+	row, _, err := s.Schema.Get(ctx, s.DB, id)
+	if !errors.Is(err, outbox.ErrNotFound) {
+		return row.Event, err
+	}
+	for _, copyID := range copyIDs(id, e) {
+		if row, _, err := s.Schema.Get(ctx, s.DB, copyID); !errors.Is(err, outbox.ErrNotFound) {
+			return row.Event, err
+		}
+	}
+	return mesh.Event{}, err
 }
 
 // ReplayToWebhookEndpoint previews or starts a job that resends a period's events, or only its dead letters, to an
