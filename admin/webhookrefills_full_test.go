@@ -82,7 +82,8 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 			continue
 		}
 		awaitEndpointCause(s, e.Id, "may have lost")
-		if e = as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200); !e.LostSince.IsZero() {
+		e = as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200)
+		if !e.LostSince.IsZero() {
 			t.Errorf("queued %t: enable has left the loss since %s", queued, e.LostSince)
 		}
 	}
