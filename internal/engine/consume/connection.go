@@ -155,6 +155,13 @@ func (w *connectionWait) isNewlyDecided() bool {
 	return !w.decided && w.d.r.pool.decided.Has(w.d.r.sub.Name, w.d.event.ID)
 }
 
+// AwaitRate implements [sibling.Recall]. Only a repeated run can have waited for an earlier one's note.
+func (w *connectionWait) AwaitRate(ctx context.Context) {
+	if d := w.d; d.permit != nil && d.mayHaveRun() {
+		d.r.limiter.startAgain(ctx, time.Since(w.ended))
+	}
+}
+
 // IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.
 func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
 	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.d.r.gate.closed(ctx))

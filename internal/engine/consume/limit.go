@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -218,6 +219,27 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 	})
 	l.failed = err != nil && !errors.Is(err, meshtype.ErrConflict)
 	return got, err
+}
+
+// startAgain waits for the next free start, if a handler has missed its own by much. The handler holds a slot and a
+// transaction, so it goes ahead of the queue, and starts anyway if NATS does not answer.
+func (l *limiter) startAgain(ctx context.Context, late time.Duration) {
+	interval := startInterval(l.r.sub.Limit)
+	if interval == 0 || late < max(limitReserveAhead, interval/5) {
+		return
+	}
+	asking, cancel := context.WithTimeout(ctx, limitRenewInterval)
+	defer cancel()
+	var wait time.Duration
+	_, err := kv.Change(asking, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) bool {
+		now := l.r.bus.Now()
+		wait = max(s.LastStart.Add(interval).Sub(now), 0)
+		s.LastStart = now.Add(wait)
+		return true
+	})
+	if err == nil {
+		retry.Sleep(ctx, wait)
+	}
 }
 
 // justRecovered reports whether a NATS outage has only just ended; call it after a response. No process could renew its

@@ -60,8 +60,11 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called")
 
-// A Recall says whether an operator has withdrawn an event since its attempt began, by a decision or a pause.
+// A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note.
 type Recall interface {
+	// AwaitRate waits until the subscription's rate allows the handler to start.
+	AwaitRate(context.Context)
+	// IsWithdrawn reports whether an operator has withdrawn the event, by a decision or a pause.
 	IsWithdrawn(context.Context) bool
 }
 
@@ -70,6 +73,13 @@ type recallKey struct{}
 // WithRecall returns the context of an attempt that may wait for its inbox note.
 func WithRecall(ctx context.Context, r Recall) context.Context {
 	return context.WithValue(ctx, recallKey{}, r)
+}
+
+// AwaitRate asks the [Recall] of ctx, if it has one.
+func AwaitRate(ctx context.Context) {
+	if r, ok := ctx.Value(recallKey{}).(Recall); ok {
+		r.AwaitRate(ctx)
+	}
 }
 
 // IsWithdrawn asks the [Recall] of ctx, if it has one.

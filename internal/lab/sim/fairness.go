@@ -31,6 +31,8 @@ const (
 
 	// fairDelay is how long an idle relay may take to notice a new FairBy.
 	fairDelay = 65 * time.Second
+	// paceMemory is how long a process goes on fetching at the pace of quick events.
+	paceMemory = 1500 * time.Millisecond
 )
 
 type fairState struct {
@@ -64,7 +66,7 @@ func flood(w *world, l line) bool {
 		return false
 	}
 	state.floods++
-	time.Sleep(time.Until(state.deployed.Add(fairDelay)))
+	time.Sleep(max(time.Until(state.deployed.Add(fairDelay)), paceMemory))
 
 	began, db := time.Now(), w.database(l.arg("in"))
 	consumer := strings.TrimPrefix(cmp.Or(l.arg("to"), "orders"), "all")

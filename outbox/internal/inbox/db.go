@@ -119,11 +119,12 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			if err != nil {
 				return n.Failed(db.Explain(err))
 			}
-			if first && sibling.IsWithdrawn(ctx) {
-				return errWithdrawn
-			}
 			var run readmodel.Run
 			if first {
+				sibling.AwaitRate(ctx)
+				if sibling.IsWithdrawn(ctx) {
+					return errWithdrawn
+				}
 				if run, err = db.model.Load().Enter(ctx, t.AnyDriver()); err != nil {
 					return err
 				}
