@@ -91,11 +91,12 @@ func (r *reader) stepScans(ctx context.Context) (steps []*scanStep, err error) {
 	if r.wake.polls() {
 		pause = min(busyScanPause, max(r.cfg.PollInterval, pause))
 	}
+	probePause := min(r.cfg.PollInterval, maxProbeInterval) / 2 // shorter than the probe's interval
 	for _, c := range []*scanStep{
 		{statusScan: &r.replays, state: store.TrackReplay, pause: pause},
 		{statusScan: &r.retries, state: store.TrackRetry, pause: pause},
-		{statusScan: &r.republish, state: store.TrackRepublish, pause: r.cfg.PollInterval / 2}, // shorter than the probe's interval
-		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: r.cfg.PollInterval / 2},
+		{statusScan: &r.republish, state: store.TrackRepublish, pause: probePause},
+		{statusScan: &r.redeliver, state: store.TrackRedeliver, pause: probePause},
 	} {
 		c.skipped = c.from == 0 && began.Before(c.next)
 		if !c.skipped {
