@@ -112,7 +112,7 @@ func (w *world) limitStream(room int) bool {
 			w.start(w.process(i.name))
 		}
 	}
-	state.lasts.end()
+	state.lasts.endIn(takeover) // with the aftermath, a minute: a relay may miss a trimmed message only at its next check
 	state.lasts = nil
 	if room > 0 && err == nil {
 		state.lasts = w.accident("stream")
