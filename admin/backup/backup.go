@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
@@ -54,6 +55,7 @@ const (
 	saveTimeout     = 2 * time.Second
 	compareInterval = 10 * time.Minute // time between syncs when no document changes
 	retryInterval   = 10 * time.Second // wait after a failed sync
+	afterOutage     = time.Minute      // for this long after an outage of NATS, syncs repeat at retryInterval
 	changeDebounce  = time.Second      // minimum time between syncs, to batch changes
 	idleFactor      = 20               // idle 20 times as long as a sync took, so syncing takes at most 5% of the time
 )
@@ -85,8 +87,8 @@ func (b *Backup) Revoke(ctx context.Context, id string, document []byte) error {
 	return b.upsert(ctx, r)
 }
 
-// Run keeps the copies in sync with NATS until ctx ends. It syncs at the start, after every change, and periodically,
-// and keeps running through outages of either server.
+// Run keeps the copies in sync with NATS until ctx ends. It syncs at the start, after every change or outage, and
+// periodically, and keeps running through outages of either server.
 func (b *Backup) Run(ctx context.Context) error {
 	changed := make(chan struct{}, 1)
 	notify := func() {
@@ -95,13 +97,32 @@ func (b *Backup) Run(ctx context.Context) error {
 		default:
 		}
 	}
+	// A token that is revoked during an outage changes only in Postgres, and the command may end after the outage has.
+	var lastOutage atomic.Pointer[time.Time]
+	noteOutage := func() {
+		lastOutage.Store(new(time.Now()))
+		notify()
+	}
+	nc := b.cfg.Mesh.Conn()
+	reconnected := nc.StatusChanged(nats.CONNECTED)
+	defer nc.RemoveStatusListener(reconnected)
 	var following sync.WaitGroup
 	defer following.Wait()
+	following.Go(func() {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-reconnected:
+				noteOutage()
+			}
+		}
+	})
 	for _, k := range kinds {
 		source := kv.Open(b.cfg.Mesh.JetStream(), k.bucket(b.cfg.Mesh.Names)).Source(k.prefix + ">")
 		source.HeadersOnly = true
 		following.Go(func() {
-			source.Follow(ctx, streamread.Follower{OnBegin: notify, OnMessage: func(*streamread.Message) { notify() }})
+			source.Follow(ctx, streamread.Follower{OnBegin: notify, OnMessage: func(*streamread.Message) { notify() }, OnError: func(error) { noteOutage() }})
 		})
 	}
 	lost := 0
@@ -116,6 +137,9 @@ func (b *Backup) Run(ctx context.Context) error {
 			}
 			lost = n
 			b.lost.Store(&n)
+		}
+		if at := lastOutage.Load(); at != nil && time.Since(*at) < afterOutage {
+			wait = retryInterval
 		}
 		sleepUntilChange(ctx, nil, max(changeDebounce, idleFactor*time.Since(began)))
 		sleepUntilChange(ctx, changed, wait)

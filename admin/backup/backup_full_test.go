@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -20,6 +21,8 @@ import (
 
 	"jetmesh/admin/backup"
 	"jetmesh/admin/notify"
+	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
@@ -194,6 +197,40 @@ func TestRevocationIsCopiedFirst(t *testing.T) {
 }
 
 // Admin servers remove a state that has no endpoint, so a state must not come back before its endpoint does.
+// A command that cannot reach NATS revokes only the copy, and may do so only after the server has reconnected.
+func TestRevocationInPostgresReachesNATSAfterAnOutage(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		server := faketime.NATS(t, natsd.Config{})
+		f := on(t, meshtest.On(t, faketime.Pool(t), server.Conn()))
+		during, late := f.token("during"), f.token("late")
+		f.Run("backup", f.backup().Run)
+		time.Sleep(time.Minute)
+		revokeCopy := func(id string) {
+			data, err := f.backup().Document(t.Context(), backup.Token, id)
+			if err == nil {
+				err = f.backup().Revoke(t.Context(), id, bytes.Replace(data, []byte("{"), []byte(`{"revokedAt":"1999-01-31T08:00:00Z",`), 1))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+		}
+		server.Stop()
+		revokeCopy(during)
+		time.Sleep(time.Second)
+		server.Start()
+		time.Sleep(20 * time.Second)
+		if state := f.state(during); state != "revoked" {
+			t.Errorf("the token that was revoked during the outage is %s", state)
+		}
+		revokeCopy(late)
+		time.Sleep(20 * time.Second)
+		if state := f.state(late); state != "revoked" {
+			t.Errorf("the token that was revoked just after the outage is %s", state)
+		}
+	})
+}
+
 func TestDisabledEndpointStaysDisabledAfterARestoreWithTheWrongKey(t *testing.T) {
 	t.Parallel()
 	before := on(t, meshtest.New(t))
