@@ -16,7 +16,7 @@ const mask = "…"
 const AnyField = "\x00"
 
 // Mask replaces the values of the named fields, at any depth and in any case, with "…". All other bytes stay as they are.
-// A payload that is not JSON is returned unchanged.
+// A string that holds JSON with such a field is replaced whole. A payload that is not JSON is returned unchanged.
 func Mask(payload []byte, fields []string) []byte {
 	root := parse(payload)
 	if root == nil {
@@ -26,11 +26,14 @@ func Mask(payload []byte, fields []string) []byte {
 }
 
 func (n *node) masked(fields []string) []byte {
+	if n.embeds(fields) {
+		return []byte(`"` + mask + `"`)
+	}
 	var edits []edit
 	var visit func(*node)
 	visit = func(parent *node) {
 		for _, child := range parent.children {
-			if parent.hides(child, fields) {
+			if parent.hides(child, fields) || child.embeds(fields) {
 				edits = append(edits, edit{child, []byte(`"` + mask + `"`)})
 			} else {
 				visit(child)
@@ -51,6 +54,9 @@ func Unmask(edited, original []byte, fields []string) ([]byte, error) {
 	}
 	if root == nil || len(fields) == 0 {
 		return edited, nil
+	}
+	if root.kind == 0 && root.hasMask && u.masked {
+		return original, nil
 	}
 	if err := u.visit(root, parse(original), nil); err != nil {
 		return nil, err
@@ -92,6 +98,8 @@ func (u *unmasker) visit(n, before *node, path []string) error {
 			if err := u.visit(child, was, at); err != nil {
 				return err
 			}
+		case was != nil && was.embeds(u.fields):
+			u.edits = append(u.edits, edit{child, was.text()})
 		case !n.hides(child, u.fields) && (!u.masked || was != nil && was.kind == 0 && was.hasMask): // a "…" that is the user's text, not a mask
 		case was == nil || !n.hides(child, u.fields):
 			return fmt.Errorf("has a hidden value at %.200s that cannot be matched to the original: enter the value, or remove the field", strings.Join(at, "."))
@@ -128,6 +136,7 @@ type node struct {
 	start, end int
 	kind       json.Delim // '{' or '['; 0 for other values
 	key        string     // the value's field name, if its parent is an object
+	content    string     // a string's value
 	hasMask    bool       // the value is a mask, or contains one
 	children   []*node
 }
@@ -149,6 +158,7 @@ func parseValue(d *json.Decoder, payload []byte) *node {
 	n := &node{payload: payload, start: len(payload) - len(bytes.TrimLeft(payload[d.InputOffset():], " \t\r\n:,"))}
 	token, _ := d.Token()
 	n.hasMask = token == mask
+	n.content, _ = token.(string)
 	n.kind, _ = token.(json.Delim)
 	if n.kind != 0 {
 		for d.More() {
@@ -171,6 +181,14 @@ func (n *node) text() []byte { return n.payload[n.start:n.end] }
 
 func (n *node) hides(child *node, fields []string) bool {
 	return n.kind == '{' && slices.ContainsFunc(fields, func(f string) bool { return f == AnyField || strings.EqualFold(f, child.key) })
+}
+
+// embeds reports whether n is a string that holds JSON with a hidden value.
+func (n *node) embeds(fields []string) bool {
+	if !strings.Contains(n.content, "{") {
+		return false
+	}
+	return string(Mask([]byte(n.content), fields)) != n.content
 }
 
 // counterpart returns the field of n that corresponds to field i of an edited object. It returns nil unless the key

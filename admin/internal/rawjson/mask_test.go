@@ -13,7 +13,10 @@ func TestMaskChangesOnlyHiddenValues(t *testing.T) {
 	for payload, want := range map[string]string{
 		` {"z": 10.50, "Card" : {"n": [1]} ,"a":"<\u00e9>", "card":1e3}` + "\n": ` {"z": 10.50, "Card" : "…" ,"a":"<\u00e9>", "card":"…"}` + "\n",
 		`[{"c\u0061rd":null},"card",[{"card":"a\"b"}]]`:                         `[{"c\u0061rd":"…"},"card",[{"card":"…"}]]`,
-		`<card>1</card>`: `<card>1</card>`,
+		`{"in":"{\"card\":1}","other":"{\"n\":1}"}`:                             `{"in":"…","other":"{\"n\":1}"}`,
+		`["[\"{\\\"card\\\":1}\"]",2]`:                                          `["…",2]`,
+		`"{\"card\":1}"`:                                                        `"…"`,
+		`<card>1</card>`:                                                        `<card>1</card>`,
 	} {
 		masked := rawjson.Mask([]byte(payload), hidden)
 		if string(masked) != want {

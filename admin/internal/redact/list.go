@@ -30,7 +30,9 @@ func NewList(fields []string) *List {
 	return &List{
 		fields: fields,
 		hider:  sync.OnceValue(func() TextHider { return NewTextHider(fields) }),
-		search: sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?s)` + NamePattern(fields) + Separator + `.`) }),
+		search: sync.OnceValue(func() *regexp.Regexp {
+			return regexp.MustCompile(`(?s)` + NamePattern(fields) + `(?:` + Separator + `.|` + valueNearby + `)`)
+		}),
 	}
 }
 

@@ -23,7 +23,11 @@ type TextHider struct {
 
 // Separator is a regular expression for the characters between a field's name and its value. It is also valid in
 // Postgres. It matches \* because a failure group's pattern turns an escaped quote into that.
-const Separator = `((?:\\*["'` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
+const Separator = `((?: ?\\*["'“‘` + "`" + `]|\\+[*]|\\+u002[27]|&quot;|&#3[49];|&#x2[27];|%2[27])(?: ?: ?)?| ?[:=>]|%3[ad])`
+
+// valueNearby matches what follows a field's name if its value comes without a separator: the rest of Postgres's
+// "Key (a, b)=(", or a word with a digit. It is also valid in Postgres.
+const valueNearby = `((?:[,)][^=]*)?\)=\(| [^ ]*[0-9])`
 
 // NamePattern returns a regular expression that matches any of the field names in lower case.
 func NamePattern(fields []string) string {
@@ -40,7 +44,7 @@ func NamePattern(fields []string) string {
 // NewTextHider returns a hider for the named fields. It ignores their case.
 func NewTextHider(fields []string) TextHider {
 	const before = `(?:^|[^\pL\pN_]|%[0-9a-f]{2}|\\u[0-9a-f]{4}|\\[nt])`
-	h := TextHider{name: regexp.MustCompile(`(?i)` + before + NamePattern(fields) + Separator)}
+	h := TextHider{name: regexp.MustCompile(`(?i)` + before + NamePattern(fields) + `(?:` + Separator + `|` + valueNearby + `)`)}
 	if hidesAny(fields) {
 		h.note = unknownNote
 	}
@@ -51,6 +55,9 @@ func (h TextHider) text(text string) string {
 	var shown strings.Builder
 	for {
 		at := h.name.FindStringSubmatchIndex(text)
+		if at != nil && at[4] >= 0 { // valueNearby may have matched a part of a value
+			return shown.String() + text[:at[4]] + hiddenValue + h.note
+		}
 		if at == nil || at[1] == len(text) {
 			return shown.String() + text
 		}

@@ -1,6 +1,9 @@
 package redact
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestHiddenFieldsInFreeText(t *testing.T) {
 	t.Parallel()
@@ -18,11 +21,23 @@ func TestHiddenFieldsInFreeText(t *testing.T) {
 		`<card>4111</card>`:                              `<card>…`,
 		`{Card:4111 Total:5}`:                            `{Card:…`,
 		`{"loc":["body","card"],"input":"4111"}`:         `{"loc":["body","card"…`,
+		`invalid iban "X"`:                               `invalid iban "…`,
+		`invalid iban \"X\"`:                             `invalid iban \"…`,
+		`invalid iban “X”`:                               `invalid iban “…`,
+		`invalid iban DE89 3704`:                         `invalid iban…`,
+		`Key (iban)=(X) already exists`:                  `Key (iban…`,
+		`Key (tenant, iban, n)=(acme, X, 1)`:             `Key (tenant, iban…`,
+		`Key (lower(iban), "N")=(x, 1)`:                  `Key (lower(iban…`,
+		`card, {"iban":"X"}: Key (n)=(1)`:                `card…`,
+		`no card, no iban (see the form)`:                `no card, no iban (see the form)`,
 		`missing field "card"`:                           `missing field "card"`,
 		`the card was declined; discard: true`:           `the card was declined; discard: true`,
 	} {
 		if got := h.text(text); got != want {
 			t.Errorf("%s became %s, want %s", text, got, want)
+		}
+		if stops := NewList([]string{"card", "iban"}).Search().MatchString(strings.ToLower(text)); want != text && !stops {
+			t.Errorf("a search reads all of %s", text)
 		}
 	}
 }
