@@ -146,6 +146,8 @@ func TestOverview(t *testing.T) {
 	viewer := s.newToken("viewer", "outbox:saga:view")
 	if o := answered("Authorization: Bearer " + viewer); len(o.Causes) != 0 || len(o.Withheld) != 5 {
 		t.Errorf("who may see sagas alone sees %+v", o)
+	} else if want := "No problem was found. Not checked: relays, events, commands, subscriptions, webhooks."; o.Verdict != want {
+		t.Errorf("got the verdict %q, want %q", o.Verdict, want)
 	}
 
 	server.Kill()

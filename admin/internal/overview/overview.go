@@ -77,6 +77,7 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		if len(idle) > 1 {
 			o.Verdict = fmt.Sprintf("No process is running %s or %s, but no event waits for them.", idle[0], render.Count(len(idle)-1, "other subscription"))
 		}
+		o.Verdict += unchecked(&o)
 	}
 	warnIfSlow(&o)
 	sortCauses(o.Causes)
@@ -158,10 +159,32 @@ func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 		return "attention", fmt.Sprintf("%d problems need attention.", needed)
 	case slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return strings.HasSuffix(c.ErrorCode, "_"+subhealth.Unknown) }):
 		return "retrying", "Some facts could not be read, so problems may be missing."
+	case others > 0 && len(o.Withheld) > 0:
+		return "retrying", "Some work is retrying or waiting." + unchecked(o)
+	case len(o.Withheld) > 0:
+		return "ok", "No problem was found." + unchecked(o)
 	case others > 0:
 		return "retrying", "Some work is retrying or waiting. No action is needed."
 	}
 	return "ok", "Everything works."
+}
+
+// partNames names the parts of the overview by their permissions.
+var partNames = map[string]string{
+	"outbox:relay:view": "relays", "outbox:event:view": "events", "outbox:compensation-command:view": "commands",
+	"outbox:saga:view": "sagas", "outbox:subscription:view": "subscriptions", "outbox:webhook-endpoint:view": "webhooks",
+}
+
+// unchecked returns a sentence to follow a calm verdict, if the caller may not view all parts.
+func unchecked(o *client.Overview) string {
+	if len(o.Withheld) == 0 {
+		return ""
+	}
+	names := make([]string, len(o.Withheld))
+	for i, permission := range o.Withheld {
+		names[i] = cmp.Or(partNames[permission], permission)
+	}
+	return " Not checked: " + strings.Join(names, ", ") + "."
 }
 
 // warnIfSlow replaces a reassuring verdict with a warning if a server is slow, because the figures may then be out of

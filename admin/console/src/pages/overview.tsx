@@ -73,12 +73,14 @@ function Nothing({ error, again }: { error: Problem | undefined; again: (() => v
 }
 
 function explain(o: Answer): string {
-  if (o.state === 'ok') return 'Nothing needs attention.';
+  const withheld = o.withheld?.length ? `Problems may be missing. ${caller()} lacks ${o.withheld.join(', ')}.` : undefined;
+  if (o.state === 'ok') return withheld ?? 'Nothing needs attention.';
   const needed = o.causeTotals?.reduce((n, t) => n + t.needsPerson, 0) ?? 0;
   const others = o.causeTotals?.reduce((n, t) => n + t.ongoing, 0) ?? 0;
   return [
     needed > 0 && o.state !== 'attention' && `${count(needed, 'problem')} ${needed === 1 ? 'needs' : 'need'} attention.`,
     others > 0 && o.state !== 'retrying' && `${count(others, 'other problem')} may resolve automatically.`,
+    withheld,
   ].filter(Boolean).join(' ');
 }
 

@@ -54,6 +54,9 @@ and otherwise names the rest in otherOutboxes.`}
 func overviewText(o *client.Overview, all bool) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
+	if len(o.Withheld) > 0 {
+		fmt.Fprintf(&b, "Problems may be missing: the token lacks %s.\n", operate.Printable(strings.Join(o.Withheld, ", ")))
+	}
 	for _, server := range o.Servers {
 		if server.Since.IsZero() || server.AsOf.IsZero() {
 			continue
