@@ -37,10 +37,12 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		{"outbox forget 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06 --yes", "forgetOutbox"},
 		{"erase order nobody --yes", "eraseAggregate"},
 		{"topology restore", "restoreTopology"},
+		{"token create --name ci --permission viewer", "createToken"},
+		{"token revoke mesh_abcdefghij_secret", "revokeToken"},
 	}
 	others := []string{
 		"subs ls", "subs show", "topics ls", "doctor", "support", "token ls", "topology permissions", "topology server", // change nothing
-		"token create", "token revoke", "topology apply", "topology copy", "migrate", "dev", "serve", "bench", "config", "version", // change no event or subscription
+		"topology apply", "topology copy", "migrate", "dev", "serve", "bench", "config", "version", // change no event or subscription
 		"subs pause", "subs resume", "outbox retire", // call the admin API
 		"outbox detach", // works on a clone, which has no mesh yet
 		"outbox adopt",  // is audited; its own test has the copied database that it needs
@@ -68,6 +70,10 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		if len(entries) == 0 || entries[0].Action != c.action || entries[0].Reason != c.line || !strings.HasPrefix(entries[0].Actor, "shell:") || (entries[0].Outcome == "ok") != (code == exitOK) {
 			t.Errorf("jetmesh %s: exit code %d, %s%s; the log has %+v", c.line, code, out, errs, entries[:min(len(entries), 1)])
 		}
+	}
+
+	if log := o.expect(exitOK, "", "", "audit ls -o json"); strings.Count(log, "_secret") > 1 { // the reason has it once
+		t.Errorf("the log has a token that was given in place of its id: %s", log)
 	}
 
 	if err := o.admin.Service.Mesh.JetStream().DeleteStream(t.Context(), "MESH_AUDIT"); err != nil {

@@ -24,7 +24,7 @@ const verbs: Record<string, string> = {
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
   removeSubscription: 'removed subscription', renameSubscription: 'renamed', filterSubscription: 'set the consumers of', moveSubscription: 'moved', setSubscription: 'changed',
   refillSubscription: 'refilled', dismissRefillOfSubscription: 'dismissed a refill of', giveUpConsumer: 'skipped the events of consumer', adoptOutbox: 'adopted outbox', forgetOutbox: 'forgot outbox',
-  restoreTopology: 'restored tokens, rules and endpoints',
+  restoreTopology: 'restored tokens, rules and endpoints', createToken: 'created token', revokeToken: 'revoked token',
   pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',
 };
@@ -39,7 +39,7 @@ const infinitives: Record<string, string> = {
   created: 'create', updated: 'update', deleted: 'delete', tested: 'test', enabled: 'enable', disabled: 'disable', rotated: 'rotate', pinged: 'ping', sent: 'send',
   subscribed: 'subscribe', unsubscribed: 'unsubscribe', rebuilt: 'rebuild', set: 'set', described: 'describe', removed: 'remove', rescheduled: 'reschedule', erased: 'erase', logged: 'log', edited: 'edit',
   retried: 'retry', undid: 'undo', resolved: 'resolve', ran: 'run', renamed: 'rename', moved: 'move', changed: 'change', refilled: 'refill', dismissed: 'dismiss',
-  adopted: 'adopt', forgot: 'forget', restored: 'restore',
+  adopted: 'adopt', forgot: 'forget', restored: 'restore', revoked: 'revoke',
 };
 
 /** Only what happened is told in the past tense. */

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/admin/backup"
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/pg/readcommitted"
@@ -29,7 +30,7 @@ once.
 If JETMESH_DATABASE_URL names the outbox's database, changes are copied there at once; otherwise a running
 admin server copies them. jetmesh topology restore restores tokens from that copy.`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
-	cmd.AddCommand(newTokenCreate(s), newTokenList(s), newTokenRevoke(s))
+	cmd.AddCommand(withReason(newTokenCreate(s)), newTokenList(s), withReason(newTokenRevoke(s)))
 	return cmd
 }
 
@@ -43,19 +44,21 @@ func withTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Contex
 // tokenBackupTimeout is how long a token change waits to connect to Postgres for the backup.
 const tokenBackupTimeout = 3 * time.Second
 
-// changeTokens is like withTokens, but also backs changes up to Postgres if a database is configured and reachable.
-// Otherwise an admin server backs them up later.
-func changeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+// changeTokens is like withTokens, but also writes to the audit log, and backs changes up to Postgres if a database is
+// configured and reachable. Otherwise an admin server backs them up later.
+func changeTokens(s *settings.Settings, cmd *cobra.Command, e client.AuditEntry, fn func(context.Context, *admin.Tokens) error) error {
 	s.UseDev(settings.NeedNATS)
-	if s.DatabaseURL == "" {
-		return withTokens(s, cmd, fn)
-	}
-	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return withBackedUpTokens(s, cmd, m, fn) })
+	return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+		return auditedIfPossible(ctx, cmd, m, e, func() error { return withBackedUpTokens(s, cmd, m, fn) })
+	})
 }
 
 func withBackedUpTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, fn func(context.Context, *admin.Tokens) error) error {
 	ctx, log := cmd.Context(), s.Logger(cmd.ErrOrStderr())
 	tokens := admin.NewTokens(m, log)
+	if s.DatabaseURL == "" {
+		return fn(ctx, tokens)
+	}
 	connecting, cancel := context.WithTimeout(ctx, tokenBackupTimeout)
 	defer cancel()
 	pool, err := s.Pool(connecting, 1)
@@ -72,10 +75,10 @@ func withBackedUpTokens(s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, 
 
 // revokeTokens is like changeTokens, but continues while NATS is down, because tokens are still accepted during an
 // outage.
-func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Context, *admin.Tokens) error) error {
+func revokeTokens(s *settings.Settings, cmd *cobra.Command, e client.AuditEntry, fn func(context.Context, *admin.Tokens) error) error {
 	s.UseDev(settings.NeedNATS)
 	if s.DatabaseURL == "" {
-		return withTokens(s, cmd, fn)
+		return changeTokens(s, cmd, e, fn)
 	}
 	log := s.Logger(cmd.ErrOrStderr())
 	nc, await, err := s.OpenNATS(log)
@@ -92,7 +95,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, fn func(context.Cont
 	if err != nil {
 		return err
 	}
-	return adviseAdminUser(s, withBackedUpTokens(s, cmd, m, fn))
+	return adviseAdminUser(s, auditedIfPossible(cmd.Context(), cmd, m, e, func() error { return withBackedUpTokens(s, cmd, m, fn) }))
 }
 
 func newTokenCreate(s *settings.Settings) *cobra.Command {
@@ -137,7 +140,12 @@ deliveries, and nothing else. It takes no --permission.`,
 			if forTenant && len(permissions) > 0 || !forTenant && len(tenant.Consumers) > 0 {
 				return settings.NewUsageError(errors.New("give either --permission, or --tenant and its --consumer"))
 			}
-			return changeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) (err error) {
+			rights := strings.Join(permissions, ", ")
+			if forTenant {
+				rights = "tenant " + tenant.Name
+			}
+			entry := client.AuditEntry{Action: "createToken", Target: name, TargetName: name + " (" + rights + ")"}
+			return changeTokens(s, cmd, entry, func(ctx context.Context, tokens *admin.Tokens) (err error) {
 				var token admin.Token
 				var text string
 				if forTenant {
@@ -202,7 +210,9 @@ func newTokenRevoke(s *settings.Settings) *cobra.Command {
 	return &cobra.Command{
 		Use: "revoke ID", Short: "Revoke a token, immediately and permanently", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return revokeTokens(s, cmd, func(ctx context.Context, tokens *admin.Tokens) error {
+			// Cut to an id's length, since people may give the token itself.
+			entry := client.AuditEntry{Action: "revokeToken", Target: fmt.Sprintf("%.10s", args[0])}
+			return revokeTokens(s, cmd, entry, func(ctx context.Context, tokens *admin.Tokens) error {
 				token, err := tokens.Revoke(ctx, args[0])
 				if err != nil {
 					return fieldUsageError(err)
