@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -176,6 +177,28 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 				if strings.Contains(fmt.Sprint(err, &out), "--"+flag+" is empty") != named || settings.IsUsageError(err) != (named && flag == "tenant") {
 					t.Errorf("%s --%s %q: got %v and %q", command, flag, value, err, &out)
 				}
+			}
+		}
+	}
+}
+
+func TestRepeatedFilterIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{
+		"events replay --aggregate-id", "events ls --error-text", "events summary --consumer", "events skip --outbox", "commands skip --consumer",
+		"dead discard --subscription", "audit ls --actor", "sagas ls --name", "scheduled ls --type", "subs refill a --consumer", "token create --tenant",
+	} {
+		args := strings.Fields(line)
+		flag := args[len(args)-1]
+		for second, refused := range map[string]bool{"a": false, "b": true} {
+			root := newRoot(nil)
+			cmd, rest, err := root.Find(slices.Concat(args, []string{"a", flag, second}))
+			if err = errors.Join(err, cmd.ParseFlags(rest)); err != nil {
+				t.Fatal(err)
+			}
+			err = root.PersistentPreRunE(cmd, nil)
+			if strings.Contains(fmt.Sprint(err), flag+" takes one value") != refused || settings.IsUsageError(err) != refused {
+				t.Errorf("%s a %s %s: got %v", line, flag, second, err)
 			}
 		}
 	}

@@ -70,6 +70,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.AddCommand(settings.AllowDev(direct.Commands(&s))...)
 	root.AddCommand(bench.Commands(&s)...)
 	settings.ReadAsTyped(root)
+	settings.RefuseRepeats(root)
 	layOutHelp(root)
 	wrapHelp(root)
 	return root

@@ -377,7 +377,7 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
-	settings.CheckEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text")
+	settings.CheckEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text", "outbox")
 	if k == eventResource {
 		bulk.registerAllOutboxes(cmd)
 	}

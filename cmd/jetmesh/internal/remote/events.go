@@ -34,16 +34,14 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	var p paging
 	var sort string
-	var aggregateTypes repeatedFlag
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
---aggregate-type may be repeated.
+They and --aggregate-type may be repeated.
 
 On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*' for that.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		q := f.query()
-		q.AggregateType = aggregateTypes.all
 		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
@@ -65,7 +63,6 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 		}.search(c, p, func(e client.Event) string { return e.Outbox })
 	})
 	f.register(cmd, eventStatuses)
-	aggregateTypes.wrap(cmd.Flags().Lookup("aggregate-type"))
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	settings.CommandLineOnly(cmd, "sort")
 	completeValues(cmd, "sort", "created", "failed")

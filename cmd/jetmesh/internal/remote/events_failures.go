@@ -17,11 +17,12 @@ import (
 type eventFilter struct {
 	recordFilter
 	errorFilter
-	codes         []string
-	exhausted     bool
-	exhaustedFlag *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
-	states        eventStates
-	failedSince   operate.TimeFlag
+	aggregateTypes repeatedFlag // not split at commas, which a type may have
+	codes          []string
+	exhausted      bool
+	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
+	states         eventStates
+	failedSince    operate.TimeFlag
 }
 
 func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
@@ -31,6 +32,10 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	status := flags.Lookup("status")
 	status.Value = &f.states
 	status.Usage += "; states work too, such as retrying or exhausted"
+	for _, name := range []string{"status", "consumer", "type"} {
+		new(repeatedFlag).wrap(flags.Lookup(name))
+	}
+	f.aggregateTypes.wrap(flags.Lookup("aggregate-type"))
 	code := "error-code"
 	if flags.Lookup(code) != nil { // `events fail` uses --error-code for the failure that it records
 		code = "last-error-code"
@@ -60,14 +65,14 @@ func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.EventFilter{Status: splitCommas[string](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: optionalList(f.aggregateType),
+	return &client.EventFilter{Status: splitCommas[string](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // query returns the filter as parameters of a list request.
 func (f *eventFilter) query() client.ListEventsParams {
-	return client.ListEventsParams{Status: splitCommas[client.EventStatus](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: optionalList(f.aggregateType),
+	return client.ListEventsParams{Status: splitCommas[client.EventStatus](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }

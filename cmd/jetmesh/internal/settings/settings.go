@@ -53,7 +53,7 @@ func (s *Settings) Register(flags *pflag.FlagSet) {
 // validates the shared settings.
 func (s *Settings) Complete(cmd *cobra.Command) error {
 	s.command = cmd.CommandPath()
-	var errs []error
+	errs := []error{checkRepeats(cmd)}
 	var typed *typedCommand
 	if takesSettings(cmd) && cmd.HasParent() { // the root command only prints its help
 		src, err := readSources(cmd.Root(), s.Environ)
