@@ -1268,6 +1268,7 @@ paths:
         - {$ref: '#/components/parameters/SubscriptionName'}
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/LetterSource'}
         - {$ref: '#/components/parameters/LetterFingerprints'}
         - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
@@ -1354,6 +1355,7 @@ paths:
         - {$ref: '#/components/parameters/SubscriptionName'}
         - {$ref: '#/components/parameters/Consumer'}
         - {$ref: '#/components/parameters/EventType'}
+        - {$ref: '#/components/parameters/LetterSource'}
         - {$ref: '#/components/parameters/LetterFingerprints'}
         - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
@@ -2762,6 +2764,7 @@ components:
     Variants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
     # Pointers keep the Go type ListDeadLettersParams comparable.
     LetterFingerprints: {name: fingerprint, in: query, description: of a failure group; may be repeated, schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}}
+    LetterSource: {name: source, in: query, description: 'id or name of the outbox that has the events. Dead letters belong to the whole mesh, so the parameter outbox does not narrow them', schema: {type: string, minLength: 1, maxLength: 128}}
     LetterVariants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
     ErrorText: {name: errorText, in: query, description: 'part of the last error''s message, in any case; no character is a wildcard', schema: {type: string, minLength: 1, maxLength: 256}}
     AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
@@ -3492,6 +3495,7 @@ components:
         subscription: {type: string, minLength: 1, maxLength: 64}
         consumer: {type: string, minLength: 1, maxLength: 64}
         eventType: {type: string, minLength: 1, maxLength: 128}
+        source: {type: string, minLength: 1, maxLength: 128, description: 'id or name of the outbox that has the events; without it, all outboxes'}
         fingerprint: {x-go-type: Values, type: [string, array], description: 'of a failure group; one or several', pattern: '^[0-9a-f]{16}$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
@@ -3634,6 +3638,7 @@ components:
         total: {type: integer}
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
+        undercounted: {type: boolean, description: 'the job was cancelled after its server had died: done, replayed and refusedCount may lack the last steps'}
         failedAgain: {type: integer, description: 'of those replayed: how many have failed since, and nobody has decided about them yet'}
         failedAgainTotal: {type: integer, description: 'of those replayed: how many have failed since, whatever became of them later; it never shrinks'}
         pending: {type: integer, description: 'of those replayed: how many have no outcome yet'}
@@ -4116,7 +4121,7 @@ components:
       required: [asOf, state, verdict, causes, servers, outboxes]
       properties:
         asOf: {type: string, format: date-time}
-        state: {type: string, enum: [ok, retrying, attention, away], description: 'attention: a person is needed; retrying: it may end by itself; away: a server does not answer'}
+        state: {type: string, enum: [ok, retrying, attention, away], description: 'of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer'}
         verdict: {type: string, description: in a sentence}
         causes: {type: array, description: 'the worst first, at most 100', items: {$ref: '#/components/schemas/Cause'}}
         servers: {type: array, items: {$ref: '#/components/schemas/ServerState'}}

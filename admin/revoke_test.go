@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/api"
 	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/jobs"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
 )
@@ -62,5 +63,58 @@ func TestRevokedTokenCancelsItsJobs(t *testing.T) {
 	}
 	if got := awaitJob(t, s, ask(access.Actor{Name: "other", TokenID: "abcdefghij"}, ids[4:], 0)); got.State != api.JobStateSucceeded || got.Replayed != 16 {
 		t.Errorf("of another token: got %+v; want State %v, Replayed 16", got, api.JobStateSucceeded)
+	}
+}
+
+func TestJobThatIsCancelledBetweenProcessesKeepsItsCount(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	var h firstFails
+	env.Handle(h.on("orders"))
+	ids := failed(t, env, "orders", 40)
+	for i, c := range []struct{ killed, revoked bool }{{false, false}, {false, true}, {true, false}, {true, true}} {
+		s := jobsService(t, env)
+		runner := s.Jobs.runner
+		midst, steps := make(chan struct{}), 0
+		runner.Sleep = func(ctx context.Context, _ time.Duration) {
+			steps++
+			if steps == 5 {
+				close(midst)
+				<-ctx.Done()
+			}
+		}
+		stop := env.Run("jobs", s.Jobs.Run)
+		id := replayEvents(t, s, api.EventReplayBatch{Ids: ids[i*10:][:10], PerSecond: 1}).Id
+		<-midst
+		stop()
+
+		doc, revision, err := runner.Load(t.Context(), id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.killed {
+			doc.Holder = "dead"
+			doc.UpdatedAt = doc.UpdatedAt.Add(-time.Hour)
+		}
+		doc.Canceled = c.revoked // as the next worker notes a revocation
+		if _, err := runner.Put(t.Context(), jobs.Key(id), doc, revision, time.Hour); err != nil {
+			t.Fatal(err)
+		}
+		if c.revoked {
+			stop = env.Run("other jobs", jobsService(t, env).Jobs.Run)
+			awaitJob(t, s, id)
+			stop()
+			doc, _, err = runner.Load(t.Context(), id)
+		} else {
+			doc, err = runner.Cancel(t.Context(), id)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := s.bulk().JobOf(doc)
+		if got.Done != 4 || got.Replayed != 4 || got.Undercounted != c.killed {
+			t.Errorf("%+v: got %+v; want Done 4, Replayed 4, Undercounted %v", c, got, c.killed)
+		}
 	}
 }

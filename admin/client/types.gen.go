@@ -1788,7 +1788,10 @@ type DeadLetterFilter struct {
 	EventType string `json:"eventType,omitempty,omitzero"`
 
 	// Fingerprint of a failure group; one or several
-	Fingerprint  Values `json:"fingerprint,omitempty,omitzero"`
+	Fingerprint Values `json:"fingerprint,omitempty,omitzero"`
+
+	// Source id or name of the outbox that has the events; without it, all outboxes
+	Source       string `json:"source,omitempty,omitzero"`
 	Subscription string `json:"subscription,omitempty,omitzero"`
 
 	// Variant key of a failure group's variant; one or several
@@ -2609,9 +2612,12 @@ type Job struct {
 	Selection string `json:"selection,omitempty,omitzero"`
 
 	// State succeeded only means that the job ran to its end: see result
-	State     JobState  `json:"state"`
-	Total     int       `json:"total"`
-	UpdatedAt time.Time `json:"updatedAt"`
+	State JobState `json:"state"`
+	Total int      `json:"total"`
+
+	// Undercounted the job was cancelled after its server had died: done, replayed and refusedCount may lack the last steps
+	Undercounted bool      `json:"undercounted,omitempty,omitzero"`
+	UpdatedAt    time.Time `json:"updatedAt"`
 }
 
 // JobKind defines model for Job.Kind.
@@ -2999,7 +3005,7 @@ type Overview struct {
 	Relay    Relay         `json:"relay,omitempty,omitzero"`
 	Servers  []ServerState `json:"servers"`
 
-	// State attention: a person is needed; retrying: it may end by itself; away: a server does not answer
+	// State of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer
 	State         OverviewState `json:"state"`
 	Subscriptions struct {
 		Paused int `json:"paused"`
@@ -3019,7 +3025,7 @@ type Overview struct {
 	Withheld []string `json:"withheld,omitempty,omitzero"`
 }
 
-// OverviewState attention: a person is needed; retrying: it may end by itself; away: a server does not answer
+// OverviewState of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer
 type OverviewState string
 
 // PassedOverType Events that a tap acked because it had no handler for their type
@@ -4369,6 +4375,9 @@ type InOutbox = string
 // LetterFingerprints defines model for LetterFingerprints.
 type LetterFingerprints = []string
 
+// LetterSource defines model for LetterSource.
+type LetterSource = string
+
 // LetterVariants defines model for LetterVariants.
 type LetterVariants = []string
 
@@ -4637,6 +4646,9 @@ type ListDeadLettersParams struct {
 	Consumer     Consumer         `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
 	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 
+	// Source id or name of the outbox that has the events. Dead letters belong to the whole mesh, so the parameter outbox does not narrow them
+	Source LetterSource `form:"source,omitempty" json:"source,omitempty,omitzero"`
+
 	// Fingerprint of a failure group; may be repeated
 	Fingerprint *LetterFingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty"`
 
@@ -4659,6 +4671,9 @@ type ExportDeadLettersParams struct {
 	Subscription SubscriptionName `form:"subscription,omitempty" json:"subscription,omitempty,omitzero"`
 	Consumer     Consumer         `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
 	EventType    EventType        `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// Source id or name of the outbox that has the events. Dead letters belong to the whole mesh, so the parameter outbox does not narrow them
+	Source LetterSource `form:"source,omitempty" json:"source,omitempty,omitzero"`
 
 	// Fingerprint of a failure group; may be repeated
 	Fingerprint *LetterFingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty"`

@@ -3,15 +3,19 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"jetmesh/admin"
+	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -115,4 +119,41 @@ func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	shop.expect(6, "2 replayed", "incomplete", replays[1])
 	shop.expect(6, `"incomplete": true`, "incomplete", replays[2]+" -o json")
 	shop.expect(exitOK, "2 events would be", "incomplete", replay+" --dry-run")
+}
+
+func TestDeadLettersOfOneOutbox(t *testing.T) {
+	t.Parallel()
+	start := func(name string, env *meshtest.Env) *operatedMesh {
+		env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the relay to give the outbox its source id", func() (own bool) {
+			return env.Pool.QueryRow(t.Context(), `select home = mesh.home() from mesh.meta`).Scan(&own) == nil && own
+		})
+		return operatedOn(t, env, func(cfg *admin.Config) { cfg.OutboxName = name })
+	}
+	billing := start("billing", meshtest.New(t))
+	shop := start("shop", meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC))
+	shop.Handle(mesh.Handle(mesh.RawRoute("pay", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("refused"))
+	}))
+	shop.Write(meshtest.Event("pay"))
+	billing.Write(meshtest.Event("pay"), meshtest.Event("pay"))
+	shop.AwaitCount(outbox.StatusFailed, 1)
+	billing.AwaitCount(outbox.StatusFailed, 2)
+	meshtest.Await(t, "billing to answer", func() bool {
+		code, _, _ := runCommand(t, "dead", "ls", "--outbox", "billing")
+		return code == exitOK
+	})
+	for flag, want := range map[string]int{"": 3, " --outbox shop": 1, " --outbox billing": 2} {
+		if got := answers[client.DeadLetterPage](shop, exitOK, "dead ls"+flag)[0].Items; len(got) != want {
+			t.Errorf("dead ls%s: got %d letters, want %d", flag, len(got), want)
+		}
+		if got := strings.Count(shop.expect(exitOK, "", "", "dead ls --export jsonl"+flag), "\n"); got != want {
+			t.Errorf("dead ls --export%s: got %d letters, want %d", flag, got, want)
+		}
+		for _, verb := range []string{"replay", "discard"} {
+			if got := answers[client.BatchPreview](shop, exitOK, "dead "+verb+" --consumer pay --dry-run"+flag)[0].Count; got != want {
+				t.Errorf("dead %s%s: counted %d, want %d", verb, flag, got, want)
+			}
+		}
+	}
 }

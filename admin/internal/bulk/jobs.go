@@ -131,9 +131,10 @@ func (s *Handlers) JobOf(doc jobs.Job) client.Job {
 	if doc.IsReplay() { // only replayed targets can fail again
 		again = s.Failures.FailedAgain(doc.ID)
 	}
+	done, replayed, refused := doc.Counts()
 	return client.Job{
 		Id: doc.ID, Kind: client.JobKind(doc.Kind), State: client.JobState(state), By: doc.By, Reason: doc.Reason, PerSecond: doc.PerSecond,
-		Total: doc.Total, Done: doc.Done + doc.Partly, Replayed: doc.Replayed, RefusedCount: doc.Refused,
+		Total: doc.Total, Done: done, Replayed: replayed, RefusedCount: refused, Undercounted: doc.Interrupted && doc.Canceled,
 		FailedAgain: again, CreatedAt: doc.CreatedAt, UpdatedAt: doc.UpdatedAt, FinishedAt: doc.FinishedAt,
 		Result: doc.Result(), Outbox: cmp.Or(s.OutboxNames()[doc.Outbox], doc.OutboxName), Selection: doc.Selection, Erasure: doc.Erasure,
 	}

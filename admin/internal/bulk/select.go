@@ -72,6 +72,7 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 			return nil, err
 		}
 		by := s.ErrorFilter(ctx, f.Fingerprint, f.Variant, f.ErrorText)
+		by.Source = s.SourceOf(ctx, f.Source)
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
@@ -147,7 +148,7 @@ var filterLabels = [][2]string{
 	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
 	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
 	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
-	{"fingerprint", "group"},
+	{"fingerprint", "group"}, {"source", "outbox"},
 }
 
 // describeFilter describes a bulk filter in words, such as "type payout.send, variant 503, exhausted".

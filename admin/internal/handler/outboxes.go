@@ -32,6 +32,18 @@ func (s *Deps) OutboxNames() map[string]string {
 	return s.Peers.Names()
 }
 
+// SourceOf returns the id of the outbox with this name. It returns any other text as it is, since a retired outbox's id
+// is no longer listed.
+func (s *Deps) SourceOf(ctx context.Context, outbox string) string {
+	if s.Peers == nil || outbox == "" {
+		return outbox
+	}
+	if o, err := s.Peers.Find(ctx, outbox); err == nil && o.Source != "" {
+		return o.Source
+	}
+	return outbox
+}
+
 // OtherOutboxes returns the sorted names of all outboxes but this server's.
 func (s *Deps) OtherOutboxes() []string {
 	if s.Peers == nil {

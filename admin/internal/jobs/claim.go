@@ -96,6 +96,7 @@ func (j *Runner) ClaimJobs(ctx context.Context, workers *sync.WaitGroup) error {
 			doc.OutboxName = j.Outbox.DisplayName()
 		}
 		first++
+		doc.Interrupted = doc.Interrupted || doc.Holder != ""
 		doc.Holder = j.holder
 		doc.UpdatedAt = j.Bucket.Mesh.Now().UTC()
 		doc.FailingSince = time.Time{}

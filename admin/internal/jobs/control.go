@@ -30,6 +30,7 @@ func (j *Runner) Cancel(ctx context.Context, id string) (Job, error) {
 		doc.Paused = false
 		if !held {
 			doc.State = StateCanceled
+			doc.Interrupted = doc.Interrupted || doc.Holder != ""
 			doc.Holder = ""
 			doc.FinishedAt = now
 		}

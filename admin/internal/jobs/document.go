@@ -11,43 +11,74 @@ import (
 
 // A Job holds a bulk action's settings and progress. It is stored under job.<id>.
 type Job struct {
-	ID           string    `json:"id"`
-	Kind         string    `json:"kind"`
-	State        string    `json:"state"`
-	Outbox       string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from before 0.3
-	OutboxName   string    `json:"outboxName,omitempty"`
-	By           string    `json:"by,omitempty"`
-	TokenID      string    `json:"tokenId,omitempty"` // the creator's OwnerID; revoking a token cancels its jobs
-	Tenant       string    `json:"tenant,omitempty"`  // the tenant of the token that started the job
-	Reason       string    `json:"reason,omitempty"`
-	Selection    string    `json:"selection,omitempty"` // the job's filter, described in words
-	ResetRetries bool      `json:"resetRetries,omitempty"`
-	ErrorCode    string    `json:"errorCode,omitempty"` // the error code to record on targets that the job marks failed
-	ErrorMessage string    `json:"errorMessage,omitempty"`
-	PerSecond    int       `json:"perSecond,omitempty"`
-	Ready        bool      `json:"ready,omitempty"` // true once all of the job's targets are stored
-	Canceled     bool      `json:"cancelled,omitempty"`
-	Paused       bool      `json:"paused,omitempty"`
-	CanPause     bool      `json:"canPause,omitempty"` // false for jobs of release 0.1
-	Total        int       `json:"total"`
-	Chunks       int       `json:"chunks"`
-	Next         int       `json:"next"` // index of the next chunk to process
-	Done         int       `json:"done"` // targets done in the chunks before Next
-	Replayed     int       `json:"replayed"`
-	Refused      int       `json:"refused"`
-	RefusedIn    []int     `json:"refusedIn,omitempty"` // indexes of the chunks that hold the first MaxRefusals refusals
-	Partly       int       `json:"partly,omitempty"`    // targets done in the current chunk
-	Holder       string    `json:"holder,omitempty"`
-	CreatedAt    time.Time `json:"createdAt"`
-	UpdatedAt    time.Time `json:"updatedAt"`
-	FinishedAt   time.Time `json:"finishedAt,omitzero"`
-	FailingSince time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
+	ID            string    `json:"id"`
+	Kind          string    `json:"kind"`
+	State         string    `json:"state"`
+	Outbox        string    `json:"outbox,omitempty"` // id of the job's outbox; "" if the job needs no database or is from before 0.3
+	OutboxName    string    `json:"outboxName,omitempty"`
+	By            string    `json:"by,omitempty"`
+	TokenID       string    `json:"tokenId,omitempty"` // the creator's OwnerID; revoking a token cancels its jobs
+	Tenant        string    `json:"tenant,omitempty"`  // the tenant of the token that started the job
+	Reason        string    `json:"reason,omitempty"`
+	Selection     string    `json:"selection,omitempty"` // the job's filter, described in words
+	ResetRetries  bool      `json:"resetRetries,omitempty"`
+	ErrorCode     string    `json:"errorCode,omitempty"` // the error code to record on targets that the job marks failed
+	ErrorMessage  string    `json:"errorMessage,omitempty"`
+	PerSecond     int       `json:"perSecond,omitempty"`
+	Ready         bool      `json:"ready,omitempty"` // true once all of the job's targets are stored
+	Canceled      bool      `json:"cancelled,omitempty"`
+	Paused        bool      `json:"paused,omitempty"`
+	CanPause      bool      `json:"canPause,omitempty"` // false for jobs of release 0.1
+	Total         int       `json:"total"`
+	Chunks        int       `json:"chunks"`
+	Next          int       `json:"next"` // index of the next chunk to process
+	Done          int       `json:"done"` // targets done in the chunks before Next
+	Replayed      int       `json:"replayed"`
+	Refused       int       `json:"refused"`
+	RefusedIn     []int     `json:"refusedIn,omitempty"`     // indexes of the chunks that hold the first MaxRefusals refusals
+	Partly        int       `json:"partly,omitempty"`        // targets done in the current chunk
+	PartlyRefused int       `json:"partlyRefused,omitempty"` // refusals among Partly
+	Interrupted   bool      `json:"interrupted,omitempty"`   // a holder died in the current chunk, so Partly may lack its last steps
+	Holder        string    `json:"holder,omitempty"`
+	CreatedAt     time.Time `json:"createdAt"`
+	UpdatedAt     time.Time `json:"updatedAt"`
+	FinishedAt    time.Time `json:"finishedAt,omitzero"`
+	FailingSince  time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
 
 	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
 }
 
 // Finished reports whether the job has ended, by running to its end or by being cancelled.
 func (j *Job) Finished() bool { return !j.FinishedAt.IsZero() }
+
+// Counts returns the job's counts, including the current chunk.
+func (j *Job) Counts() (done, replayed, refused int) {
+	return j.Done + j.Partly, j.Replayed + j.Partly - j.PartlyRefused, j.Refused + j.PartlyRefused
+}
+
+// notePart records the progress in the current chunk. A new holder starts the chunk again, so the higher count stands.
+func (j *Job) notePart(c *Chunk) {
+	if c.Done < j.Partly {
+		return
+	}
+	j.Partly = c.Done
+	j.PartlyRefused = 0
+	for _, r := range c.Refused {
+		j.PartlyRefused += len(r.IDs)
+	}
+}
+
+// endChunk adds the current chunk to the counts, and moves to the next.
+func (j *Job) endChunk(c *Chunk) {
+	j.notePart(c)
+	if j.PartlyRefused > 0 && j.Refused < MaxRefusals {
+		j.RefusedIn = append(j.RefusedIn, j.Next)
+	}
+	j.Done, j.Replayed, j.Refused = j.Counts()
+	j.Partly, j.PartlyRefused = 0, 0
+	j.Interrupted = j.Interrupted && j.Canceled // otherwise every target was counted
+	j.Next++
+}
 
 // IsReplay reports whether the job delivers its targets again.
 func (j *Job) IsReplay() bool { return strings.HasPrefix(j.Kind, "replay-") }

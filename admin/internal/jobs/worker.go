@@ -63,7 +63,8 @@ func (w *worker) run(ctx context.Context) {
 	if w.doc.Result() == client.JobResultRefused {
 		log.Warn().Int("refused", w.doc.Refused).Msg("job refused every record")
 	}
-	log.Info().Str("state", w.doc.State).Int("replayed", w.doc.Replayed).Int("refused", w.doc.Refused).Msg("job ended")
+	_, replayed, refused := w.doc.Counts()
+	log.Info().Str("state", w.doc.State).Int("replayed", replayed).Int("refused", refused).Msg("job ended")
 }
 
 // sendHeartbeats saves the job four times per lease. It calls stop if another process has taken the job over.
@@ -165,10 +166,6 @@ func (w *worker) work(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		refused := 0
-		for _, r := range chunk.Refused {
-			refused += len(r.IDs)
-		}
 		first := true
 		err = w.retryUntilDone(ctx, "note progress", func() error {
 			return w.save(ctx, func(doc *Job) {
@@ -176,14 +173,7 @@ func (w *worker) work(ctx context.Context) error {
 					return
 				}
 				first = false
-				doc.Next++
-				doc.Partly = 0
-				doc.Done += chunk.Done
-				doc.Refused += refused
-				doc.Replayed += chunk.Done - refused
-				if refused > 0 && doc.Refused-refused < MaxRefusals {
-					doc.RefusedIn = append(doc.RefusedIn, doc.Next-1)
-				}
+				doc.endChunk(&chunk)
 			})
 		})
 		if err != nil {
@@ -242,6 +232,9 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 			return chunk, context.Cause(ctx)
 		}
 		left, err := w.step(ctx, part, &ended)
+		w.mu.Lock()
+		w.doc.notePart(&ended)
+		w.mu.Unlock()
 		if err != nil {
 			return chunk, err
 		}
@@ -249,9 +242,6 @@ func (w *worker) processChunk(ctx context.Context, n int) (chunk Chunk, err erro
 		if len(left) > 0 {
 			todo = append(left, todo...)
 		}
-		w.mu.Lock()
-		w.doc.Partly = ended.Done
-		w.mu.Unlock()
 	}
 	err = w.retryUntilDone(ctx, "store the result of a chunk", func() error {
 		_, err := w.Put(ctx, key, ended, revision, unfinishedTTL)

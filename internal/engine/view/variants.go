@@ -15,11 +15,12 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// An ErrorFilter selects failures by their last error. Fields that are set must all match; of a list, one value must.
+// An ErrorFilter selects failures by their last error and their outbox. Fields that are set must all match; of a list, one value must.
 type ErrorFilter struct {
 	Fingerprints []string // values of [FailureGroup].Fingerprint
 	Variants     []string // keys of [meshtype.FailureVariant]
 	Text         string   // case-insensitive substring of the error message
+	Source       string   // source id of the outbox that has the event
 	// Unsearched is a consumer whose errors the caller may not read: Text matches none of its failures.
 	Unsearched string
 	// Hidden marks the part of an error that the caller may not read: Text must be found before it matches. It is applied
@@ -29,7 +30,9 @@ type ErrorFilter struct {
 	HiddenIn func(source string) *regexp.Regexp
 }
 
-func (f ErrorFilter) empty() bool { return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" }
+func (f ErrorFilter) empty() bool {
+	return len(f.Fingerprints)+len(f.Variants) == 0 && f.Text == "" && f.Source == ""
+}
 
 // matcher returns the filter as a test of grouped records.
 func (f ErrorFilter) matcher() func(*cachedRecord) bool {
@@ -38,7 +41,8 @@ func (f ErrorFilter) matcher() func(*cachedRecord) bool {
 		return f.HiddenIn == nil || errorgroup.SearchBefore(f.Text, f.HiddenIn(r.Source))(r.ErrorMessage)
 	}
 	return func(r *cachedRecord) bool {
-		return (len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
+		return (f.Source == "" || f.Source == r.Source) &&
+			(len(f.Fingerprints) == 0 || slices.Contains(f.Fingerprints, r.fingerprint)) &&
 			(len(f.Variants) == 0 || slices.Contains(f.Variants, r.variant)) &&
 			(f.Text == "" || (f.Unsearched == "" || r.Consumer != f.Unsearched) && contains(r.ErrorMessage) && visible(r))
 	}

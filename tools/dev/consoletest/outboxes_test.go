@@ -100,6 +100,30 @@ func TestConsoleOperatesAnotherOutbox(t *testing.T) {
 	billing.env.AwaitCount(outbox.StatusDispatched, 2)
 }
 
+func TestReplayOfAnotherOutboxsGroupLeavesOtherEventsAlone(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	var mail mailServer
+	shop.env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), mail.send))
+	shop.env.Write(receipt(3, 1))
+	billing.env.Write(receipt(1, 1), receipt(2, 1))
+	shop.env.AwaitCount(outbox.StatusFailed, 1)
+	billing.env.AwaitCount(outbox.StatusFailed, 2)
+
+	b := newTab(t, shop.base, desk)
+	b.openWithSwitch("/failures")
+	b.await("both groups", func() bool { return eval[bool](b, `document.querySelectorAll('a.group').length === 2`) })
+	eval[chromedp.Void](b, `document.querySelector('a.group[href*="subscription=mail"]').click()`)
+	b.sees("These events belong to the outbox billing")
+	b.press("Replay all…")
+	mail.back.Store(true)
+	b.confirm("Replay 2")
+	billing.env.AwaitCount(outbox.StatusDispatched, 2)
+	if n := shop.env.Count(outbox.StatusFailed); n != 1 {
+		t.Errorf("shop has %d failed events, want 1", n)
+	}
+}
+
 func TestPartialAnswersNameTheMissingOutbox(t *testing.T) {
 	t.Parallel()
 	shop, billing := twoOutboxes(t)

@@ -63,7 +63,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
       <div class="job-top">
         <a href={page}><b class={job.result === 'refused' ? 'is-dead' : ''}>{titleOf(job)}</b></a>
         <span class="end">
-          {number(job.result === 'refused' || job.result === 'partial' ? job.replayed : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
+          {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
         </span>
         {(running || job.state === 'paused') && may('outbox:job:update') && (
           <>
@@ -77,7 +77,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
       </p>
       <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
       <p class="faint">
-        {number(replayed)} {did}
+        {job.undercounted && 'At least '}{number(replayed)} {did}
         {again > 0 && <>, of which <a class="link" href={page}><b class="is-failed">{number(again)} failed again</b></a></>}
         {job.pending ? `; ${number(job.pending)} pending` : null}
         {job.refusedCount > 0 && <>; <a class="link" href={page}>{number(job.refusedCount)} refused</a></>}.

@@ -6,6 +6,7 @@ import { ActButton } from '../actions/act';
 import { type Choice, many } from '../actions/many';
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
+import { findOutbox } from '../api/outboxes';
 import { discardLetter, letterName, replayLetter } from '../actions/letters';
 import { copy } from '../parts/copy';
 import { Takeaway } from '../parts/export';
@@ -41,6 +42,7 @@ export function DeadLetters(): JSX.Element {
     { name: 'consumer', word: 'Consumer', values: [...new Set(subs.value?.flatMap((s) => s.consumers))] },
     { name: 'eventType', word: 'Type', values: [...new Set(subs.value?.flatMap((s) => s.eventTypes ?? []))].filter((t) => t !== '*') },
     errorTextFilter, { name: 'fingerprint', word: 'Group', several: true, rare: true, show: (v) => v.slice(0, 6) }, variantFilter,
+    { name: 'source', word: 'Outbox', rare: true, show: (v) => findOutbox(v)?.name ?? v },
   ];
   const filter = asked(filters);
   const live = useLive(
@@ -99,7 +101,7 @@ function None({ some }: { some: boolean }): JSX.Element {
   if (!some) return <State shape="done" title="No dead letters"><p>Exhausted events are stored here until they are replayed, discarded or purged.</p></State>;
   return (
     <State icon="search" title="No matching dead letters">
-      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, consumer: undefined, eventType: undefined, errorText: undefined, fingerprint: undefined, variant: undefined })}>Clear filters</button>
+      <button class="btn" type="button" onClick={() => refine({ subscription: undefined, source: undefined, consumer: undefined, eventType: undefined, errorText: undefined, fingerprint: undefined, variant: undefined })}>Clear filters</button>
     </State>
   );
 }

@@ -71,7 +71,7 @@ export function Failures(): JSX.Element {
 /** The group that the address names. Where there is room one is always open; it stays when the list's order changes, and when it has ended. */
 function useChosen(all: readonly Group[], read: boolean): { chosen: Group | undefined; key: string | undefined } {
   const query = place.value.query;
-  const key = chosenKey(query);
+  const key = chosenKey(query, all);
   const now = all.find((g) => keyOf(g) === key);
   const seen = useRef<Group | undefined>(undefined);
   if (now) seen.current = now;

@@ -29,7 +29,7 @@ const exportable = new Set<Listing['path']>(['events', 'failure-groups', 'dead-l
 
 /** Flags that are not the parameter's name in kebab case. */
 const flags: Record<string, string> = {
-  eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until',
+  eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until', source: 'outbox',
 };
 
 /** These flags take their values with commas; the others are repeated. */
@@ -49,7 +49,8 @@ function commandOf({ path, filters }: Listing, ...more: string[]): string {
     const values = valuesOf(value);
     return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' ? '=' : ' '}${quoted(v)}`);
   });
-  if (chosenOutbox.value) words.push('--outbox', quoted(chosenOutbox.value));
+  // The page of dead letters covers all outboxes, unless it is filtered.
+  if (chosenOutbox.value && path !== 'dead-letters') words.push('--outbox', quoted(chosenOutbox.value));
   return ['jetmesh', commands[path], ...words, ...more, '--admin-url', quoted(me.value?.consoleUrl ?? location.origin + root.slice(0, -1))].join(' ');
 }
 

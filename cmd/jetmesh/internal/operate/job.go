@@ -46,6 +46,9 @@ func JobCounts(job client.Job) string {
 		verb = "searched"
 	}
 	text := Number(job.Replayed) + " " + verb + ", " + Number(job.RefusedCount) + " refused"
+	if job.Undercounted {
+		text = "at least " + text
+	}
 	if n := FailedAgain(job); n > 0 {
 		text += ", " + Number(n) + " failed again"
 	}
@@ -60,6 +63,8 @@ func JobError(job client.Job) error {
 	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + JobVerb(job.Kind)
 	var err *Error
 	switch {
+	case job.Undercounted:
+		err = Partial("at least " + done + ", then the job's server died and the job was cancelled")
 	case job.State == client.JobStateCancelled && job.Replayed > 0:
 		err = Partial(done + ", then the job was cancelled")
 	case job.State == client.JobStateCancelled:

@@ -32,6 +32,15 @@ func (f *deadFilter) isSet() bool {
 	return cmp.Or(f.subscription, f.consumer, f.eventType) != "" || f.errorFilter.isSet()
 }
 
+// chosenSource returns the outbox that --outbox names, or "". Without this filter, any outbox's server covers the dead
+// letters of all.
+func chosenSource(s *settings.Settings) string {
+	if s.Admin.Outbox == client.AllOutboxes {
+		return ""
+	}
+	return s.Admin.Outbox
+}
+
 // seqOf parses a dead letter's sequence number, which [resource.ids] has already validated.
 func seqOf(id string) int64 {
 	seq, _ := strconv.ParseInt(id, 10, 64)
@@ -59,7 +68,7 @@ func newDeadList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		died := c.table().Text(operate.DualText{Terminal: "EXHAUSTED", Piped: "DIED"})
-		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType,
+		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Source: chosenSource(s),
 			Fingerprint: &f.groups, Variant: &f.variants, ErrorText: string(f.text)}
 		if file.isSet() {
 			return export(c, file, q, c.ExportDeadLetters)
@@ -94,7 +103,7 @@ func newDeadReplay(s *settings.Settings) *cobra.Command {
 			return fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation)
 		}}
 	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
-		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond}
+		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond}
 	})})
 	f.register(cmd)
 	return cmd
@@ -108,7 +117,7 @@ func newDeadDiscard(s *settings.Settings) *cobra.Command {
 		},
 		describe: func(any) string { return "was removed" }}
 	cmd := newBulkMark(s, deadLetterResource, bulkCommand{verb: verbDiscard, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
-		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
+		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 	})})
 	f.register(cmd)
 	return cmd
@@ -122,9 +131,10 @@ func seqsOf(ids []string) (seqs []int64) {
 }
 
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
-func (f *deadFilter) bulkFilter(r *bulkRequest) *client.DeadLetterFilter {
+func (f *deadFilter) bulkFilter(s *settings.Settings, r *bulkRequest) *client.DeadLetterFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
+	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Source: chosenSource(s),
+		Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
 }

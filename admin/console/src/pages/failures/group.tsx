@@ -34,7 +34,7 @@ export function GroupPane({ group, all, endpoints, live }: Props): JSX.Element {
   return (
     <Pane
       name={group ? `${group.eventType || 'All events'} in ${receiver(group, endpoints)}` : 'This group is empty'} title={title} text={group && <p class="dim"><Sentence group={group} /></p>}
-      back={{ href: link('failures', { ...query, fingerprint: undefined, status: undefined, subscription: undefined }), word: 'Failures' }} live={live}
+      back={{ href: link('failures', { ...query, fingerprint: undefined, status: undefined, subscription: undefined, source: undefined }), word: 'Failures' }} live={live}
     >
       {group ? <Body group={group} endpoints={endpoints} again={live.again} /> : <Gone all={all} />}
     </Pane>

@@ -1,4 +1,5 @@
 import type { Schemas } from '../../api/client';
+import { findOutbox, several } from '../../api/outboxes';
 import { link, type Query } from '../../router';
 import { number } from '../../words';
 
@@ -34,9 +35,15 @@ export function withMix(g: Group, note: string | undefined): string | undefined 
   return isMixed(g) ? `This group mixes different errors: ${mixOf(g)}. ${note ?? ''}` : note;
 }
 
+/** " from billing", for a group that need not be of the outbox shown. */
+export function originOf(g: Group): string {
+  const name = several.value && g.subscription && findOutbox(g.source)?.name;
+  return name ? ` from ${name}` : '';
+}
+
 /** "to payouts with 503". */
 export function whichOf(g: Group, to: string): string {
-  return `to ${to}${g.variant ? ` with ${codeOf(g.variant)}` : ''}${g.errorText ? ` whose error contains “${g.errorText}”` : ''}`;
+  return `to ${to}${originOf(g)}${g.variant ? ` with ${codeOf(g.variant)}` : ''}${g.errorText ? ` whose error contains “${g.errorText}”` : ''}`;
 }
 
 export interface GroupFilter {
@@ -71,19 +78,25 @@ export function sum(groups: readonly Group[], show: Show): number {
 }
 
 /** What the address says of the group that is open beside the list. */
-export function queryOf(g: Pick<Group, 'fingerprint' | 'status' | 'subscription'>): Query {
-  return { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription };
+export function queryOf(g: Group): Query {
+  return { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription, source: sourceOf(g) };
 }
 
-export function keyOf(g: Pick<Group, 'fingerprint' | 'status' | 'subscription'>): string {
-  return [g.status, g.fingerprint, g.subscription ?? ''].join(' ');
+/** A subscription has a group for each outbox in which it fails alike. */
+function sourceOf(g: Group): string | undefined {
+  return g.subscription ? g.source : undefined;
 }
 
-/** The key of the group that the address names. */
-export function chosenKey(query: URLSearchParams): string | undefined {
+export function keyOf(g: Group): string {
+  return [g.status, g.fingerprint, g.subscription ?? '', sourceOf(g) ?? ''].join(' ');
+}
+
+/** The key of the group that the address names. Without a source, it names the first that fits. */
+export function chosenKey(query: URLSearchParams, all: readonly Group[]): string | undefined {
   const [fingerprint, subscription] = [query.get('fingerprint') ?? '', query.get('subscription') ?? ''];
   if (!fingerprint && !subscription) return undefined;
-  return [query.get('status') ?? 'failed', fingerprint, subscription].join(' ');
+  const key = [query.get('status') ?? 'failed', fingerprint, subscription, query.get('source') ?? ''].join(' ');
+  return all.map(keyOf).find((k) => k.startsWith(key)) ?? key;
 }
 
 export function matches(g: Group, query: URLSearchParams): boolean {
@@ -117,5 +130,5 @@ export function eventsOf(g: Group, more: Query = {}): string {
 
 /** The dead letters of a group with a subscription. */
 export function lettersOf(g: Group): string {
-  return link('dead-letters', { subscription: g.subscription, consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, variant: g.variant, errorText: g.errorText });
+  return link('dead-letters', { subscription: g.subscription, source: g.source, consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, variant: g.variant, errorText: g.errorText });
 }

@@ -8,7 +8,7 @@ import { link, place } from '../../router';
 import { hour, now } from '../../time';
 import { number, stateWord } from '../../words';
 import { SampleError } from './error-text';
-import { type Group, isMixed, keyOf, mixOf, queryOf } from './groups';
+import { type Group, isMixed, keyOf, mixOf, originOf, queryOf } from './groups';
 import { type Endpoints, receiver } from './names';
 
 const page = 100;
@@ -51,7 +51,7 @@ function Row({ group: g, to, href, current }: { group: Group; to: string; href: 
     <a class="group group-plain" href={href} aria-current={current || undefined}>
       <Sign shape={shape} label={shape === 'dead' ? 'exhausted' : g.status === 'failed' ? 'retrying' : stateWord(g.status)} />
       <span class="clip">
-        <b>{g.eventType || 'All events'}</b> <span class="faint">in {to}</span>
+        <b>{g.eventType || 'All events'}</b> <span class="faint">in {to}{originOf(g)}</span>
         <span class="dim clip why"><SampleError group={g} /></span>
         {isMixed(g) && <span class="dim clip"><b class="is-failed">Mixed:</b> {mixOf(g)}</span>}
         <span class="faint"><At at={g.firstSeenAt} /> to <Until at={g.lastSeenAt} />{g.aggregateType && `, ${g.aggregateType}`}</span>

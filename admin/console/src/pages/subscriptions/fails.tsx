@@ -27,10 +27,10 @@ export function Fails({ sub }: { sub: Subscription }): JSX.Element | null {
       </div>
       <Part live={live} what="the failures" rows={2}>{() => (
         <ul class="stack-s">{mine.slice(0, most).map((g) => (
-          <li class="need-s" key={g.fingerprint + g.status}>
+          <li class="need-s" key={[g.fingerprint, g.status, g.source].join()}>
             <Sign shape={g.exhausted > 0 ? 'dead' : 'failed'} />
             <div>
-              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription })}>{count(g.total, 'event')}</a> of type {g.eventType}: {failingText({ exhausted: g.exhausted, retrying: g.retryable })}
+              <a class="link" href={link('failures', { fingerprint: g.fingerprint, status: g.status, subscription: g.subscription, source: g.subscription && g.source })}>{count(g.total, 'event')}</a> of type {g.eventType}: {failingText({ exhausted: g.exhausted, retrying: g.retryable })}
               <p class="dim sample"><SampleError group={g} /></p>
               {isMixed(g) && <p class="dim">Mixed: {mixOf(g)}</p>}
             </div>
