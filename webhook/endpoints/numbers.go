@@ -6,6 +6,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
@@ -170,6 +171,9 @@ func (mixedArithmetic) CompileOptions() []cel.EnvOption {
 func (mixedArithmetic) ProgramOptions() []cel.ProgramOption {
 	return []cel.ProgramOption{cel.CustomDecoratorV2(func(step interpreter.InterpretableV2) (interpreter.InterpretableV2, error) {
 		call, ok := step.(interpreter.InterpretableCall)
+		if ok && call.Function() == overloads.TypeConvertString {
+			return interpreter.NewCall(call.ID(), call.Function(), call.OverloadID(), call.Args(), func(args ...ref.Val) ref.Val { return toString(args[0]) }), nil
+		}
 		if !ok || arithmetic[call.Function()] == nil {
 			return step, nil
 		}
@@ -182,6 +186,26 @@ func (mixedArithmetic) ProgramOptions() []cel.ProgramOption {
 			return result
 		}), nil
 	})}
+}
+
+// toString replaces CEL's string(), which writes 1500000.5 as 1.5000005e+06.
+func toString(v ref.Val) ref.Val {
+	switch v := v.(type) {
+	case exactNumber:
+		text := v.text.String()
+		if strings.ContainsAny(text, "eE") {
+			return toString(v.Double)
+		}
+		if strings.Contains(text, ".") {
+			text = strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
+		}
+		return types.String(text)
+	case types.Double:
+		return types.String(strconv.FormatFloat(float64(v), 'f', -1, 64))
+	case types.Null, *types.Type: // they can be converted, but string() has no overload for them
+		return types.NewErr("no such overload")
+	}
+	return v.ConvertToType(types.StringType)
 }
 
 // toCommonType converts two numbers to the same type. It returns other operands unchanged.

@@ -24,6 +24,9 @@ func TestNumbersInTransformations(t *testing.T) {
 		// Arithmetic on operands of one type.
 		`[data.price / 100, data.price % 100, data.half * 2.0, data.half * 1.0, -data.half, double(data.rate), int(data.half), string(data.half)]`: `[4,90,21,10.5,-10.5,1.2345678901234567,10,"10.5"]`,
 		`[data.name + "y", string(timestamp(0) + duration("1s") - duration("1s"))]`:                                                                `["xy","1970-01-01T00:00:00Z"]`,
+		// string() writes no exponent, and rounds no untouched number.
+		`[string(1500000.5), string(data.half * 1e6), string(data.half / 1e8), string(data.one), string(data.rate), string(data.ids[1]), string(data.net), string(b"a")]`: `["1500000.5","10500000","0.000000105","1","1.234567890123456789","123456789012345678901234567891","10","a"]`,
+		`string(dyn(null))`: "line 1, column 7: function string: no such overload",
 		// Mixed operands.
 		`[data.net * 1.25, data.half * 2, data.price / 100.0, 1 - data.half, data.half % 4, data.big + 1, data.net * 2 * 1.5, size(data.ids) + 0.5]`: `[12.5,21,4.9,-9.5,2.5,18446744073709551615,30,2.5]`,
 		// Errors.
