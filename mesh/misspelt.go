@@ -37,7 +37,7 @@ func (m *Mesh) warnOfMisspeltTopics(ctx context.Context, subs []*consume.Subscri
 
 func (m *Mesh) logMisspelt(types map[string][]string, published map[string]bool, warned map[consume.Route]bool) (inDoubt bool) {
 	for consumer := range types {
-		for _, u := range subscribers.FindUnpublished(types[consumer], published) {
+		for _, u := range subscribers.FindUnpublished(consumer, types[consumer], published) {
 			route := consume.Route{Consumer: consumer, EventType: u.Type}
 			if u.Meant != "" && !warned[route] {
 				warned[route] = true

@@ -87,13 +87,16 @@ func unpublishedFindings(m *topicwatch.Mesh) (findings []Finding) {
 	published := subscribers.Published(m.Reports)
 	var awaited []string
 	for _, s := range m.Subscribers {
-		for _, u := range subscribers.FindUnpublished(s.Active(), published) {
+		for _, u := range subscribers.FindUnpublished(s.Consumer, s.Active(), published) {
 			if u.Meant == "" || len(findings) == maxListedSubscribers {
 				awaited = append(awaited, u.Type)
 				continue
 			}
 			f := ok("it subscribes to %s, which no outbox has published; did you mean %s?", u.Type, u.Meant).fact("type", u.Type).fact("resembles", u.Meant).
 				level(Warning, "if so, correct the handler's topic, and run `jetmesh topics unsubscribe %s %s`", s.Consumer, u.Type)
+			if s.Consumer == subscribers.WebhookConsumer {
+				f = f.level(Warning, "if so, find the endpoint in `jetmesh webhooks ls`, and correct it with `jetmesh webhooks update NAME --topic %s`", u.Meant)
+			}
 			f.Check = "topics.misspelt"
 			f.Subject = s.Consumer
 			findings = append(findings, f)

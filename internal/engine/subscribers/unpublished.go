@@ -31,14 +31,17 @@ type Unpublished struct {
 
 // FindUnpublished returns those of one consumer's types that are not among the published ones, sorted. It returns none
 // if published is nil.
-func FindUnpublished(types []string, published map[string]bool) (list []Unpublished) {
+func FindUnpublished(consumer string, types []string, published map[string]bool) (list []Unpublished) {
 	if published == nil {
 		return nil
 	}
-	// A consumer that takes both order.paid and order.unpaid has misspelt neither.
+	// A consumer that takes both order.paid and order.unpaid has misspelt neither. But the types of WebhookConsumer
+	// are those of many endpoints.
 	others := maps.Clone(published)
-	for _, eventType := range types {
-		delete(others, eventType)
+	if consumer != WebhookConsumer {
+		for _, eventType := range types {
+			delete(others, eventType)
+		}
 	}
 	for _, eventType := range slices.Sorted(slices.Values(types)) {
 		if !published[eventType] {

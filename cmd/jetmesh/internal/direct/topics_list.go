@@ -83,7 +83,7 @@ func unpublished(list topics.Listing) map[string][]subscribers.Unpublished {
 	}
 	found := map[string][]subscribers.Unpublished{}
 	for consumer := range types {
-		found[consumer] = subscribers.FindUnpublished(types[consumer], published)
+		found[consumer] = subscribers.FindUnpublished(consumer, types[consumer], published)
 	}
 	return found
 }
