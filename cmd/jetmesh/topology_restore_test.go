@@ -216,7 +216,7 @@ func TestRestoreBringsBackWhatPeopleConfigured(t *testing.T) {
 	replay := "webhooks replay " + m.idOf("acme", "webhooks ls")
 	_, times, found := strings.Cut(said, "\njetmesh "+replay)
 	times, _, _ = strings.Cut(times, "\n")
-	if !found || !strings.Contains(said, "were waiting are lost") {
+	if !found || !strings.Contains(said, "were waiting are lost") || !strings.Contains(times, "--all-outboxes") {
 		t.Fatalf("restore said:\n%s", said)
 	}
 	m.expect(exitOK, "", "", replay+times+" --yes")

@@ -121,9 +121,9 @@ func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, resto
 	}
 	created := natsconn.FirstCreated(events.CachedInfo())
 	fmt.Fprint(out, `
-The webhooks that were waiting are lost. To send them again from the rows, run these commands
-against the admin server of each outbox. They also repeat what was delivered in that time: set
---since to when the endpoint last had no backlog, if you know it.
+The webhooks that were waiting are lost. To send them again from the rows, run these commands.
+They also repeat what was delivered in that time: set --since to when the endpoint last had no
+backlog, if you know it.
 
 `)
 	for _, e := range list {
@@ -143,7 +143,7 @@ against the admin server of each outbox. They also repeat what was delivered in 
 		if since.Before(e.CreatedAt) {
 			since = e.CreatedAt
 		}
-		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))
+		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s --all-outboxes\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))
 	}
 	return nil
 }
