@@ -18,10 +18,7 @@ var outboxFinders = map[string]outboxFinder{
 	"events":    findEvent,
 	"scheduled": findEvent,
 	"recurring": findRecurringEvent,
-	"published": func(ctx context.Context, c *client.Client, id string, _ []client.OutboxInfo) ([]string, error) {
-		e, err := c.GetPublishedEvent(ctx, id)
-		return []string{e.Outbox}, err
-	},
+	"published": findPublishedEvent,
 	"sagas": func(ctx context.Context, c *client.Client, id string, _ []client.OutboxInfo) ([]string, error) {
 		found, err := getSagaOrFlow(c, ctx, id)
 		if flow, ok := found.(client.FlowDetail); ok {
@@ -34,6 +31,23 @@ var outboxFinders = map[string]outboxFinder{
 func findEvent(ctx context.Context, c *client.Client, id string, _ []client.OutboxInfo) ([]string, error) {
 	e, err := c.GetEvent(ctx, id)
 	return []string{e.Outbox}, err
+}
+
+func findPublishedEvent(ctx context.Context, c *client.Client, id string, _ []client.OutboxInfo) ([]string, error) {
+	e, err := c.GetPublishedEvent(ctx, id)
+	return []string{e.Outbox}, err
+}
+
+func findWrittenOrPublishedEvent(ctx context.Context, c *client.Client, id string, others []client.OutboxInfo) ([]string, error) {
+	found, err := findEvent(ctx, c, id, others)
+	if err == nil {
+		return found, nil
+	}
+	found, failed := findPublishedEvent(ctx, c, id, others)
+	if isNotFound(failed) { // the first error may name an outbox that did not answer
+		return nil, err
+	}
+	return found, failed
 }
 
 // findRecurringEvent asks each outbox, because several may use one name.
@@ -60,9 +74,13 @@ func isNotFound(err error) bool {
 
 // inItsOutbox calls do for a record. If this outbox lacks the record and one other has it, do runs again in that outbox.
 func (c *adminCall) inItsOutbox(k resource, id string, do func() error) error {
+	return c.inFoundOutbox(k, outboxFinders[k.command], id, do)
+}
+
+// inFoundOutbox is inItsOutbox with a finder of the caller's choice.
+func (c *adminCall) inFoundOutbox(k resource, find outboxFinder, id string, do func() error) error {
 	err := do()
 	missing, ok := errors.AsType[*operate.Error](err)
-	find := outboxFinders[k.command]
 	if !ok || missing.Exit != operate.ExitNotFound || find == nil {
 		return err
 	}

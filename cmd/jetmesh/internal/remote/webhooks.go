@@ -63,6 +63,7 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
 	settings.CommandLineOnly(cmd, "tenant")
+	settings.OneValue(cmd, "tenant")
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return printOne(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
@@ -196,7 +197,7 @@ func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
 			return err
 		}
 		return c.forEach(eventResource.noun, ids, flags.key, func(id string) error {
-			return c.inItsOutbox(eventResource, id, func() error {
+			return c.inFoundOutbox(eventResource, findWrittenOrPublishedEvent, id, func() error {
 				answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
 					return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
 				})
