@@ -229,6 +229,16 @@ func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 	if before.ID != "" && e.narrows(before) {
 		warnings = append(warnings, "waiting events that the new filters exclude are dropped: to send them, restore the filters and replay them")
 	}
+	for _, name := range slices.Sorted(maps.Keys(before.Match)) {
+		if e.Match[name] == "" {
+			warnings = append(warnings, fmt.Sprintf("the filter on %s is removed, because match replaces all filters: to keep it, give %[1]s=%s too", name, before.Match[name]))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(e.Match)) {
+		if strings.EqualFold(name, TenantHeader) {
+			warnings = append(warnings, fmt.Sprintf("match %s does not match the header tenant, because names are case-sensitive: for one tenant's events, create an endpoint and set tenant", name))
+		}
+	}
 	if e.DefaultScheme && before.newestIsStandard() && !e.newestIsStandard() {
 		warnings = append(warnings, "the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end with the old secret. "+
 			"If the receiver verifies Standard Webhooks, rotate to a whsec_ secret")

@@ -172,7 +172,8 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, droppedByPut(r.Body, &old)...)}, nil
+	warnings := append(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old)...)
+	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 
 // DeleteWebhookEndpoint deletes an endpoint. Package hooktaps deletes its tap once no process runs it.
