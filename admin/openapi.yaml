@@ -3592,6 +3592,7 @@ components:
         previewEndsAt: {type: string, format: date-time}
         otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
+        withoutCopy: {type: integer, description: 'of a webhook replay: published events that it leaves out, because endpoints have no copy of them'}
     Refusal:
       type: object
       required: [id, code, detail]
@@ -3649,6 +3650,7 @@ components:
         erasure: {$ref: '#/components/schemas/Erasure', x-go-type-skip-optional-pointer: false}
         otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
+        withoutCopy: {type: integer, description: 'in the response to a webhook replay: published events that it leaves out, because endpoints have no copy of them'}
         otherJobs: {type: array, description: 'in the response to a webhook replay in all outboxes: the ids of the jobs in the others', items: {type: string}}
     JobPage:
       type: object

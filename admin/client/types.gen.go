@@ -1137,6 +1137,9 @@ type BatchPreview struct {
 
 	// Total how many are meant
 	Total int `json:"total"`
+
+	// WithoutCopy of a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
 // BlockedAggregate defines model for BlockedAggregate.
@@ -2612,6 +2615,9 @@ type Job struct {
 	State     JobState  `json:"state"`
 	Total     int       `json:"total"`
 	UpdatedAt time.Time `json:"updatedAt"`
+
+	// WithoutCopy in the response to a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
 // JobKind defines model for Job.Kind.

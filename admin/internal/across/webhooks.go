@@ -60,6 +60,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request)
 			sum.Total += p.Total
 			sum.Count += p.Count
 			sum.Examined += p.Examined
+			sum.WithoutCopy += p.WithoutCopy
 		})
 		preview.Preview = "" // it would stand for one outbox
 		preview.Incomplete, preview.OtherOutboxes = leftOut(ctx, missing)
@@ -67,6 +68,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request)
 	}
 	job, missing, err := sumUp(ctx, s, r, goOn, func(sum, j *client.Job) {
 		sum.Total += j.Total
+		sum.WithoutCopy += j.WithoutCopy
 		sum.OtherJobs = append(sum.OtherJobs, j.Id)
 	})
 	job.Incomplete, job.OtherOutboxes = leftOut(ctx, missing)

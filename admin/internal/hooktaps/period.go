@@ -51,11 +51,7 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 	if err := o.Schema.Check(); err != nil {
 		return err
 	}
-	var names, values []string
-	for name, value := range s.Headers {
-		names = append(names, name)
-		values = append(values, value)
-	}
+	names, values := columnsOf(s.Headers)
 	for {
 		var page []periodRow
 		rows, err := readcommitted.DB{Pool: o.DB}.Query(ctx, o.Schema.SQL(periodRows), p.Consumer, p.After, p.Since, p.Until, published, names, values, periodPageSize)
@@ -78,6 +74,41 @@ func eachRowInPeriod(ctx context.Context, o outbox.Operator, p hookqueue.Gap, pu
 			return nil
 		}
 	}
+}
+
+func columnsOf(headers map[string]string) (names, values []string) {
+	for name, value := range headers {
+		names = append(names, name)
+		values = append(values, value)
+	}
+	return names, values
+}
+
+// countWithoutCopy does not count the events that the relay has yet to copy.
+const countWithoutCopy = `
+select count(*) from {{schema}}.topic_event e
+left join {{schema}}.topic_subscriber s on s.consumer = $1 and s.event_type = e.event_type and not s.removed
+where e.event_type = any($2) and e.position is not null and e.created_at >= $3 and e.created_at < $4
+	and (s.place is null or e.position <= s.place or e.numbered_at < s.start_at)
+	and not exists (select from unnest($5::text[], $6::text[]) h (name, value) where e.headers ->> h.name is distinct from h.value)
+	and not exists (select from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, $1, 0))`
+
+// CountWithoutCopy counts the events that were published in [from, to) and pass an endpoint's filters, but have no copy
+// for endpoints: no endpoint took their type then, or the copy was purged.
+func CountWithoutCopy(ctx context.Context, o outbox.Operator, e *endpoints.Endpoint, from, to time.Time) (n int, err error) {
+	if !e.TakesTopics() {
+		return 0, nil
+	}
+	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
+	if err := o.Schema.Check(); err != nil {
+		return 0, err
+	}
+	names, values := columnsOf(e.Headers())
+	row := readcommitted.DB{Pool: o.DB}.QueryRow(ctx, o.Schema.SQL(countWithoutCopy), endpoints.TopicsConsumer, e.Types, from, to, names, values)
+	if err := row.Scan(&n); err != nil {
+		return 0, fmt.Errorf("admin: count published events without a copy: %w", err)
+	}
+	return n, nil
 }
 
 // widen makes a missed period, which has the times of NATS, cover its rows, which may have those of Postgres.

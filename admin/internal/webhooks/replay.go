@@ -115,11 +115,28 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 			})
 		}
 	}
+	withoutCopy := 0
+	if !b.FailedOnly {
+		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
+			return handler.Out{}, err
+		}
+	}
+	var out handler.Out
 	if t := access.TenantOf(ctx); t != nil {
 		doc.Tenant = t.Name
-		return s.replayForTenant(ctx, doc, b.DryRun, selected)
+		out, err = s.replayForTenant(ctx, doc, b.DryRun, selected)
+	} else {
+		out, err = s.jobs().Start(ctx, doc, bulk.Options{DryRun: b.DryRun, Preview: b.Preview}, selected)
 	}
-	return s.jobs().Start(ctx, doc, bulk.Options{DryRun: b.DryRun, Preview: b.Preview}, selected)
+	switch body := out.Body.(type) {
+	case client.BatchPreview:
+		body.WithoutCopy = withoutCopy
+		out.Body = body
+	case client.Job:
+		body.WithoutCopy = withoutCopy
+		out.Body = body
+	}
+	return out, err
 }
 
 // replayForTenant starts a tenant's replay. So that tenants cannot hold up operators' jobs, each gets one small job at

@@ -82,6 +82,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return err
 		}
 		c.hintAtLeftOut(preview.Value.OtherOutboxes)
+		c.hintAtMissingCopies(preview.Value.WithoutCopy)
 		if preview.Value.Incomplete {
 			c.printHint("The count is incomplete: some %ss cannot be reached now.", k.noun)
 		}
@@ -115,8 +116,12 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if started.Value.Incomplete {
 		c.remark("incomplete", true)
 	}
+	if n := started.Value.WithoutCopy; n > 0 {
+		c.remark("withoutCopy", n)
+	}
 	if bulk.yes {
 		defer c.hintAtLeftOut(started.Value.OtherOutboxes)
+		defer c.hintAtMissingCopies(started.Value.WithoutCopy)
 	}
 	switch {
 	case !bulk.detach:
@@ -127,6 +132,13 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 		_, err = fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 	}
 	return cmp.Or(err, incompleteError(k, started.Value.Incomplete))
+}
+
+// hintAtMissingCopies says how many published events a webhook replay cannot send.
+func (c *adminCall) hintAtMissingCopies(n int) {
+	if n > 0 {
+		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
+	}
 }
 
 // incompleteError returns the error for an action in which an outbox did not do its part, or nil.

@@ -54,10 +54,12 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			p.Preview = &preview.Value
 			sum.Count += preview.Value.Count
 			sum.RefusedCount += refusedCount(preview.Value)
+			sum.WithoutCopy += preview.Value.WithoutCopy
 			p.Preview.OtherOutboxes = nil
 		}
 		return err
 	})
+	c.hintAtMissingCopies(sum.WithoutCopy)
 	if bulk.dryRun {
 		return c.printParts(k, v, parts)
 	}

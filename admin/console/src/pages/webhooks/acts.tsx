@@ -69,7 +69,8 @@ function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
     const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
     const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body, ...everywhere() }));
     const but = job.otherOutboxes ? `, but none of ${job.otherOutboxes.join(', ')}` : '';
-    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}${but}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
+    const leftOut = job.withoutCopy ? `. Left out: ${count(job.withoutCopy, 'published event')} without a copy for endpoints` : '';
+    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}${but}${leftOut}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
     again();
   };
   return (
