@@ -30,7 +30,7 @@ func (r Registry) CreateIf(ctx context.Context, e Endpoint, by string, allow fun
 	e.Revision, err = r.set.Add(ctx, keyPrefix+e.ID, func() ([]byte, error) {
 		queued, err := r.admit(ctx, &e, allow)
 		if err == nil && e.Owner {
-			err = r.checkUnowned(ctx, &e)
+			err = r.succeedOwner(ctx, &e)
 		}
 		if err != nil {
 			return nil, err

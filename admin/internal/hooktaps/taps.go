@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/internal/handler"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
@@ -127,7 +128,8 @@ func (t *Reconciler) Reconcile(ctx context.Context) error {
 }
 
 // remove deletes a tap with its failure records and its delivery log. It fails while a process still runs the tap, and
-// the next Reconcile tries again.
+// the next Reconcile tries again. An owner's checkpoint and failure records stay until its consumer has another owner,
+// which would otherwise be sent the handled and skipped events.
 func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error {
 	id, _ := endpoints.IDOf(tap)
 	if _, err := t.deps.Endpoints.Get(ctx, id); !errors.Is(err, endpoints.ErrNotFound) { // confirm the removal: the list may be stale, and the tap's position cannot be restored
@@ -138,15 +140,29 @@ func (t *Reconciler) remove(ctx context.Context, tap string, queued bool) error 
 			return err
 		}
 	}
-	done, err := t.deps.Mesh.EndSubscription(ctx, tap, mesh.RemoveOptions{Forget: true})
+	s, err := t.deps.Mesh.Subscription(ctx, tap)
 	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 		return err
 	}
-	t.deps.Failures.Forget(tap)
+	forget := true
+	if s.Kind == mesh.KindOwner && len(s.Consumers) == 1 {
+		owner, err := meshaccess.Engine(t.deps.Mesh).Registry.ClaimedBy(ctx, s.Consumers[0])
+		if err != nil || owner == "" && s.Durable == nil {
+			return err
+		}
+		forget = owner != "" && owner != tap
+	}
+	done, err := t.deps.Mesh.EndSubscription(ctx, tap, mesh.RemoveOptions{Forget: forget})
+	if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
+		return err
+	}
+	if forget {
+		t.deps.Failures.Forget(tap)
+		t.log.Info().Str("endpoint", id).Int("records", done.Records).Int("dead_letters", done.DeadLetters).Msg("deleted the failure records and dead letters of a removed webhook endpoint")
+	}
 	if err := (endpoints.Attempts{Mesh: t.deps.Mesh}).Forget(ctx, id); err != nil {
 		return err
 	}
-	t.log.Info().Str("endpoint", id).Int("records", done.Records).Int("dead_letters", done.DeadLetters).Msg("deleted the failure records and dead letters of a removed webhook endpoint")
 	return t.deps.EndpointStates.Forget(ctx, tap, endpoints.StateKey)
 }
 
