@@ -167,7 +167,6 @@ deliveries, and nothing else. It takes no --permission.`,
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
 	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "consumer whose events the tenant's endpoints may get; may be repeated (default webhook)")
 	settings.CommandLineOnly(cmd, "tenant", "consumer", "name", "permission", "expires-in")
-	settings.OneValue(cmd, "tenant")
 	return cmd
 }
 

@@ -63,7 +63,6 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 	var p client.ListWebhookEndpointsParams
 	cmd.Flags().StringVar(&p.Tenant, "tenant", "", "only endpoints of this tenant")
 	settings.CommandLineOnly(cmd, "tenant")
-	settings.OneValue(cmd, "tenant")
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return printOne(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {

@@ -222,7 +222,6 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
 	settings.CommandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
 	settings.CheckEmpty(cmd, "owner", "tenant")
-	settings.OneValue(cmd, "owner", "tenant")
 	f.register(cmd)
 	secret.register(cmd)
 	return cmd
