@@ -1137,6 +1137,9 @@ type BatchPreview struct {
 
 	// Total how many are meant
 	Total int `json:"total"`
+
+	// WithoutCopy of a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
 // BlockedAggregate defines model for BlockedAggregate.
@@ -2618,6 +2621,9 @@ type Job struct {
 	// Undercounted the job was cancelled after its server had died: done, replayed and refusedCount may lack the last steps
 	Undercounted bool      `json:"undercounted,omitempty,omitzero"`
 	UpdatedAt    time.Time `json:"updatedAt"`
+
+	// WithoutCopy in the response to a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
 // JobKind defines model for Job.Kind.

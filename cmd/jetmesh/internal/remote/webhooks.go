@@ -196,7 +196,7 @@ func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
 			return err
 		}
 		return c.forEach(eventResource.noun, ids, flags.key, func(id string) error {
-			return c.inItsOutbox(eventResource, id, func() error {
+			return c.inFoundOutbox(eventResource, findWrittenOrPublishedEvent, id, func() error {
 				answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
 					return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
 				})

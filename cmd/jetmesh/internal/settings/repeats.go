@@ -12,7 +12,7 @@ import (
 // selectingFlags choose what a command shows or changes. Of other flags the last value counts, so that a script can
 // override its defaults.
 var selectingFlags = []string{
-	"actor", "aggregate-id", "aggregate-type", "before", "consumer", "error-text", "failed-since", "from", "key", "name", "outbox", "outcome", "search",
+	"actor", "aggregate-id", "aggregate-type", "before", "consumer", "error-text", "failed-since", "from", "key", "name", "outbox", "outcome", "owner", "search",
 	"service", "since", "source", "state", "status", "subscriber", "subscription", "target", "tenant", "to", "trace-id", "type", "until", "waiting",
 }
 
