@@ -4,9 +4,13 @@ package outboxtest_test
 
 import (
 	"context"
+	"errors"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/mesh"
@@ -79,4 +83,73 @@ func TestAdvanceMakesEventsDueInTheirOrder(t *testing.T) {
 		mu.Unlock()
 	}
 	spy.Fails("negative", func() { env.Advance(-time.Second) })
+}
+
+func TestAdvanceHandlesEachEventBeforeTheNextIsDue(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"written", "scheduled", "recurring"} {
+		t.Run(first, func(t *testing.T) {
+			t.Parallel()
+			env := outboxtest.New(t, outboxtest.Config{})
+			pay := mesh.Route[int]{Consumer: "park", Type: "pay", AggregateType: "car"}
+			env.Handle(
+				mesh.Handle(mesh.RawRoute("park", "fine"), succeed),
+				mesh.Handle(mesh.RawRoute("park", "receipt"), succeed),
+				outbox.Handle(env.Outbox, pay, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) error {
+					if _, err := tx.Exec(ctx, `delete from mesh.scheduled where event_type = 'fine'`); err != nil {
+						return err
+					}
+					_, err := env.Outbox.Write(ctx, tx, mesh.Event{Consumer: "park", Type: "receipt", AggregateType: "car", AggregateID: "1",
+						Payload: []byte("1"), IdempotencyKey: "receipt", NotBefore: time.Now().Add(time.Hour)})
+					return err
+				}),
+			)
+			payment := pay.New("1", 1)
+			switch first {
+			case "written":
+				env.Write(payment)
+			case "scheduled":
+				payment.NotBefore = time.Now().Add(time.Hour)
+				env.Write(payment)
+			case "recurring":
+				env.Handle(env.Outbox.Recur(outbox.Recurring{Name: "pay", Cron: "@daily", Event: payment}))
+			}
+			env.Write(mesh.Event{Consumer: "park", Type: "fine", NotBefore: time.Now().Add(25 * time.Hour)})
+			env.Advance(48 * time.Hour)
+			env.Settle()
+			var fines, receipts int
+			err := env.Pool.QueryRow(t.Context(), `select count(*) filter (where event_type = 'fine'), count(*) filter (where event_type = 'receipt') from mesh.outbox`).
+				Scan(&fines, &receipts)
+			if err != nil || fines != 0 {
+				t.Errorf("%d fines (%v), want the payment to cancel the fine", fines, err)
+			}
+			if first != "written" && receipts != 0 {
+				t.Error("an event that was scheduled on the way has lost its wait")
+			}
+		})
+	}
+}
+
+func TestSettleLeavesHeldEventsUntilTheyAreFree(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	var mended atomic.Bool
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, delivery) error {
+		if !mended.Load() {
+			return mesh.Permanent(errors.New("broken"))
+		}
+		return nil
+	})
+	sub.Ordered = true
+	sub.HoldOnFailure = true
+	env.Handle(sub)
+	event := mesh.Event{Consumer: "mail", Type: "due"}
+	head, second, third := env.Write(event), env.Write(event), env.Write(event)
+	env.Settle()
+	env.RequireExhausted(head, "broken")
+	mended.Store(true)
+	env.Replay(head)
+	env.Settle()
+	env.RequireHandled(second)
+	env.RequireHandled(third)
 }

@@ -8,12 +8,13 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/hold"
 )
 
-// Settle runs the relay and the handlers until every event is handled, skipped or exhausted. It also waits for taps,
-// for the subscribers' copies of published events, and for events that handlers write or publish. Events for a consumer
-// without a subscription stay pending, because they belong to another service. Scheduled events count once they are due
-// (see [Env.Advance]), unless another event has taken their key.
+// Settle runs the relay and the handlers until every event is handled, skipped, exhausted, or held behind an exhausted
+// one. It also waits for taps, for the subscribers' copies of published events, and for events that handlers write or
+// publish. Events for a consumer without a subscription stay pending, because they belong to another service. Scheduled
+// events count once they are due (see [Env.Advance]), unless another event has taken their key.
 //
 // After Env.Timeout it fails the test and lists the events.
 func (e *Env) Settle() {
@@ -54,9 +55,10 @@ func (e *Env) start(chosen func(mesh.Subscription) bool) {
 // countEvents reads all tables in one snapshot, so it cannot miss an event that the relay is moving.
 const countEvents = `
 select count(*), count(*) filter (where consumer = any($1) and (status in ('pending', 'dispatching') or status = 'failed' and next_retry_at is not null)
+			and not ` + hold.Blocked + `
 		or unowned and consumer = any($2) and (select unowned_from from {{schema}}.meta) ? consumer),
 	(select count(*) from ` + dueEvents + ` where not taken) + (select count(*) from {{schema}}.recurring where check_at <= now()), ` + countUncopied + `
-from {{schema}}.outbox`
+from {{schema}}.outbox r`
 
 // unsettled describes the work that is still in progress, or returns "". It reads the table before and after the
 // stream, because a tap may write an event and ack its own message in between.

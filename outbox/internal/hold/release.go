@@ -25,6 +25,9 @@ with page as materialized (
 select (select count(*) from page), (select coalesce(max(seq), 0) from page), coalesce(array_agg(f.seq), '{}'), coalesce(array_agg(f.id), '{}')
 from free, unnest(free.seqs, free.ids) as f (seq, id)`
 
+// Blocked is the SQL condition that row r is held, and that the scan will not release it yet.
+const Blocked = `(r.tracked_status is not distinct from 'held' and coalesce((select p.status <> 'dispatched' ` + fromEarlierRows + ` limit 1), false))`
+
 // A Page is one step of the scan over the held rows.
 type Page struct {
 	Rows int   // held rows in the page; fewer than PageSize in the last one
