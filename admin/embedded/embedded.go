@@ -29,13 +29,14 @@ func Run(ctx context.Context, cfg Config) error {
 
 // A Server is one instance of a service with an embedded mesh. Its methods are safe for concurrent use.
 type Server struct {
-	cfg     Config
-	times   leaseTimes
-	monitor *health.Monitor
-	startup *startup.Signal
-	atEnd   func() // the subscriptions' AtEnd functions, which must not run when only the lease ends
-	started atomic.Bool
-	state   atomic.Pointer[state]
+	cfg      Config
+	times    leaseTimes
+	patience time.Duration // how long a conflict lasts before it is reported
+	monitor  *health.Monitor
+	startup  *startup.Signal
+	atEnd    func() // the subscriptions' AtEnd functions, which must not run when only the lease ends
+	started  atomic.Bool
+	state    atomic.Pointer[state]
 }
 
 // A state is what a server is doing, as readiness reports it.
@@ -50,7 +51,7 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.prepare(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, times: defaultTimes, monitor: health.NewEmptyMonitor(cfg.Logger), startup: startup.New()}
+	s := &Server{cfg: cfg, times: defaultTimes, patience: time.Minute, monitor: health.NewEmptyMonitor(cfg.Logger), startup: startup.New()}
 	s.cfg.Subscriptions, s.atEnd = meshaccess.Private.Reusable(cfg.Subscriptions)
 	s.state.Store(&state{text: "Run has not been called"})
 	s.monitor.Checker.Note = func() string { return s.state.Load().text }
@@ -91,7 +92,8 @@ func (s *Server) WaitStarted(ctx context.Context) error { return s.startup.Wait(
 
 // Run migrates the outbox, waits until no other instance is active, and runs NATS, the relay, the handlers and the
 // console until ctx ends. It then stops as [service.Service.Run] does, stops NATS, and returns nil. It continues
-// through outages of Postgres. It may be called once.
+// through outages of Postgres. If the database is an unadopted copy, or a subscription does not fit its durable, Run
+// logs the error, is not ready, and keeps NATS up until an operator has acted. It may be called once.
 func (s *Server) Run(ctx context.Context) (err error) {
 	if s.started.Swap(true) {
 		return errors.New("embedded: Run called twice")
@@ -114,6 +116,7 @@ func (s *Server) run(ctx context.Context) error {
 	if err := s.Migrate(ctx); err != nil {
 		return err
 	}
+	defer s.watchOtherService(ctx)()
 	dir, err := openFolder(ctx, s.cfg.Dir, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
 	if err != nil {
 		return err

@@ -16,7 +16,7 @@ import (
 // A folder is Config.Dir, locked for this process. The operating system frees the lock when the process dies.
 type folder struct {
 	path string
-	id   string // tells this folder from another at the same path
+	id   string // tells this folder and its current store from any other
 	lock *flock.Flock
 }
 
@@ -45,14 +45,18 @@ func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, er
 	id, err := os.ReadFile(f.file("id"))
 	f.id = string(id)
 	if errors.Is(err, fs.ErrNotExist) {
-		f.id = rand.Text()
-		err = f.write("id", f.id)
+		err = f.renewID()
 	}
 	if err != nil {
 		f.close()
 		return nil, err
 	}
 	return f, nil
+}
+
+func (f *folder) renewID() error {
+	f.id = rand.Text()
+	return f.write("id", f.id)
 }
 
 func (f *folder) close() { _ = f.lock.Unlock() } // the lock ends with the process at the latest

@@ -35,12 +35,14 @@ var defaultTimes = leaseTimes{renew: time.Second, trust: 10 * time.Second, expir
 //
 // The lease is a row of table admin_backup, which only the schema's owner may write and `jetmesh outbox detach`
 // empties. No bucket has the row's name, so backups ignore it. Column revision identifies one tenure and is 0 while
-// the lease is free; saved_at is the last renewal. The document names the holder and the folder of the latest store.
+// the lease is free; saved_at is the last renewal. The document names the holder, its subscriptions, and the folder of
+// the latest store.
 type lease struct {
-	db             readcommitted.DB // has its own connection, so that busy handlers cannot delay a renewal
-	schema         outbox.Schema
-	times          leaseTimes
-	holder, folder string // this instance's host and path, and its folder's id
+	db     readcommitted.DB // has its own connection, so that busy handlers cannot delay a renewal
+	schema outbox.Schema
+	times  leaseTimes
+	holder string // this instance's host and path
+	folder *folder
 
 	tenure   int64
 	deadline expiry.Deadline
@@ -61,7 +63,7 @@ func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times lease
 	if err != nil {
 		return nil, fmt.Errorf("embedded: open a connection for the lease: %w", err)
 	}
-	return &lease{db: readcommitted.DB{Pool: own}, schema: schema, times: times, holder: host + ":" + dir.path, folder: dir.id}, nil
+	return &lease{db: readcommitted.DB{Pool: own}, schema: schema, times: times, holder: host + ":" + dir.path, folder: dir}, nil
 }
 
 func (l *lease) close() { l.db.Pool.Close() }
@@ -86,7 +88,7 @@ func (l *lease) take(ctx context.Context, takeExpired bool) (holder string, err 
 	defer cancel()
 	asked := time.Now()
 	l.tenure = rand.Int64N(math.MaxInt64) + 1
-	err = l.db.QueryRow(ctx, l.schema.SQL(takeLease), l.holder, l.folder, l.tenure, takeExpired, l.times.expiry.Milliseconds(), l.ousted).
+	err = l.db.QueryRow(ctx, l.schema.SQL(takeLease), l.holder, l.folder.id, l.tenure, takeExpired, l.times.expiry.Milliseconds(), l.ousted).
 		Scan(&l.store.folder, &l.store.holder, nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = l.db.QueryRow(ctx, l.schema.SQL(selectHolder)).Scan(&holder)
@@ -111,11 +113,13 @@ func (l *lease) update(ctx context.Context, assignments string, args ...any) err
 	return err
 }
 
-// recordStore notes that this instance's store is the latest from now on. It retries until ctx ends.
-func (l *lease) recordStore(ctx context.Context) error {
-	const record = `document = (document::jsonb || jsonb_build_object('storeFolder', $2::text, 'storeHolder', $3::text))::json`
+// recordStore notes that this instance's store is the latest from now on, and which subscriptions it runs. It retries
+// until ctx ends.
+func (l *lease) recordStore(ctx context.Context, subscriptions []string) error {
+	const record = `document = (document::jsonb || jsonb_build_object('folder', $2::text, 'storeFolder', $2::text, 'storeHolder', $3::text,
+		'subscriptions', $4::text[], 'subscriptionsOf', revision::text))::json`
 	for range retry.NowAndEvery(ctx, l.times.renew) {
-		if l.update(ctx, record, l.folder, l.holder) == nil {
+		if l.update(ctx, record, l.folder.id, l.holder, subscriptions) == nil {
 			return nil
 		}
 	}

@@ -17,23 +17,32 @@ import (
 // noReconnect closes a connection when the server stops, which ends the work on it without waiting for timeouts.
 var noReconnect = []nats.Option{nats.NoReconnect(), nats.RetryOnFailedConnect(false), nats.NoCallbacksAfterClientClose()}
 
-// checkStore warns if the folder lacks the latest store. It sets an older store aside, which would deliver events again
-// that have since been handled or skipped.
+// checkStore warns if the folder lacks the latest store, and sets any other store aside. An older one would deliver
+// events again that have since been handled or skipped. Another database's would have its events handled in this one.
 func (s *Server) checkStore(dir *folder, l *lease) (lost bool, err error) {
-	if l.store.folder == "" || l.store.folder == dir.id && dir.hasStore() {
+	if l.store.folder == dir.id && dir.hasStore() {
 		return false, nil
 	}
-	log := s.cfg.Logger.With().Str("dir", dir.path).Str("latest", l.store.holder)
-	if dir.hasStore() {
+	log := s.cfg.Logger.With().Str("dir", dir.path)
+	hadStore := dir.hasStore()
+	if hadStore {
 		aside, err := dir.setStoreAside()
 		if err != nil {
 			return true, fmt.Errorf("embedded: set the outdated NATS store aside: %w", err)
 		}
 		log = log.Str("set_aside", aside)
 	}
+	// A database that knows the former id must not take the new store for its own.
+	if err := dir.renewID(); err != nil {
+		return true, fmt.Errorf("embedded: Config.Dir: %w", err)
+	}
 	logger := log.Logger()
-	logger.Warn().Msg("this folder lacks the latest NATS store; starting without its failure records and dead letters")
-	return true, nil
+	if l.store.folder != "" {
+		logger.Warn().Str("latest", l.store.holder).Msg("this folder lacks the latest NATS store; starting without its failure records, dead letters and pauses")
+	} else if hadStore {
+		logger.Warn().Msg("the NATS store in this folder is not the store of this database; starting with an empty one")
+	}
+	return l.store.folder != "" || hadStore, nil
 }
 
 // startNATS starts the server with the users of nats.conf and new passwords, and returns each role's URL.

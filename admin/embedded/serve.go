@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/sync/errgroup"
@@ -62,16 +63,15 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 	if err != nil {
 		return err
 	}
-	// With their durables in place, the relay does not take the first events for those of an unknown consumer.
-	if err := m.Place(ctx, s.cfg.Subscriptions...); err != nil {
-		return err
-	}
 	if err := s.writeEnv(dir, urls[mesh.RoleAdmin], console); err != nil {
 		return err
 	}
 	defer os.Remove(dir.file("env"))
+	if err := s.awaitAdmission(ctx, m); err != nil {
+		return err
+	}
 	// An instance that has failed up to here has handled nothing, so the former store is still the latest.
-	if err := l.recordStore(ctx); err != nil {
+	if err := l.recordStore(ctx, s.subscriptionNames()); err != nil {
 		return err
 	}
 	done, err := s.monitor.AddCollectors(svc.Collector(), a.Collector())
@@ -86,6 +86,7 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 	}
 	entry.Msg("this instance is active")
 	defer s.startup.Follow(svc.WaitStarted)()
+	defer s.watchOtherRelay(ctx, m)()
 	return runWithConsole(ctx, held, svc, a, console)
 }
 
@@ -102,7 +103,7 @@ func runWithConsole(ctx, held context.Context, svc *service.Service, a *admin.Ad
 	return parts.Wait()
 }
 
-// newAdmin builds the admin API, and makes sure that a token opens it. In a new store it first restores the tokens,
+// newAdmin builds the admin API, and creates the first token. In a new store it first restores the tokens,
 // rules and endpoints of the former one.
 func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restore bool) (*admin.Admin, error) {
 	cfg := s.cfg.admin(m)
@@ -120,8 +121,17 @@ func (s *Server) newAdmin(ctx context.Context, m *mesh.Mesh, dir *folder, restor
 		}
 	}
 	tokens, err := a.Service.Tokens.List(ctx) // includes revoked tokens, so a revocation is never undone
-	if err != nil || len(tokens) > 0 {
-		return a, err
+	if err != nil {
+		return nil, err
+	}
+	if len(tokens) > 0 {
+		text, _ := os.ReadFile(dir.file("token")) // a missing file has no token either
+		inFolder := slices.ContainsFunc(tokens, func(t admin.Token) bool { return strings.Contains(string(text), t.ID) })
+		if restore && !inFolder { // a new token for each new folder would leave many with all permissions
+			s.cfg.Logger.Warn().Str("file", dir.file("token")).Str("env", dir.file("env")).
+				Msg("this folder has no token for the console: use a former one, or run `jetmesh token create`")
+		}
+		return a, nil
 	}
 	_, text, err := a.Service.Tokens.Create(ctx, "first", []string{"*"}, 0)
 	if err == nil {

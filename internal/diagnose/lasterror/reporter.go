@@ -146,6 +146,23 @@ with expired as (delete from {{schema}}.process_error where seen_at < now() - in
 insert into {{schema}}.process_error (key, report) values ($1, $2::text::jsonb)
 on conflict (key) do update set report = excluded.report, seen_at = now()`
 
+// StoreIn writes a report for a process that has no [Reporter]. The report expires unless it is written again, which
+// also repairs a failed write.
+func (r *Report) StoreIn(ctx context.Context, db Database) {
+	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	if data, err := json.Marshal(r); err == nil {
+		_ = db(ctx, upsertSQL, r.key(), string(data))
+	}
+}
+
+// DeleteFrom undoes [Report.StoreIn]. If that fails, the report expires.
+func (r *Report) DeleteFrom(db Database) {
+	ctx, cancel := context.WithTimeout(context.Background(), writeTimeout)
+	defer cancel()
+	_ = db(ctx, `delete from {{schema}}.process_error where key = $1`, r.key())
+}
+
 // store ignores errors: the process's log has the failures already.
 func (r *Reporter) store(ctx context.Context, f *failures) {
 	report := r.Report
@@ -177,7 +194,7 @@ func (r *Reporter) withdraw() {
 		_ = r.changeDocument(context.Background(), func(d document) { delete(d, r.Report.key()) })
 	}
 	if r.inDatabase {
-		_ = r.exec(context.Background(), `delete from {{schema}}.process_error where key = $1`, r.Report.key())
+		r.Report.DeleteFrom(r.Database)
 	}
 	r.inNATS = false
 	r.inDatabase = false

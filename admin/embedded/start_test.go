@@ -1,0 +1,190 @@
+//go:build full
+
+package embedded_test
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/admin/embedded"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// operate runs fn as the command line would, with the file env.
+func (i *instance) operate(fn func(*mesh.Mesh) error) {
+	t := i.site.t
+	t.Helper()
+	m := connect(t, i.variable("JETMESH_NATS_URL"))
+	defer m.Conn().Close()
+	if err := fn(m); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func (i *instance) awaitOverview(text string, shown bool) {
+	t := i.site.t
+	t.Helper()
+	meshtest.Await(t, "the overview to show or drop "+text, func() bool {
+		req, err := http.NewRequestWithContext(t.Context(), "GET", i.variable("JETMESH_ADMIN_URL")+"/api/v1/admin/outbox/overview", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Close = true
+		req.Header.Set("Authorization", "Bearer "+i.read("token"))
+		res, err := http.DefaultClient.Do(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer res.Body.Close()
+		body, err := io.ReadAll(res.Body)
+		return err == nil && res.StatusCode == 200 && strings.Contains(string(body), text) == shown
+	})
+}
+
+func TestStoreOfAnotherDatabaseIsNeverUsed(t *testing.T) {
+	t.Parallel()
+	prod, stage := newSite(t, pgtest.Pool(t, meshtest.Migrate)), newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	dir := t.TempDir()
+	for _, s := range []*site{prod, stage, prod, stage} {
+		i := s.start("shop", embedded.Config{Dir: dir, Subscriptions: orders(mesh.Permanent(io.EOF))})
+		i.awaitActive().checkDeadLetters(0)
+		s.AwaitStatus(s.write(), "failed")
+		i.stop()
+	}
+	if !stage.log.Has("not the store of this database") {
+		t.Error("want a warning about the other database's store")
+	}
+}
+
+func TestNewFolderSaysWhatItLacks(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	s.start("old", embedded.Config{}).awaitActive().stop()
+	next := s.start("next", embedded.Config{}).awaitActive()
+	for _, want := range []string{"jetmesh token create", "pauses"} {
+		if !next.logged(want) {
+			t.Errorf("the log lacks %q", want)
+		}
+	}
+}
+
+func TestDeployTurnsOrderOn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	dir := t.TempDir()
+	for _, want := range []struct{ ordered, hold bool }{{false, false}, {true, false}, {true, true}} {
+		subs := orders(nil)
+		subs[0].Ordered = want.ordered
+		subs[0].HoldOnFailure = want.hold
+		id := s.write()
+		i := s.start("shop", embedded.Config{Dir: dir, Subscriptions: subs}).awaitActive()
+		s.AwaitStatus(id, "dispatched")
+		i.operate(func(m *mesh.Mesh) error {
+			list, err := m.Durables(t.Context())
+			if len(list) != 1 || list[0].Ordered != want.ordered || list[0].HoldOnFailure != want.hold {
+				t.Errorf("the durables are %+v, want one with %+v", list, want)
+			}
+			return err
+		})
+		i.stop()
+	}
+}
+
+func TestRefusedSubscriptionLeavesNATSToTheOperator(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	old := s.start("old", embedded.Config{}).awaitActive()
+	old.stop()
+	renamed := orders(nil)
+	renamed[0].Name = "sales"
+	next := s.start("next", embedded.Config{Dir: old.dir, Subscriptions: renamed}).awaitReadyz(503, "waiting for an operator")
+	next.operate(func(m *mesh.Mesh) error {
+		_, err := m.EndSubscription(t.Context(), "orders", mesh.RemoveOptions{})
+		return err
+	})
+	next.awaitActive()
+	s.AwaitStatus(s.write(), "dispatched")
+}
+
+func TestRestoredDumpIsAdoptedThroughTheEmbeddedNATS(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	old := s.start("old", embedded.Config{}).awaitActive()
+	s.AwaitStatus(s.write(), "dispatched")
+	old.stop()
+	if _, err := s.Pool.Exec(t.Context(), `update mesh.meta set home = '1/1'`); err != nil { // as in a dump of another database
+		t.Fatal(err)
+	}
+	id := s.write()
+	next := s.start("next", embedded.Config{Dir: old.dir}).awaitReadyz(503, "waiting for an operator: outbox: this database is a copy")
+	next.operate(func(m *mesh.Mesh) error {
+		op := outbox.Operator{DB: s.Pool, Mesh: m}
+		adoption, err := op.Adoption(t.Context())
+		if err != nil {
+			return err
+		}
+		return op.Adopt(t.Context(), adoption)
+	})
+	s.AwaitStatus(id, "dispatched")
+}
+
+func TestOverviewNamesASecondServiceThatWaits(t *testing.T) {
+	t.Parallel()
+	for _, folder := range []string{"same", "other"} {
+		t.Run(folder, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+			active := s.start("shop", embedded.Config{}).awaitActive()
+			mail := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+			cfg := embedded.Config{Subscriptions: append(orders(nil), mail)}
+			if folder == "same" {
+				cfg.Dir = active.dir
+			}
+			replica, second := s.prepare("replica", embedded.Config{}), s.prepare("mail", cfg)
+			for _, i := range []*instance{replica, second} {
+				i.ShortenPatience()
+				i.start().awaitReadyz(200, "waiting until")
+			}
+			const text = "does not run its subscriptions: mail"
+			active.awaitOverview(text, true)
+			if replica.logged(`"level":"warn"`) {
+				t.Error("the replica has warned")
+			}
+			second.stop()
+			active.awaitOverview(text, false)
+		})
+	}
+}
+
+func TestOverviewNamesARelayOnAnotherNATS(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	_, nc := natstest.Start(t)
+	meshtest.On(t, s.Pool, nc) // creates the streams
+	m, err := mesh.New(nc, mesh.Config{Instance: "stray", Logger: s.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stray, err := outbox.NewRelay(s.Pool, m, outbox.RelayConfig{PollInterval: 100 * time.Millisecond, Logger: s.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop := s.Run("stray", stray.Run)
+	meshtest.Await(t, "the stray relay to work", func() bool { return stray.Stats().Active })
+	shop := s.prepare("shop", embedded.Config{})
+	shop.ShortenPatience()
+	const text = "relay stray has the outbox's lease, but does not use the embedded NATS"
+	shop.start().awaitActive().awaitOverview(text, true)
+	id := s.write()
+	stop()
+	s.AwaitStatus(id, "dispatched")
+	shop.awaitOverview(text, false)
+}
