@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/admin"
@@ -172,6 +173,39 @@ func TestEraseReachesFlows(t *testing.T) {
 	}
 	if d := answer[client.FlowDetail](t, s.ask("GET", flowsPath+"/"+dead, "")); !d.Erased || !slices.Equal(d.Actions, []string{"resolve"}) {
 		t.Errorf("got %+v; want an erased flow that can only be resolved", d)
+	}
+}
+
+func TestEraseReachesAnEventThatAFlowOfAnotherAggregateTypeHolds(t *testing.T) {
+	t.Parallel()
+	env, ctx := meshtest.New(t), t.Context()
+	box, signed := outbox.New(env.Pool), mesh.Topic[string]{Type: "member.signed", AggregateType: "member"}
+	runner := flow.New(box, flow.Definition[string]{Name: "join", Steps: []flow.Step[string]{flow.Sleep[string](time.Hour), flow.Await[string](signed)}})
+	env.Relay(outbox.RelayConfig{})
+	m, _ := env.Handle(runner.Subscription())
+	holds := func(condition string) bool { return env.Pool.QueryRow(ctx, `select where `+condition).Scan() == nil }
+	meshtest.Await(t, "the flow to subscribe", func() bool { return holds(`exists (select from mesh.topic_subscriber)`) })
+	if err := outbox.InTx(ctx, env.Pool, func(tx pgx.Tx) error { return runner.Start(ctx, tx, "k2", "gym") }); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := env.Pool.Exec(ctx, `select mesh.publish('member.signed', 'member', 'k2', '"Ann"')`); err != nil {
+		t.Fatal(err)
+	}
+	const hasPayload = `exists (select from mesh.flow where progress::text like '%"payload"%')`
+	meshtest.Await(t, "the flow to keep the event", func() bool {
+		return holds(hasPayload) && env.Count(outbox.StatusPending)+env.Count(outbox.StatusDispatching) == 0
+	})
+
+	eraser := admin.Eraser{DB: env.Pool, Mesh: m}
+	if _, err := eraser.Erase(ctx, "customer", "k2"); err != nil || !holds(hasPayload) {
+		t.Errorf("got %v; want the flow left alone by the erasure of a third aggregate type", err)
+	}
+	if report, err := eraser.Erase(ctx, "member", "k2"); !errors.Is(err, admin.ErrUnfinished) || len(report.Unfinished) != 1 {
+		t.Errorf("got %+v, %v; want a refusal that names the flow", report, err)
+	}
+	eraser.SkipUnfinished = true
+	if _, err := eraser.Erase(ctx, "member", "k2"); err != nil || holds(hasPayload) {
+		t.Errorf("got %v; want the event erased from the flow", err)
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/pg/anydriver"
 )
 
-// flows finds the aggregate's flows. A flow with the same id and another aggregate type may be somebody else's, so the
-// report only names it.
+// flows finds the aggregate's flows, and those that hold one of its events. Any other flow with the same id may be
+// somebody else's, so the report only names it.
 func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 	store := flowstore.Store{DB: x.DB, Schema: x.Schema}
 	if ok, err := store.Readable(ctx); !ok {
@@ -24,7 +24,7 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 			return nil, err
 		}
 		for _, f := range page {
-			if f.AggregateType != x.aggregateType {
+			if f.AggregateType != x.aggregateType && !f.HoldsEventOf(x.aggregateType) {
 				if !f.Erased {
 					x.recipients[fmt.Sprintf("flow %s with the same id, whose aggregate type is %s", f.Definition, f.AggregateType)] = true
 				}

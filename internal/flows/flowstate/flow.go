@@ -230,6 +230,19 @@ func (f *Flow) AggregateTypeOf(l LooseEnd) string {
 	return cmp.Or(l.Answer.AggregateType, required, f.AggregateType)
 }
 
+// HoldsEventOf reports whether the flow stores the payload of an event of an aggregate type.
+func (f *Flow) HoldsEventOf(aggregateType string) bool {
+	held := slices.Clone(f.LooseEnds)
+	for _, s := range f.Steps {
+		for _, a := range []*Answer{s.Answer, s.Taken} {
+			if a != nil {
+				held = append(held, LooseEnd{Step: s.Name, Answer: *a})
+			}
+		}
+	}
+	return slices.ContainsFunc(held, func(l LooseEnd) bool { return len(l.Answer.Payload) > 0 && f.AggregateTypeOf(l) == aggregateType })
+}
+
 // Flagged reports whether the flow has finished with loose ends, and waits for an operator.
 func (f *Flow) Flagged() bool { return f.State.Finished() && f.Problem != "" }
 
