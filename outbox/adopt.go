@@ -2,11 +2,14 @@ package outbox
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -37,7 +40,8 @@ func (e *AdoptionError) Error() string {
 }
 
 // Adoption returns what [Operator.Adopt] would do, or an [AdoptionError]. The outbox knows its original's source ids.
-// further names additional ones, such as an id that a relay of release 0.1 did not record.
+// further names additional ones, such as an id that a relay of release 0.1 did not record. An original that was
+// replaced takes its own ids back.
 func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, error) {
 	for _, id := range further {
 		if err := store.CheckUUID("source", id); err != nil {
@@ -60,6 +64,12 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 			a.Takes = append(a.Takes, id)
 		}
 	}
+	lost, err := o.lostSources(ctx, was)
+	if err != nil {
+		return Adoption{}, err
+	}
+	a.Takes = append(a.Takes, lost...)
+	a.Kept = a.Kept || slices.Contains(lost, was.source)
 	if !a.Needed() {
 		return a, nil
 	}
@@ -85,22 +95,35 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	return a, nil
 }
 
-// Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it. Adopt fails if the outbox's
-// ids have changed since [Operator.Adoption].
+// Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it, and relays refuse the original
+// from then on. Adopt fails if the outbox's ids have changed since [Operator.Adoption].
 func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 	if !a.Needed() {
 		return nil
 	}
-	// Raising the epoch ends the active relay's session. No relay can take the lease until it expires.
-	tag, err := o.db().Exec(ctx, o.schema().SQL(`
-		update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
-		where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[]`),
-		a.former, a.was.source, a.was.home, a.was.former, a.was.original)
+	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Options, func(tx pgx.Tx) error {
+		// Raising the epoch ends the active relay's session. No relay can take the lease until it expires.
+		var home string
+		err := tx.QueryRow(ctx, o.schema().SQL(`
+			update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
+			where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[] returning home`),
+			a.former, a.was.source, a.was.home, a.was.former, a.was.original).Scan(&home)
+		if err != nil {
+			return err
+		}
+		// Before the commit, because a repeated adoption would find nothing to do.
+		for _, id := range a.Takes {
+			if err := o.noteHome(ctx, id, a.was.home, home); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, pgx.ErrNoRows) {
+		return &AdoptionError{a.Takes[0], "the outbox's relay has started meanwhile, or another adopt came first: run `jetmesh doctor`"}
+	}
 	if err != nil {
 		return fmt.Errorf("outbox: adopt: %w", err)
-	}
-	if tag.RowsAffected() == 0 {
-		return &AdoptionError{a.Takes[0], "the outbox's relay has started meanwhile, or another adopt came first: run `jetmesh doctor`"}
 	}
 	return nil
 }

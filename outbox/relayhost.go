@@ -30,6 +30,21 @@ func (h relayHost) RefuseCopy(ctx context.Context) error {
 	return err
 }
 
+func (h relayHost) RefuseReplaced(ctx context.Context) error {
+	m, err := h.op.Schema.identity(ctx, h.op.db())
+	if errors.Is(err, pgx.ErrNoRows) { // RequireMeta explains that
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	lost, err := h.op.lostSources(ctx, m)
+	if len(lost) > 0 {
+		return relay.Fatal(errReplaced)
+	}
+	return err
+}
+
 func (h relayHost) RequireMeta(ctx context.Context) error {
 	if _, err := h.op.Schema.identity(ctx, h.op.db()); errors.Is(err, pgx.ErrNoRows) {
 		return relay.Fatal(h.op.Schema.metaEmpty("run `jetmesh migrate up`"))

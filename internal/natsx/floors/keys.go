@@ -32,6 +32,7 @@ const (
 	Queue       Kind = "queue."           // a webhook endpoint's queue, by its name
 	QueueGaps   Kind = "queue-gaps."      // the events that such a queue has missed
 	OutboxName  Kind = "outbox-name."     // an outbox's name, by its source id, for users who cannot read mesh-admin
+	Homes       Kind = "homes."           // the databases that have had an adopted source id, by that id
 	Topics      Kind = "topics="          // begins every key of topics
 	TopicReport Kind = Topics + "outbox=" // what an outbox reports about its topics, by its source id
 )

@@ -15,6 +15,8 @@ type Host interface {
 	ValidateSchema(ctx context.Context, conn *pgx.Conn) error
 	// RefuseCopy returns a fatal error if the database is a copy that has not been adopted.
 	RefuseCopy(ctx context.Context) error
+	// RefuseReplaced returns a fatal error if an adopted copy has replaced the database.
+	RefuseReplaced(ctx context.Context) error
 	// RequireMeta returns a fatal error if table meta is empty. It ignores other failures of its query.
 	RequireMeta(ctx context.Context) error
 

@@ -56,6 +56,9 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	if _, err := r.m.Events(ctx); err != nil { // sets the mesh's clock, by which the lease's renewals are dated
 		return err
 	}
+	if err := r.host.RefuseReplaced(ctx); err != nil {
+		return err
+	}
 	l, err := r.takeLease(ctx)
 	if err != nil {
 		return err

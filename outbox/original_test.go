@@ -1,0 +1,93 @@
+//go:build full
+
+package outbox_test
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox"
+)
+
+// requireReplaced runs a relay, which must refuse its database.
+func requireReplaced(t *testing.T, env *meshtest.Env) {
+	t.Helper()
+	relay, err := outbox.NewRelay(env.Pool, env.NewMesh(), outbox.RelayConfig{Logger: env.Log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	stop := env.Run("relay", func(ctx context.Context) error {
+		ended <- relay.Run(ctx)
+		return nil
+	})
+	meshtest.Await(t, "the relay to work or end", func() bool { return len(ended) > 0 || relay.Stats().Active })
+	stop()
+	if err := <-ended; err == nil || !strings.Contains(err.Error(), "has replaced this database") {
+		t.Fatalf("the relay returns %v, want a refusal of the replaced database", err)
+	}
+}
+
+func TestRelayRefusesAReplacedOriginal(t *testing.T) {
+	t.Parallel()
+	for name, relayFirst := range map[string]bool{"the copy keeps the id": false, "the copy has its own id": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			original := meshtest.New(t)
+			m := original.NewMesh()
+			began(t, original)()
+			copied := original.Copy()
+			if relayFirst {
+				began(t, copied)()
+			}
+			adopt(t, operator(copied, m))
+			requireReplaced(t, original)
+			began(t, copied)()
+
+			t.Log("going back")
+			op := operator(original, m)
+			meshtest.Await(t, "the copy's last pull to end", func() bool {
+				_, err := op.Adoption(t.Context())
+				return err == nil
+			})
+			if a := adopt(t, op); !a.Kept {
+				t.Errorf("adoption %+v; want the original to keep its id", a)
+			}
+			requireReplaced(t, copied)
+			began(t, original)
+
+			if _, err := outbox.DefaultSchema.Detach(t.Context(), copied.Pool); err != nil {
+				t.Fatal(err)
+			}
+			began(t, copied)
+		})
+	}
+}
+
+func TestUnadoptedCopyDecidesNothingForItsOriginal(t *testing.T) {
+	t.Parallel()
+	original, ctx := meshtest.New(t), t.Context()
+	own(t, original, "orders")
+	stop := began(t, original)
+	id := original.Write(meshtest.Event("orders"))[0].Row.ID
+	original.AwaitStatus(id, outbox.StatusDispatching)
+	stop()
+	op := operator(original.Copy(), original.NewMesh())
+
+	_, skip := op.Skip(ctx, id, outbox.Action{})
+	_, giveUp := op.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, outbox.Action{})
+	for name, err := range map[string]error{"skip": skip, "give up": giveUp} {
+		if err == nil || !strings.Contains(err.Error(), "jetmesh outbox detach") {
+			t.Errorf("%s: got %v, want a refusal that names the remedy", name, err)
+		}
+	}
+	if !errors.As(skip, new(*outbox.StateError)) {
+		t.Errorf("got %v, want a StateError", skip)
+	}
+	if got := records(t, op.Mesh); len(got) > 0 {
+		t.Errorf("the original's event has the records %v", got)
+	}
+}
