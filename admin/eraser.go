@@ -18,7 +18,8 @@ type Eraser struct {
 	Schema outbox.Schema // default "mesh"
 
 	By, Reason string // who erases and why, for the audit log
-	// SkipUnfinished skips the events and commands that are not handled yet. Otherwise they cause [ErrUnfinished].
+	// SkipUnfinished skips the events and commands that are not handled yet. Otherwise they cause [ErrUnfinished],
+	// as they always do in a copied database that shares them with its original.
 	SkipUnfinished bool
 	DryRun         bool // report what would be erased, and change nothing
 }

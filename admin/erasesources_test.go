@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -67,4 +68,32 @@ func TestEraseSparesAnotherOutboxUntilItIsRetired(t *testing.T) {
 	later.Source = ids.Source
 	must(m.JetStream().PublishMsg(ctx, later.Message(m.Names.EventSubject(later.Consumer, later.Type), "again")))
 	erase("after its retirement", 0)
+}
+
+func TestEraseOnACopySkipsNoEventOfItsOriginal(t *testing.T) {
+	t.Parallel()
+	original, ctx := meshtest.New(t), t.Context()
+	_, stopRelay := original.Relay(outbox.RelayConfig{})
+	_, stopHandler := original.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no mailbox"))
+	}))
+	row := original.AwaitStatus(original.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+	stopHandler()
+	stopRelay()
+	clone, m := original.Copy(), original.NewMesh()
+	erase := func(when string) {
+		t.Helper()
+		_, err := Eraser{DB: clone.Pool, Mesh: m, SkipUnfinished: true}.Erase(ctx, row.AggregateType, row.AggregateID)
+		if !errors.Is(err, ErrUnfinished) || !strings.Contains(err.Error(), "jetmesh outbox detach") {
+			t.Errorf("%s: got %v, want a refusal that names the remedy", when, err)
+		}
+		if r, _, err := m.Record(ctx, "mail", row.ID); err != nil || r == nil || !r.Exhausted {
+			t.Errorf("%s: the original's failure record is %+v, %v; want it exhausted", when, r, err)
+		}
+	}
+	erase("unadopted")
+	if _, err := outbox.DefaultSchema.AdoptCopy(ctx, clone.Pool); err != nil {
+		t.Fatal(err)
+	}
+	erase("with its own source id")
 }

@@ -19,6 +19,10 @@ var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events,
 	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +
 	"  - to do that work here as well, start once with `jetmesh serve --adopt-copy`")
 
+// unadoptedReason says why a copy may not decide about an event: both databases share its failure record.
+const unadoptedReason = "this database is a copy, and the decision would apply to its original too: " +
+	"run `jetmesh outbox adopt` if it replaces the original, or `jetmesh outbox detach` if it is a clone"
+
 // RefuseCopy returns [ErrCopy] for a restored dump, a database created from another one, or a database that went
 // through pg_upgrade or logical replication. It cannot recognise a physical copy, and recognises no copy if the user
 // may not read table meta. It accepts the copy of a database in which no relay has ever run, such as a template for

@@ -23,8 +23,10 @@ type targetState struct {
 	record         *mesh.Record // nil if the event has no failure record
 	next           *mesh.Record
 	revision       uint64
+	source         string // the outbox's source id; a copied database has none of its own yet
 	owner          string
 	retries        int  // the event's retry limit at its owner
+	ofOriginal     bool // the row is in a copy of its database
 	superseded     bool // it is a copy from before a rebuild
 
 	unreadable error // the error from reading the failure record, if any
@@ -43,11 +45,21 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	if err != nil {
 		return err
 	}
+	state, err := o.schema().State(ctx, o.DB)
+	if err != nil {
+		return err
+	}
+	var source string
+	if !state.Copied {
+		source = state.Source
+	}
 	owners := map[string]string{}
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
 		r.row = row
+		r.source = source
+		r.ofOriginal = state.unadopted()
 		r.record = nil
 		r.revision = 0
 		r.owner = ""
@@ -119,6 +131,9 @@ func (o Operator) findSuperseded(ctx context.Context, todo []*targetState) error
 func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims map[string]error) error {
 	if r.row.ID == "" {
 		return fmt.Errorf("%w: %s", ErrNotFound, r.ID)
+	}
+	if r.ofOriginal && r.owner != "" {
+		return &StateError{Op: r.op, EventID: r.ID, Status: r.row.Status, Reason: unadoptedReason}
 	}
 	if r.unreadable != nil {
 		return r.unreadable

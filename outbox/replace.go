@@ -80,13 +80,7 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 		return Row{}, &StateError{Op: OpReplace, EventID: id, Status: original.Status, Reason: "a flow has sent it, and would count on the " +
 			"payload that it sent. Fix the handler and replay the event, or undo the flow"}
 	}
-	state, err := o.schema().State(ctx, o.DB)
-	if err != nil {
-		return Row{}, err
-	}
-	if !state.Copied { // a copied database has no source id of its own yet
-		r.row.Source = state.Source
-	}
+	r.row.Source = cmp.Or(r.source, r.row.Source)
 	now := o.Mesh.Now()
 	record := cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 	r.next = nextRecord(OpSkip, *record, r.row.Generation, a, now)

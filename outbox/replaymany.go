@@ -108,11 +108,6 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 		failAll(todo, err)
 		return nil
 	}
-	state, err := o.schema().State(ctx, o.DB)
-	if err != nil {
-		failAll(todo, err)
-		return nil
-	}
 	now := o.Mesh.Now()
 	claims := map[string]error{}
 	var owned, following []*targetState
@@ -128,9 +123,7 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 			}
 			continue
 		}
-		if !state.Copied { // a copied database has no source id of its own yet
-			r.row.Source = state.Source
-		}
+		r.row.Source = cmp.Or(r.source, r.row.Source)
 		rec := *cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
 		rec.MaxRetries = r.retries
 		r.next = nextRecord(r.op, rec, r.row.Generation, a, now)

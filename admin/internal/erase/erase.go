@@ -40,6 +40,9 @@ type Request struct {
 // commands. Nothing was changed.
 var ErrUnfinished = errors.New("admin: the aggregate has events or commands that are not handled yet")
 
+var errOfOriginal = fmt.Errorf("%w, and this database is a copy, so its original would skip them too: "+
+	"run `jetmesh outbox adopt` if it replaces the original, or `jetmesh outbox detach` if it is a clone", ErrUnfinished)
+
 // A Report has the same fields as admin.Erasure, which documents them.
 type Report struct {
 	Places        []placeReport
@@ -137,6 +140,8 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		return report, nil
 	case len(x.unfinished) > 0 && !e.SkipUnfinished:
 		return report, ErrUnfinished
+	case x.wouldSkipForOriginal():
+		return report, errOfOriginal
 	}
 	log, entry := audit.NewLog(e.Mesh), client.AuditEntry{At: time.Now().UTC(), Actor: e.By, Action: "eraseAggregate",
 		Target: aggregateType + "/" + aggregateID, Reason: e.Reason, RequestId: uuid.NewString(), Outcome: audit.OutcomeBegun,

@@ -38,6 +38,17 @@ func (x *erasure) spares(source string) bool {
 	return x.listed[source] && !x.outbox.Accepts(source)
 }
 
+// wouldSkipForOriginal reports whether the database is a copy that shares unfinished work with its original. NATS
+// stores a skip under the event's id, which both have.
+func (x *erasure) wouldSkipForOriginal() bool {
+	for id := range x.unfinished {
+		if x.outbox.Unadopted() || len(x.outbox.Original) > 0 && x.sparedIDs[id] {
+			return true
+		}
+	}
+	return false
+}
+
 // belongsToAggregate reports whether an event belongs to the aggregate, and its source is not spared.
 func (x *erasure) belongsToAggregate(id, source, aggregateType, aggregateID string) bool {
 	if aggregateType != x.aggregateType || aggregateID != x.aggregateID {

@@ -64,6 +64,8 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	}
 	ended.Done++
 	switch {
+	case errors.Is(failure, erase.ErrUnfinished) && e.SkipUnfinished:
+		ended.refuse(target, problem.New(409, problem.CodeConflict, "nothing was erased: "+problem.Message(failure)))
 	case errors.Is(failure, erase.ErrUnfinished):
 		ended.refuse(target, problem.New(409, problem.CodeTransition, fmt.Sprintf("nothing was erased, because %d of its events or commands are not handled yet", len(report.Unfinished))))
 	case failure != nil:

@@ -55,8 +55,10 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				e.By = shellActor()
 				report, err := e.Erase(ctx, args[0], args[1])
 				switch {
+				case errors.Is(err, admin.ErrUnfinished) && e.SkipUnfinished:
+					return operate.Conflict("nothing was erased: " + err.Error())
 				case errors.Is(err, admin.ErrUnfinished):
-					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet. --dry-run lists the ids. Wait, or skip them with --skip-unfinished",
+					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet. --dry-run lists the ids. Wait, replay exhausted ones, or skip them with --skip-unfinished",
 						operate.Count(len(report.Unfinished), "event or command is", "events or commands are")))
 				case report.Places == nil:
 					return err

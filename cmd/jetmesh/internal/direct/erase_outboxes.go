@@ -156,7 +156,7 @@ func erasuresError(result client.ErasureJobs, dryRun bool) error {
 	case dryRun:
 		return operate.Partial(fmt.Sprintf("only %d of %d outboxes were searched", complete, total))
 	case unfinished == total:
-		return operate.Conflict("nothing was erased: work is not handled yet. Wait, or skip it with --skip-unfinished")
+		return operate.Conflict("nothing was erased: work is not handled yet. Wait, replay exhausted events, or skip it with --skip-unfinished")
 	}
 	return operate.Partial(fmt.Sprintf("erased in %d of %d outboxes: fix the causes, and run the command again", complete, total))
 }
