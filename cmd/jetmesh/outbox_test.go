@@ -66,7 +66,7 @@ func TestOutboxAdoptAsksAndIsToldOfByDoctor(t *testing.T) {
 		t.Errorf("code %d, stderr %q", code, errs)
 	}
 	if code, out, errs := o.run("y\n", "outbox", "adopt"); code != exitOK || !strings.Contains(out, "outbox "+source(env)+" has taken the place of "+source(original)) ||
-		!strings.Contains(out, "lost the effects of other outboxes' events") {
+		!strings.Contains(out, "lost the effects of other outboxes' events") || !strings.Contains(out, "advance your own sequences") {
 		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
 	}
 	js, _ := jetstream.New(nc) // fails only for invalid options

@@ -42,7 +42,8 @@ SOURCE names further ids under which this outbox has sent events. jetmesh doctor
 					return err
 				}
 				if !adoption.Needed() {
-					_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing to adopt: this outbox has no original, or has taken its place already")
+					_, err := fmt.Fprintln(cmd.OutOrStdout(), "nothing to adopt: this outbox has no original, or has taken its place already.\n"+
+						"After a data-only restore, name the original's source id: `jetmesh outbox adopt ID`")
 					return err
 				}
 				if !yes {
@@ -76,6 +77,8 @@ func adoptQuestion(a outbox.Adoption) string {
 const lostEffects = `If this database is a restored dump, its handlers have lost the effects of other outboxes' events since the dump.
 Nothing sends those again by itself. For a read model, run ` + "`jetmesh topics rebuild NAME --from oldest --reset`" + `.
 For other handlers, run ` + "`jetmesh subs refill NAME --owner --consumer NAME --from TIME`" + ` against each of those outboxes.
+Before services write, advance your own sequences past the ids that were lost. Otherwise an id is used again, and
+handlers in other databases drop its event as a repeat. Before handlers start, repeat the erasures since the dump.
 `
 
 func printAdopted(w io.Writer, a outbox.Adoption) error {
