@@ -186,13 +186,26 @@ func renameTypeField(err error) error {
 
 // differs reports whether c has different content than from, the command that is stored under the same key.
 func (c *Command) differs(from *Command) bool {
-	if c.Consumer != from.Consumer || c.Type != from.Type || c.AggregateType != from.AggregateType || c.AggregateID != from.AggregateID {
+	if c.Consumer != from.Consumer || c.Type != from.Type || !c.sameAggregate(from) {
 		return true
 	}
 	if from.Digest != "" {
 		return c.digest() != from.Digest
 	}
 	return c.IdempotencyKey != from.IdempotencyKey || c.ContentType != from.ContentType || !bytes.Equal(c.Payload, from.Payload)
+}
+
+func (c *Command) sameAggregate(other *Command) bool {
+	return c.AggregateType == other.AggregateType && c.AggregateID == other.AggregateID
+}
+
+// checkBridged is checkKey for the bridge. It also refuses another aggregate, since Write could not report Differs.
+func (c *Command) checkBridged(stored *Command) error {
+	err := c.checkKey(stored)
+	if err == nil && !c.sameAggregate(stored) {
+		return c.keyTaken("of another aggregate", "write it with a key that no other database uses")
+	}
+	return err
 }
 
 // checkKey returns a [mesh.FieldError] if stored, which has c's key or id, is of another consumer, type or tenant.

@@ -62,7 +62,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 		}
 		stored, revision, err := s.getFrom(ctx, bucket, cmd.ID)
 		if err == nil {
-			if cmd.checkKey(&stored) != nil { // the outbox must not follow another action's command
+			if cmd.checkBridged(&stored) != nil { // the outbox must not follow another action's command
 				return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: true}, nil
 			}
 			if outbox != "" && !stored.settled() && !slices.Contains(stored.Outboxes, outbox) {

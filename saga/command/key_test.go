@@ -125,3 +125,21 @@ func TestListedHeadersReachTheHandler(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+func TestKeyOfAnotherOutboxFailsTheEventOfAnotherAggregate(t *testing.T) {
+	t.Parallel()
+	e, a := withDatabase(t)
+	a.Handle(command.Bridge(e.Commands))
+	id := e.enqueueTx(a, keyed("refund-1")).Command.ID
+	a.AwaitStatus(id, outbox.StatusDispatched)
+
+	b := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), e.nc)
+	b.Relay(outbox.RelayConfig{})
+	e.enqueueTx(b, keyed("refund-1")) // for another order
+	if row := b.AwaitStatus(id, outbox.StatusFailed); row.NextRetryAt != nil || !strings.Contains(row.ErrorMessage, "another aggregate") {
+		t.Errorf("got the error %q and a retry at %v, want an exhausted row that names the cause", row.ErrorMessage, row.NextRetryAt)
+	}
+	if got := e.get(id).Outboxes; len(got) != 1 {
+		t.Errorf("the command has the outboxes %v, want only the first", got)
+	}
+}

@@ -35,8 +35,8 @@ const bridgeRetries = 1000
 // [mesh.FieldError], and the transaction stays usable.
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
-// The bridge keeps the existing command. It exhausts the event of another consumer, type or tenant, and logs a warning
-// for any other difference.
+// The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
+// a warning for any other difference.
 func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
 	_, traced, err := outboxaccess.Private.Open(box, tx)
 	if err != nil {
@@ -100,7 +100,7 @@ func Bridge(c Commands) mesh.Subscription {
 		}
 		e, err := c.enqueue(ctx, cmd, outbox)
 		if e.Existed && e.Differs {
-			if err := cmd.checkKey(&e.Command); err != nil {
+			if err := cmd.checkBridged(&e.Command); err != nil {
 				return mesh.Permanent(err)
 			}
 			c.Mesh.Logger().Warn().Str("command_id", cmd.ID).Str("consumer", e.Command.Consumer).Str("type", e.Command.Type).Str("trace_id", cmd.TraceID).

@@ -45,6 +45,7 @@ func TestBridgeIsIdempotent(t *testing.T) {
 	}
 	e.awaitCommand(killed)
 	other := keyed("earlier")
+	other.AggregateID = earlier.AggregateID
 	other.Payload = []byte(`{"cents": 1}`)
 	e.enqueueTx(db, other)
 	db.AwaitStatus(earlier.ID, outbox.StatusDispatched)
