@@ -117,6 +117,29 @@ type ownedTx struct {
 	pgx.Tx
 	*lineage.TxTrace
 	wakeUps *wakeUps
+
+	keptOpen       bool // see KeepOpen
+	commitDeferred bool
+}
+
+// KeepOpen leaves the commit to [InTx], even if Commit is called. A saga needs that, since it writes after its Save.
+func (tx *ownedTx) KeepOpen() { tx.keptOpen = true }
+
+// Commit implements [pgx.Tx].
+func (tx *ownedTx) Commit(ctx context.Context) error {
+	if !tx.keptOpen {
+		return tx.Tx.Commit(ctx)
+	}
+	tx.commitDeferred = true
+	return nil
+}
+
+// Rollback does nothing after Commit, as in pgx.
+func (tx *ownedTx) Rollback(ctx context.Context) error {
+	if tx.commitDeferred {
+		return pgx.ErrTxClosed
+	}
+	return tx.Tx.Rollback(ctx)
 }
 
 // Begin opens a savepoint. Writes in it also leave the relay's wake-up to [InTx].

@@ -204,7 +204,10 @@ type poolTransactor struct {
 }
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
-	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, fn)
+	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
+		tx.(interface{ KeepOpen() }).KeepOpen()
+		return fn(tx)
+	})
 }
 
 func defaultInstance() string {

@@ -101,3 +101,29 @@ func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
 		}
 	}
 }
+
+func TestCommitInSaveWaitsForTheEvents(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	execute := func(id string, end func(context.Context, pgx.Tx) error) error {
+		w := s.request(id, "", ok)
+		w.Save = func(ctx context.Context, tx pgx.Tx, o *order) error {
+			return errors.Join(o.save(ctx, tx, o), end(ctx, tx))
+		}
+		return saga.Execute(t.Context(), s.executor(), w)
+	}
+	err := execute("a", func(ctx context.Context, tx pgx.Tx) error {
+		defer tx.Rollback(ctx)
+		return tx.Commit(ctx)
+	})
+	if err != nil {
+		t.Error(err)
+	}
+	s.expectCalls("Commit", 1, 0)
+	err = execute("b", func(ctx context.Context, tx pgx.Tx) error { return errors.Join(tx.Commit(ctx), errSave) })
+	expectError(t, "an error after Commit", err, errSave.Error())
+	s.expectCalls("an error after Commit", 1, 1)
+	if orders, events := query[int](s.world, `select count(*) from orders`), query[int](s.world, `select count(*) from mesh.outbox`); orders != 1 || events != 1 {
+		t.Errorf("got %d orders and %d events, want one of each", orders, events)
+	}
+}

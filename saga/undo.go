@@ -29,7 +29,7 @@ func (r *run) undo(ctx context.Context, cause error) error {
 	case err != nil:
 		return r.compensationError(cause, err)
 	case decided.Outcome == OutcomeCommitted && !r.inDoubt:
-		return fmt.Errorf("saga %s: the Transactor committed a transaction that failed: %w", r.header.ID, cause)
+		return fmt.Errorf("saga %s has committed, but its events may be missing: Save or the Transactor committed a transaction that failed: %w", r.header.ID, cause)
 	case decided.Outcome == OutcomeCommitted:
 		return nil
 	case decided.Outcome == "" && r.loggedSteps > 0 && r.inDoubt:
