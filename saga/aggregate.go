@@ -94,9 +94,12 @@ type Command[A Aggregate] struct {
 	// the service has already executed a work with this Name and ID, no callback runs, and the error is nil (the first
 	// execution committed), [ErrInProgress] or a [*RepeatedError]. A work that failed before it called any action runs
 	// again. IDs are kept for RelayConfig.Retention. Optional; at most 256 bytes; needs Config.Durable.
+	//
+	// In a [Unit], the ID is stored under the first Name, so add the work with the ID first.
 	ID string
 	// Result points to a value that the caller needs afterwards. If ID is set, the value is stored as JSON after Save,
-	// and a repeated request reads it back. Optional.
+	// and a repeated request reads it back. The repeat fails if none was stored, or if a field seems to have been renamed.
+	// In a [Unit], a repeat fills only the Result of the work with the ID. Optional.
 	Result any
 	// Aggregate is the aggregate that is changed.
 	Aggregate A
@@ -106,6 +109,7 @@ type Command[A Aggregate] struct {
 	// several joined with errors.Join. Any other error means that the validation itself failed. Optional.
 	Rules func(ctx context.Context, a A) error
 	// Save writes the aggregate. It must check the version of the row that it overwrites; see [ConflictIfNoRows].
+	// The saga commits tx later, with the events. tx.Commit does nothing, unless tx comes from a Config.Transactor.
 	Save func(ctx context.Context, tx pgx.Tx, a A) error
 }
 
@@ -134,7 +138,7 @@ type anyWork interface {
 }
 
 func (c *Command[A]) name() string     { return c.Name }
-func (c *Command[A]) request() request { return request{c.ID, c.Result} }
+func (c *Command[A]) request() request { return request{c.ID, c.Name, c.Result} }
 func (c *Command[A]) aggregate() any   { return c.Aggregate }
 func (c *Command[A]) hasLogic() bool   { return c.Logic != nil }
 

@@ -116,7 +116,7 @@ func (c caller) forward(ctx context.Context, aggregate, requirement any, request
 // undoLate compensates a Forward call that returned after it was abandoned. A system without a barrier may have applied
 // the call after the saga's own compensation.
 func (c caller) undoLate(ctx context.Context, request []byte, r callResult) {
-	if IsNotApplied(r.err) {
+	if hadNoEffect(r.err) {
 		return
 	}
 	var result []byte

@@ -47,7 +47,8 @@ var (
 
 // NotApplied wraps an error of Action.Forward or Action.Lookup to say that the call certainly had no effect and never
 // will. Examples are a business refusal or, in Forward only, a connection that was never established. The saga does not
-// compensate such a call. Any other error means that the outcome is unknown. NotApplied(nil) is nil.
+// compensate such a call. Any other error means that the outcome is unknown. In Forward, so does a refusal that
+// is joined with another error. NotApplied(nil) is nil.
 func NotApplied(err error) error {
 	if err == nil {
 		return nil
@@ -75,6 +76,21 @@ func IsNotApplied(err error) bool {
 		return slices.ContainsFunc(e.Unwrap(), IsNotApplied)
 	}
 	return IsNotApplied(errors.Unwrap(err))
+}
+
+// hadNoEffect reports whether Forward's error is a refusal and nothing else. An error that is joined with a refusal may
+// be the timeout of an earlier try, which was applied.
+func hadNoEffect(err error) bool {
+	switch e := err.(type) {
+	case *notApplied, *refusal, *RepeatedError, *CompensationError: // their parts describe one outcome
+		return IsNotApplied(err)
+	case interface{ Unwrap() []error }:
+		return IsNotApplied(err) && !slices.ContainsFunc(e.Unwrap(), func(part error) bool { return !hadNoEffect(part) })
+	}
+	if inner := errors.Unwrap(err); IsNotApplied(inner) {
+		return hadNoEffect(inner)
+	}
+	return IsNotApplied(err)
 }
 
 // A FailedCompensation is the error of one step that could not be undone.

@@ -160,6 +160,7 @@ func New(cfg Config) (*Executor, error) {
 		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
 			return nil, err
 		}
+		x.relay.purgedService = &x.cfg.Service // even without a name and actions
 	}
 	return x, nil
 }

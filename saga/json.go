@@ -32,14 +32,21 @@ func checkRenamed[V any](stored []byte, blank []string) error {
 	if decode(stored, &v) != nil {
 		return nil // decodeStep reports it
 	}
-	if again, _ := encode(v); bytes.Equal(again, stored) {
-		return nil // MarshalJSON may write more than the type's fields
-	}
-	t := reflect.TypeFor[V]()
-	if renamed := shape.DriftOf(shape.OfReader(t), stored).Renamed(blank); renamed != "" {
-		return fmt.Errorf("%v %s: keep the old field, and read it in Compensate, until the older sagas have ended", t, renamed)
+	if renamed := renamedField(&v, stored, blank); renamed != "" {
+		return fmt.Errorf("%v %s: keep the old field, and read it in Compensate, until the older sagas have ended", reflect.TypeFor[V](), renamed)
 	}
 	return nil
+}
+
+// renamedField returns [shape.Drift.Renamed] for the pointer into which stored was decoded.
+func renamedField(decoded any, stored []byte, blank []string) string {
+	v := reflect.ValueOf(decoded).Elem()
+	for _, written := range []any{decoded, v.Interface()} { // MarshalJSON may have either receiver
+		if again, _ := encode(written); bytes.Equal(again, stored) {
+			return "" // MarshalJSON may write more than the type's fields
+		}
+	}
+	return shape.DriftOf(shape.OfReader(v.Type()), stored).Renamed(blank)
 }
 
 // recoverJSON turns a panic in a user's MarshalJSON or UnmarshalJSON into an error, so that it cannot crash the relay.

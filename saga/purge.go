@@ -25,11 +25,13 @@ func (r *Relay) purgeLoop(ctx context.Context) {
 }
 
 // Saga ids are UUIDv7 and begin with their creation time in milliseconds, so the primary key finds the old sagas.
+// Deleting a saga frees its Work.ID, so the IDs of services other than $3 stay. See [Executor.scopeOf] for the slash.
 const purgeSagas = `
 with old as (
 	select id from {{schema}}.saga
 	where id < (lpad(to_hex((extract(epoch from now() - $1::interval) * 1000)::bigint), 12, '0') || repeat('0', 20))::uuid
 		and outcome in ('committed', 'compensated') and settled_at < now() - $1::interval
+		and ($3::text is null or request_id is null or split_part(service, '/', 1) = $3)
 	order by id limit $2 for update skip locked
 ), steps as (
 	delete from {{schema}}.saga_step s using old where s.saga_id = old.id
@@ -55,7 +57,7 @@ func purgeBarrier(hasSagas bool) string {
 
 // Purge deletes sagas and barrier rows that are older than their retention; [Relay.Run] calls it every 10 min.
 func (r *Relay) Purge(ctx context.Context) error {
-	_, err := purge(ctx, r.log.db, r.cfg.Schema.SQL(purgeSagas), r.cfg.Retention)
+	_, err := purge(ctx, r.log.db, r.cfg.Schema.SQL(purgeSagas), r.cfg.Retention, r.purgedService)
 	if err == nil {
 		_, err = purge(ctx, r.log.db, r.cfg.Schema.SQL(purgeBarrier(true)), r.cfg.BarrierRetention)
 	}
@@ -63,9 +65,10 @@ func (r *Relay) Purge(ctx context.Context) error {
 }
 
 // purge runs a delete statement in batches until no old rows are left. A negative retention keeps everything.
-func purge(ctx context.Context, db readcommitted.DB, sql string, retention time.Duration) (deleted int64, _ error) {
+func purge(ctx context.Context, db readcommitted.DB, sql string, retention time.Duration, more ...any) (deleted int64, _ error) {
+	args := append([]any{retention, purgeBatchSize}, more...)
 	for retention >= 0 {
-		tag, err := db.Exec(ctx, sql, retention, purgeBatchSize)
+		tag, err := db.Exec(ctx, sql, args...)
 		if err != nil {
 			return deleted, fmt.Errorf("saga: purge: %w", err)
 		}

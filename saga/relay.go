@@ -67,7 +67,8 @@ type RelayConfig struct {
 	// DeadConsumer is the consumer that the mesh.saga.dead event is addressed to. Default "sagas".
 	DeadConsumer string
 	// Retention is how long committed and compensated sagas are kept. Dead sagas are never purged. Default 7 days; a
-	// negative value means forever.
+	// negative value means forever. Another service's sagas with a Work.ID are left to its relay, unless this one has
+	// neither a Service nor a Registry.
 	Retention time.Duration
 	// BarrierRetention is how long the barrier rows in this schema are kept. It must cover the longest delay of a late
 	// call or a replay. Default four times Retention; a negative value means forever.
@@ -84,6 +85,8 @@ type Relay struct {
 	passes  passMetrics
 	metrics metrics
 	actions serviceActions
+
+	purgedService *string // the service whose Work.IDs Purge deletes; nil means all
 
 	running          atomic.Int32 // number of active Run calls
 	announceThrottle throttle     // limits how often RunOnce announces the relay
@@ -122,10 +125,14 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("saga: make a relay: %w", err)
 	}
-	return &Relay{
+	r := &Relay{
 		cfg: cfg, log: &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}, passes: newPassMetrics(), metrics: newMetrics("relay"),
 		actions: actionsOf(cfg.Registry, cfg.Service, !cfg.PrefixedOnly),
-	}, nil
+	}
+	if cfg.Service != "" || cfg.Registry != nil {
+		r.purgedService = &r.cfg.Service
+	}
+	return r, nil
 }
 
 // Stats counts a relay's work.

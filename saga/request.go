@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -13,9 +14,10 @@ import (
 	"jetmesh/internal/engine/travel"
 )
 
-// A request holds a [Work]'s idempotency key (ID) and its Result pointer.
+// A request holds a [Work]'s idempotency key (ID), its Name and its Result pointer.
 type request struct {
 	id     string
+	name   string
 	result any
 }
 
@@ -127,14 +129,18 @@ type storedRequest struct {
 }
 
 // findRequest also finds a request without a tenant, which may be this one from before the service listed the header.
+//
+// A request is stored under its unit's name, where every release looks for it. The name of the work with the ID counts
+// too, since a deploy may have put another work before it.
 const findRequest = `
 select id::text, outcome, coalesce(cause, ''), coalesce(result::text, ''), array(select code from {{schema}}.saga_step where saga_id = h.id order by seq)
 from {{schema}}.saga h
-where request_id = $1 and service in ($2, $4) and name = $3 order by service = $4 desc limit 1`
+where request_id = $1 and service in ($2, $4) and name in ($3, $5) order by service = $4 desc, name = $3 desc limit 1`
 
 func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	var s storedRequest
-	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope).
+	ownName := cmp.Or(r.request.name, r.name())
+	err := r.x.store.db.QueryRow(ctx, r.x.store.schema.SQL(findRequest), r.request.id, r.x.cfg.Service, r.name(), r.scope, ownName).
 		Scan(&s.id, &s.outcome, &s.cause, &s.result, &s.codes)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
@@ -145,11 +151,12 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 	return &s, nil
 }
 
-// repeat answers a request whose ID is taken. Works without a name share their IDs, so it may be another work's.
+// repeat answers a request whose ID is taken. It may be another work's: works without a name share their IDs, and so do
+// units that begin with the same work.
 func (r *run) repeat(first *storedRequest) error {
-	named := slices.ContainsFunc(r.works, func(e anyWork) bool { return e.name() != "" })
-	if !named && r.isOtherWork(first.codes) {
-		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name", first.id, first.codes[0])
+	if r.request.name != r.name() && r.isOtherWork(first.codes) {
+		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name, "+
+			"and add the one with the ID first to its Unit", first.id, first.codes[0])
 	}
 	return first.repeatOutcome(r.request)
 }
@@ -179,17 +186,29 @@ func (s *storedRequest) repeatOutcome(q request) error {
 	case OutcomeRunning:
 		return fmt.Errorf("%w (saga %s)", ErrInProgress, s.id)
 	case OutcomeCommitted:
-		if q.result == nil || s.result == "" {
-			return nil
-		}
-		if err := decode([]byte(s.result), q.result); err != nil {
-			return fmt.Errorf("saga %s has committed, but its stored result does not fit Work.Result: %w", s.id, err)
-		}
-		return nil
+		return s.fillResult(q.result)
 	}
 	e := &RepeatedError{Saga: s.id, Outcome: s.outcome, Cause: s.cause}
 	_ = decode([]byte(s.result), &e.failure) // most failures have no stored classification, only a text
 	return e
+}
+
+// fillResult fails rather than leave a Work.Result empty.
+func (s *storedRequest) fillResult(result any) error {
+	if result == nil {
+		return nil
+	}
+	if s.result == "" {
+		return fmt.Errorf("saga %s has committed, but stored no result: its first request had no Work.Result", s.id)
+	}
+	stored := []byte(s.result)
+	if err := decode(stored, result); err != nil {
+		return fmt.Errorf("saga %s has committed, but its stored result does not fit Work.Result: %w", s.id, err)
+	}
+	if renamed := renamedField(result, stored, nil); renamed != "" {
+		return fmt.Errorf("saga %s has committed, but Work.Result %s: keep the old JSON name", s.id, renamed)
+	}
+	return nil
 }
 
 const beginRequest = `

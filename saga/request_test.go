@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/promtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -164,5 +165,60 @@ func TestBrokenRulesAreReadByField(t *testing.T) {
 	}
 	if saga.BrokenRules(errSave) != nil || saga.BrokenRules(nil) != nil {
 		t.Error("other errors have broken rules")
+	}
+}
+
+func TestRepeatThatCannotFillItsResultFails(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	x := s.executor()
+	execute := func(id string, result any) error {
+		w := s.request(id, "", ok)
+		w.Result = result
+		return saga.Execute(t.Context(), x, w)
+	}
+	type sale struct {
+		Receipt string
+		Code    int
+	}
+	type renamed struct {
+		Number string
+		Code   int
+	}
+	type added struct {
+		sale
+		Note string
+	}
+	if err := errors.Join(execute("a", &sale{"R-1", 4}), execute("a", new(added)), execute("a", new(struct{ Code int })), execute("a", nil), execute("b", nil)); err != nil {
+		t.Errorf("repeats with a field more or less: %v", err)
+	}
+	expectError(t, "a renamed field", execute("a", new(renamed)), `lacks the stored "Receipt"`)
+	expectError(t, "a new Result", execute("b", new(sale)), "stored no result")
+	s.expectCalls("two requests", 2, 0)
+}
+
+func TestPurgeKeepsTheIDsOfOtherServices(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	for _, name := range []string{"books", "books2", "toys", ""} {
+		x := s.executor(service(name), func(c *saga.Config) { c.ContextHeaders = []string{"tenant"} })
+		if err := errors.Join(saga.Execute(t.Context(), x, s.request("a", "")), saga.Execute(mesh.WithHeader(t.Context(), "tenant", "acme"), x, s.request("b", ""))); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.exec(`update mesh.saga set id = ('00000000-0000' || substr(id::text, 14))::uuid, settled_at = now() - interval '8 days'`)
+	for _, c := range []struct {
+		relay *saga.Relay
+		left  string
+	}{
+		{s.executor(service("books")).Relay(), "[] [books2] [toys]"},
+		{s.executor(func(c *saga.Config) { c.Actions = nil }).Relay(), "[books2] [toys]"},
+		{must(saga.NewRelay(saga.RelayConfig{Pool: s.pool})), ""}, // as in jetmesh serve
+	} {
+		err := c.relay.Purge(t.Context())
+		left := query[string](s.world, `select coalesce(string_agg('[' || name || ']', ' ' order by name), '') from (select distinct split_part(service, '/', 1) as name from mesh.saga) s`)
+		if err != nil || left != c.left {
+			t.Errorf("left are the IDs of %q, want %q; %v", left, c.left, err)
+		}
 	}
 }

@@ -101,3 +101,34 @@ func TestUnnamedWorkWithAnotherWorksIDIsRefused(t *testing.T) {
 	}
 	s.expectCalls("a renamed action", 0, 0)
 }
+
+func TestUnitFindsItsIDUnderTheNameOfTheWorkThatHasIt(t *testing.T) {
+	t.Parallel()
+	type locker struct{ Number int }
+	s := newShop(t)
+	x := s.executor(func(c *saga.Config) { c.Actions = append(c.Actions, idle[*order, locker, int]("rent")) })
+	work := func(name, id string, requirements ...any) saga.Work[*order] {
+		o := new(order)
+		o.Require(requirements...)
+		return saga.Work[*order]{Name: name, ID: id, Aggregate: o, Save: saveNothing[*order]}
+	}
+	afterTouch := func(w saga.Work[*order]) error {
+		u := x.Unit()
+		saga.Add(u, work("touch", ""))
+		saga.Add(u, w)
+		return u.Commit(t.Context())
+	}
+	if err := errors.Join(saga.Execute(t.Context(), x, work("sell", "a", thing{ok})), afterTouch(work("sell", "a", thing{ok}))); err != nil {
+		t.Error(err)
+	}
+	s.expectCalls("a repeat with a new first work", 1, 0)
+
+	if err := errors.Join(afterTouch(work("sell", "b", thing{ok})), afterTouch(work("sell", "b", thing{ok}))); err != nil {
+		t.Error(err)
+	}
+	s.expectCalls("a repeat of the same unit", 1, 0)
+	if name := query[string](s.world, `select name from mesh.saga where request_id = 'b'`); name != "touch" {
+		t.Errorf("the ID is stored under %q, where release 0.4 does not look", name)
+	}
+	expectError(t, "another work", afterTouch(work("rent", "b", locker{1})), "first to its Unit")
+}

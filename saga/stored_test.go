@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
 	"jetmesh/mesh"
@@ -114,9 +115,10 @@ func TestRelayUndoesWithTheListedHeaders(t *testing.T) {
 
 	first := s.request("b", "", ok)
 	first.Result = nil
-	if err := errors.Join(saga.Execute(as("acme"), x, first), saga.Execute(as("acme"), x, s.request("b", "", ok))); err != nil {
-		t.Errorf("a repeat of a request that stored no result: %v", err)
+	if err := saga.Execute(as("acme"), x, first); err != nil {
+		t.Fatal(err)
 	}
+	expectError(t, "a repeat, which must not take the headers for the result", saga.Execute(as("acme"), x, s.request("b", "", ok)), "stored no result")
 }
 
 func TestLookupThatCannotConnectCancelsNoUndo(t *testing.T) {
@@ -129,4 +131,29 @@ func TestLookupThatCannotConnectCancelsNoUndo(t *testing.T) {
 	s.act.Lookup = func(context.Context, saga.Key, thing) (answer, error) { return answer{"found"}, nil }
 	s.toTheEnd(s.executor().Relay())
 	s.expectCalls("the bank is back", 1, 1)
+}
+
+func TestRefusalJoinedWithAnotherErrorIsUndone(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	refused := saga.NotApplied(errAway)
+	for _, c := range []struct {
+		err    error
+		undone int64
+	}{
+		{errors.Join(context.DeadlineExceeded, refused), 1},
+		{fmt.Errorf("charge: %w", errors.Join(refused, context.DeadlineExceeded)), 1},
+		{errors.Join(refused, fmt.Errorf("again: %w", saga.ErrCompensated)), 0},
+		{saga.NotApplied(errors.Join(errAway, errSave)), 0},
+	} {
+		s.act.Forward = func(context.Context, saga.Key, *order, thing) (answer, error) { return answer{}, c.err }
+		expectError(t, "Execute", saga.Execute(t.Context(), s.executor(), s.order("", ok).command()), c.err.Error())
+		s.expectCalls(c.err.Error(), 0, c.undone)
+	}
+
+	s.act.Forward = func(ctx context.Context, key saga.Key, _ *order, _ thing) (answer, error) {
+		return answer{}, saga.Participant{DB: s.pool}.Forward(ctx, key.String(), func(pgx.Tx) error { return errAway })
+	}
+	expectError(t, "Execute", saga.Execute(t.Context(), s.executor(), s.order("", ok).command()), errAway.Error())
+	s.expectCalls("a participant's refusal", 0, 0)
 }

@@ -21,7 +21,7 @@ var mutants = []mutant{
 		{"state.go", "case StepPending, StepExecuted,", "case StepExecuted,"},
 	}},
 	{"unknown outcome: taken for not applied", "TestCompensationIsGivenWhatWasPersisted", []edit{
-		{"run.go", "if IsNotApplied(reply.err) {", "if true {"},
+		{"run.go", "if hadNoEffect(reply.err) {", "if true {"},
 	}},
 	{"commit error: what was settled is not looked at", "TestLostAnswerOfCommitIsSettled", []edit{
 		{"undo.go", "case decided.Outcome == OutcomeCommitted:", "case false:"},
