@@ -160,6 +160,7 @@ func New(cfg Config) (*Executor, error) {
 		if x.relay, err = NewRelay(x.relayConfig()); err != nil {
 			return nil, err
 		}
+		x.relay.purgedService = &x.cfg.Service // even without a name and actions
 	}
 	return x, nil
 }
@@ -204,7 +205,10 @@ type poolTransactor struct {
 }
 
 func (t poolTransactor) InTx(ctx context.Context, fn func(tx pgx.Tx) error) error {
-	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, fn)
+	return outbox.InTx(sibling.OwnTransaction(ctx), t.pool, func(tx pgx.Tx) error {
+		tx.(interface{ KeepOpen() }).KeepOpen()
+		return fn(tx)
+	})
 }
 
 func defaultInstance() string {
