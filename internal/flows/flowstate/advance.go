@@ -110,7 +110,7 @@ func (t *transition) setAsideIfTooLate(s *Step, def *StepDefinition) error {
 	return err
 }
 
-func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits) }
+func (s *Step) answerType() string { return cmp.Or(s.Answer.Type, s.Awaits, TypeReplied) }
 
 // skipUnneeded marks a step as done because its If function returned false.
 func (t *transition) skipUnneeded(i int) {

@@ -110,7 +110,7 @@ func (t *transition) end() {
 		t.call = t.State
 		t.log(Entry{Kind: string(t.State)})
 		t.giveBackEvents()
-		t.flagStepsWithoutUndo()
+		t.noteStepsWithoutUndo()
 	}
 	t.dropReceivedSkips()
 	t.settleRefusals()
@@ -130,19 +130,22 @@ func (t *transition) end() {
 	t.schedulePurgeOrFlag()
 }
 
-// flagStepsWithoutUndo adds a loose end for each effect that stays in an undone flow because of a deploy.
-func (t *transition) flagStepsWithoutUndo() {
+// noteStepsWithoutUndo adds a loose end for each effect that stays in an undone flow, if a deploy is the reason, or if the
+// flow's data does not show it.
+func (t *transition) noteStepsWithoutUndo() {
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		def := t.def.find(s)
 		succeeded := s.Key != "" && (s.Status == StepDone || s.Status == StepAnswered)
 		switch {
-		case t.Cause == nil, !succeeded, s.Undo != Undo{}, def == nil:
-		case def.Undo != Undo{}:
+		case t.Cause == nil, !succeeded, s.Undo != Undo{}:
+		case def != nil && def.Undo != Undo{}:
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect before it had an undo: undo it by hand", s.Name)})
-		case t.def.followsNoReturn(def):
+		case def != nil && t.def.followsNoReturn(def):
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had its effect and has no undo, but the flow started without the NoReturn before it: "+
 				"undo it by hand", s.Name)})
+		case s.Answer != nil: // the flow stalled before it could apply the reply
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
 		}
 	}
 }

@@ -152,7 +152,7 @@ func (t *transition) doubtAboutEvent(needed bool) string {
 	return ""
 }
 
-// removeAnswer takes the stored event from a step.
+// removeAnswer takes the stored event or reply from a step.
 func (s *Step) removeAnswer() *Answer {
 	if s.Answer == nil {
 		return nil
