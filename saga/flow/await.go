@@ -21,7 +21,7 @@ type AwaitStep[S, T any] struct {
 
 // Await makes a step that waits for an event of the topic whose aggregate id is the flow's id. S is the type of the
 // flow's data: Await[Order](ParcelShipped). If the topic declares an AggregateType, the event must have it.
-// A flow that has the header "tenant" ignores the events of other tenants, and is flagged if the step then times out.
+// A flow that has the header "tenant" ignores the events of other tenants, and is flagged if it is then undone without its own.
 //
 // An event counts if it commits after the transaction of [Runner.Start] began, or after the event whose handler called
 // Start. One that arrives before the step is kept. One that takes no step, such as a second payment, goes to
@@ -57,7 +57,8 @@ func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
 
 // UndoInLate passes every event of the step to [Runner].Late if the flow is undone, including the one that took or
 // refused the step. So Late can give back a payment whether it came in time or not. Without UndoInLate, an event that
-// took its step never reaches Late. Late also gets the events that the step refuses after [NoReturn].
+// took its step never reaches Late. Late also gets the events that the step refuses after [NoReturn]. Even a done
+// flow is flagged if the step has ignored an event from the day before the flow, such as a first payment.
 func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
 
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.

@@ -75,6 +75,22 @@ func TestTimeoutFlagsAFlowWhoseEventsNobodyHasKept(t *testing.T) {
 	}
 }
 
+func TestCancelFlagsAFlowWhoseEventsNobodyHasKept(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep, shippedStep)
+	w.lagging(def)
+	w.Handle(w.participants()...)
+	w.exec(`update mesh.topic_subscriber set start_at = now() - interval '1 hour'`)
+	w.signedUp("before the gap", 2*time.Hour)
+	w.signedUp("after the gap", 30*time.Minute)
+	w.signedUp("shipped", 2*time.Hour)
+	for id, want := range map[string]string{"before the gap": "undone mismatch", "after the gap": "undone"} {
+		w.check(w.cancel(def, id))
+		w.await(id, want)
+	}
+	w.ship("shipped")
+	w.await("shipped", "done")
+}
+
 func TestKeptEventComesBeforeADeadlineThatHasPassed(t *testing.T) {
 	w := newWorld(t)
 	w.lagging(define(shippedStep.Until(func(order) time.Time { return time.Now().Add(-time.Minute) })))

@@ -1,9 +1,12 @@
 package flow
 
 import (
+	"crypto/rand"
 	"testing"
+	"time"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/mesh"
 )
 
 // cancel cancels the flow as its service does, without the definition.
@@ -41,4 +44,68 @@ func TestUndoneFlowAccountsForAReplyThatItHasNotApplied(t *testing.T) {
 	r = stalled(askBook.Undo(unbook))
 	r.answer(flowstate.TypeUndone, `{}`)
 	r.want("undone")
+}
+
+func TestIgnoredEventFlagsTheFlowHoweverItEnds(t *testing.T) {
+	declined := Await[None](mesh.Topic[None]{Type: "declined", AggregateType: "hire"}).Check(func(None, None) error { return Refused("no funds") })
+	paid := Await[None](mesh.Topic[payment]{Type: "paid", AggregateType: "hire"}).Or(declined)
+	publish := func(r *dryRun, eventType string) {
+		r.next(flowstate.Message{Type: eventType, AggregateType: "hire", PublishedID: rand.Text(), CommittedBy: r.now, Answer: flowstate.Answer{Payload: []byte(`{"Cents":1}`)}})
+	}
+	pay := func(r *dryRun) { r.answer(flowstate.TypeReplied, `{}`); publish(r, "paid") }
+	older := flowstate.Message{Type: "paid", AggregateType: "hire", PublishedID: "older", Kept: true, CommittedBy: noon.Add(-2 * time.Second),
+		Answer: flowstate.Answer{Payload: []byte(`{"Cents":1}`)}}
+	otherCase, olderRefusal, otherTenant := older, older, older
+	otherCase.AggregateType, otherCase.CommittedBy = "Hire", noon
+	olderRefusal.Type = "declined"
+	otherTenant.Tenant, otherTenant.CommittedBy = "globex", noon
+
+	for name, c := range map[string]struct {
+		step    Step[None]
+		ignored []flowstate.Message
+		end     func(*dryRun)
+		want    string
+	}{
+		"cancelled":               {paid, []flowstate.Message{older}, func(r *dryRun) { r.cancel(); r.fire() }, "undone mismatch"},
+		"cancelled, other case":   {paid, []flowstate.Message{otherCase}, func(r *dryRun) { r.cancel(); r.fire() }, "undone mismatch"},
+		"earlier step refused":    {paid, []flowstate.Message{older}, func(r *dryRun) { r.answer(flowstate.TypeRefused, `{}`) }, "undone mismatch"},
+		"declined":                {paid, []flowstate.Message{older}, func(r *dryRun) { r.answer(flowstate.TypeReplied, `{}`); publish(r, "declined") }, "undone mismatch"},
+		"paid twice":              {paid.UndoInLate(), []flowstate.Message{older, olderRefusal}, pay, "done mismatch"},
+		"paid after a decline":    {paid.UndoInLate(), []flowstate.Message{olderRefusal}, pay, "done"},
+		"paid by two tenants":     {paid.UndoInLate(), []flowstate.Message{otherTenant}, pay, "done"},
+		"event without an effect": {paid, []flowstate.Message{older}, pay, "done"},
+	} {
+		for when, afterEnd := range map[string]bool{"before the end": false, "after the end": true} {
+			t.Run(name+", "+when, func(t *testing.T) {
+				r := newDryRun(t, askBook, c.step)
+				r.Headers = map[string]string{"tenant": "acme"}
+				ignore := func() {
+					for _, m := range c.ignored {
+						r.next(m)
+					}
+				}
+				if !afterEnd {
+					ignore()
+				}
+				c.end(r)
+				if afterEnd {
+					ignore()
+				}
+				r.want(c.want)
+
+				r.act(flowstate.ActionResolve)
+				ignore()
+				if r.Flagged() {
+					t.Errorf("a duplicate flags the flow again: %s", r.Error)
+				}
+			})
+		}
+	}
+
+	r := newDryRun(t, askBook.Undo(unbook), paid)
+	r.next(older)
+	r.cancel()
+	r.fire()
+	r.act(flowstate.ActionResolve)
+	r.want("resolved mismatch")
 }

@@ -71,7 +71,10 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	case row.Precedes(m.CommittedBy):
 		d.Note("no effect: the event is older than the flow")
 	}
-	result := flowstate.Next(h.def, row.Flow, m)
+	result, err := h.next(ctx, tx, row.Flow, m)
+	if err != nil {
+		return err
+	}
 	if err := tx.Save(ctx, row, result); err != nil {
 		if errors.As(err, new(*mesh.FieldError)) && len(result.Send) > 0 { // such as a request that is too large
 			a.appWork = "send " + result.Send[0].To.Type
@@ -81,6 +84,21 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	warnOfDistantDeadline(ctx, &result.Flow)
 	ctx = context.WithValue(ctx, callingFlowKey{}, &result.Flow)
 	return h.call(mesh.WithTraceID(ctx, row.TraceID), own, a, result)
+}
+
+// next applies a message to a flow. Any message may leave it undone, so only the result tells whether to look for a gap in
+// its events.
+func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (flowstate.Result, error) {
+	result := flowstate.Next(h.def, f, m)
+	if result.Call != flowstate.Undone || m.Unwatched {
+		return result, nil
+	}
+	unwatched, err := tx.Unwatched(ctx, &result.Flow)
+	if err != nil || !unwatched {
+		return result, err
+	}
+	m.Unwatched = true
+	return flowstate.Next(h.def, f, m), nil
 }
 
 // call runs the runner's functions that a result asks for.

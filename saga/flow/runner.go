@@ -61,7 +61,7 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // tenants. Start takes three round trips, and up to five in a handler or above read committed.
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
-// to a day. If that event is older, the flow is flagged when an [Await] times out.
+// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
 // started the same id. If the client lists "tenant", and the flow with the id has another tenant than the context, it

@@ -89,6 +89,9 @@ func (t *transition) resolve() {
 	} else {
 		t.State = cmp.Or(t.Ended, Resolved)
 		t.abandonEvents()
+		if t.Ended == "" {
+			t.flagMissedEvents()
+		}
 		t.log(Entry{Kind: string(t.State)})
 	}
 	t.schedulePurgeOrFlag()

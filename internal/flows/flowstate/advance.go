@@ -245,7 +245,7 @@ func (t *transition) timeOut(s *Step) {
 		return
 	}
 	s.Status = StepUnknown
-	t.flagMissedEvents(s)
+	t.flagMissedEvent(s)
 	t.beginUndo(EntryTimedOut, s.Name, reason)
 }
 

@@ -111,6 +111,7 @@ func (t *transition) end() {
 		t.log(Entry{Kind: string(t.State)})
 		t.giveBackEvents()
 		t.noteStepsWithoutUndo()
+		t.flagMissedEvents()
 	}
 	t.dropReceivedSkips()
 	t.settleRefusals()

@@ -194,18 +194,6 @@ func (t *transition) takeSpareEvent(s *Step) bool {
 	return true
 }
 
-// flagMissedEvents adds a loose end if the event of a step that has timed out may have come before the flow could get it.
-func (t *transition) flagMissedEvents(s *Step) {
-	if s.NearMiss != "" {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but has ignored %s: check whether that was meant for it", s.Name, s.NearMiss)})
-		return
-	}
-	if s.Awaits != "" && (t.m.Unwatched || t.wasTooOld(t.BeganAt)) {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but the flow may have missed events since %s: "+
-			"check whether its event has happened, and that its consumer subscribes", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})
-	}
-}
-
 // giveBackEvents makes loose ends of the events that have taken a step with UndoInLate, if the flow is undone. The
 // current definition decides, because it belongs to the Undone and Late that will run.
 func (t *transition) giveBackEvents() {

@@ -141,6 +141,8 @@ type Step struct {
 
 	EventAt  time.Time `json:"eventAt,omitzero"`   // when the event that took the step had committed
 	NearMiss string    `json:"nearMiss,omitempty"` // describes an ignored event that may have been meant for the step
+	// NearMissOwed means that the ignored event may have to be given back even if another event takes the step.
+	NearMissOwed bool `json:"nearMissOwed,omitempty"`
 }
 
 // The kinds of steps that neither ask nor await.
@@ -214,6 +216,16 @@ func (f *Flow) Step() string {
 func (f *Flow) AwaitedAtTimer() (types []string) {
 	for i := range f.Steps {
 		if s := &f.Steps[i]; s.Status == StepWaiting || f.State.Finished() {
+			types = append(types, s.Events()...)
+		}
+	}
+	return types
+}
+
+// LackedEvents returns the event types of the awaiting steps that are not done.
+func (f *Flow) LackedEvents() (types []string) {
+	for i := range f.Steps {
+		if s := &f.Steps[i]; s.Status != StepDone {
 			types = append(types, s.Events()...)
 		}
 	}

@@ -186,7 +186,8 @@ type Message struct {
 	Skipped bool // the message only reports that an operator has skipped the event, and has no Answer
 
 	// These fields are set for a timer. Expected means that kept events are on their way to the flow. Unwatched means that
-	// some events since the flow's BeganAt may not have been delivered or kept.
+	// some events since the flow's BeganAt may not have been delivered or kept. It is also set for a message that leaves the
+	// flow undone.
 	Expected, Unwatched bool
 
 	// These fields are set for an awaited event. CommittedBy is the latest time at which the event can have committed,

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// noteNearMiss remembers an ignored event that was probably meant for the flow, in case the flow fails for lack of it.
+// noteNearMiss remembers an ignored event that was probably meant for the flow, so that the flow reports it when it ends.
 // s and needed are the result of [transition.stepOfEvent].
 func (t *transition) noteNearMiss(s *Step, needed bool) {
 	if slices.Contains(t.Seen, t.m.PublishedID) {
@@ -18,10 +18,10 @@ func (t *transition) noteNearMiss(s *Step, needed bool) {
 	switch {
 	case t.OfOtherTenant(t.m):
 		if needed && !older {
-			s.NearMiss = event + ", which belongs to another tenant"
+			t.keepNearMiss(s, event+", which belongs to another tenant")
 		}
-	case s != nil && needed && older && t.m.Kept:
-		s.NearMiss = event + ", which is older than the flow"
+	case s != nil && older && t.m.Kept:
+		t.keepNearMiss(s, event+", which is older than the flow")
 	case s != nil, older:
 	case t.noteOtherCase(event):
 	case t.def != nil && t.def.awaits(t.m.Type) && t.def.Concerns(t.m.Type, t.m.AggregateType):
@@ -34,11 +34,65 @@ func (t *transition) noteOtherCase(event string) (found bool) {
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		if j := slices.Index(s.Events(), t.m.Type); j >= 0 && j < len(s.Of) && strings.EqualFold(s.Of[j], t.m.AggregateType) {
-			s.NearMiss = fmt.Sprintf("%s, whose aggregate type is %s and not %s", event, t.m.AggregateType, s.Of[j])
+			t.keepNearMiss(s, fmt.Sprintf("%s, whose aggregate type is %s and not %s", event, t.m.AggregateType, s.Of[j]))
 			found = true
 		}
 	}
 	return found
+}
+
+// keepNearMiss stores the description of the message's event in a step. A flow that has already ended reports it at once.
+func (t *transition) keepNearMiss(s *Step, event string) {
+	if s.NearMissOwed {
+		return
+	}
+	known := s.nearMissMatters()
+	s.NearMiss = event
+	s.NearMissOwed = t.mayOweEvent(s)
+	ended := t.State.Finished() || t.Ended != ""
+	if ended && !known && s.nearMissMatters() {
+		t.reportLooseEnd(s.nearMiss())
+	}
+}
+
+// mayOweEvent reports whether the message's event is one that the step would have to give back. Without UndoInLate, the
+// type may be one that also occurs before flows, such as a login.
+func (t *transition) mayOweEvent(s *Step) bool {
+	def := t.def.find(s)
+	if def == nil || !def.UndoInLate || t.OfOtherTenant(t.m) {
+		return false
+	}
+	e := def.event(t.m.Type)
+	if e == nil || e.Refuses == nil {
+		return true
+	}
+	refuses, _, err := e.Refuses(t.Data, *t.answer())
+	return !refuses || err != nil
+}
+
+func (s *Step) nearMissMatters() bool {
+	return s.NearMissOwed || s.NearMiss != "" && s.Status != StepDone
+}
+
+func (s *Step) nearMiss() LooseEnd {
+	return LooseEnd{Step: s.Name, Key: "near miss " + s.Name, Mismatch: fmt.Sprintf("step %s has ignored %s: check whether that was meant for it", s.Name, s.NearMiss)}
+}
+
+func (t *transition) flagMissedEvents() {
+	for i := range t.Steps {
+		t.flagMissedEvent(&t.Steps[i])
+	}
+}
+
+// flagMissedEvent adds a loose end if a step that will take no more events has ignored one, or may never have got it.
+func (t *transition) flagMissedEvent(s *Step) {
+	switch {
+	case s.nearMissMatters():
+		t.addLooseEnd(s.nearMiss())
+	case s.Awaits != "" && s.Status != StepDone && (t.m.Unwatched || t.wasTooOld(t.BeganAt)):
+		t.addLooseEnd(LooseEnd{Step: s.Name, Key: "unwatched", Mismatch: fmt.Sprintf("the flow may have missed events since %s: "+
+			"check whether the event of step %s has happened, and that its consumer subscribes", t.BeganAt.UTC().Format(time.RFC3339), s.Name)})
+	}
 }
 
 // ownStepNowAwaits reports whether the message's event belongs to one of the flow's steps, not to an added step.

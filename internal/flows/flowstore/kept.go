@@ -62,6 +62,20 @@ func (tx Tx) Gaps(ctx context.Context, f *flowstate.Flow) (expected, unwatched b
 	if err := tx.TakeKept(ctx, f.Definition, f.AggregateID); err != nil {
 		return false, false, err
 	}
+	return tx.gaps(ctx, f, awaited)
+}
+
+// Unwatched returns the field of that name of [flowstate.Message], for a flow that has ended without some of its events.
+func (tx Tx) Unwatched(ctx context.Context, f *flowstate.Flow) (bool, error) {
+	lacked := f.LackedEvents()
+	if len(lacked) == 0 {
+		return false, nil
+	}
+	_, unwatched, err := tx.gaps(ctx, f, lacked)
+	return unwatched, err
+}
+
+func (tx Tx) gaps(ctx context.Context, f *flowstate.Flow, awaited []string) (expected, unwatched bool, err error) {
 	var began string
 	if !f.BeganAt.IsZero() {
 		began = timeText(f.BeganAt)

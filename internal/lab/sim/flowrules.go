@@ -84,6 +84,7 @@ func checkFlows(w *world, f *facts) {
 			if !late {
 				checkSkippedReply(w, f, r)
 				checkParcels(w, f, r)
+				checkOlderParcel(w, f, r)
 			}
 			checkEnd(w, f, r, late || f.balance("late "+shipped.Type, r.mark) > 0)
 		}
@@ -115,8 +116,8 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 		unused := state.countParcels(r.order, r.caused.Add(-aftermath), time.Now()) > f.balance("done", r.mark) || slices.Contains(state.mislaid, r.order)
 		return unused && (w.settings["late"] == "flag" || r.steps == "all" || mixed) || meddled
 	case "mismatch":
-		older := state.countParcels(r.order, w.began, r.began) > 0 && f.balance("undone", r.mark) > 0 // the parcel may have been meant for it
-		return older || meddled || mixed
+		older := state.countParcels(r.order, w.began, r.began) > 0 || slices.Contains(state.mislaid, r.order) // it may have been meant for the flow
+		return older && f.balance("undone", r.mark) > 0 || meddled || mixed
 	case "": // it is overdue
 		return waited && unrepaired
 	}
@@ -184,6 +185,18 @@ func checkParcels(w *world, f *facts, r *flowRecord) {
 	parcels, accounted := state.countParcels(r.order, r.committed, end), f.balance("done", r.mark)+f.balance("late "+shipped.Type, r.mark)
 	if parcels > accounted {
 		w.fail("ignored-event", "flow", "%s has accounted for %d of its %d parcels", r.mark, accounted, parcels)
+	}
+}
+
+// checkOlderParcel: a flow that is not flagged was not undone after it had ignored a parcel that was kept for it.
+func checkOlderParcel(w *world, f *facts, r *flowRecord) {
+	state := stateOf[flowState](w)
+	if r.reusesID || f.balance("undone", r.mark) == 0 || state.countParcels(r.order, w.began, r.caused.Add(-5*time.Second)) == 0 {
+		return
+	}
+	waited := w.mayMissDeadline(&flowRecord{began: w.began}, time.Now()) || w.delayed(w.began, r.began, "relay-"+w.databases[len(w.databases)-1].name)
+	if w.checks("ignored-event", waited || len(state.disturbed) > 0, r.mark) {
+		w.fail("ignored-event", "flow", "the order of %s was shipped before the flow began, but the flow was undone, and nobody is told", r.mark)
 	}
 }
 
