@@ -109,3 +109,46 @@ func TestIgnoredEventFlagsTheFlowHoweverItEnds(t *testing.T) {
 	r.act(flowstate.ActionResolve)
 	r.want("resolved mismatch")
 }
+
+func rent[Q any](payload Q) Step[None] {
+	return Ask(Request[Q, None]{Consumer: "shop", Type: "rent"}, func(None) Q { return payload }).Undo(Undo[Q]{Consumer: "shop", Type: "refund"})
+}
+
+func TestUndoWithARenamedFieldFlagsTheFlow(t *testing.T) {
+	type (
+		stored struct {
+			Tool  string
+			Cents int
+		}
+		renamed struct {
+			Tool   string
+			Amount int
+		}
+		optional struct {
+			Tool   string
+			Amount int `json:",omitempty"`
+		}
+		added struct {
+			Tool        string
+			Cents, Days int
+		}
+	)
+	for name, c := range map[string]struct {
+		deployed     Step[None]
+		answer, want string
+	}{
+		"renamed":             {rent(renamed{"saw", 100}), `{}`, "undone mismatch"},
+		"renamed to optional": {rent(optional{"saw", 100}), `{}`, "undone mismatch"},
+		"nothing to undo":     {rent(renamed{"saw", 100}), flowstate.UndoneWithoutRequest, "undone"},
+		"removed":             {rent(optional{Tool: "saw"}), `{}`, "undone"},
+		"added":               {rent(added{"saw", 100, 2}), `{}`, "undone"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newDryRun(t, rent(stored{"saw", 100}))
+			r.deploy(Definition[None]{Steps: []Step[None]{c.deployed}})
+			r.cancel()
+			r.answer(flowstate.TypeUndone, c.answer)
+			r.want(c.want)
+		})
+	}
+}

@@ -53,6 +53,15 @@ func isOtherReply[R any](payload []byte) bool {
 	return len(drift.Added(nil)) > 0 && slices.Equal(drift.Missing, shape.DriftOf(dataShape[R](), []byte("{}")).Missing)
 }
 
+// renamedField implements flowstate.StepDefinition.Renamed. A field that the current payload omits too is only empty.
+func renamedField[Q any](stored, current json.RawMessage) string {
+	var blank []string
+	if current != nil {
+		blank = blankFields[Q](current, nil)
+	}
+	return shape.DriftOf(dataShape[Q](), stored).Renamed(blank)
+}
+
 // warnOfLoss only warns, because the flow may never need the value. data must have been encoded, which rules out a cycle.
 func warnOfLoss(ctx context.Context, place string, data any) {
 	field, remedy := jsonfields.Lost(data)

@@ -74,9 +74,11 @@ func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] {
 }
 
 // Undo sets the event that undoes the request. It is sent with the request's payload. Give an undo to every request
-// that has an effect, even in the last step: without one, a request that timed out may still take effect.
+// that has an effect, even in the last step: without one, a request that timed out may still take effect. If a deploy
+// renames a field of Q, the undos of open flows still have the old name, and flag their flows.
 func (s AskStep[S, Q, R]) Undo(u Undo[Q]) AskStep[S, Q, R] {
 	s.def.Undo.To = flowstate.Address{Consumer: u.Consumer, Type: u.Type}
+	s.def.Renamed = renamedField[Q]
 	s.hasUndo = true
 	return s
 }

@@ -134,9 +134,30 @@ func (t *transition) handleUndoReply() {
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had succeeded, but consumer %s has no record of it, and has undone nothing: "+
 				"check its effect, and that the undo uses the request's database", s.Name, s.To.Consumer)})
 		}
+		if string(t.m.Answer.Payload) != UndoneWithoutRequest {
+			t.flagRenamedField(s)
+		}
 		s.Status = StepUndone
 		t.log(Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID})
 		t.advance()
+	}
+}
+
+// flagRenamedField adds a loose end if a step's undo has carried a field that a deploy has renamed since the request. It does
+// not hold the undo back, because the undo's handler may not need that field.
+func (t *transition) flagRenamedField(s *Step) {
+	def := t.def.find(s)
+	if def == nil || def.Renamed == nil {
+		return
+	}
+	data := t.Data
+	if t.def.Read != nil {
+		data, _, _ = t.def.Read(data, t.Blank)
+	}
+	current, _ := def.Request(data) // the check also works without it
+	if renamed := def.Renamed(s.Request, current); renamed != "" {
+		t.addLooseEnd(LooseEnd{Step: s.Name, Key: "renamed " + s.Name, Mismatch: fmt.Sprintf("step %s was undone with its old payload, but the request's type %s: "+
+			"check whether consumer %s has read an empty value", s.Name, renamed, s.To.Consumer)})
 	}
 }
 

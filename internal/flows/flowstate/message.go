@@ -85,8 +85,11 @@ type StepDefinition struct {
 	Apply      func(data json.RawMessage, a Answer) (json.RawMessage, error) // applies the reply to the data
 
 	IsOtherReply func(payload []byte) bool // the reply gives Apply an empty value only because it has another type
-	Named        bool                      // the application has chosen Name
-	Twins        []string                  // the names of the other steps of its type, unless it is Named
+	// Renamed describes a field of a stored request that the request's type now calls otherwise, or returns "". current
+	// is the payload that Request makes now, if any.
+	Renamed func(stored, current json.RawMessage) string
+	Named   bool     // the application has chosen Name
+	Twins   []string // the names of the other steps of its type, unless it is Named
 }
 
 // An EventDefinition is one of the events that a step awaits.
