@@ -152,7 +152,7 @@ func (t *transition) doubtAboutEvent(needed bool) string {
 	return ""
 }
 
-// removeAnswer takes the stored event from a step.
+// removeAnswer takes the stored event or reply from a step.
 func (s *Step) removeAnswer() *Answer {
 	if s.Answer == nil {
 		return nil
@@ -192,18 +192,6 @@ func (t *transition) takeSpareEvent(s *Step) bool {
 	s.Status = StepAnswered
 	t.LooseEnds = slices.Delete(t.LooseEnds, i, i+1)
 	return true
-}
-
-// flagMissedEvents adds a loose end if the event of a step that has timed out may have come before the flow could get it.
-func (t *transition) flagMissedEvents(s *Step) {
-	if s.NearMiss != "" {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but has ignored %s: check whether that was meant for it", s.Name, s.NearMiss)})
-		return
-	}
-	if s.Awaits != "" && (t.m.Unwatched || t.wasTooOld(t.BeganAt)) {
-		t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s has timed out, but the flow may have missed events since %s: "+
-			"check whether its event has happened, and that its consumer subscribes", s.Name, t.BeganAt.UTC().Format(time.RFC3339))})
-	}
 }
 
 // giveBackEvents makes loose ends of the events that have taken a step with UndoInLate, if the flow is undone. The
