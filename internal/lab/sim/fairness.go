@@ -127,3 +127,8 @@ func checkTurn(w *world, f *facts, quiet *event) {
 		}
 	}
 }
+
+// tookTurnsBefore reports whether two tenants' events may have been sent in turn before a tap asked for their order.
+func (w *world) tookTurnsBefore(tap *reader, a, b *event) bool {
+	return tap.owner != nil && w.history.has("fair") && a.tenant != b.tenant && b.written.Before(tap.added) && !w.history.has("ordered")
+}
