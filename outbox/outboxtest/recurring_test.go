@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -34,5 +36,50 @@ func TestAdvanceMakesEachOccurrence(t *testing.T) {
 		if reports.Load() != step[1] {
 			t.Errorf("%d reports, want %d", reports.Load(), step[1])
 		}
+	}
+}
+
+func TestAdvanceHandlesEachOccurrenceBeforeTheNext(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	rate := mesh.Route[int]{Consumer: "bank", Type: "rate", AggregateType: "loan"}
+	sweep := mesh.Route[int]{Consumer: "bank", Type: "sweep", AggregateType: "loan"}
+	var rates, sweeps atomic.Int64
+	env.Handle(
+		env.Outbox.Recur(outbox.Recurring{Name: "sweep", Cron: "0 3 * * *", SkipUnsettled: true, Event: sweep.New("1", 0)}),
+		mesh.Handle(sweep, func(context.Context, mesh.Delivery[int]) error { sweeps.Add(1); return nil }),
+		outbox.Handle(env.Outbox, rate, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[int]) (err error) {
+			if rates.Add(1) == 3 {
+				_, err = env.Outbox.RemoveRecurring(ctx, tx, "rate")
+			}
+			return err
+		}),
+	)
+	err := env.Outbox.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		return env.Outbox.SetRecurring(ctx, tx, outbox.Recurring{Name: "rate", Cron: "0 4 * * *", Event: rate.New("1", 0)})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Advance(7 * 24 * time.Hour)
+	if rates.Load() != 3 || sweeps.Load() != 7 {
+		t.Errorf("%d rates and %d sweeps, want 3 and 7", rates.Load(), sweeps.Load())
+	}
+}
+
+func TestAdvanceEndsDespiteAFrequentSchedule(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	tick := mesh.Route[int]{Consumer: "clock", Type: "tick", AggregateType: "clock"}
+	env.Handle(
+		env.Outbox.Recur(outbox.Recurring{Name: "tick", Every: time.Minute, SkipUnsettled: true, Event: tick.New("1", 0)}),
+		mesh.Handle(mesh.RawRoute("clock", mesh.AnyType), succeed),
+	)
+	id := env.Write(mesh.Event{Consumer: "clock", Type: "alarm", NotBefore: time.Now().Add(48 * time.Hour)})
+	env.Advance(72 * time.Hour)
+	env.RequireHandled(id)
+	var ticks int
+	if err := env.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox where event_type = 'tick'`).Scan(&ticks); err != nil || ticks < 100 || ticks > 1000 {
+		t.Errorf("%d ticks (%v), want the first hundred, and most others skipped", ticks, err)
 	}
 }

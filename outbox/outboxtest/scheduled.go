@@ -5,92 +5,87 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
 
-// simultaneous is the span within which scheduled events share a step of Advance, as those that one loop has written.
-const simultaneous = 100 * time.Millisecond
-
 // Advance brings every scheduled event d closer to its time. That includes debounced events, and the occurrences of
 // recurring ones. Calls add up.
 //
-// It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. The occurrences
-// between two such times come together; with SkipUnsettled, only the first of them. An Env that has no handler and has
-// never settled only makes the events due.
+// It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. After a schedule's
+// first 100 occurrences in a call, the rest come in groups; with SkipUnsettled, only the first of each. An Env that has
+// no handler and has never settled only makes the events due.
 //
-// No clock changes: retries and delayed commands keep their times. So do events that are scheduled afterwards, or by
-// the handlers of events that become due.
+// An event that a handler schedules on the way keeps its whole wait, unless an event with a later time would overtake
+// it: then it comes in its turn.
+//
+// No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times. But the Time
+// of a recurring event is advanced, so a time that a handler computes from it is further off by all calls so far.
 func (e *Env) Advance(d time.Duration) {
 	e.tb.Helper()
 	if d < 0 {
 		e.tb.Fatalf("outboxtest: Advance(%s): the duration must not be negative", d)
 	}
-	settle := e.Settle
 	if !e.relaying && !slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) }) {
 		e.start(meshaccess.Private.IsTask) // declares the recurring events
-		settle = func() {}
+		e.timetable.begin(e.readTimers())
+		e.move(e.timetable.pass(d))
+		return
 	}
-	settle()
-	plan := e.readTimetable()
-	var passed int64
-	for _, stop := range plan.stops(d.Microseconds()) {
-		if len(plan.recurring) > 0 { // their occurrences come before the event that ends the step
-			e.advance(advanceRecurring, stop-passed, plan.recurring)
-			settle()
+	e.Settle()
+	e.timetable.begin(e.readTimers())
+	for left := d; left > 0; {
+		moves, passed := e.timetable.step(left)
+		e.move(moves)
+		e.Settle()
+		e.timetable.update(e.readTimers())
+		left -= passed
+	}
+	for kind, n := range e.timetable.steps {
+		if n > maxSteps {
+			e.tb.Logf("outboxtest: Advance(%s) gave the events of %s in groups after the first %d: advance in shorter steps", d, kind, maxSteps)
 		}
-		e.advance(advanceScheduled, stop-passed, plan.ids, plan.times, passed)
-		settle()
-		passed = stop
 	}
 }
 
-// A timetable holds what was scheduled when Advance began.
-type timetable struct {
-	now       time.Time
-	ids       []string
-	times     []time.Time // of ids, the earliest first
-	recurring []string
-}
+// selectTimers gives a paused schedule a time that never comes.
+const selectTimers = `
+select id::text, event_type, false, not_before, now() from {{schema}}.scheduled
+union all select id::text, event_type, false, not_before, now() from {{schema}}.topic_scheduled
+union all select name, name, true, coalesce(check_at, '9999-01-01'), now() from {{schema}}.recurring`
 
-const selectTimetable = `
-select now(), array_agg(id::text order by not_before, id), array_agg(not_before order by not_before, id), array(select name from {{schema}}.recurring)
-from (select id, not_before from {{schema}}.scheduled union all select id, not_before from {{schema}}.topic_scheduled) s`
-
-func (e *Env) readTimetable() (t timetable) {
+func (e *Env) readTimers() []timer {
 	e.tb.Helper()
-	e.check("read the scheduled events", e.Pool.QueryRow(e.tb.Context(), e.Schema.SQL(selectTimetable)).Scan(&t.now, &t.ids, &t.times, &t.recurring))
-	return t
+	rows, _ := e.Pool.Query(e.tb.Context(), e.Schema.SQL(selectTimers)) // CollectRows returns the error
+	timers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t timer, err error) {
+		var now time.Time
+		err = row.Scan(&t.id, &t.kind, &t.recurring, &t.at, &now)
+		t.wait = t.at.Sub(now)
+		return t, err
+	})
+	e.check("read the scheduled events", err)
+	return timers
 }
 
-// stops returns the microseconds from now at which events become due before end, and then end.
-func (t timetable) stops(end int64) (stops []int64) {
-	var last int64
-	for _, at := range t.times {
-		wait := at.Sub(t.now).Microseconds()
-		if stop := wait + simultaneous.Microseconds(); wait > last && stop < end {
-			stops = append(stops, stop)
-			last = stop
-		}
-	}
-	return append(stops, end)
-}
-
-// advanceScheduled moves the events $2 earlier, but not before 1970, the earliest time that the table accepts. Their
-// times $3 have moved by $4 so far; an event with another time has been rescheduled, and stays.
+// moveTimers moves events earlier, but not before 1970, the earliest time that the table accepts. An event with another
+// time has been rescheduled, and stays.
 const (
-	step        = `$1::bigint * interval '1 microsecond'`
-	moveEarlier = `set not_before = greatest(not_before - ` + step + `, 'epoch'), debounce_until = debounce_until - ` + step + `
-		where (id, not_before + $4::bigint * interval '1 microsecond') in (select * from unnest($2::uuid[], $3::timestamptz[]))`
-	advanceScheduled = `with written as (update {{schema}}.scheduled ` + moveEarlier + `) update {{schema}}.topic_scheduled ` + moveEarlier
-	advanceRecurring = `update {{schema}}.recurring set ahead = ahead + ` + step + `, check_at = check_at - ` + step + ` where name = any($2)`
+	moveEarlier = `s set not_before = greatest(not_before - m.span, 'epoch'), debounce_until = debounce_until - m.span
+	from m where s.id::text = m.id and s.not_before = m.at`
+	moveTimers = `
+with m as (select id, at, micros * interval '1 microsecond' as span from unnest($1::text[], $2::timestamptz[], $3::bigint[]) u (id, at, micros)),
+written as (update {{schema}}.scheduled ` + moveEarlier + `),
+published as (update {{schema}}.topic_scheduled ` + moveEarlier + `)
+update {{schema}}.recurring set ahead = ahead + m.span, check_at = check_at - m.span from m where name = m.id`
 )
 
-func (e *Env) advance(statement string, args ...any) {
+func (e *Env) move(m moves) {
 	e.tb.Helper()
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	_, err := e.Pool.Exec(ctx, e.Schema.SQL(statement), args...)
+	_, err := e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), m.ids, m.times, m.micros)
 	e.check("advance the scheduled events", err)
 }
 

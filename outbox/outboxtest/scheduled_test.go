@@ -123,8 +123,49 @@ func TestAdvanceHandlesEachEventBeforeTheNextIsDue(t *testing.T) {
 			if err != nil || fines != 0 {
 				t.Errorf("%d fines (%v), want the payment to cancel the fine", fines, err)
 			}
-			if first != "written" && receipts != 0 {
-				t.Error("an event that was scheduled on the way has lost its wait")
+			// Only the second occurrence is later than a receipt that is scheduled on the way.
+			if want := map[string]int{"written": 1, "scheduled": 0, "recurring": 1}[first]; receipts != want {
+				t.Errorf("%d receipts, want %d", receipts, want)
+			}
+		})
+	}
+}
+
+func TestAdvanceLetsNoEventOvertakeOneScheduledOnTheWay(t *testing.T) {
+	t.Parallel()
+	type step struct {
+		hours time.Duration
+		want  string
+	}
+	for name, steps := range map[string][]step{
+		"one call":  {{48, "abcz"}},
+		"two calls": {{23, "a"}, {1, "abcz"}},
+		"own waits": {{10, "a"}, {1, "a"}, {1, "ab"}, {2, "abc"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := outboxtest.New(t, outboxtest.Config{})
+			var got atomic.Value
+			got.Store("")
+			env.Handle(mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, d delivery) error {
+				got.Store(got.Load().(string) + d.Type)
+				next, found := map[string]string{"a": "b", "b": "c"}[d.Type]
+				if !found {
+					return nil
+				}
+				return env.Outbox.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+					_, err := env.Outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: next, AggregateType: "a", AggregateID: "1",
+						Payload: []byte("1"), NotBefore: time.Now().Add(2 * time.Hour)})
+					return err
+				})
+			}))
+			env.Write(mesh.Event{Consumer: "mail", Type: "a", NotBefore: time.Now().Add(time.Hour)})
+			env.Write(mesh.Event{Consumer: "mail", Type: "z", NotBefore: time.Now().Add(24 * time.Hour)})
+			for _, s := range steps {
+				env.Advance(s.hours * time.Hour)
+				if got.Load() != s.want {
+					t.Errorf("after another %d hours: handled %q, want %q", s.hours, got.Load(), s.want)
+				}
 			}
 		})
 	}

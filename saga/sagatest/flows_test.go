@@ -106,3 +106,23 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 		t.Errorf("got %d calls of Done and %d refunds, want 8 and 1", calls.Load(), refunds.Load())
 	}
 }
+
+func TestAdvancePassesADeadlineThatPrecedesTheAwaitedEvent(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	paid := mesh.Topic[int]{Type: "fee.paid", AggregateType: "fee"}
+	steps := []flow.Step[int]{flow.Sleep[int](30 * time.Minute), flow.Await[int](paid).Within(time.Hour)}
+	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, flow.Definition[int]{Name: "fee", Steps: steps}))
+	flows.Start("1", 0)
+	late := paid.New("1", 0)
+	late.NotBefore = time.Now().Add(24 * time.Hour)
+	err := env.Outbox.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error {
+		_, err := env.Outbox.Publish(ctx, tx, late)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Advance(48 * time.Hour)
+	flows.Require("1", flow.Undone)
+}
