@@ -19,8 +19,30 @@ import (
 )
 
 // watchConflict looks for another program that keeps this one from working, until stop is called. find describes the
-// conflict, or returns "". One that outlasts a deploy is reported in Postgres, where overview and doctor read it.
+// conflict, or returns "". One that outlasts a deploy is reported.
 func (s *Server) watchConflict(ctx context.Context, report lasterror.Report, find func(context.Context) string) (stop func()) {
+	since := time.Now()
+	warned := false
+	return s.watch(ctx, report, func(ctx context.Context) (string, time.Time) {
+		conflict := find(ctx)
+		if conflict == "" {
+			since = time.Now()
+			warned = false
+		}
+		if time.Since(since) < s.patience {
+			return "", since
+		}
+		if !warned {
+			s.cfg.Logger.Warn().Str("error", conflict).Str("remedy", report.Remedy).Msg("another program on this schema keeps this instance from working")
+		}
+		warned = true
+		return conflict, since
+	})
+}
+
+// watch reports a problem in Postgres, where overview and doctor read it, until stop is called. find returns "" while
+// there is none.
+func (s *Server) watch(ctx context.Context, report lasterror.Report, find func(context.Context) (problem string, since time.Time)) (stop func()) {
 	host, _ := os.Hostname() // the process id is still a hint
 	report.Instance = fmt.Sprint(host, "-", os.Getpid())
 	report.Outbox = health.OutboxOf(s.cfg.DB, s.cfg.Schema)
@@ -36,20 +58,16 @@ func (s *Server) watchConflict(ctx context.Context, report lasterror.Report, fin
 			reported = false
 		}
 		defer withdraw()
-		since := time.Now()
-		for range retry.Every(ctx, s.patience/12) {
-			report.Error = find(ctx)
-			if report.Error == "" {
-				since = time.Now()
+		for range retry.NowAndEvery(ctx, s.patience/12) {
+			problem, since := find(ctx)
+			if problem == "" {
 				withdraw()
-			} else if time.Since(since) >= s.patience {
-				if !reported {
-					s.cfg.Logger.Warn().Str("error", report.Error).Str("remedy", report.Remedy).Msg("another program on this schema keeps this instance from working")
-				}
-				reported = true
-				report.Since = since.UTC()
-				report.StoreIn(ctx, table)
+				continue
 			}
+			reported = true
+			report.Error = problem
+			report.Since = since.UTC()
+			report.StoreIn(ctx, table)
 		}
 	})
 	return func() {

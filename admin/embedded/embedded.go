@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox/service"
@@ -112,12 +113,19 @@ func (s *Server) Run(ctx context.Context) (err error) {
 }
 
 func (s *Server) run(ctx context.Context) error {
+	if err := s.checkPrefix(); err != nil {
+		return err
+	}
 	s.state.Store(&state{text: "migrating the outbox"})
 	if err := s.Migrate(ctx); err != nil {
 		return err
 	}
+	outboxID, err := s.identifyOutbox(ctx)
+	if err != nil {
+		return err
+	}
 	defer s.watchOtherService(ctx)()
-	dir, err := openFolder(ctx, s.cfg.Dir, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
+	dir, err := openFolder(ctx, s.cfg.Dir, outboxID, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
 	if err != nil {
 		return err
 	}
@@ -143,6 +151,23 @@ func (s *Server) run(ctx context.Context) error {
 			return nil
 		}
 	}
+}
+
+// identifyOutbox returns a text that tells the database and the schema from any other, whatever the address of Postgres.
+func (s *Server) identifyOutbox(ctx context.Context) (string, error) {
+	for range retry.NowAndEvery(ctx, time.Second) {
+		var home string
+		err := readcommitted.DB{Pool: s.cfg.DB}.QueryRow(ctx, s.cfg.Schema.SQL(`select {{schema}}.home()`)).Scan(&home)
+		switch {
+		case err == nil:
+			return home + "/" + string(s.cfg.Schema), nil
+		case needsOperator(err):
+			return "", fmt.Errorf("embedded: identify the database: %w", err)
+		case ctx.Err() == nil:
+			s.waitForPostgres(err)
+		}
+	}
+	return "", ctx.Err()
 }
 
 // polls is how often an instance must have reached Postgres before it takes an expired lease. After an outage, that

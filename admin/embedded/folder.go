@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/gofrs/flock"
+
+	"jetmesh/internal/retry"
 )
 
 // A folder is Config.Dir, locked for this process. The operating system frees the lock when the process dies.
@@ -20,8 +22,8 @@ type folder struct {
 	lock *flock.Flock
 }
 
-// openFolder creates and locks a folder. If another process has it, openFolder calls waiting and waits.
-func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, err error) {
+// openFolder creates and locks a folder. If another process has it for the same outbox, openFolder calls waiting and waits.
+func openFolder(ctx context.Context, path, outboxID string, waiting func()) (_ *folder, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("embedded: Config.Dir: %w", err)
@@ -34,18 +36,16 @@ func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, er
 		return nil, err
 	}
 	f := &folder{path: path, lock: flock.New(filepath.Join(path, "lock"))}
-	locked, err := f.lock.TryLock()
-	if err == nil && !locked {
-		waiting()
-		_, err = f.lock.TryLockContext(ctx, 100*time.Millisecond)
-	}
-	if err != nil {
+	if err := f.awaitLock(ctx, outboxID, waiting); err != nil {
 		return nil, err
 	}
 	id, err := os.ReadFile(f.file("id"))
 	f.id = string(id)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = f.renewID()
+	}
+	if err == nil {
+		err = f.write("outbox", outboxID)
 	}
 	if err != nil {
 		f.close()
@@ -54,12 +54,29 @@ func openFolder(ctx context.Context, path string, waiting func()) (_ *folder, er
 	return f, nil
 }
 
+// awaitLock refuses to wait for a process of another outbox: that one is no replica, so no deploy will stop it.
+func (f *folder) awaitLock(ctx context.Context, outboxID string, waiting func()) error {
+	for range retry.NowAndEvery(ctx, 100*time.Millisecond) {
+		if locked, err := f.lock.TryLock(); locked || err != nil {
+			return err
+		}
+		if holder, err := os.ReadFile(f.file("outbox")); err == nil && string(holder) != outboxID {
+			return fmt.Errorf("a process of another database or schema uses %s: give each its own folder, or stop that process first", f.path)
+		}
+		waiting()
+	}
+	return ctx.Err()
+}
+
 func (f *folder) renewID() error {
 	f.id = rand.Text()
 	return f.write("id", f.id)
 }
 
-func (f *folder) close() { _ = f.lock.Unlock() } // the lock ends with the process at the latest
+func (f *folder) close() {
+	_ = os.Remove(f.file("outbox")) // the next holder writes its own
+	_ = f.lock.Unlock()             // the lock ends with the process at the latest
+}
 
 func (f *folder) file(name string) string { return filepath.Join(f.path, name) }
 

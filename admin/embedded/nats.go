@@ -5,6 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path"
 
 	"github.com/nats-io/nats.go"
 
@@ -38,11 +41,31 @@ func (s *Server) checkStore(dir *folder, l *lease) (lost bool, err error) {
 	}
 	logger := log.Logger()
 	if l.store.folder != "" {
+		if err := dir.write(lossFile, "The NATS store was lost. `jetmesh doctor` says what to do before you delete this file.\n"); err != nil {
+			return true, fmt.Errorf("embedded: Config.Dir: %w", err)
+		}
 		logger.Warn().Str("latest", l.store.holder).Msg("this folder lacks the latest NATS store; starting without its failure records, dead letters and pauses")
 	} else if hadStore {
 		logger.Warn().Msg("the NATS store in this folder is not the store of this database; starting with an empty one")
 	}
 	return l.store.folder != "" || hadStore, nil
+}
+
+// checkPrefix refuses a store that has only the streams of another prefix. Its tokens, pauses and dead letters would be
+// out of reach, and a new first token would replace the folder's.
+func (s *Server) checkPrefix() error {
+	names, err := mesh.NewNames(s.cfg.Mesh.Prefix)
+	if err != nil {
+		return err
+	}
+	const streams = "nats/jetstream/*/streams/"
+	all, _ := fs.Glob(os.DirFS(s.cfg.Dir), streams+"*_EVENTS") // only a wrong pattern is an error
+	own, _ := fs.Glob(os.DirFS(s.cfg.Dir), streams+names.EventsStream())
+	if len(all) > 0 && len(own) == 0 {
+		return fmt.Errorf("embedded: Config.Mesh.Prefix has changed: the store in %s has the stream %s, not %s; set the former prefix, or start with an empty Config.Dir",
+			s.cfg.Dir, path.Base(all[0]), names.EventsStream())
+	}
+	return nil
 }
 
 // startNATS starts the server with the users of nats.conf and new passwords, and returns each role's URL.

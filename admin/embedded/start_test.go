@@ -6,6 +6,8 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -187,4 +189,66 @@ func TestOverviewNamesARelayOnAnotherNATS(t *testing.T) {
 	stop()
 	s.AwaitStatus(id, "dispatched")
 	shop.awaitOverview(text, false)
+}
+
+func TestOverviewNamesALostStoreUntilItIsDismissed(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	old := s.start("old", embedded.Config{}).awaitActive()
+	old.stop()
+	if _, err := os.Stat(filepath.Join(old.dir, "lost")); err == nil {
+		t.Error("the first start has noted a loss")
+	}
+	if err := os.RemoveAll(filepath.Join(old.dir, "nats")); err != nil {
+		t.Fatal(err)
+	}
+	s.start("next", embedded.Config{Dir: old.dir}).awaitActive().stop()
+	again := s.prepare("again", embedded.Config{Dir: old.dir})
+	again.ShortenPatience()
+	again.start().awaitActive()
+	for _, step := range []string{"jetmesh rules ls", "jetmesh subs refill", "jetmesh subs set", filepath.Join(old.dir, "lost")} {
+		again.awaitOverview(step, true)
+	}
+	if err := os.Remove(filepath.Join(old.dir, "lost")); err != nil {
+		t.Fatal(err)
+	}
+	again.awaitOverview("jetmesh subs refill", false)
+}
+
+// checkRefused runs an instance until it is ready or returns.
+func (i *instance) checkRefused(want string) {
+	t := i.site.t
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan error, 1)
+	go func() { ended <- i.Run(ctx) }()
+	defer func() {
+		cancel()
+		if err := <-ended; err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Run of %s returned %v, want %q", i.name, err, want)
+		}
+	}()
+	meshtest.Await(t, i.name+" to end or be ready", func() bool { return len(ended) > 0 || i.Ready() == nil })
+}
+
+func TestFolderInUseForAnotherOutboxIsRefused(t *testing.T) {
+	t.Parallel()
+	prod, stage := newSite(t, pgtest.Pool(t, meshtest.Migrate)), newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	dir := prod.start("shop", embedded.Config{}).awaitActive().dir
+	stage.prepare("other database", embedded.Config{Dir: dir}).checkRefused("another database or schema")
+	prod.prepare("other schema", embedded.Config{Dir: dir, Schema: "other"}).checkRefused("another database or schema")
+}
+
+func TestStoreOfAnotherPrefixIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	old := s.start("old", embedded.Config{}).awaitActive()
+	renamed := embedded.Config{Dir: old.dir, Mesh: mesh.Config{Prefix: "laundry"}}
+	s.prepare("beside", renamed).checkRefused("Mesh.Prefix")
+	old.stop()
+	s.prepare("afterwards", renamed).checkRefused("Mesh.Prefix")
+	back := s.start("back", embedded.Config{Dir: old.dir}).awaitActive()
+	if status := back.console(eventsPath, back.read("token")); status != 200 {
+		t.Errorf("the console answers the folder's token with %d", status)
+	}
 }

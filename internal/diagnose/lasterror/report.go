@@ -25,6 +25,7 @@ const (
 	Webhook  = "webhook"
 	Notifier = "notifier"
 	Writer   = "writer"
+	Store    = "store" // the store of an embedded NATS, which was lost
 )
 
 // A Report says that one role of a process keeps failing. It is stored, so its JSON must stay compatible.
@@ -53,6 +54,8 @@ func (r *Report) IsRelayOf(outbox string) bool {
 func (r *Report) Text() string {
 	who := "the role " + r.Role
 	switch r.Role {
+	case Store:
+		return fmt.Sprintf("the embedded NATS of %s has lost its store: %s", r.Outbox, r.Error)
 	case Relay:
 		who = "the relay of " + r.Outbox
 	case Handlers:

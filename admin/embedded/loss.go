@@ -1,0 +1,31 @@
+package embedded
+
+import (
+	"context"
+	"os"
+	"time"
+
+	"jetmesh/internal/diagnose/lasterror"
+)
+
+// lossFile exists from the loss of a store until an operator deletes it. Nothing else can tell that all is repaired.
+const lossFile = "lost"
+
+const (
+	lossText = "taps have missed the events that waited for them, pauses and the settings of `jetmesh subs set` have ended, " +
+		"and rules and endpoints with secrets are disabled unless Admin.BackupKey was set"
+	lossSteps = "repeat `jetmesh subs set` and your pauses, run `jetmesh subs refill` for each tap, " +
+		"and complete what `jetmesh rules ls` and `jetmesh webhooks ls` show as disabled"
+)
+
+// watchLoss reports a lost store for as long as the folder has the file lossFile.
+func (s *Server) watchLoss(ctx context.Context, dir *folder) (stop func()) {
+	report := lasterror.Report{Role: lasterror.Store, Remedy: lossSteps + "; then delete " + dir.file(lossFile)}
+	return s.watch(ctx, report, func(context.Context) (string, time.Time) {
+		info, err := os.Stat(dir.file(lossFile))
+		if err != nil {
+			return "", time.Time{}
+		}
+		return lossText, info.ModTime()
+	})
+}
