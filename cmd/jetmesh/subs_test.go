@@ -154,7 +154,7 @@ func TestSubsCommands(t *testing.T) {
 	if s := o.state("sales"); s.Durable != nil || s.Floor.Seq != 1 {
 		t.Errorf("want no durable, and the checkpoint still at 1, got %+v", s)
 	}
-	o.expect(exitOK, "subscription sales was removed, and with it 0 failure records and 0 dead letters", "", "subs", "rm", "sales", "--yes", "--forget")
+	o.expect(exitOK, "subscription sales was removed, and with it 0 failure records and 0 dead letters", "also handled and skipped ones", "subs", "rm", "sales", "--yes", "--forget")
 	o.expect(operate.ExitNotFound, "", "no such subscription", "subs", "rm", "sales", "--yes")
 	o.expect(exitOK, "removed", "", "subs", "rm", "orders", "--yes") // the old name
 

@@ -245,6 +245,9 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 				if err != nil && !errors.Is(err, mesh.ErrNoSubscription) {
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
+				if o.Forget && sub.Kind == mesh.KindOwner {
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: if %s starts again, as in a rollback, it gets all events that NATS still has, also handled and skipped ones\n", args[0])
+				}
 				if !yes {
 					backlog := sub.Lag()
 					if sub.Durable != nil {
