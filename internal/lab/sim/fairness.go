@@ -129,6 +129,10 @@ func checkTurn(w *world, f *facts, quiet *event) {
 }
 
 // tookTurnsBefore reports whether two tenants' events may have been sent in turn before a tap asked for their order.
-func (w *world) tookTurnsBefore(tap *reader, a, b *event) bool {
-	return tap.owner != nil && w.history.has("fair") && a.tenant != b.tenant && b.written.Before(tap.added) && !w.history.has("ordered")
+func (w *world) tookTurnsBefore(f *facts, r *reader, a, b *event) bool {
+	if r.name != "audit" || a.tenant == b.tenant || !w.history.has("fair") {
+		return false
+	}
+	start, _ := f.firstStart(func(s settings) bool { return s["tap"] == "yes" })
+	return w.settings["ordered"] == "no" && a.written.Before(start.started)
 }

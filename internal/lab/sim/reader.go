@@ -13,8 +13,7 @@ type reader struct {
 	owner func() string // for a tap, the consumer to which it listens
 	owes  func(*facts, *event) duty
 
-	subscription string // its present name in the mesh
-	added        time.Time
+	subscription string    // its present name in the mesh
 	orderedSince time.Time // zero if it is not ordered
 	holds        bool
 	released     time.Time         // when its hold on failure was last switched off
@@ -41,7 +40,6 @@ const (
 
 func (w *world) addReader(r *reader) *reader {
 	r.subscription = cmp.Or(r.subscription, r.name)
-	r.added = time.Now()
 	r.excused = map[string]string{}
 	r.repeats = map[string]int{}
 	r.unordered = map[string]bool{}
