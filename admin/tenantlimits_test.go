@@ -121,3 +121,17 @@ func TestTenantTakesOnlyPublishedTypesOfTheCatalog(t *testing.T) {
 		t.Errorf("got the default consumers %v, want only orders", e.Consumers)
 	}
 }
+
+func TestEndpointLimitCoversAllTokensOfATenant(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	stored, other, err := s.admin.Service.Tokens.CreateForTenant(t.Context(), "other", admin.Tenant{Name: "acme", Consumers: []string{"fees"}}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.awaitToken(stored.ID)
+	for range 20 {
+		as[client.WebhookEndpoint](s, other, "POST", "/webhook-endpoints", publicEndpoint, 201)
+	}
+	as[client.Problem](s, tenantToken(t, s), "POST", "/webhook-endpoints", publicEndpoint, 422)
+}

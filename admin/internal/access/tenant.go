@@ -61,7 +61,7 @@ const (
 	maxTenantEndpoints   = 20
 	maxTenantConcurrency = 16
 	maxTenantTimeout     = 30 * time.Second
-	MaxTenantReplay      = 5000 // events in one replay job
+	maxTenantReplay      = 5000 // events in one replay, over all outboxes
 )
 
 // Restrict fills in the tenant's defaults for an endpoint, and returns an error if the endpoint has a setting that only
@@ -101,12 +101,20 @@ func (t *Tenant) Restrict(e, old *endpoints.Endpoint) error {
 func (t *Tenant) CheckEndpointLimit(existing []*endpoints.Endpoint) error {
 	own := 0
 	for _, e := range existing {
-		if t != nil && t.CanSee(e) {
+		if t != nil && e.Tenant == t.Name { // also those that only its other tokens see
 			own++
 		}
 	}
 	if own >= maxTenantEndpoints {
 		return &mesh.FieldError{Field: "name", Reason: fmt.Sprintf("exceeds the limit of %d endpoints: remove one", maxTenantEndpoints)}
+	}
+	return nil
+}
+
+// CheckReplayLimit returns an error if the tenant may not replay so many events at once. A nil tenant has no limit.
+func (t *Tenant) CheckReplayLimit(events int) error {
+	if t != nil && events > maxTenantReplay {
+		return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", maxTenantReplay)}
 	}
 	return nil
 }

@@ -148,10 +148,7 @@ func (s *Handlers) replayForTenant(ctx context.Context, doc jobs.Job, dryRun boo
 	var targets []jobs.Target
 	err := selected(func(t jobs.Target) error {
 		targets = append(targets, t)
-		if len(targets) > access.MaxTenantReplay {
-			return &mesh.FieldError{Field: "from", Reason: fmt.Sprintf("and to span more than %d events: choose a shorter time", access.MaxTenantReplay)}
-		}
-		return nil
+		return access.TenantOf(ctx).CheckReplayLimit(len(targets))
 	})
 	if n := len(targets); err != nil || dryRun {
 		return handler.Out{Body: client.BatchPreview{Total: n, Count: n, Examined: n, Refused: []client.Refusal{}}}, err
