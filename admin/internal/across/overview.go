@@ -12,12 +12,13 @@ import (
 	"jetmesh/admin/internal/overview"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/mesh"
 )
 
 const viewRelays = "outbox:relay:view"
 
 // GetOverview returns the problems of all outboxes. The first answer, usually this server's, supplies the servers, the
-// counts and the problems of the whole mesh.
+// backlog and the problems of the whole mesh.
 func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Out, error) {
 	all, err := askAll[client.Overview](ctx, s, r)
 	if err != nil {
@@ -29,6 +30,9 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 	}
 	merged := *found[0].body
 	merged.Asked = all.asked()
+	if merged.Counts != nil {
+		s.recountFailures(&merged.Counts.All, found)
+	}
 	merged.Causes = meshCauses(all, found[0])
 	for i, p := range all {
 		causes := outboxCauses(p, access.ActorOf(ctx).May(viewRelays))
@@ -65,6 +69,32 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Verdict += fmt.Sprintf(" %d of %d outboxes did not answer: %s.", len(missing), len(all), firstFew(missing))
 	}
 	return handler.Out{Body: merged}, nil
+}
+
+// recountFailures counts failed and skipped events from each outbox's rows. One outbox knows the others' events only by
+// their failure records, which a lost NATS store takes along. Records count for taps, and for outboxes without figures.
+func (s *Handlers) recountFailures(all *client.Counts, found parts[client.Overview]) {
+	all.Retrying, all.Exhausted, all.Skipped = 0, 0, 0
+	var counted []string
+	for _, p := range found {
+		hasRows := slices.ContainsFunc(p.body.Servers, func(s client.ServerState) bool { return s.Name == snapshot.PostgresServer && !s.AsOf.IsZero() })
+		if p.body.Counts == nil || !hasRows {
+			continue
+		}
+		all.Retrying += p.body.Counts.Outbox.Retrying
+		all.Exhausted += p.body.Counts.Outbox.Exhausted
+		all.Skipped += p.body.Counts.Outbox.Skipped
+		counted = append(counted, s.Peers.SourcesOf(p.Outbox.Source)...)
+	}
+	groups, _ := s.Failures.GroupsBeside(mesh.RecordFilter{}, counted)
+	for _, g := range groups {
+		if g.Status == mesh.RecordSkipped {
+			all.Skipped += g.Total
+		} else {
+			all.Retrying += g.Retryable
+			all.Exhausted += g.Total - g.Retryable
+		}
+	}
 }
 
 // meshCauses returns the causes in one outbox's overview that no outbox reports as its own. Among them are the failing

@@ -359,3 +359,10 @@ func (p *Peers) remove(ctx context.Context, name string) error {
 	}
 	return err
 }
+
+// SourcesOf returns an outbox's current source id, and its former ones.
+func (p *Peers) SourcesOf(source string) []string {
+	p.directory.mu.Lock()
+	defer p.directory.mu.Unlock()
+	return append([]string{source}, p.directory.docs.entries[source].Former...)
+}
