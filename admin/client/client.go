@@ -36,7 +36,7 @@ func New(cfg Config) (*Client, error) {
 	case base.User != nil || base.RawQuery != "" || base.Fragment != "":
 		return nil, invalidArgument("URL", "must have neither a user nor a query: the token identifies the caller")
 	case strings.ContainsFunc(cfg.Token, func(c rune) bool { return c <= ' ' || c > '~' }):
-		return nil, invalidArgument("Token", "holds characters that no token has: give exactly the token that jetmesh token create printed")
+		return nil, invalidArgument("Token", "holds characters that no token has: give exactly the token that was issued")
 	case cfg.Timeout < 0:
 		return nil, invalidArgument("Timeout", "must not be negative")
 	}

@@ -94,7 +94,7 @@ func (x *exchange) identify(ctx context.Context) *problem.Problem {
 		text = cookie
 	}
 	if text == "" || !strings.EqualFold(scheme, "Bearer") {
-		return problem.New(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from `jetmesh token create`").
+		return problem.New(401, problem.CodeNoToken, "a token is missing: Authorization: Bearer mesh_…, from an operator").
 			WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`)
 	}
 	token, err := x.s.deps.Tokens.Authenticate(ctx, strings.TrimSpace(text))

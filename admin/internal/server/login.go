@@ -34,7 +34,7 @@ func (x *exchange) identifyPerson(ctx context.Context, r *http.Request) *problem
 		person, err = login.Identify(r.WithContext(withValues))
 	}
 	if err == nil && person == nil {
-		return problem.New(401, problem.CodeNoToken, "you are not logged in: log in, or send a token from `jetmesh token create`").
+		return problem.New(401, problem.CodeNoToken, "you are not logged in: log in, or send a token from an operator").
 			WithHeader(fiber.HeaderWWWAuthenticate, `Bearer realm="jetmesh"`).WithHeader(headerLogin, cmp.Or(login.URL, "none"))
 	}
 	if err == nil {

@@ -204,9 +204,9 @@ func exitCodeAndAdvice(code string, status int) (exit int, advice string) {
 	case client.CodeInvalid:
 		return ExitUsage, ""
 	case client.CodeUnauthenticated:
-		return ExitDenied, "Give a token in JETMESH_TOKEN or --token-file; create one with jetmesh token create. If NATS has lost its store, jetmesh topology restore brings tokens back."
+		return ExitDenied, "Give a token in JETMESH_TOKEN or --token-file. An operator issues tokens (jetmesh token), and restores them if NATS has lost its store (jetmesh topology restore)."
 	case client.CodeDenied:
-		return ExitDenied, "Use a token that has that permission: jetmesh token create --permission."
+		return ExitDenied, "Ask an operator for a token that allows this."
 	case "cross_site":
 		return ExitDenied, "The admin server does not accept the host name in --admin-url."
 	case client.CodeNotFound:
