@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -116,9 +117,31 @@ func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 
 	meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC).Relay(outbox.RelayConfig{}) // an outbox without an admin server
 	shop.await(`"incomplete": true`, replay+" --dry-run -o json")
-	shop.expect(6, "2 replayed", "incomplete", replays[1])
+	code, out, errs := runCommand(t, strings.Fields(replays[1])...)
+	flags := regexp.MustCompile(`--since \S+ --idempotency-key \S+`).FindString(strings.Join(strings.Fields(errs), " "))
+	if code != 6 || !strings.Contains(out, "2 replayed") || !strings.Contains(errs, "incomplete") || flags == "" {
+		t.Fatalf("got code %d, %q, %q; want 2 replayed, incomplete, and the flags for a repeat", code, out, errs)
+	}
+	shop.expect(6, strings.Fields(out)[1], "incomplete", strings.Replace(replays[1], "--since 1h", flags, 1)) // the same job
 	shop.expect(6, `"incomplete": true`, "incomplete", replays[2]+" -o json")
 	shop.expect(exitOK, "2 events would be", "incomplete", replay+" --dry-run")
+}
+
+func TestTenantIsNotToldToCreateAToken(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	_, token, err := o.admin.Service.Tokens.CreateForTenant(t.Context(), "acme", admin.Tenant{Name: "acme"}, time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	setVariable(t, "JETMESH_TOKEN", token)
+	o.await("", "webhooks ls")
+	for _, token := range []string{token, "mesh_unknown", ""} {
+		setVariable(t, "JETMESH_TOKEN", token)
+		if _, _, errs := runCommand(t, "events", "ls"); !strings.Contains(errs, "operator") || strings.Contains(errs, "create") {
+			t.Errorf("got %q; want the advice to ask an operator", errs)
+		}
+	}
 }
 
 func TestDeadLettersOfOneOutbox(t *testing.T) {

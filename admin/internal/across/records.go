@@ -76,7 +76,7 @@ func (s *Handlers) EraseAggregate(ctx context.Context, r peers.Request) (handler
 		}
 	}
 	started.Asked = all.asked()
-	return handler.Out{Status: 202, Body: started}, err
+	return handler.Out{Status: 202, Body: started, Incomplete: len(all.unanswered()) > 0}, err
 }
 
 // SetTopicRetention sets a type's retention in each outbox.
@@ -89,5 +89,5 @@ func (s *Handlers) SetTopicRetention(ctx context.Context, r peers.Request) (hand
 	set := *found[0].body
 	set.OtherOutboxes = nil
 	set.Asked = new(all.asked())
-	return handler.Out{Body: set}, nil
+	return handler.Out{Body: set, Incomplete: len(all.unanswered()) > 0}, nil
 }

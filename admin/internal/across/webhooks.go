@@ -3,12 +3,14 @@ package across
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 )
@@ -52,19 +54,23 @@ func (s *Handlers) RedeliverToWebhookEndpoint(ctx context.Context, r peers.Reque
 
 // ReplayToWebhookEndpoint previews or starts a job in each outbox. It returns this outbox's, with the totals of all.
 func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request) (handler.Out, error) {
-	var asked client.WebhookReplay
-	_ = json.Unmarshal(r.Body, &asked)                                                   // this outbox refuses a bad body
+	var asked struct{ DryRun, FailedOnly bool } // without the times, which have more forms than encoding/json reads
+	if err := json.Unmarshal(r.Body, &asked); err != nil {
+		return handler.Out{}, fmt.Errorf("admin: the body of a replay: %w", err)
+	}
 	goOn := func(own peers.Answer) bool { return own.Err() == nil && !asked.FailedOnly } // dead letters belong to the whole mesh
 	if asked.DryRun {
-		preview, missing, err := sumUp(ctx, s, r, goOn, func(sum, p *client.BatchPreview) {
-			sum.Total += p.Total
-			sum.Count += p.Count
-			sum.Examined += p.Examined
-			sum.WithoutCopy += p.WithoutCopy
-		})
-		preview.Preview = "" // it would stand for one outbox
-		preview.Incomplete, preview.OtherOutboxes = leftOut(ctx, missing)
-		return handler.Out{Body: preview}, err
+		preview, err := s.previewReplay(ctx, r, goOn)
+		return handler.Out{Body: preview, Incomplete: preview.Incomplete}, err
+	}
+	if access.TenantOf(ctx) != nil && !asked.FailedOnly { // check the tenant's limit before any outbox starts a job
+		dryRun, err := asDryRun(r)
+		if err != nil {
+			return handler.Out{}, err
+		}
+		if _, err := s.previewReplay(ctx, dryRun, goOn); err != nil {
+			return handler.Out{}, err
+		}
 	}
 	job, missing, err := sumUp(ctx, s, r, goOn, func(sum, j *client.Job) {
 		sum.Total += j.Total
@@ -72,18 +78,54 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request)
 		sum.OtherJobs = append(sum.OtherJobs, j.Id)
 	})
 	job.Incomplete, job.OtherOutboxes = leftOut(ctx, missing)
-	return handler.Out{Status: http.StatusAccepted, Location: peers.BasePath + "/jobs/" + job.Id, Body: job}, err
+	return handler.Out{Status: http.StatusAccepted, Location: peers.BasePath + "/jobs/" + job.Id, Body: job, Incomplete: job.Incomplete}, err
 }
 
-func leftOut(ctx context.Context, missing []string) (incomplete bool, names []string) {
-	if access.TenantOf(ctx) != nil {
-		return len(missing) > 0, nil
+// previewReplay sums up a dry run in each outbox. It returns an error if any outbox finds the request invalid.
+func (s *Handlers) previewReplay(ctx context.Context, r peers.Request, goOn func(peers.Answer) bool) (client.BatchPreview, error) {
+	preview, missing, err := sumUp(ctx, s, r, goOn, func(sum, p *client.BatchPreview) {
+		sum.Total += p.Total
+		sum.Count += p.Count
+		sum.Examined += p.Examined
+		sum.WithoutCopy += p.WithoutCopy
+	})
+	if err != nil {
+		return preview, err
 	}
-	return len(missing) > 0, missing
+	for _, a := range missing {
+		if err := a.Err(); err != nil && problem.Of(err).Code == problem.CodeInvalid {
+			return preview, err
+		}
+	}
+	preview.Preview = "" // it would stand for one outbox
+	preview.Incomplete, preview.OtherOutboxes = leftOut(ctx, missing)
+	return preview, access.TenantOf(ctx).CheckReplayLimit(preview.Total)
 }
 
-// sumUp adds each other outbox's answer to that of this server's, and names those that gave none.
-func sumUp[T any](ctx context.Context, s *Handlers, r peers.Request, goOn func(peers.Answer) bool, add func(sum, other *T)) (sum T, missing []string, err error) {
+// asDryRun returns the request that previews a replay.
+func asDryRun(r peers.Request) (_ peers.Request, err error) {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(r.Body, &fields); err != nil {
+		return r, fmt.Errorf("admin: the body of a replay: %w", err)
+	}
+	fields["dryRun"] = json.RawMessage("true")
+	r.Header = r.Header.Clone()
+	r.Header.Del(idempotency.Header)
+	r.Body, err = json.Marshal(fields)
+	return r, err
+}
+
+func leftOut(ctx context.Context, missing []peers.Answer) (incomplete bool, names []string) {
+	if access.TenantOf(ctx) == nil {
+		for _, a := range missing {
+			names = append(names, a.Outbox.Name)
+		}
+	}
+	return len(missing) > 0, names
+}
+
+// sumUp adds each other outbox's answer to that of this server's, and returns the answers that have no result.
+func sumUp[T any](ctx context.Context, s *Handlers, r peers.Request, goOn func(peers.Answer) bool, add func(sum, other *T)) (sum T, missing []peers.Answer, err error) {
 	all, err := askOwnFirst[T](ctx, s, r, goOn)
 	if err == nil {
 		err = all[0].Decode(&sum)
@@ -93,7 +135,7 @@ func sumUp[T any](ctx context.Context, s *Handlers, r peers.Request, goOn func(p
 	}
 	for _, p := range all[1:] {
 		if p.body == nil {
-			missing = append(missing, p.Outbox.Name)
+			missing = append(missing, p.Answer)
 		} else {
 			add(&sum, p.body)
 		}

@@ -25,6 +25,7 @@ type Out struct {
 	ETag, Location string
 	Cookie         *fiber.Cookie
 	Body           any
+	Incomplete     bool // an outbox has not done its part of the action, so a repeat must ask it again
 }
 
 // TimeLeft returns the time until a request's deadline. It returns a minute if there is none, as in a call without

@@ -20,6 +20,9 @@ import (
 // An operation on rows has a different effect at each outbox, so each outbox stores its own response. The first outbox
 // that sees an Idempotency-Key uses the plain bucket key, which servers before 0.3 read too. Other outboxes add their id to
 // the key.
+//
+// An action in all outboxes has one response, which is stored once it is complete. Each outbox also stores the response
+// to its own part, under [PartKey], so a repeat runs only the missing parts.
 type Store struct{ bucket bucket.Bucket }
 
 // NewStore returns the store in a mesh's admin bucket.
@@ -41,6 +44,7 @@ type Response struct {
 	Status      int               `json:"status,omitempty"`
 	Headers     map[string]string `json:"headers,omitempty"`
 	Body        []byte            `json:"body,omitempty"`
+	Incomplete  bool              `json:"-"` // an outbox has not done its part
 }
 
 var errOtherOutbox = errors.New("admin: the answer belongs to another outbox")
@@ -108,7 +112,7 @@ func (r Store) beginAt(ctx context.Context, name string, own bucket.OutboxID, fi
 func (r Store) End(ctx context.Context, name string, revision uint64, a Response, code string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), bucket.Timeout)
 	defer cancel()
-	if a.Status >= 500 || code == problem.CodeTooMany || code == problem.CodeConflict {
+	if a.Incomplete || a.Status >= 500 || code == problem.CodeTooMany || code == problem.CodeConflict {
 		return r.bucket.Remove(ctx, name, revision)
 	}
 	a.Done = true
@@ -123,6 +127,9 @@ func (r Store) End(ctx context.Context, name string, revision uint64, a Response
 	_, err = r.bucket.Put(ctx, name, data, revision, ResponseTTL)
 	return err
 }
+
+// PartKey returns the Idempotency-Key with which each outbox gets its part of an action in all outboxes.
+func PartKey(key string) string { return "part:" + bucket.Digest(key) }
 
 // Header is the request header that carries the key.
 const Header = "Idempotency-Key"

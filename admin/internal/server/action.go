@@ -66,7 +66,7 @@ func (x *exchange) runAction(ctx context.Context) error {
 
 // claimKey claims the request's Idempotency-Key; see [idempotency.Store.Begin].
 func (x *exchange) claimKey(ctx context.Context, key string) (earlier *idempotency.Response, name string, revision uint64, err error) {
-	if usesOutboxTables(x.op) {
+	if usesOutboxTables(x.op) && x.inAll == nil { // an action in all outboxes is the same at every server
 		if x.outbox, err = x.s.deps.Outbox.ReadOrLast(ctx); err != nil {
 			return nil, "", 0, err
 		}
@@ -112,6 +112,7 @@ func (x *exchange) storeResponse(ctx context.Context, claim string, revision uin
 		return
 	}
 	a := idempotency.Response{Fingerprint: x.fingerprint(), Outbox: x.outbox.Current(), Status: status, Body: x.c.Response().Body(), Headers: map[string]string{}}
+	a.Incomplete = x.incomplete
 	for _, name := range []string{fiber.HeaderContentType, fiber.HeaderETag, fiber.HeaderLocation} {
 		if value := x.c.GetRespHeader(name); value != "" {
 			a.Headers[name] = value

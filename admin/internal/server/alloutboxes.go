@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/internal/across"
 	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/idempotency"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/render"
 )
@@ -48,6 +49,9 @@ func routeToAll(do func(context.Context, peers.Request) (handler.Out, error)) ro
 		if x.op.Body != nil {
 			r.Header = http.Header{fiber.HeaderContentType: {render.MediaTypeJSON}}
 			r.Body = x.body
+			if key := unquoteKey(x.c.Get(idempotency.Header)); key != "" {
+				r.Header.Set(idempotency.Header, idempotency.PartKey(key))
+			}
 		}
 		return do(ctx, r)
 	}

@@ -31,7 +31,7 @@ type exchange struct {
 	s             *Server
 	c             *fiber.Ctx
 	op            *spec.Operation // nil if the request matches no API operation
-	route         route           // set if it is not the operation's usual route
+	inAll         route           // set if the request is for all outboxes
 	pathValues    map[string]string
 	requestID     string
 	actor         access.Actor
@@ -39,6 +39,7 @@ type exchange struct {
 	body          []byte
 	reserved      int64           // bytes that this request holds of bodyBudget
 	outbox        bucket.OutboxID // set if the operation uses the outbox's tables and has an Idempotency-Key
+	incomplete    bool            // an outbox has not done its part of the action
 }
 
 // serve handles every API request. It applies the concurrency limit and the timeout, recovers panics, and records
@@ -175,13 +176,15 @@ func (x *exchange) admit(ctx context.Context) *problem.Problem {
 
 // perform calls the operation's handler and writes the response.
 func (x *exchange) perform(ctx context.Context) error {
-	if x.route == nil {
-		x.route = x.s.Operations[x.op.ID]
+	do := x.inAll
+	if do == nil {
+		do = x.s.Operations[x.op.ID]
 	}
-	done, err := x.route(ctx, x)
+	done, err := do(ctx, x)
 	if err != nil {
 		return x.fail(problem.Of(err))
 	}
+	x.incomplete = done.Incomplete
 	done.Body = x.actor.Redact(done.Body)
 	return x.write(done)
 }

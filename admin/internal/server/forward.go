@@ -34,14 +34,14 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	switch {
 	case name == "":
 		if x.actor.Tenant() != nil && callerOf(x.c) == nil && len(x.s.deps.OtherOutboxes()) > 0 {
-			x.route = x.s.inAllOutboxes[x.op.ID] // a tenant cannot choose
+			x.inAll = x.s.inAllOutboxes[x.op.ID] // a tenant cannot choose
 		}
 		return nil, nil
 	case x.actor.Tenant() != nil:
 		return nil, problem.New(403, problem.CodeDenied, "the token is limited to the webhook endpoints of its tenant, and cannot choose an outbox")
 	case name == client.AllOutboxes:
-		x.route = x.s.inAllOutboxes[x.op.ID]
-		if x.route == nil {
+		x.inAll = x.s.inAllOutboxes[x.op.ID]
+		if x.inAll == nil {
 			const reason = "must be the name of one outbox for this operation"
 			return nil, problem.New(422, problem.CodeInvalid, "outbox "+reason).WithField("outbox", reason)
 		}

@@ -61,6 +61,7 @@ type batch struct {
 	preview func(context.Context) (client.BatchPreview, error)
 	// start starts the job. If preview is not empty, the job covers exactly the previewed records.
 	start func(ctx context.Context, key, preview string) (client.Job, error)
+	times string // flags with the absolute times of the request, which a repeat needs in place of durations
 }
 
 // runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
@@ -90,7 +91,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return c.printPreview(k, v, preview)
 		}
 		if preview.Value.Count == 0 {
-			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete))
+			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete, "try again later"))
 		}
 		if err := c.confirm(batchQuestion(k, v, preview.Value)); err != nil {
 			return err
@@ -99,6 +100,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			previewID = preview.Value.Preview
 		}
 	}
+	repeat := "the same command with " + b.times + "--idempotency-key " + key
 	started, err := operate.Call(c.ctx, func(ctx context.Context) (client.Job, error) {
 		return b.start(ctx, key, previewID)
 	})
@@ -108,7 +110,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			if previewID != "" {
 				return operate.WithAdvice("jetmesh jobs ls shows it.", e)
 			}
-			return operate.WithAdvice("jetmesh jobs ls shows it; the same command with --idempotency-key "+key+" is safe to repeat.", e)
+			return operate.WithAdvice("jetmesh jobs ls shows it; "+repeat+" is safe to repeat.", e)
 		}
 		return err
 	}
@@ -131,7 +133,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	default:
 		_, err = fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 	}
-	return cmp.Or(err, incompleteError(k, started.Value.Incomplete))
+	return cmp.Or(err, incompleteError(k, started.Value.Incomplete, "within a day, "+repeat+" sends only the rest"))
 }
 
 // hintAtMissingCopies says how many published events a webhook replay cannot send.
@@ -142,11 +144,11 @@ func (c *adminCall) hintAtMissingCopies(n int) {
 }
 
 // incompleteError returns the error for an action in which an outbox did not do its part, or nil.
-func incompleteError(k resource, incomplete bool) error {
+func incompleteError(k resource, incomplete bool, remedy string) error {
 	if !incomplete {
 		return nil
 	}
-	return operate.Partial(fmt.Sprintf("incomplete: some %ss cannot be reached now; try again later", k.noun))
+	return operate.Partial(fmt.Sprintf("incomplete: some %ss cannot be reached now; %s", k.noun, remedy))
 }
 
 func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[client.BatchPreview]) error {

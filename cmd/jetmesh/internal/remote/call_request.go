@@ -54,8 +54,8 @@ func batchAction[Body any, Params jobParams](preview func(*client.Client, contex
 	start func(*client.Client, context.Context, Body, ...Params) (client.Job, error), body func(*bulkRequest) Body) func(*client.Client, bulkRequest) batch {
 	return func(c *client.Client, r bulkRequest) batch {
 		return batch{
-			func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
-			func(ctx context.Context, key, previewID string) (client.Job, error) {
+			preview: func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
+			start: func(ctx context.Context, key, previewID string) (client.Job, error) {
 				if previewID != "" {
 					r.ids = nil
 					r.preview = previewID

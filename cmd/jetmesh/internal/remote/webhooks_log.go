@@ -122,7 +122,12 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 			return err
 		}
 		r := client.WebhookReplay{From: since.Time, To: until.Time, FailedOnly: failedOnly, Reason: act.reason, PerSecond: bulk.perSecond}
+		times := "--since " + r.From.Format(time.RFC3339Nano) + " "
+		if !r.To.IsZero() {
+			times += "--until " + r.To.Format(time.RFC3339Nano) + " "
+		}
 		return c.runBatch(eventResource, verbReplay, batch{
+			times: times,
 			preview: func(ctx context.Context) (client.BatchPreview, error) {
 				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
 			},
