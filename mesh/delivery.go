@@ -88,7 +88,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 func Undecodable(into any, err error) error { return invoke.Undecodable(into, err) }
 
 // PublishedID returns the id of the published event of which this delivery is a copy. All subscribers see the same
-// PublishedID, but each has its own ID. For a written event it returns ID.
+// PublishedID, but each has its own ID. An operator's edit of a copy keeps it too. For a written event it returns ID.
 func (d Delivery[T]) PublishedID() string {
 	if id := d.Headers[PublishedIDHeader]; id != "" {
 		return id

@@ -38,7 +38,7 @@ The copy keeps the consumer, type, aggregate, headers and trace id. It follows a
 		}
 		err = c.runAction(eventResource, []string{input.ID(args[0])}, replace)
 		if replacement.Headers[mesh.PublishedIDHeader] != "" {
-			c.printHint("The log keeps the first payload: other subscribers get that one, and so does a rebuild.")
+			c.printHint("The log keeps the first payload: other subscribers get that one, and so does a rebuild.\nThe copy keeps its PublishedID: a partner that deduplicates by it may repeat its first answer.")
 		}
 		return err
 	})
