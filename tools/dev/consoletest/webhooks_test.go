@@ -3,12 +3,17 @@
 package consoletest
 
 import (
+	"context"
+	"errors"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -47,4 +52,38 @@ func TestEndpointPageEndsASecretNowAndShowsAHalvedBatch(t *testing.T) {
 	b.press(webhook.BatchType)
 	b.sees("Batch of 2 events")
 	b.sees(batch)
+}
+
+func TestTimelineKeepsAnEndpointApartFromAConsumerOfItsName(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	e, err := s.admin.Service.Endpoints.Create(t.Context(), endpoints.Endpoint{
+		Name: "fees", Consumers: []string{"fees"}, Settings: webhook.Endpoint{URL: "https://example.com", Secrets: []webhook.Secret{{Value: "a long secret"}}},
+	}, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("fees", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.Join(errors.New("no tariff"), env.Pool.Ping(ctx)))
+	}))
+	id := env.AwaitStatus(env.Write(meshtest.Event("fees"))[0].Row.ID, outbox.StatusFailed).ID
+	dead, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 1, "")
+	if err != nil || len(dead) != 1 {
+		t.Fatalf("got %d dead letters, want 1: %v", len(dead), err)
+	}
+	// The delivery falls between the handler's attempt and its dead letter.
+	endpoints.Attempts{Mesh: m}.Note(e.ID, endpoints.Attempt{EventID: id, Number: 1, StartedAt: dead[0].DiedAt.Add(-1), Status: 200, Succeeded: true})
+
+	b := newTab(t, s.base, desk)
+	b.await("the delivery and the dead letter", func() bool {
+		b.open("/events/" + id)
+		b.sees("no tariff")
+		b.sees("Sent to NATS")
+		return strings.Contains(b.text(), "Delivered to fees") && strings.Contains(b.text(), "dead letter")
+	})
+	if strings.Contains(b.text(), "Delivered to fees: exhausted") {
+		t.Error("the endpoint got the handler's dead letter")
+	}
 }

@@ -4,7 +4,7 @@ import { useState } from 'preact/hooks';
 import { close, Dialog, show } from '../frame/dialog';
 import { useKeys } from '../keys';
 import { place, refine } from '../router';
-import { clock, hour, now } from '../time';
+import { clock, hour, now, zone } from '../time';
 import { Icon } from './icon';
 
 /** A filter of a list. Its name is that of the API's parameter, and of the address's. */
@@ -84,11 +84,13 @@ function ChooseFilter({ filters }: { filters: readonly Filter[] }): JSX.Element 
 
 const recent = [['15m', 'Last 15 min'], ['1h', 'Last hour'], ['1d', 'Last 24 hours'], ['7d', 'Last 7 days']] as const;
 
-/** Reads ISO 8601, a date, or a time as psql prints it. The last two are in UTC unless they have an offset. */
+/** Reads ISO 8601, a date, or a time as psql prints it. Without an offset, it is in the zone that the console shows. */
 function typedTime(text: string): number {
-  const m = /^(\d{4}-\d\d-\d\d)(?: (\d\d:\d\d[:.\d]*) ?(?:Z|UTC|([+-]\d\d):?(\d\d)?)?)?$/.exec(text);
-  if (!m) return /^\d{4}-\d\d-\d\dT/.test(text) ? Date.parse(text) : NaN;
-  return Date.parse(`${m[1] ?? ''}T${m[2] ?? '00:00'}${m[3] ? `${m[3]}:${m[4] ?? '00'}` : 'Z'}`);
+  const m = /^(\d{4}-\d\d-\d\d)(?:[ T](\d\d:\d\d[:.\d]*) ?(?:(Z|UTC)|([+-]\d\d):?(\d\d)?)?)?$/.exec(text);
+  if (!m) return NaN;
+  const [, date = '', time = '00:00', utc, hours, minutes = '00'] = m;
+  if (hours) return Date.parse(`${date}T${time}${hours}:${minutes}`);
+  return Date.parse(`${date}T${time}${utc || zone.peek() === 'utc' ? 'Z' : ''}`);
 }
 
 function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
@@ -111,8 +113,8 @@ function FilterDialog({ filter }: { filter: Filter }): JSX.Element {
     >
       {time && <div class="btns">{recent.map(([value, word]) => <button key={value} class="btn" type="button" onClick={() => put(value)}>{word}</button>)}</div>}
       <div class="field">
-        <label for="filter-value">{time ? 'Time' : filter.kind === 'search' ? 'Contains (case-insensitive)' : filter.several ? 'One or more values, comma-separated' : 'Exact value'}</label>
-        <input class="input" id="filter-value" data-first autocomplete="off" spellcheck={false} value={text} list="filter-values" placeholder={time ? '2026-12-20 02:41 (UTC)' : ''} onInput={(e) => setText(e.currentTarget.value)} />
+        <label for="filter-value">{time ? `Time (${zone.value === 'utc' ? 'UTC' : 'local time'})` : filter.kind === 'search' ? 'Contains (case-insensitive)' : filter.several ? 'One or more values, comma-separated' : 'Exact value'}</label>
+        <input class="input" id="filter-value" data-first autocomplete="off" spellcheck={false} value={text} list="filter-values" placeholder={time ? '2026-12-20 02:41' : ''} onInput={(e) => setText(e.currentTarget.value)} />
         <datalist id="filter-values">{filter.values?.map((v) => <option key={v} value={v} label={filter.show?.(v)} />)}</datalist>
       </div>
     </Dialog>

@@ -30,6 +30,8 @@ export interface Moment {
   row: string;
   /** Attempts of one event at one subscription: those that failed alike are told at once. */
   attempt?: number;
+  /** Whose attempt it is, because names may be alike: a subscription, or "" for the consumer's owner. */
+  by?: string;
   /** The record that it is about, in the life of several ones. */
   about?: { id: string; page: string; name: string };
 }
@@ -104,19 +106,19 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         const ok = i.status === 'succeeded';
         add(i, {
           shape: ok ? 'done' : 'failed', title: ok ? `Handled by ${where}` : `${where} failed, attempt ${n}${known.maxRetries && !i.subscription && n <= known.maxRetries ? ` of ${known.maxRetries}` : ''}`,
-          text: said(i, 'instance') && `on ${said(i, 'instance')}`, took: number(i, 'durationMs'), row: where, attempt: n, ...(ok ? {} : { error: whole?.errorMessage || whole?.errorCode || error, stack: whole?.stack }),
+          text: said(i, 'instance') && `on ${said(i, 'instance')}`, took: number(i, 'durationMs'), row: where, attempt: n, by: i.subscription ?? '', ...(ok ? {} : { error: whole?.errorMessage || whole?.errorCode || error, stack: whole?.stack }),
         });
         break;
       }
       case 'dead-letter': {
-        const last = out.findLast((m) => ofIt(m) && m.row === displayName(i.subscription ?? owner) && m.attempt !== undefined) ?? out.findLast((m) => ofIt(m) && m.shape === 'failed');
+        const last = out.findLast((m) => ofIt(m) && m.by === (i.subscription ?? '')) ?? out.findLast((m) => ofIt(m) && m.by === '' && m.shape === 'failed');
         const seq = number(i, 'seq') ?? 0;
         if (last) Object.assign(last, { shape: 'dead', title: last.title.includes(': exhausted') ? last.title : `${last.title}: exhausted`, dead: [...(last.dead ?? []), seq] });
         else add(i, { shape: 'dead', title: `Exhausted in ${i.subscription ?? owner}`, error, dead: [seq], row: i.subscription ?? owner });
         break;
       }
       case 'record': // of decisions, where the audit log may not be seen
-        if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Pending at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook endpoint /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
+        if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Pending at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
         if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} changed its status`, quote: said(i, 'reason'), row: 'Operators' });
         break;
       case 'audit': {
@@ -148,7 +150,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         const ok = i.status === 'succeeded', status = number(i, 'status');
         add(i, {
           shape: ok ? 'done' : 'failed', title: ok ? `Delivered to ${name}` : `Delivery to ${name} failed`, to: ['webhooks', said(i, 'endpointId')], text: status ? `(${status})` : '',
-          took: number(i, 'durationMs'), row: name, attempt: number(i, 'attempt'), ...(ok ? {} : { error }),
+          took: number(i, 'durationMs'), row: `endpoint ${name}`, attempt: number(i, 'attempt'), by: i.subscription ?? name, ...(ok ? {} : { error }),
         });
         break;
       }
@@ -161,7 +163,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     }
   }
   out.sort((a, b) => a.at - b.at);
-  const last = known.exhausted && out.findLast((m) => m.attempt !== undefined);
+  const last = known.exhausted && out.findLast((m) => m.by === '');
   if (last && last.shape === 'failed') Object.assign(last, { shape: 'dead', title: `${last.title}: exhausted` });
   return out;
 }
@@ -212,7 +214,7 @@ export function folded(moments: readonly Moment[]): Told[] {
       out.push(m);
       continue;
     }
-    const name = `${m.about?.id ?? ''} ${m.row}`;
+    const name = `${m.about?.id ?? ''} ${m.by ?? ''} ${m.row}`;
     const error = m.error.replace(/\d[\w.]*/g, '*'); // durations, ports and ids differ
     const chain = chains.get(name);
     if (chain?.error !== error) {
