@@ -23,7 +23,7 @@ type Aggregate interface {
 type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
-	unfinished   string // the work that took changes from before its start, and has not succeeded; see [Unit.noteChanges]
+	dropped      try `json:"-"` // of the last failed work, until a work succeeds
 }
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
@@ -126,7 +126,6 @@ func ConflictIfNoRows(tag pgconn.CommandTag, err error) error {
 // anyWork is a type-erased [Work], so that one [Unit] can hold aggregates of different types.
 type anyWork interface {
 	name() string
-	identity() string
 	request() request
 	aggregate() any
 	hasLogic() bool

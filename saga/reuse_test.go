@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
 )
@@ -21,56 +23,90 @@ func TestRetryWithoutTheDroppedChangesIsRefused(t *testing.T) {
 	x := s.executor()
 	cancelled, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, name := range []string{"sell", ""} {
-		var failure error
-		work := func(o *order, id string) saga.Work[*order] {
-			return saga.Work[*order]{Name: name, ID: id, Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return failure }}
-		}
-		failed := func(id string) *order {
-			o := new(order)
+	var failure error
+	work := func(o *order, id string) saga.Work[*order] {
+		return saga.Work[*order]{Name: "sell", ID: id, Aggregate: o, Save: func(context.Context, pgx.Tx, *order) error { return failure }}
+	}
+
+	o := new(order)
+	o.Require(thing{ok})
+	failure = errSave
+	expectError(t, "the first try", saga.Execute(t.Context(), x, work(o, "a")), errSave.Error())
+	s.expectCalls("the first try", 1, 1)
+	failure = nil
+	if err := saga.Execute(t.Context(), x, work(o, "a")); !errors.As(err, new(*saga.RepeatedError)) {
+		t.Errorf("the same ID got %v, want a RepeatedError", err)
+	}
+	for range 2 {
+		expectError(t, "a new ID", saga.Execute(t.Context(), x, work(o, "b")), "load it again")
+	}
+	o.Require(thing{ok})
+	if err := errors.Join(saga.Execute(t.Context(), x, work(o, "c")), saga.Execute(t.Context(), x, work(o, "d"))); err != nil {
+		t.Errorf("after a new Require: %v", err)
+	}
+	s.expectCalls("a new Require", 1, 0)
+
+	o = new(order)
+	o.Raise(meshtest.Event("orders"))
+	expectError(t, "a cancelled context", saga.Execute(cancelled, x, work(o, "e")), "canceled")
+	expectError(t, "a dropped event", saga.Execute(t.Context(), x, work(o, "e")), "load it again")
+
+	o = new(order)
+	o.Require(thing{ok})
+	must(saga.DryRun(t.Context(), func(context.Context) (saga.Work[*order], error) { return work(o, ""), nil }))
+	expectError(t, "after a dry run", saga.Execute(t.Context(), x, work(o, "")), "load it again")
+
+	once := work(new(order), "")
+	once.Logic = func(_ context.Context, o *order) error {
+		if len(o.answers) == 0 {
 			o.Require(thing{ok})
-			failure = errSave
-			expectError(t, "the first try", saga.Execute(t.Context(), x, work(o, id)), errSave.Error())
-			s.expectCalls("the first try", 1, 1)
-			failure = nil
-			return o
 		}
-
-		o := failed("a")
-		if err := saga.Execute(t.Context(), x, work(o, "a")); !errors.As(err, new(*saga.RepeatedError)) {
-			t.Errorf("%q: the same ID got %v, want a RepeatedError", name, err)
-		}
-		for range 2 {
-			expectError(t, "a new ID", saga.Execute(t.Context(), x, work(o, "b")), "load it again")
-		}
-		o.Require(thing{ok})
-		if err := errors.Join(saga.Execute(t.Context(), x, work(o, "c")), saga.Execute(t.Context(), x, work(o, "d"))); err != nil {
-			t.Errorf("%q: after a new Require: %v", name, err)
-		}
-		s.expectCalls("a new Require", 1, 0)
-
-		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Aggregate: failed(""), Save: saveNothing[*order]}); err != nil {
-			t.Errorf("%q: another work, which records the failure: %v", name, err)
-		}
-
-		o = new(order)
-		o.Raise(meshtest.Event("orders"))
-		expectError(t, "a cancelled context", saga.Execute(cancelled, x, work(o, "e")), "canceled")
-		expectError(t, "a dropped event", saga.Execute(t.Context(), x, work(o, "e")), "load it again")
-
-		o = new(order)
-		o.Require(thing{ok})
-		must(saga.DryRun(t.Context(), func(context.Context) (saga.Work[*order], error) { return work(o, ""), nil }))
-		expectError(t, "after a dry run", saga.Execute(t.Context(), x, work(o, "")), "load it again")
+		return nil
 	}
+	failure = errSave
+	expectError(t, "the first try of Logic", saga.Execute(t.Context(), x, once), errSave.Error())
+	failure = nil
+	expectError(t, "Logic that trusts an undone answer", saga.Execute(t.Context(), x, once), "load it again")
+}
 
-	o := s.order("save", ok)
-	expectError(t, "with Logic", saga.Execute(t.Context(), x, o.command()), errSave.Error())
-	o.Fail = ""
-	if err := saga.Execute(t.Context(), x, o.command()); err != nil {
-		t.Errorf("a retry whose Logic requires again: %v", err)
+func TestWorkThatLacksDroppedChangesIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	event := meshtest.Event("orders")
+	for _, c := range []struct {
+		what, first, second string
+		things, events      int // that the second work queues; the first has two things and an event
+		lacks               string
+	}{
+		{"all again", "sell", "sell", 2, 1, ""},
+		{"all again, under another name", "sell", "fallback", 2, 1, ""},
+		{"only the refused call", "sell", "sell", 1, 1, "thing"},
+		{"no event", "sell", "sell", 2, 0, event.Type},
+		{"another name", "sell", "fallback", 0, 0, "thing"},
+		{"no name", "", "", 0, 0, "thing"},
+	} {
+		var log logtest.Log
+		x := s.executor(func(c *saga.Config) { c.Logger = zerolog.New(&log) })
+		o := new(order)
+		o.Require(thing{ok}, thing{refuse})
+		o.Raise(event)
+		expectError(t, c.what, saga.Execute(t.Context(), x, saga.Work[*order]{Name: c.first, Aggregate: o, Save: saveNothing[*order]}), errAway.Error())
+		logic := func(_ context.Context, o *order) error {
+			for range c.things {
+				o.Require(thing{ok})
+			}
+			for range c.events {
+				o.Raise(event)
+			}
+			return nil
+		}
+		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Name: c.second, Aggregate: o, Logic: logic, Save: saveNothing[*order]}); err != nil {
+			t.Errorf("%s: %v", c.what, err)
+		}
+		if warned := log.Has(`"warn"`, "load it again", c.lacks); warned != (c.lacks != "") {
+			t.Errorf("%s: got the log %s, want a warning only of %q", c.what, log.String(), c.lacks)
+		}
 	}
-	s.expectCalls("with Logic", 2, 1)
 }
 
 func TestUnnamedWorkWithAnotherWorksIDIsRefused(t *testing.T) {

@@ -20,7 +20,7 @@ type run struct {
 	works       []anyWork
 	request     request
 	scope       string // see [Executor.scopeOf]
-	dropped     error  // see [Unit.noteChanges]; a repeated ID still gets its first outcome
+	tries       tries
 	logger      zerolog.Logger
 	header      sagaHeader
 	headers     map[string]string // those of the context that Config.ContextHeaders lists
@@ -60,10 +60,10 @@ func (r *run) run(ctx context.Context) (err error) {
 func (r *run) hasDurableSteps() bool { return r.x.cfg.Log != nil && r.loggedSteps > 0 }
 
 func (r *run) execute(ctx context.Context) (err error) {
-	if r.dropped != nil {
-		return r.dropped
-	}
 	if err := r.logic(ctx); err != nil {
+		return err
+	}
+	if err := r.checkRetries(ctx); err != nil {
 		return err
 	}
 	if len(r.queue) > 0 || r.request.id != "" {
@@ -112,7 +112,9 @@ func (r *run) commitWithoutCalls(ctx context.Context) error {
 func (r *run) logic(ctx context.Context) error {
 	var found brokenRuleList
 	for _, e := range r.works {
-		if err := found.add(e.logic(ctx)); err != nil {
+		err := found.add(e.logic(ctx))
+		r.tries.note(e)
+		if err != nil {
 			return err
 		}
 		r.collect(e)

@@ -24,13 +24,15 @@ func Add[A Aggregate](u *Unit, c Work[A]) { u.works = append(u.works, &c) }
 // in one transaction. If rules are broken, it opens no transaction and returns the [*RuleError]s of all aggregates,
 // joined. A second Commit returns [ErrUnitDone].
 //
-// Commit clears the aggregates' events and requirements, whether or not it succeeds. It refuses to retry a work
-// without those that the aggregate had collected before the failed try.
+// Commit clears the aggregates' events and requirements, whether or not it succeeds. After a failure, load them
+// again. If the next work on such an aggregate lacks a requirement or an event of the failed one, Commit logs a warning.
+// If that work has the same Work.Name and collects nothing, Commit refuses it.
 func (u *Unit) Commit(ctx context.Context) error {
 	if u.done.Swap(true) {
 		return ErrUnitDone
 	}
-	dropped := u.noteChanges()
+	tries := triesOf(u.works)
+	defer tries.drop()
 	defer u.clear()
 	if len(u.works) == 0 {
 		return nil
@@ -47,11 +49,11 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx), dropped: dropped}
+	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx), tries: tries}
 	if err := r.run(ctx); err != nil {
 		return err
 	}
-	u.noteSuccess()
+	tries.succeed()
 	return nil
 }
 
@@ -62,7 +64,8 @@ func (u *Unit) DryRun(ctx context.Context) (Verdict, error) {
 	if u.done.Swap(true) {
 		return Verdict{}, ErrUnitDone
 	}
-	_ = u.noteChanges() // a dry run saves nothing, so it need not be refused
+	tries := triesOf(u.works)
+	defer tries.drop()
 	defer u.clear()
 	if err := checkAggregates(u.works); err != nil {
 		return Verdict{}, err
@@ -70,7 +73,9 @@ func (u *Unit) DryRun(ctx context.Context) (Verdict, error) {
 	var v Verdict
 	var found brokenRuleList
 	for _, e := range u.works {
-		if err := found.add(e.logic(ctx)); err != nil {
+		err := found.add(e.logic(ctx))
+		tries.note(e)
+		if err != nil {
 			return Verdict{}, err
 		}
 		_, requirements := e.take()
