@@ -19,7 +19,7 @@ type Aggregate interface {
 }
 
 // AggregateRoot implements [Aggregate] for a pointer to the struct that embeds it. The zero value is ready to use. It
-// is not safe for concurrent use.
+// is not safe for concurrent use, and must not be copied after use: give the aggregate's methods pointer receivers.
 type AggregateRoot struct {
 	events       []mesh.Event
 	requirements []any
