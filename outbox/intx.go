@@ -125,6 +125,9 @@ type ownedTx struct {
 // KeepOpen leaves the commit to [InTx], even if Commit is called. A saga needs that, since it writes after its Save.
 func (tx *ownedTx) KeepOpen() { tx.keptOpen = true }
 
+// EndedByStatement reports whether COMMIT or ROLLBACK was sent as SQL. A saga asks after its Save.
+func (tx *ownedTx) EndedByStatement() bool { return begunPgx{Tx: tx.Tx}.Ended() }
+
 // Commit implements [pgx.Tx].
 func (tx *ownedTx) Commit(ctx context.Context) error {
 	if !tx.keptOpen {

@@ -55,6 +55,9 @@ func (r *run) commit(ctx context.Context) error {
 	if err != nil && r.inDoubt && !r.hasDurableSteps() && r.rolledBack(ctx, err) {
 		r.inDoubt = false
 	}
+	if failure == errSaveEnded && r.x.cfg.Log == nil { // only a saga log tells COMMIT from ROLLBACK
+		r.inDoubt = true
+	}
 	return err
 }
 
@@ -94,6 +97,9 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		if err := e.save(ctx, tx); err != nil {
 			return err
 		}
+		if hasEnded(tx) {
+			return errSaveEnded
+		}
 	}
 	for _, e := range r.works {
 		r.collect(e)
@@ -113,6 +119,18 @@ func (r *run) write(ctx context.Context, tx pgx.Tx) error {
 		_ = tx.QueryRow(ctx, `select pg_current_xact_id()::text`).Scan(&r.xid)
 	}
 	return nil
+}
+
+// hasEnded reports whether a statement has ended tx, so that each later one would commit by itself.
+func hasEnded(tx pgx.Tx) bool {
+	switch tx := tx.(type) {
+	case nil:
+		return false
+	case interface{ EndedByStatement() bool }:
+		return tx.EndedByStatement()
+	}
+	conn := tx.Conn()
+	return conn != nil && conn.PgConn().TxStatus() == 'I'
 }
 
 // writeEvents writes or publishes each collected event.

@@ -127,3 +127,37 @@ func TestCommitInSaveWaitsForTheEvents(t *testing.T) {
 		t.Errorf("got %d orders and %d events, want one of each", orders, events)
 	}
 }
+
+func TestSaveThatEndsTheTransactionByAStatementFails(t *testing.T) {
+	t.Parallel()
+	s := newShop(t)
+	own := func(c *saga.Config) {
+		c.Transactor = transactor(func(ctx context.Context, fn func(pgx.Tx) error) error { return pgx.BeginFunc(ctx, s.pool, fn) })
+	}
+	for _, c := range []struct {
+		what, statement string
+		x               *saga.Executor
+		modes           []string
+		want            string
+		undone          int64
+	}{
+		{"durable", "rollback", s.executor(), []string{ok}, "Save ended", 1},
+		{"a Transactor", "rollback", s.executor(own), []string{ok}, "Save ended", 1},
+		{"no calls", "rollback", s.executor(), nil, "Save ended", 0},
+		{"in memory", "rollback", s.executor(inMemory), []string{ok}, saga.ErrOutcomeUnknown.Error(), 0},
+		{"committed", "commit", s.executor(), []string{ok}, "has committed, but", 0},
+		{"committed in memory", "commit", s.executor(inMemory), []string{ok}, saga.ErrOutcomeUnknown.Error(), 0},
+	} {
+		w := s.order("", c.modes...).command()
+		w.Save = func(ctx context.Context, tx pgx.Tx, o *order) error {
+			saveErr := o.save(ctx, tx, o)
+			_, err := tx.Exec(ctx, c.statement)
+			return errors.Join(saveErr, err)
+		}
+		expectError(t, c.what, saga.Execute(t.Context(), c.x, w), c.want)
+		s.expectCalls(c.what, int64(len(c.modes)), c.undone)
+	}
+	if events := query[int](s.world, `select count(*) from mesh.outbox`); events != 0 {
+		t.Errorf("%d events were written outside their transaction", events)
+	}
+}
