@@ -1,8 +1,12 @@
 package jsonfields
 
 import (
+	"encoding/json"
 	"reflect"
+	"slices"
+	"sync"
 	"time"
+	"unicode/utf8"
 )
 
 // Lost finds a value in v that differs after v is stored as JSON and read back. field is its path, such as ".Items[].price".
@@ -15,7 +19,6 @@ func lostValue(v reflect.Value, untyped bool) (field, remedy string) {
 	if !v.IsValid() || v.IsZero() {
 		return "", ""
 	}
-	pointer := reflect.PointerTo(v.Type())
 	switch {
 	case v.Type() == reflect.TypeFor[time.Time]() && v.CanInterface():
 		at := v.Interface().(time.Time)
@@ -24,7 +27,10 @@ func lostValue(v reflect.Value, untyped bool) (field, remedy string) {
 		}
 	case v.Kind() == reflect.Pointer, v.Kind() == reflect.Interface:
 		return lostValue(v.Elem(), untyped || v.Kind() == reflect.Interface)
-	case Marshals(pointer), MarshalsText(pointer):
+	case encodesItself(v.Type()):
+		return lostBesideEmbedded(v)
+	case v.Kind() == reflect.String && !utf8.ValidString(v.String()):
+		return "", "invalid UTF-8 is replaced: use []byte"
 	case untyped && (v.CanInt() && (v.Int() > maxExact || v.Int() < -maxExact) || v.CanUint() && v.Uint() > maxExact):
 		return "", "the number comes back as a rounded float64: use an integer type instead of any"
 	default:
@@ -36,6 +42,9 @@ func lostValue(v reflect.Value, untyped bool) (field, remedy string) {
 func lostPart(v reflect.Value, untyped bool) (field, remedy string) {
 	switch v.Kind() {
 	case reflect.Struct:
+		if hidden := hiddenValue(v); hidden != "" {
+			return hidden, "another field has the same JSON name: rename one"
+		}
 		_, message := reflect.PointerTo(v.Type()).MethodByName("ProtoReflect") // its unexported fields are caches
 		for f, value := range v.Fields() {
 			switch {
@@ -58,6 +67,9 @@ func lostPart(v reflect.Value, untyped bool) (field, remedy string) {
 		}
 	case reflect.Map:
 		for entry := v.MapRange(); entry.Next(); {
+			if key := entry.Key(); key.Kind() == reflect.String && !utf8.ValidString(key.String()) {
+				return ".*", "invalid UTF-8 in a key is replaced: encode the key"
+			}
 			field, remedy = lostValue(entry.Value(), untyped)
 			if remedy != "" {
 				return ".*" + field, remedy // a key may be personal data
@@ -65,4 +77,72 @@ func lostPart(v reflect.Value, untyped bool) (field, remedy string) {
 		}
 	}
 	return "", ""
+}
+
+func encodesItself(t reflect.Type) bool {
+	pointer := reflect.PointerTo(t)
+	return Marshals(pointer) || MarshalsText(pointer)
+}
+
+// lostBesideEmbedded finds a field that is not written because v has the JSON method of an embedded type. Reflection
+// cannot tell such a method from v's own, so v is encoded and read back.
+func lostBesideEmbedded(v reflect.Value) (field, remedy string) {
+	if v.Kind() != reflect.Struct || !v.CanInterface() || !embedsEncoder(v.Type()) {
+		return "", ""
+	}
+	back, ok := readBack(v)
+	if !ok {
+		return "", ""
+	}
+	for f, value := range v.Fields() {
+		if f.Tag.Get("json") != "-" && !value.IsZero() && back.FieldByIndex(f.Index).IsZero() {
+			return "." + f.Name, "only an embedded type is stored: give the embedded field a name"
+		}
+	}
+	return "", ""
+}
+
+func embedsEncoder(t reflect.Type) bool {
+	for f := range t.Fields() {
+		if f.Anonymous && (encodesItself(f.Type) || Marshals(f.Type) || MarshalsText(f.Type)) {
+			return true
+		}
+	}
+	return false
+}
+
+// readBack fails if a JSON method fails or panics, as one does that is promoted from a nil pointer.
+func readBack(v reflect.Value) (back reflect.Value, ok bool) {
+	defer func() { _ = recover() }()
+	written, read := reflect.New(v.Type()), reflect.New(v.Type())
+	written.Elem().Set(v)
+	data, err := json.Marshal(written.Interface())
+	return read.Elem(), err == nil && json.Unmarshal(data, read.Interface()) == nil
+}
+
+// hiddenValue returns the path of a struct's field that has a value, but has lost its JSON name to another field.
+func hiddenValue(v reflect.Value) (path string) {
+	for _, f := range hiddenFields(v.Type()) {
+		if value, err := v.FieldByIndexErr(f.index); err != nil || value.IsZero() {
+			continue
+		}
+		for i := range f.index {
+			path += "." + v.Type().FieldByIndex(f.index[:i+1]).Name
+		}
+		return path
+	}
+	return ""
+}
+
+var hiddenCache sync.Map // caches the hidden []field of each reflect.Type
+
+func hiddenFields(t reflect.Type) []field {
+	if known, ok := hiddenCache.Load(t); ok {
+		return known.([]field)
+	}
+	hidden := slices.DeleteFunc(declaredFields(t), func(f field) bool {
+		return slices.ContainsFunc(fieldsOf(t), func(visible field) bool { return slices.Equal(visible.index, f.index) })
+	})
+	hiddenCache.Store(t, hidden)
+	return hidden
 }
