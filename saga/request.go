@@ -12,6 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/obs/logging"
 )
 
 // A request holds a [Work]'s idempotency key (ID), its Name and its Result pointer.
@@ -260,7 +262,20 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) (err error) {
 	if err != nil {
 		return fmt.Errorf("saga: store Work.Result: %w", err)
 	}
+	r.warnOfLostResult()
 	return nil
+}
+
+// warnOfLostResult only warns, because the caller may not need the value.
+func (r *run) warnOfLostResult() {
+	field, remedy := jsonfields.Lost(r.request.result)
+	if remedy == "" {
+		return
+	}
+	field = fmt.Sprintf("%T%s", r.request.result, field)
+	if logging.IsNew("lost result "+field, r.name()) {
+		r.logger.Warn().Str("field", field).Str("remedy", remedy).Msg("a value of Work.Result does not survive JSON, so a repeat will not get it")
+	}
 }
 
 // storeFailure stores the classification of cause for repeated requests. It runs before the saga is settled, so that a
