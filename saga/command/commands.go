@@ -39,9 +39,9 @@ type Enqueued struct {
 // with [ErrFull] while the bucket is over 90% full.
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
 	e, err := c.enqueue(ctx, cmd, "")
-	if e.Existed && cmd.checkKey(&e.Command) != nil {
+	if e.Differs {
 		c.Mesh.Logger().Warn().Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).
-			Msg("a command was not enqueued: its key belongs to a command of another consumer, type or tenant")
+			Msg("a command was not enqueued: its key belongs to a different command")
 	}
 	return e, err
 }

@@ -143,3 +143,29 @@ func TestKeyOfAnotherOutboxFailsTheEventOfAnotherAggregate(t *testing.T) {
 		t.Errorf("the command has the outboxes %v, want only the first", got)
 	}
 }
+
+func TestDroppedCommandThatDiffersIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	e, db := withDatabase(t)
+	first := keyed("order-8")
+	otherAmount := first
+	otherAmount.Payload = []byte(`{"cents": 1}`)
+	for i, c := range []command.Command{first, first, otherAmount, keyed("order-8"), keyed("order-8")} {
+		differs := i >= 2
+		var log logtest.Log
+		e.log = zerolog.New(&log)
+		ctx := e.log.WithContext(t.Context())
+		var written command.Enqueued
+		err := pgx.BeginFunc(ctx, db.Pool, func(tx pgx.Tx) (err error) {
+			written, err = command.Write(ctx, outbox.New(db.Pool), tx, c)
+			return err
+		})
+		if err != nil || written.Differs != differs || log.Has(`"warn"`, written.Command.ID, "the existing command is kept") != differs {
+			t.Errorf("Write %d: got %v, Differs %v and the log %s; want Differs and a warning: %v", i, err, written.Differs, log.String(), differs)
+		}
+		_, e.Mesh = e.mesh(mesh.Config{})
+		if id := e.enqueue(c).ID; log.Has(`"warn"`, id, "was not enqueued") != differs {
+			t.Errorf("Enqueue %d: got the log %s, want a warning: %v", i, log.String(), differs)
+		}
+	}
+}

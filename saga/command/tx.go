@@ -7,8 +7,11 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/rs/zerolog"
+
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
@@ -32,7 +35,8 @@ const bridgeRetries = 1000
 // The command gets the context's headers that box lists; see [outbox.Client.WithContextHeaders].
 //
 // A known key is not an error, unless it belongs to a command of another consumer, type or tenant. Write then returns a
-// [mesh.FieldError], and the transaction stays usable.
+// [mesh.FieldError], and the transaction stays usable. With another aggregate or payload, Write keeps the existing
+// command, sets [Enqueued].Differs and logs a warning.
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
@@ -81,8 +85,16 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		e.Command = before
 		e.Differs = cmd.differs(&before)
 	}
+	if e.Differs { // not an error, because the caller may act on Differs
+		warnOfReusedKey(logging.From(ctx), &cmd)
+	}
 	e.Command.Status = StatusPending
 	return e, nil
+}
+
+func warnOfReusedKey(log *zerolog.Logger, dropped *Command) {
+	log.Warn().Str("command_id", dropped.ID).Str("consumer", dropped.Consumer).Str("type", dropped.Type).Str("trace_id", dropped.TraceID).
+		Msg("a command written in a transaction reuses another command's key; the existing command is kept")
 }
 
 // Bridge returns the subscription that turns the events written by [Write] into commands. At least one process of a
@@ -103,8 +115,7 @@ func Bridge(c Commands) mesh.Subscription {
 			if err := cmd.checkBridged(&e.Command); err != nil {
 				return mesh.Permanent(err)
 			}
-			c.Mesh.Logger().Warn().Str("command_id", cmd.ID).Str("consumer", e.Command.Consumer).Str("type", e.Command.Type).Str("trace_id", cmd.TraceID).
-				Msg("a command written in a transaction reuses another command's key; the existing command is kept")
+			warnOfReusedKey(c.Mesh.Logger(), &cmd)
 		}
 		if isInvalid(err) {
 			return mesh.Permanent(err)
