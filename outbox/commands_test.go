@@ -52,6 +52,25 @@ func TestPurgeKeepsTheRowOfACommandUntilItHasEnded(t *testing.T) {
 	}
 }
 
+func TestPurgeKeepsTheRowOfASkippedCommandUntilItExpires(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	commandsOf(t, env, 2*week, 1)
+	p := purger(t, env, week, 2*week)
+	for _, c := range []struct {
+		expiresIn time.Duration
+		want      int
+	}{{time.Hour, 1}, {-time.Hour, 0}} {
+		expires := time.Now().Add(c.expiresIn).UTC().Format(time.RFC3339)
+		exec(t, env, `update mesh.outbox set headers = jsonb_build_object('command-expires', $1::text) where command_ended`, expires)
+		p.Walk()
+		rows(t, p)
+		if left := byEnd(t, env, `true`)["true"]; left != c.want {
+			t.Errorf("%d rows are left of a command that expires in %v, want %d", left, c.expiresIn, c.want)
+		}
+	}
+}
+
 // Rows and bridges of release 0.1 say nothing of the ends of commands: as ever they go after the retention, and none is executed once more.
 func TestCommandsOfTheFirstReleaseStayAsTheyWere(t *testing.T) {
 	t.Parallel()

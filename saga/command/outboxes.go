@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
@@ -54,8 +55,9 @@ func outboxesOf(header string) []string {
 }
 
 // statusOutcome returns the outcome that reports a command's state to its outbox.
-func statusOutcome(id, state string) wire.Outcome {
-	return wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state}
+// expires is zero unless the command was skipped.
+func statusOutcome(id, state string, expires time.Time) wire.Outcome {
+	return wire.Outcome{EventID: id, Code: "command", Postponed: true, Command: state, CommandExpires: expires}
 }
 
 // publishOutcomes publishes outcomes to an outbox.
@@ -96,6 +98,7 @@ type reporter struct {
 type statusReport struct {
 	seq         uint64 // stream sequence of the command's document
 	id, state   string
+	expires     time.Time // of a skipped command
 	outboxes    []string
 	needsLookup bool // the message has no outboxes header, so the document must be read
 }
@@ -109,6 +112,10 @@ func (t *reporter) add(id, state string, msg *streamread.Message) {
 	n := statusReport{seq: msg.Seq, id: id, state: state, outboxes: outboxesOf(msg.Header.Get(hdrOutboxes)), needsLookup: len(msg.Header.Values(hdrOutboxes)) == 0}
 	if !n.needsLookup && len(n.outboxes) == 0 {
 		return
+	}
+	if i, _ := parseIndex(msg.Header); i.status == StatusSkipped {
+		ttl, _ := time.ParseDuration(msg.Header.Get(jetstream.MsgTTLHeader)) // every settled command has one
+		n.expires = msg.Time.Add(ttl)
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -195,7 +202,7 @@ func (t *reporter) publish(ctx context.Context, all []statusReport) error {
 			n.needsLookup = false
 		}
 		for _, outbox := range n.outboxes {
-			by[outbox] = append(by[outbox], statusOutcome(n.id, n.state))
+			by[outbox] = append(by[outbox], statusOutcome(n.id, n.state, n.expires))
 		}
 	}
 	for outbox, outcomes := range by {

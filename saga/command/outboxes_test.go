@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -238,4 +239,30 @@ func TestOutboxWithANewSourceIDIsToldOfItsCommands(t *testing.T) {
 	e.await(id, "known to both", func(c *command.Command) bool { return len(c.Outboxes) == 2 })
 	e.execute(quick(), command.OnRaw("payment", mesh.AnyType, nothing))
 	awaitEnds(t, db, 1, 0)
+}
+
+func TestSkippedCommandKeepsItsRowWhileItCanBeReplayed(t *testing.T) {
+	t.Parallel()
+	e, db := withDatabase(t)
+	db.Handle(command.Bridge(e.Commands))
+	e.run("sweeper", command.Sweeper{Mesh: e.m, Interval: quick().SweepInterval, Logger: e.log}.Run)
+	id := e.enqueueTx(db, refund()).Command.ID
+	awaitEnds(t, db, 0, 1)
+	db.AwaitStatus(id, outbox.StatusDispatched)
+	skipped, _, err := e.Skip(t.Context(), id, command.Action{By: "ada"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	awaitEnds(t, db, 1, 0)
+	row, _ := db.Row(id)
+	if kept, err := time.Parse(time.RFC3339, row.Headers["command-expires"]); err != nil || kept.Sub(skipped.ExpiresAt).Abs() > time.Hour {
+		t.Errorf("the row has the headers %v, want the command's expiry, %v", row.Headers, skipped.ExpiresAt)
+	}
+	if _, _, err := e.Replay(t.Context(), id, command.Action{By: "ada"}); err != nil {
+		t.Fatal(err)
+	}
+	awaitEnds(t, db, 0, 1)
+	if row, _ := db.Row(id); row.Headers["command-expires"] != "" {
+		t.Errorf("the row of a replayed command has the headers %v, want no expiry", row.Headers)
+	}
 }

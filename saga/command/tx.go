@@ -130,7 +130,11 @@ func Bridge(c Commands) mesh.Subscription {
 		if e.Command.settled() {
 			state = sibling.CommandEnded
 		}
-		return store{c.Mesh}.publishOutcomes(ctx, outbox, []wire.Outcome{statusOutcome(cmd.ID, state)})
+		var expires time.Time
+		if e.Command.Status == StatusSkipped {
+			expires = e.Command.ExpiresAt
+		}
+		return store{c.Mesh}.publishOutcomes(ctx, outbox, []wire.Outcome{statusOutcome(cmd.ID, state, expires)})
 	})
 	s.Backoff.Cap = time.Minute
 	s.Timeout = time.Minute

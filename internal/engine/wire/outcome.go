@@ -32,6 +32,8 @@ type Outcome struct {
 	// Command reports the state of the compensation command created from the event: "made", "open" or "ended". Like
 	// Working, it has no effect on a relay of release 0.1.
 	Command string `json:"command,omitempty"`
+	// CommandExpires is set if the command was skipped. It can be replayed until then.
+	CommandExpires time.Time `json:"expires,omitzero"`
 
 	StartedAt time.Time     `json:"start"`
 	Duration  time.Duration `json:"dur"` // the handler's run time, in nanoseconds

@@ -33,8 +33,8 @@ const nearlyFullInterval = 10 * time.Minute
 // A purger deletes rows, failure records, dead letters and inbox notes that are past their retention.
 //
 // A failed or otherwise unsettled event keeps its row, record, dead letter and inbox note indefinitely. A compensation
-// command keeps its row until the command has ended. Inbox notes have a longer retention than rows. When the failure
-// bucket is nearly full, records of settled events are deleted early to make room for new failures.
+// command keeps its row until it has succeeded or expired. Inbox notes have a longer retention than rows. When the
+// failure bucket is nearly full, records of settled events are deleted early to make room for new failures.
 type purger struct {
 	*session
 	handingOver func() []string // lists the consumers whose handover to a new owner is unfinished

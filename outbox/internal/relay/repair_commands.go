@@ -20,15 +20,25 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// noOpenCommand is the SQL condition that no unfinished compensation command needs the row. A command whose end was
-// never reported stops counting after a year.
-const noOpenCommand = `(command_ended is not false or status <> 'dispatched' or settled_at < now() - interval '1 year')`
+// expiresHeader is the header of a skipped command's row that says until when the command can be replayed. It has the
+// time in UTC, as in RFC 3339. It is compared as text, because a cast would fail on a header that a writer has set.
+const expiresHeader = `'command-expires'`
 
-// updateCommands sets command_ended. It writes only changes, because several processes report each command's end.
+// noOpenCommand is the SQL condition that no unfinished or skipped compensation command needs the row. A command stops
+// counting after a year.
+const noOpenCommand = `(command_ended is null or status <> 'dispatched' or settled_at < now() - interval '1 year'
+	or command_ended and coalesce(headers ->> ` + expiresHeader + `, '') collate "C" < to_char(now() at time zone 'utc', 'YYYY-MM-DD"T"HH24:MI:SS'))`
+
+// updateCommands sets command_ended and expiresHeader. It writes only changes, because several processes report each
+// command's end. An end without an expiry keeps the header, because releases before 0.5 report a skip in that way.
 const updateCommands = `
-update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false)
-from unnest($1::uuid[], $2::bool[]) as u (id, ended)
-where o.id = u.id and o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)`
+update {{schema}}.outbox o set command_ended = coalesce(u.ended, o.command_ended, false), headers = case
+	when u.expires <> '' then o.headers || jsonb_build_object(` + expiresHeader + `, u.expires)
+	when not u.ended then o.headers - ` + expiresHeader + `
+	else o.headers end
+from unnest($1::uuid[], $2::bool[], $3::text[]) as u (id, ended, expires)
+where o.id = u.id and (o.command_ended is distinct from coalesce(u.ended, o.command_ended, false)
+	or u.expires collate "C" > coalesce(o.headers ->> ` + expiresHeader + `, ''))`
 
 // replayUnreported replays those of the events $1 that are compensation commands and have succeeded, but whose command
 // state was never reported. NATS has then lost the report, and probably the command too. The replay makes the bridge,
@@ -41,9 +51,10 @@ const setReplayed = `status = 'pending', tracked_status = '` + store.TrackReplay
 
 // commandColumns are the arguments of updateCommands, with one entry for each command.
 type commandColumns struct {
-	ids   []string
-	ended []*bool // new command_ended; nil keeps the row's value, or sets false if it has none
-	at    map[string]int
+	ids     []string
+	ended   []*bool  // new command_ended; nil keeps the row's value, or sets false if it has none
+	expires []string // new expiresHeader; "" for none
+	at      map[string]int
 }
 
 func (c *commandColumns) add(o *wire.Outcome) {
@@ -56,14 +67,21 @@ func (c *commandColumns) add(o *wire.Outcome) {
 		c.at[o.EventID] = at
 		c.ids = append(c.ids, o.EventID)
 		c.ended = append(c.ended, nil)
+		c.expires = append(c.expires, "")
 	}
 	if o.Command != sibling.CommandMade {
 		ended := o.Command == sibling.CommandEnded
 		c.ended[at] = &ended
 	}
+	switch {
+	case o.Command == sibling.CommandOpen:
+		c.expires[at] = ""
+	case !o.CommandExpires.IsZero():
+		c.expires[at] = o.CommandExpires.UTC().Format(time.RFC3339)
+	}
 }
 
-func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended} }
+func (c *commandColumns) args() []any { return []any{store.UUIDs(c.ids), c.ended, c.expires} }
 
 const (
 	commandsInterval = 3 * time.Second // time between checks of the commands bucket
