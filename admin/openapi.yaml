@@ -4608,13 +4608,13 @@ components:
         updatedAt: {type: string, format: date-time}
         updatedBy: {type: string}
         pausedUntil: {type: string, format: date-time, description: 'the receiver asked by Retry-After for no requests until then'}
-        lostSince: {type: string, format: date-time, description: 'events from this time may have been purged before they were sent; enable clears it'}
-        unorderedSince: {type: string, format: date-time, description: 'a refill sent the events from this time out of order; enable clears it'}
+        lostSince: {type: string, format: date-time, description: 'events from this time may have been purged before they were sent; an operator clears it by enabling the enabled endpoint'}
+        unorderedSince: {type: string, format: date-time, description: 'a refill sent the events from this time out of order; an operator clears it by enabling the enabled endpoint'}
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
         waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full'}
-        warnings: {type: array, items: {type: string}, description: 'in the answer to a create, update or rotation: why the endpoint may not work as expected'}
+        warnings: {type: array, items: {type: string}, description: 'in the answer to a change: why the endpoint may not work as expected, or which reports were cleared'}
         tenant: {type: string}
         ordered: {type: boolean}
         match: {type: object, additionalProperties: {type: string}}

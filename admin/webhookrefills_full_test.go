@@ -82,9 +82,18 @@ func TestRefillNamesEventsThatWerePurged(t *testing.T) {
 			continue
 		}
 		awaitEndpointCause(s, e.Id, "may have lost")
-		e = as[client.WebhookEndpoint](s, token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200)
-		if !e.LostSince.IsZero() {
-			t.Errorf("queued %t: enable has left the loss since %s", queued, e.LostSince)
+		for _, step := range []struct{ who, token, action string }{
+			{"tenant", token, "enable"}, {"tenant", token, "disable"}, {"tenant", token, "enable"}, {"operator", s.token, "disable"}, {"operator", s.token, "enable"},
+		} {
+			e = as[client.WebhookEndpoint](s, step.token, "POST", "/webhook-endpoints/"+e.Id+"/"+step.action, "", 200)
+			if e.LostSince.IsZero() || len(e.Warnings) > 0 {
+				t.Fatalf("queued %t: the %s's %s has cleared the loss; warnings %q", queued, step.who, step.action, e.Warnings)
+			}
+			awaitEndpointCause(s, e.Id, "may have lost")
+		}
+		e = as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints/"+e.Id+"/enable", "", 200)
+		if !e.LostSince.IsZero() || len(e.Warnings) != 1 {
+			t.Errorf("queued %t: got a loss since %s and the warnings %q, want a warning that the loss is cleared", queued, e.LostSince, e.Warnings)
 		}
 	}
 }

@@ -152,7 +152,7 @@ func (l *lane) disable(ctx context.Context, reason string, still func(*State) bo
 	stored := l.updateState(ctx, func(st *State) bool {
 		ours = !st.Disabled && still(st)
 		if ours {
-			*st = State{Disabled: true, Reason: reason, ChangedBy: ChangedBySelf, ChangedAt: l.now().UTC()}
+			st.replace(State{Disabled: true, Reason: reason, ChangedBy: ChangedBySelf, ChangedAt: l.now().UTC()})
 		}
 		return ours
 	})

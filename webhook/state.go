@@ -30,13 +30,20 @@ type State struct {
 	FailedFor time.Duration `json:"failedForNs,omitempty"`
 	CountedAt time.Time     `json:"countedAt,omitzero"` // when FailedFor was last updated; zero means FailingSince
 
-	// An admin server sets these when it refills the endpoint. Enabling or disabling the endpoint clears them.
+	// An admin server sets these when it refills the endpoint. Only [States.Enable] of an enabled endpoint clears them.
 	LostSince      time.Time `json:"lostSince,omitzero"`      // events from this time may have been purged before they were sent
 	UnorderedSince time.Time `json:"unorderedSince,omitzero"` // the endpoint is ordered, but got the events from this time after newer ones
 }
 
 func (st *State) disabledByOperator() bool {
 	return st.Disabled && !st.ByTenant && st.ChangedBy != ChangedBySelf
+}
+
+// replace changes the state to next, but keeps what refills have reported.
+func (st *State) replace(next State) {
+	next.LostSince = st.LostSince
+	next.UnorderedSince = st.UnorderedSince
+	*st = next
 }
 
 // failsSince reports whether the stored run of failures began at or after worked, the caller's latest success. An older
@@ -111,7 +118,8 @@ func (s States) get(ctx context.Context, subscription, endpoint string) (st Stat
 	return st, revision, nil
 }
 
-// Enable resumes deliveries to an endpoint. by names the operator who requests it.
+// Enable resumes deliveries to an endpoint. by names the operator who requests it. If the endpoint is already enabled,
+// Enable clears [State].LostSince and UnorderedSince.
 func (s States) Enable(ctx context.Context, subscription, endpoint, by, reason string) (State, error) {
 	return s.set(ctx, subscription, endpoint, State{Reason: reason, ChangedBy: by})
 }
@@ -133,11 +141,17 @@ func (s States) set(ctx context.Context, subscription, endpoint string, to State
 			return false
 		}
 		overrules := to.disabledByOperator() && !st.disabledByOperator()
-		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now()) && st.LostSince.IsZero() && st.UnorderedSince.IsZero()
-		if !overrules && st.Disabled == to.Disabled && calm {
+		calm := st.FailingSince.IsZero() && !st.PausedUntil.After(s.m.Now())
+		reported := !st.LostSince.IsZero() || !st.UnorderedSince.IsZero()
+		dismisses := reported && !to.ByTenant && !to.Disabled && !st.Disabled
+		if !overrules && !dismisses && st.Disabled == to.Disabled && calm {
 			return false
 		}
-		*st = to
+		if dismisses {
+			*st = to
+		} else {
+			st.replace(to)
+		}
 		st.ChangedAt = s.m.Now().UTC()
 		return true
 	})

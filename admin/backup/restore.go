@@ -123,13 +123,21 @@ func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, states *
 	if !endpoint.Partial {
 		return state, nil
 	}
-	_, revision, _, err := State.documents(b.cfg.Mesh).Get(ctx, key)
+	stored, revision, found, err := State.documents(b.cfg.Mesh).Get(ctx, key)
 	if err != nil {
 		return nil, err
 	}
+	if state.data != nil || !found {
+		stored = state.data
+	}
+	var old webhook.State
+	_ = json.Unmarshal(stored, &old) // a missing or unreadable state has nothing to keep
 	state.replaces = revision
 	state.Deleted = false
-	state.data, err = json.Marshal(webhook.State{Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC()})
+	state.data, err = json.Marshal(webhook.State{
+		Disabled: true, Reason: reasonNoSecrets, ChangedBy: webhook.ChangedBySelf, ChangedAt: b.cfg.Mesh.Now().UTC(),
+		LostSince: old.LostSince, UnorderedSince: old.UnorderedSince,
+	})
 	return state, err
 }
 

@@ -4009,7 +4009,7 @@ type WebhookEndpoint struct {
 	Health *SubscriptionHealth `json:"health,omitempty"`
 	Id     string              `json:"id"`
 
-	// LostSince events from this time may have been purged before they were sent; enable clears it
+	// LostSince events from this time may have been purged before they were sent; an operator clears it by enabling the enabled endpoint
 	LostSince  time.Time         `json:"lostSince,omitempty,omitzero"`
 	Match      map[string]string `json:"match,omitempty,omitzero"`
 	MaxRetries int               `json:"maxRetries,omitempty,omitzero"`
@@ -4050,7 +4050,7 @@ type WebhookEndpoint struct {
 	Tls       *WebhookTLS `json:"tls,omitempty"`
 	Transform string      `json:"transform,omitempty,omitzero"`
 
-	// UnorderedSince a refill sent the events from this time out of order; enable clears it
+	// UnorderedSince a refill sent the events from this time out of order; an operator clears it by enabling the enabled endpoint
 	UnorderedSince time.Time `json:"unorderedSince,omitempty,omitzero"`
 	UpdatedAt      time.Time `json:"updatedAt,omitempty,omitzero"`
 	UpdatedBy      string    `json:"updatedBy,omitempty,omitzero"`
@@ -4061,7 +4061,7 @@ type WebhookEndpoint struct {
 	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full
 	Waiting int `json:"waiting,omitempty,omitzero"`
 
-	// Warnings in the answer to a create, update or rotation: why the endpoint may not work as expected
+	// Warnings in the answer to a change: why the endpoint may not work as expected, or which reports were cleared
 	Warnings []string `json:"warnings,omitempty,omitzero"`
 }
 

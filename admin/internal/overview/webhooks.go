@@ -19,25 +19,23 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 			queue = facts.Of(facts.Queues.Subscription(e.Subscription))
 		}
 		h := snapshot.EndpointState(e).Health(queue, facts.Now)
-		i := slices.IndexFunc(h.Conditions, func(c subhealth.Condition) bool {
-			return c.Endpoint != "" || c.State == subhealth.Behind || c.State == subhealth.Paused
+		conditions := slices.DeleteFunc(h.Conditions, func(c subhealth.Condition) bool {
+			return c.Endpoint == "" && c.State != subhealth.Behind && c.State != subhealth.Paused
 		})
-		if i < 0 {
-			continue
+		for _, from := range subhealth.WorstAndMissed(conditions) {
+			c := client.Cause{
+				Kind: "webhook", Code: client.EndpointFailing, EndpointId: e.Id, Subscription: e.Subscription, NeedsPerson: from.Level == subhealth.Attention,
+				Text: "Endpoint " + e.Name + " " + from.Evidence + ".", Remedy: sentence(from.Remedy), Since: from.Since, Command: "webhooks show " + e.Id,
+			}
+			if from.State == subhealth.Disabled {
+				c.Code = client.EndpointDisabled
+				c.Error = e.EnabledReason
+			} else if from.Endpoint == "" {
+				c.ErrorCode = "queue_late"
+				c.Count = e.Waiting
+			}
+			o.Causes = append(o.Causes, c)
 		}
-		from := h.Conditions[i]
-		c := client.Cause{
-			Kind: "webhook", Code: client.EndpointFailing, EndpointId: e.Id, Subscription: e.Subscription, NeedsPerson: from.Level == subhealth.Attention,
-			Text: "Endpoint " + e.Name + " " + from.Evidence + ".", Remedy: sentence(from.Remedy), Since: from.Since, Command: "webhooks show " + e.Id,
-		}
-		if from.State == subhealth.Disabled {
-			c.Code = client.EndpointDisabled
-			c.Error = e.EnabledReason
-		} else if from.Endpoint == "" {
-			c.ErrorCode = "queue_late"
-			c.Count = e.Waiting
-		}
-		o.Causes = append(o.Causes, c)
 	}
 	s.addSharedGaps(o, snap)
 }

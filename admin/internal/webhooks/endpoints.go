@@ -205,7 +205,7 @@ func (s *Handlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[clie
 }
 
 func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
-	e, _, err := s.matchEndpoint(ctx, id, ifMatch)
+	e, before, err := s.matchEndpoint(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
 	}
@@ -231,7 +231,9 @@ func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body 
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
 	st = access.TenantOf(ctx).RedactState(st)
-	return shownEndpoint(id, &e, &st), handler.ETag(versionOf(&e, &st)), err
+	shown := shownEndpoint(id, &e, &st)
+	shown.Warnings = clearedReports(&st, &before)
+	return shown, handler.ETag(versionOf(&e, &st)), err
 }
 
 const defaultOverlap = 24 * time.Hour

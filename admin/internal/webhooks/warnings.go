@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/webhook"
@@ -77,6 +78,17 @@ func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (w
 	slices.Sort(reset)
 	if len(reset) > 0 {
 		warnings = append(warnings, "PUT has reset the omitted fields to their defaults: "+strings.Join(reset, ", "))
+	}
+	return warnings
+}
+
+// clearedReports names the reports of refills that enabling an endpoint has cleared.
+func clearedReports(st, before *webhook.State) (warnings []string) {
+	if st.LostSince.IsZero() && !before.LostSince.IsZero() {
+		warnings = append(warnings, "cleared the report that the endpoint may have lost events since "+before.LostSince.UTC().Format(time.RFC3339))
+	}
+	if st.UnorderedSince.IsZero() && !before.UnorderedSince.IsZero() {
+		warnings = append(warnings, "cleared the report that the endpoint got events out of order since "+before.UnorderedSince.UTC().Format(time.RFC3339))
 	}
 	return warnings
 }

@@ -121,7 +121,9 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 		fact("kind", s.Kind).fact("consumers", s.Consumers).fact("pending", d.Undelivered()).fact("ackPending", d.AckPending).fact("served", !idle)
 	f.Check = "subscription.lag"
 	f.Subject = s.Name
-	if _, isEndpoint := endpoints.IDOf(s.Name); isEndpoint && h.State == subhealth.Disabled {
+	worst := subhealth.WorstAndMissed(h.Conditions)
+	disabled := slices.ContainsFunc(worst, func(c subhealth.Condition) bool { return c.State == subhealth.Disabled })
+	if _, isEndpoint := endpoints.IDOf(s.Name); isEndpoint && disabled {
 		f.Found += "; its webhook endpoint is disabled"
 		return f
 	}

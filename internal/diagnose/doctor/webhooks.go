@@ -26,9 +26,9 @@ const (
 func (e *examination) webhookFindings(ctx context.Context, facts *subhealth.Facts) (findings []Finding, err error) {
 	for _, name := range slices.Sorted(maps.Keys(facts.Endpoints)) {
 		for _, endpoint := range facts.Endpoints[name] {
-			if conditions := endpoint.Conditions(facts.Now); len(conditions) > 0 {
-				f := conditionFinding(webhooksCheck, endpoint.ID, conditions[0])
-				if endpoint.Disabled {
+			for _, c := range subhealth.WorstAndMissed(endpoint.Conditions(facts.Now)) {
+				f := conditionFinding(webhooksCheck, endpoint.ID, c)
+				if c.State == subhealth.Disabled {
 					f.Found += fmt.Sprintf("; by %s, %s ago; its events are waiting", endpoint.ChangedBy, formatAge(facts.Now.Sub(endpoint.ChangedAt)))
 				}
 				findings = append(findings, f)

@@ -29,6 +29,11 @@ func EndpointOf(k webhook.Known) Endpoint {
 
 // Conditions returns what is wrong with the endpoint itself, the worst first.
 func (e Endpoint) Conditions(now time.Time) []Condition {
+	return Health{}.with(append(e.obstacles(now), e.refillReports()...)...).Conditions
+}
+
+// obstacles returns why the endpoint's events wait.
+func (e Endpoint) obstacles(now time.Time) []Condition {
 	if e.Disabled {
 		return []Condition{{
 			State: Disabled, Level: attentionIf(e.ChangedBy == webhook.ChangedBySelf), Since: e.ChangedAt, Endpoint: e.ID,
@@ -54,7 +59,15 @@ func (e Endpoint) Conditions(now time.Time) []Condition {
 			Facts:    map[string]any{"failingSince": e.FailingSince},
 		})
 	}
+	return found
+}
+
+// refillReports returns what refills could not mend.
+func (e Endpoint) refillReports() (found []Condition) {
 	dismiss := fmt.Sprintf("; then `jetmesh webhooks enable %s` clears this", e.ID)
+	if e.Disabled {
+		dismiss += ", once the endpoint is enabled"
+	}
 	if since := e.LostSince.UTC().Format(time.RFC3339); !e.LostSince.IsZero() {
 		found = append(found, Condition{
 			State: Missed, Level: Attention, Since: e.LostSince, Endpoint: e.ID,
@@ -71,7 +84,19 @@ func (e Endpoint) Conditions(now time.Time) []Condition {
 			Facts:    map[string]any{"unorderedSince": e.UnorderedSince},
 		})
 	}
-	return Health{}.with(found...).Conditions
+	return found
+}
+
+// WorstAndMissed returns the first of an endpoint's conditions that says why its events wait, and all that report missed
+// events, which an outage must not hide.
+func WorstAndMissed(conditions []Condition) (shown []Condition) {
+	worst := slices.IndexFunc(conditions, func(c Condition) bool { return c.State != Missed })
+	for i, c := range conditions {
+		if i == worst || c.State == Missed {
+			shown = append(shown, c)
+		}
+	}
+	return shown
 }
 
 // Health returns the endpoint's verdict, given that of its subscription. Endpoints in a process's settings share their

@@ -28,6 +28,7 @@ func newWebhooks(s *settings.Settings) *cobra.Command {
 				return c.DeleteWebhookEndpoint(ctx, id, client.DeleteWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
 		{name: "enable", short: "Enable endpoints; waiting events are sent first", describe: describe("is enabled"),
+			warn: func(answer any) string { return strings.Join(answer.(client.WebhookEndpoint).Warnings, "; ") },
 			do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 				return c.EnableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.EnableWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
