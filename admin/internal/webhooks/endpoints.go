@@ -133,7 +133,7 @@ func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st, s.repeatedEndpoint(ctx, &e)...)}, nil
 }
 
 // GetWebhookEndpoint returns one created or configured endpoint.
@@ -172,7 +172,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	warnings := append(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old)...)
+	warnings := slices.Concat(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 

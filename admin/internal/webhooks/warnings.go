@@ -2,6 +2,7 @@ package webhooks
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,26 @@ func savedEndpoint(e, before *endpoints.Endpoint, st *webhook.State, warnings ..
 	answer := endpointOf(e, st)
 	answer.Warnings = append(warnings, e.Warnings(before)...)
 	return answer
+}
+
+// repeatedEndpoint warns if the caller can see another endpoint with the name and URL of e.
+func (s *Handlers) repeatedEndpoint(ctx context.Context, e *endpoints.Endpoint) []string {
+	list, _ := s.visibleEndpoints(ctx) // e is stored, so an error must not fail the request
+	for _, other := range list {
+		if other.ID != e.ID && other.Name == e.Name && other.Settings.URL == e.Settings.URL {
+			return []string{fmt.Sprintf("endpoint %s has the same name and URL, so events that match both are sent twice: to undo this, run `jetmesh webhooks rm %s`", other.ID, e.ID)}
+		}
+	}
+	return nil
+}
+
+// remainingPause warns if a new URL must wait out the pause that the old one asked for.
+func (s *Handlers) remainingPause(e, before *endpoints.Endpoint, st *webhook.State) []string {
+	if e.Settings.URL == before.Settings.URL || !st.PausedUntil.After(s.Mesh.Now()) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the pause that the old URL asked for with Retry-After lasts until %s: to end it, run `jetmesh webhooks enable %s`",
+		st.PausedUntil.UTC().Format(time.RFC3339), e.ID)}
 }
 
 // widenedBacklog warns if an update lets earlier events through. A durable filters when it delivers, whereas a queue
