@@ -223,9 +223,7 @@ func (e *Endpoint) setSecretSchemes() {
 // Warnings explains why a valid endpoint may not work as its author expects. before is the endpoint before an update,
 // or the zero value for a new one.
 func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
-	if text := divisionWarning(e.Transform); text != "" {
-		warnings = append(warnings, text)
-	}
+	warnings = truncationWarnings(e.Transform)
 	if before.ID != "" && e.narrows(before) {
 		warnings = append(warnings, "waiting events that the new filters exclude are dropped: to send them, restore the filters and replay them")
 	}

@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+	"cel.dev/cel-go/ext"
 	"cel.dev/cel-go/interpreter"
 )
 
@@ -80,7 +81,7 @@ func unwrapNumbers(v ref.Val) ref.Val {
 }
 
 // unwrapOperands inserts a call of unwrapFunction wherever CEL recognises a double by its Go type: in comparisons,
-// indexes and map keys.
+// indexes, map keys and rounding.
 func unwrapOperands(tree *ast.AST) {
 	factory, nextID := ast.NewExprFactory(), ast.MaxID(tree)
 	unwrap := func(e ast.Expr) ast.Expr {
@@ -107,16 +108,37 @@ func unwrapOperands(tree *ast.AST) {
 			from = 1
 		case operators.Equals, operators.NotEquals, operators.In, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals,
 			overloads.TypeConvertDouble:
+		case "round": // until it is checked, math.round(x) is a method of math
 		default:
 			return
 		}
 		for i := from; i < len(args); i++ {
 			args[i] = unwrap(args[i])
 		}
-		if !call.IsMemberFunction() {
+		if call.IsMemberFunction() {
+			e.SetKindCase(factory.NewMemberCall(e.ID(), call.FunctionName(), call.Target(), args...))
+		} else {
 			e.SetKindCase(factory.NewCall(e.ID(), call.FunctionName(), args...))
 		}
 	}))
+}
+
+const roundFunction = "math.round"
+
+// withRounding adds math.round, and nothing else, from CEL's math library. It takes whole numbers too, because a field
+// may be 19.99 in one event and 20 in the next.
+func withRounding(env *cel.Env) (*cel.Env, error) {
+	library, err := cel.NewEnv(ext.Math())
+	if err != nil {
+		return nil, err
+	}
+	if env, err = cel.FunctionDecls(library.Functions()[roundFunction])(env); err != nil {
+		return nil, err
+	}
+	unchanged := cel.UnaryBinding(func(v ref.Val) ref.Val { return v })
+	return cel.Function(roundFunction,
+		cel.Overload("math_round_int", []*cel.Type{cel.IntType}, cel.IntType, unchanged),
+		cel.Overload("math_round_uint", []*cel.Type{cel.UintType}, cel.UintType, unchanged))(env)
 }
 
 // arithmetic maps CEL's arithmetic operators to their implementations. Each returns nil if its left operand does not
@@ -231,19 +253,30 @@ func toCommonType(a, b ref.Val) (ref.Val, ref.Val) {
 	return a.ConvertToType(types.DoubleType), b.ConvertToType(types.DoubleType)
 }
 
-// divisionWarning returns a warning about the first division that would truncate if the payload holds integers, or ""
-// if there is none.
-func divisionWarning(expression string) string {
+// truncationWarnings warns of the first division that would truncate if the payload holds integers, and of the first
+// conversion that would truncate an inexact product.
+func truncationWarnings(expression string) (warnings []string) {
 	_, checked, err := parseAndCheck(expression)
 	if err != nil {
-		return ""
+		return nil
 	}
 	tree := checked.NativeRep()
-	for _, division := range ast.MatchDescendants(ast.NavigateAST(tree), ast.FunctionMatcher(operators.Divide)) {
-		if !slices.ContainsFunc(division.AsCall().Args(), func(e ast.Expr) bool { return tree.GetType(e.ID()).Kind() == types.DoubleKind }) {
-			return fmt.Sprintf("transform, %s: / drops the remainder of whole numbers, so 490 / 100 is 4. For 4.9, divide by 100.0 or by double(…)",
-				formatLocation(tree.SourceInfo().GetStartLocation(division.ID())))
+	warn := func(matches ast.ExprMatcher, text string) {
+		if found := ast.MatchDescendants(ast.NavigateAST(tree), matches); len(found) > 0 {
+			warnings = append(warnings, fmt.Sprintf("transform, %s: %s", formatLocation(tree.SourceInfo().GetStartLocation(found[0].ID())), text))
 		}
 	}
-	return ""
+	isDouble := func(e ast.Expr) bool { return tree.GetType(e.ID()).Kind() == types.DoubleKind }
+	warn(func(e ast.NavigableExpr) bool {
+		return e.AsCall().FunctionName() == operators.Divide && !slices.ContainsFunc(e.AsCall().Args(), isDouble)
+	}, "/ drops the remainder of whole numbers, so 490 / 100 is 4. For 4.9, divide by 100.0 or by double(…)")
+	warn(func(e ast.NavigableExpr) bool {
+		if name := e.AsCall().FunctionName(); name != overloads.TypeConvertInt && name != overloads.TypeConvertUint {
+			return false
+		}
+		operand := e.AsCall().Args()[0]
+		mayHaveFraction := isDouble(operand) || tree.GetType(operand.ID()).Kind() == types.DynKind
+		return operand.AsCall().FunctionName() == operators.Multiply && mayHaveFraction
+	}, "int() drops the fraction of an inexact product, so int(19.99 * 100) is 1998. For 1999, write int(math.round(…))")
+	return warnings
 }

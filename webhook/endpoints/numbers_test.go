@@ -29,6 +29,8 @@ func TestNumbersInTransformations(t *testing.T) {
 		`string(dyn(null))`: "line 1, column 7: function string: no such overload",
 		// Mixed operands.
 		`[data.net * 1.25, data.half * 2, data.price / 100.0, 1 - data.half, data.half % 4, data.big + 1, data.net * 2 * 1.5, size(data.ids) + 0.5]`: `[12.5,21,4.9,-9.5,2.5,18446744073709551615,30,2.5]`,
+		// Rounding takes every kind of number.
+		`[math.round(19.99 * 100), int(math.round(data.rate * 100)), math.round(data.net * 100), math.round(data.half), math.round(data.big)]`: `[1999,123,1000,11,18446744073709551614]`,
 		// Errors.
 		"[1,\n data.name * 2]":     "line 2, column 12: operator *: cannot be applied to string and int",
 		`data.net / (data.net-10)`: "line 1, column 10: operator /: division by zero",
@@ -48,6 +50,23 @@ func TestNumbersInTransformations(t *testing.T) {
 		}
 		if !strings.HasPrefix(got, want) {
 			t.Errorf("%s:\n got %s\nwant %s", expression, got, want)
+		}
+	}
+}
+
+func TestTruncatedProductIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	for expression, want := range map[string]bool{
+		`{"cents": int(data.p * 100)}`:  true,
+		`uint(100.0 * data.p)`:          true,
+		`int(data.p * 100) / 2`:         true,
+		`int(math.round(data.p * 100))`: false,
+		`int(size(data) * 2)`:           false,
+		`int(data.p) * 100`:             false,
+	} {
+		e := Endpoint{Transform: expression}
+		if got := strings.Join(e.Warnings(new(Endpoint)), "; "); strings.Contains(got, "math.round") != want {
+			t.Errorf("%s: got the warnings %q, want advice to round: %t", expression, got, want)
 		}
 	}
 }

@@ -33,7 +33,7 @@ const (
 
 var celEnv = sync.OnceValues(func() (*cel.Env, error) {
 	return cel.NewEnv(
-		cel.Lib(mixedArithmetic{}),
+		cel.Lib(mixedArithmetic{}), withRounding,
 		cel.Variable("event", cel.MapType(cel.StringType, cel.DynType)), cel.Variable("data", cel.DynType),
 		cel.OptionalTypes(), cel.CrossTypeNumericComparisons(true), cel.ParserExpressionSizeLimit(maxExpressionChars), cel.ParserRecursionLimit(32),
 		cel.ASTValidators(cel.ValidateComprehensionNestingLimit(3)),
