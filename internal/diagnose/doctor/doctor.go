@@ -117,6 +117,7 @@ func Run(ctx context.Context, cfg Config) Report {
 	if e.m != nil && e.sources.Source != "" {
 		findings = append(findings, e.run(ctx, checkOutboxes)...)
 		findings = append(findings, e.run(ctx, checkEndpointTypes)...)
+		findings = append(findings, e.run(ctx, checkEndpointFilters)...)
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
 		e.nameStarvedRelay(ctx, findings)
 	}
