@@ -133,7 +133,7 @@ func (s *Handlers) CreateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		s.Mesh.Logger().Debug().Err(err).Str("endpoint", e.ID).Msg("cannot create the tap of a webhook endpoint; retrying later")
 	}
 	var st webhook.State
-	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st)}, nil
+	return handler.Out{Status: 201, ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, new(endpoints.Endpoint), &st, s.repeatedEndpoint(ctx, &e)...)}, nil
 }
 
 // GetWebhookEndpoint returns one created or configured endpoint.
@@ -172,7 +172,7 @@ func (s *Handlers) UpdateWebhookEndpoint(ctx context.Context, r handler.In[clien
 		return handler.Out{}, withEndpointFieldNames(err)
 	}
 	s.Backup.Save(ctx, backup.Endpoint, e.ID)
-	warnings := append(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old)...)
+	warnings := slices.Concat(droppedByPut(r.Body, &old), s.widenedBacklog(ctx, &e, &old), s.remainingPause(&e, &old, &st))
 	return handler.Out{ETag: handler.ETag(versionOf(&e, &st)), Body: savedEndpoint(&e, &old, &st, warnings...)}, nil
 }
 
@@ -205,7 +205,7 @@ func (s *Handlers) DisableWebhookEndpoint(ctx context.Context, r handler.In[clie
 }
 
 func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body *client.Action, disable bool) (client.WebhookEndpoint, string, error) {
-	e, _, err := s.matchEndpoint(ctx, id, ifMatch)
+	e, before, err := s.matchEndpoint(ctx, id, ifMatch)
 	if err != nil {
 		return client.WebhookEndpoint{}, "", err
 	}
@@ -231,7 +231,9 @@ func (s *Handlers) switchEndpoint(ctx context.Context, id, ifMatch string, body 
 	}
 	s.Backup.Save(ctx, backup.State, subscription+"."+key)
 	st = access.TenantOf(ctx).RedactState(st)
-	return shownEndpoint(id, &e, &st), handler.ETag(versionOf(&e, &st)), err
+	shown := shownEndpoint(id, &e, &st)
+	shown.Warnings = clearedReports(&st, &before)
+	return shown, handler.ETag(versionOf(&e, &st)), err
 }
 
 const defaultOverlap = 24 * time.Hour

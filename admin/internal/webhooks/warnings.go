@@ -2,9 +2,11 @@ package webhooks
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/webhook"
@@ -16,6 +18,26 @@ func savedEndpoint(e, before *endpoints.Endpoint, st *webhook.State, warnings ..
 	answer := endpointOf(e, st)
 	answer.Warnings = append(warnings, e.Warnings(before)...)
 	return answer
+}
+
+// repeatedEndpoint warns if the caller can see another endpoint with the name and URL of e.
+func (s *Handlers) repeatedEndpoint(ctx context.Context, e *endpoints.Endpoint) []string {
+	list, _ := s.visibleEndpoints(ctx) // e is stored, so an error must not fail the request
+	for _, other := range list {
+		if other.ID != e.ID && other.Name == e.Name && other.Settings.URL == e.Settings.URL {
+			return []string{fmt.Sprintf("endpoint %s has the same name and URL, so events that match both are sent twice: to undo this, run `jetmesh webhooks rm %s`", other.ID, e.ID)}
+		}
+	}
+	return nil
+}
+
+// remainingPause warns if a new URL must wait out the pause that the old one asked for.
+func (s *Handlers) remainingPause(e, before *endpoints.Endpoint, st *webhook.State) []string {
+	if e.Settings.URL == before.Settings.URL || !st.PausedUntil.After(s.Mesh.Now()) {
+		return nil
+	}
+	return []string{fmt.Sprintf("the pause that the old URL asked for with Retry-After lasts until %s: to end it, run `jetmesh webhooks enable %s`",
+		st.PausedUntil.UTC().Format(time.RFC3339), e.ID)}
 }
 
 // widenedBacklog warns if an update lets earlier events through. A durable filters when it delivers, whereas a queue
@@ -77,6 +99,17 @@ func droppedByPut(b *client.WebhookEndpointInput, before *endpoints.Endpoint) (w
 	slices.Sort(reset)
 	if len(reset) > 0 {
 		warnings = append(warnings, "PUT has reset the omitted fields to their defaults: "+strings.Join(reset, ", "))
+	}
+	return warnings
+}
+
+// clearedReports names the reports of refills that enabling an endpoint has cleared.
+func clearedReports(st, before *webhook.State) (warnings []string) {
+	if st.LostSince.IsZero() && !before.LostSince.IsZero() {
+		warnings = append(warnings, "cleared the report that the endpoint may have lost events since "+before.LostSince.UTC().Format(time.RFC3339))
+	}
+	if st.UnorderedSince.IsZero() && !before.UnorderedSince.IsZero() {
+		warnings = append(warnings, "cleared the report that the endpoint got events out of order since "+before.UnorderedSince.UTC().Format(time.RFC3339))
 	}
 	return warnings
 }
