@@ -48,7 +48,8 @@ func TestAutomaticDisableKeepsTheReportsOfARefill(t *testing.T) {
 	}
 	env.Write(about("orders", "O-1"))
 	awaitEndpointCause(s, e.Id, "is disabled")
-	if e = as[client.WebhookEndpoint](s, s.token, "GET", "/webhook-endpoints/"+e.Id, "", 200); e.LostSince.IsZero() || e.UnorderedSince.IsZero() {
+	e = as[client.WebhookEndpoint](s, s.token, "GET", "/webhook-endpoints/"+e.Id, "", 200)
+	if e.LostSince.IsZero() || e.UnorderedSince.IsZero() {
 		t.Fatalf("lost since %s, unordered since %s; want both kept", e.LostSince, e.UnorderedSince)
 	}
 	awaitEndpointCause(s, e.Id, "may have lost")
