@@ -37,6 +37,15 @@ func (s *Subscription) leastAhead() int {
 	return max(s.Batches.Size*len(s.Batches.Routes), minFairAhead)
 }
 
+// usualRequest is the size of the largest pull request that may stay open for long. A fair process that has asked for more
+// after quick events would take that many of a later flood.
+func (s *Subscription) usualRequest() int {
+	if s.FairBy == "" {
+		return s.nearWindow()
+	}
+	return min(s.nearWindow(), max(s.leastAhead(), 2*s.Concurrency))
+}
+
 // fairRoomLocked returns how many messages a fair process may pull: as many as it has started lately, less those that
 // have not started. It returns 0 until a request is worth its cost.
 func (s *slots) fairRoomLocked() int {

@@ -222,7 +222,7 @@ func (p *puller) request(batch int) (reply string) {
 	p.requests++
 	reply = p.inbox + "." + strconv.Itoa(p.requests)
 	expiry, heartbeat, maxBytes := p.expiry, p.heartbeat, 0
-	if batch > p.r.sub.nearWindow() { // the request is sized for recent events, and later ones may be slower or larger
+	if batch > p.r.sub.usualRequest() { // the request is sized for recent events, and later ones may be slower or larger
 		expiry = largePullExpiry
 		heartbeat = largePullExpiry / 2
 		maxBytes = prefetchBytes / 2
