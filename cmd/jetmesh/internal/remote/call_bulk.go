@@ -136,13 +136,6 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	return cmp.Or(err, incompleteError(k, started.Value.Incomplete, "within a day, "+repeat+" sends only the rest"))
 }
 
-// hintAtMissingCopies says how many published events a webhook replay cannot send.
-func (c *adminCall) hintAtMissingCopies(n int) {
-	if n > 0 {
-		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
-	}
-}
-
 // incompleteError returns the error for an action in which an outbox did not do its part, or nil.
 func incompleteError(k resource, incomplete bool, remedy string) error {
 	if !incomplete {

@@ -147,3 +147,10 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	}
 	return cmd
 }
+
+// hintAtMissingCopies says how many published events a webhook replay cannot send.
+func (c *adminCall) hintAtMissingCopies(n int) {
+	if n > 0 {
+		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
+	}
+}
