@@ -110,6 +110,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.listed, err = x.listedSources(ctx); err != nil {
 		return report, err
 	}
+	if err := x.refuseOtherMesh(ctx); err != nil {
+		return report, err
+	}
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}

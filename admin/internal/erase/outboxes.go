@@ -2,10 +2,14 @@ package erase
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 )
 
@@ -30,6 +34,33 @@ func (x *erasure) listedSources(ctx context.Context) (map[string]bool, error) {
 		}
 	}
 	return listed, nil
+}
+
+var errOtherMesh = errors.New("admin: nothing was erased, because this outbox has had no relay on this mesh: " +
+	"check that the database, NATS and the prefix belong together. If NATS has lost its store or is new, start a relay first")
+
+// refuseOtherMesh fails if the outbox's relay has worked, but not on this mesh. The erasure would miss all messages,
+// and those of the events that it skips would still be handled.
+func (x *erasure) refuseOtherMesh(ctx context.Context) error {
+	isListed := func(id string) bool { return x.listed[id] }
+	if x.outbox.Unadopted() || slices.ContainsFunc(x.outbox.All(), isListed) {
+		return nil
+	}
+	var created *time.Time
+	if err := x.db().QueryRow(ctx, x.Schema.SQL(`select stream_created from {{schema}}.meta`)).Scan(&created); err != nil {
+		return fmt.Errorf("admin: read table meta: %w", err)
+	}
+	if created == nil {
+		return nil
+	}
+	stream, err := x.Mesh.JetStream().Stream(ctx, x.Mesh.Names.EventsStream())
+	if err != nil {
+		return fmt.Errorf("admin: open stream %s: %w", x.Mesh.Names.EventsStream(), err)
+	}
+	if !natsconn.SameOrCopyOf(stream.CachedInfo(), *created) { // a retired outbox and a clone are not listed either
+		return errOtherMesh
+	}
+	return nil
 }
 
 // spares reports whether a source is another outbox of the mesh. That outbox may use the same name for a different
