@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
+	"jetmesh/outbox/internal/topiclog"
 )
 
 // Refilled is the result of [Operator.Refill].
@@ -24,6 +25,7 @@ type Refilled struct {
 	Duplicate int // events deduplicated because an earlier call has just sent them
 	Missing   int // events whose row has no payload any more
 	Forgotten int // inbox notes (records of handled events) that were deleted
+	Purged    int // published events that were not sent, because only the log still has them; a rebuild delivers them
 
 	// The next two counts are set only with [RefillOptions].CountIgnored.
 	Noted    int // published events that a [Handle] handler will skip, because the inbox has their note
@@ -122,6 +124,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if err != nil {
 		return done, err
 	}
+	if done.Purged, err = o.countPurgedCopies(ctx, consumer, from, to, opts); err != nil {
+		return done, err
+	}
 	for seq := int64(0); ; {
 		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
 		if err != nil {
@@ -182,6 +187,15 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}
+}
+
+func (o Operator) countPurgedCopies(ctx context.Context, consumer string, from, to time.Time, opts RefillOptions) (n int, err error) {
+	err = o.db().QueryRow(ctx, o.schema().SQL(topiclog.CountPurgedCopies), consumer, from, to, opts.Types, opts.AggregateType, opts.AggregateID).Scan(&n)
+	state := store.SQLState(err)
+	if err != nil && state != "42P01" && state != "42501" { // only users of topics need their tables and grants
+		return 0, fmt.Errorf("outbox: count the purged copies of %s: %w", consumer, err)
+	}
+	return n, nil
 }
 
 // selectOldestKeptTime finds the creation time of the row that will be purged next. The oldest row would mislead,

@@ -87,7 +87,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				})
 				if err == nil || done != (outbox.Refilled{}) {
 					printRefilled(cmd.OutOrStdout(), args[0], done, opts)
-					printRefillWarnings(cmd.ErrOrStderr(), args[0], done)
+					printRefillWarnings(cmd.ErrOrStderr(), args[0], consumer, done)
 				}
 				if err != nil {
 					return err
@@ -132,7 +132,12 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 	}
 }
 
-func printRefillWarnings(w io.Writer, name string, done outbox.Refilled) {
+func printRefillWarnings(w io.Writer, name, consumer string, done outbox.Refilled) {
+	if done.Purged > 0 {
+		fmt.Fprintf(w, "warning: %d published events were not sent, because their copies are past --retention;\n"+
+			"  `jetmesh topics rebuild %s --from TIME` delivers them from the log. It repeats all later events too,\n"+
+			"  in spite of their inbox notes, so first undo the effects of those\n", done.Purged, consumer)
+	}
 	if done.Noted > 0 {
 		fmt.Fprintf(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it\n", done.Noted)
 	}
