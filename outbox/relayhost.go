@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -93,6 +94,40 @@ func (h relayHost) Skip(ctx context.Context, ids []string, reason string) error 
 	for _, result := range h.op.DecideMany(sibling.ClearingAway(ctx), OpSkip, targets, Action{By: "relay", Reason: reason}) {
 		if result.Err != nil && !Refused(result.Err) {
 			return result.Err
+		}
+	}
+	return nil
+}
+
+func (h relayHost) RecordSkips(ctx context.Context, ids []string) error {
+	todo := make([]*targetState, len(ids))
+	for i, id := range ids {
+		todo[i] = &targetState{Replayed: &Replayed{ID: id}, op: OpSkip}
+	}
+	if err := h.op.lookUp(ctx, todo); err != nil {
+		return err
+	}
+	now := h.op.Mesh.Now()
+	byOwner := map[string][]*targetState{}
+	for _, r := range todo {
+		recorded := r.unreadable != nil || r.record != nil && r.record.Generation >= r.row.Generation
+		if recorded || r.owner == "" || r.row.Status != StatusSkipped {
+			continue
+		}
+		a := Action{By: "relay", Reason: "NATS had lost the skip"}
+		if r.row.ReplacedBy() != "" {
+			a.ID = OpReplace
+		}
+		r.row.Source = r.source
+		rec := cmp.Or(r.record, firstRecord(&r.row.Event, r.owner, r.row.RetryCount, r.retries, now))
+		r.next = nextRecord(OpSkip, *rec, 0, a, now)
+		r.next.Generation = r.row.Generation // the row has the decision already
+		byOwner[r.owner] = append(byOwner[r.owner], r)
+	}
+	for _, behind := range byOwner {
+		_, errs := h.op.storeRecords(ctx, behind, false)
+		if err := cmp.Or(errs...); err != nil {
+			return err
 		}
 	}
 	return nil

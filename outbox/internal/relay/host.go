@@ -32,6 +32,8 @@ type Host interface {
 	Park(ctx context.Context, eventID string, why error) (parked bool, err error)
 	// Skip skips events as an operator does. It ignores events whose state does not allow that.
 	Skip(ctx context.Context, ids []string, reason string) error
+	// RecordSkips stores the failure records of skipped events, where a record is missing or behind its row.
+	RecordSkips(ctx context.Context, ids []string) error
 	// ApplyRecord updates an event's row to match its failure record. It does nothing if the row is gone or a handler
 	// has settled it.
 	ApplyRecord(ctx context.Context, rec *mesh.Record) error

@@ -15,10 +15,17 @@ import (
 )
 
 // decisionsLoop applies operators' decisions that reached the failure record but not the row, because the operator
-// crashed in between. It also closes decisions that are no longer needed.
+// crashed in between. It also closes decisions that are no longer needed. Once per session it restores the skips that
+// NATS has lost.
 func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
+	restored := false
 	for range retry.NowAndEvery(ctx, s.tuning.DecisionInterval) {
-		err := s.run(ctx)
+		var err error
+		if !restored {
+			err = s.restoreSkips(ctx)
+			restored = err == nil
+		}
+		err = cmp.Or(err, s.run(ctx))
 		s.tasks.Note("decisions", err)
 		if err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")

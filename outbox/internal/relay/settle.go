@@ -80,10 +80,14 @@ join {{schema}}.outbox o on o.id = u.id
 on conflict do nothing`
 
 // logLateSuccesses adds to the delivery log the successes that changed no row, because the row was already in a later
-// generation.
+// generation. A restored NATS gives out an attempt's number again, so a success whose number a failure has taken
+// follows the last failure.
 const logLateSuccesses = `
 insert into {{schema}}.outbox_attempt (event_id, generation, attempt, instance, started_at, duration_ms, error_code, error_message)
-select u.id, u.generation, u.attempt, ($8::text[])[u.instance], u.started_at, u.duration_ms, '', ''
+select u.id, u.generation, coalesce((
+		select max(a.attempt) + 1 from {{schema}}.outbox_attempt a where a.event_id = u.id and a.generation = u.generation and a.error_code <> ''
+		having bool_or(a.attempt = u.attempt)), u.attempt),
+	($8::text[])[u.instance], u.started_at, u.duration_ms, '', ''
 from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::int[], $6::timestamptz[], $7::float8[])
 	as u (id, generation, attempt, code, instance, started_at, duration_ms)
 join {{schema}}.outbox o on o.id = u.id
