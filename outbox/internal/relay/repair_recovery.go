@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/natsconn"
@@ -27,6 +28,9 @@ type dbCheckpoint struct {
 	Home     string      `json:"home"`             // identity of the database; a copy has a different identity and its own WAL
 	Epoch    int64       `json:"epoch"`            // epoch of the relay's lease; every later lease has a higher one
 	Holder   string      `json:"holder,omitempty"` // of that lease; relays before 0.5 leave it out
+	// Table is the oid of table outbox. Restoring a dump into the same database changes it, and neither the identity
+	// nor the WAL shows that. Relays before 0.5 leave it out.
+	Table uint32 `json:"table,omitempty"`
 	// Unsure holds, by consumer, the last stream sequence delivered to its owner when the database last lost
 	// transactions. Successes up to that sequence are not trusted.
 	Unsure map[string]uint64 `json:"unsure,omitempty"`
@@ -34,6 +38,7 @@ type dbCheckpoint struct {
 	// Recovered is when Unsure was set, by the mesh's clock. Relays before 0.5 leave it out.
 	Recovered time.Time `json:"recovered,omitzero"`
 
+	adopted bool   // it is that of a former source id
 	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
 }
 
@@ -79,7 +84,11 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	if err != nil {
 		return err
 	}
-	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Holder: r.m.Instance(), Stream: watcher.streamCreated}
+	table, err := r.identifyTable(ctx)
+	if err != nil {
+		return err
+	}
+	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table, Stream: watcher.streamCreated}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
 		if err != nil {
@@ -182,9 +191,32 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	return again + more, err
 }
 
+// identifyTable returns the oid of table outbox. It fails while a restore may still be loading the rows, which comes
+// before the indexes.
+func (r *recovery) identifyTable(ctx context.Context) (oid uint32, err error) {
+	const identify = `select to_regclass('{{schema}}.outbox')::oid where to_regclass('{{schema}}.outbox_seq') is not null`
+	err = r.db.QueryRow(ctx, r.cfg.Schema.SQL(identify)).Scan(&oid)
+	if errors.Is(err, pgx.ErrNoRows) {
+		return 0, errors.New("table outbox lacks its index outbox_seq: let the restore finish, or repeat it")
+	}
+	if err != nil {
+		return 0, fmt.Errorf("identify table outbox: %w", err)
+	}
+	return oid, nil
+}
+
+// isReloaded reports whether a dump was loaded into other tables than those of the earlier checkpoint, in a way that
+// the leases do not show.
+func (r *recovery) isReloaded(earlier dbCheckpoint) bool {
+	return earlier.adopted || earlier.Home == r.lease.home && earlier.Table != 0 && earlier.Table != r.checkpoint.Table
+}
+
 // hasAllWrites reports whether the database still has every transaction that it had at the earlier checkpoint.
 func (r *recovery) hasAllWrites(earlier dbCheckpoint) bool {
 	l := r.lease
+	if r.isReloaded(earlier) {
+		return false
+	}
 	if earlier.Home != l.home {
 		// A copy has replaced the original. It is complete if it was made after the last relay had released its lease.
 		// The adoption itself has raised the epoch by one.
@@ -199,20 +231,32 @@ func (l *lease) continues(earlier dbCheckpoint) bool {
 }
 
 // loadCheckpoint returns the checkpoint and the outcomes durable that holds it. outcomes is nil without a checkpoint.
+// After a data-only restore the outbox has a new source id, and the checkpoint is under the one that it has adopted.
 func (r *recovery) loadCheckpoint(ctx context.Context) (m dbCheckpoint, outcomes *jetstream.ConsumerInfo, err error) {
-	durable, err := r.m.JetStream().Consumer(ctx, r.m.Names.OutcomesStream(), r.m.Names.OutcomesDurable(r.sourceID))
+	for _, source := range r.sourceIDs() {
+		m, outcomes, err = r.loadCheckpointOf(ctx, source)
+		if err != nil || outcomes != nil {
+			m.adopted = source != r.sourceID
+			break
+		}
+	}
+	return m, outcomes, err
+}
+
+func (r *recovery) loadCheckpointOf(ctx context.Context, source string) (m dbCheckpoint, outcomes *jetstream.ConsumerInfo, err error) {
+	durable, err := r.m.JetStream().Consumer(ctx, r.m.Names.OutcomesStream(), r.m.Names.OutcomesDurable(source))
 	if errors.Is(err, jetstream.ErrConsumerNotFound) {
 		return m, nil, nil
 	}
 	if err != nil {
-		return m, nil, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(r.sourceID), err)
+		return m, nil, fmt.Errorf("look up durable %s: %w", r.m.Names.OutcomesDurable(source), err)
 	}
 	text := durable.CachedInfo().Config.Metadata[checkpointKey]
 	if text == "" {
 		return m, nil, nil // the previous relay stored no checkpoint
 	}
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
-		return m, nil, fmt.Errorf("decode metadata %s of durable %s: %w", checkpointKey, r.m.Names.OutcomesDurable(r.sourceID), err)
+		return m, nil, fmt.Errorf("decode metadata %s of durable %s: %w", checkpointKey, r.m.Names.OutcomesDurable(source), err)
 	}
 	return m, durable.CachedInfo(), nil
 }

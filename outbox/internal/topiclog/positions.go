@@ -38,7 +38,7 @@ func (l *Log) SkipLostPositions(ctx context.Context, suspected bool) error {
 }
 
 func (l *Log) skipLostPositions(ctx context.Context, suspected bool) error {
-	report, err := l.store.Report(ctx, l.Source)
+	report, err := l.furthestReport(ctx)
 	reported := reportedHead(report)
 	if err != nil || reported == 0 && !suspected {
 		return err
@@ -63,6 +63,20 @@ func (l *Log) skipLostPositions(ctx context.Context, suspected bool) error {
 	}
 	l.Logger.Info().Int64("from", head).Int64("to", next).Msg("the database may have lost published events: their positions are skipped")
 	return nil
+}
+
+// furthestReport returns the outbox's report with the highest head. After an adoption it may be under a former id.
+func (l *Log) furthestReport(ctx context.Context) (furthest subscribers.Report, err error) {
+	for _, source := range append([]string{l.Source}, l.FormerSources...) {
+		report, err := l.store.Report(ctx, source)
+		if err != nil {
+			return furthest, err
+		}
+		if reportedHead(report) > reportedHead(furthest) {
+			furthest = report
+		}
+	}
+	return furthest, nil
 }
 
 // reportedHead counts the events if the report has no head, as those of release 0.4 have not.
