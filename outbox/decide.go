@@ -45,21 +45,17 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	if err != nil {
 		return err
 	}
-	state, err := o.schema().State(ctx, o.DB)
+	identity, err := o.schema().identity(ctx, o.DB)
 	if err != nil {
 		return err
-	}
-	var source string
-	if !state.Copied {
-		source = state.Source
 	}
 	owners := map[string]string{}
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
 		r.row = row
-		r.source = source
-		r.ofOriginal = state.unadopted()
+		r.source = identity.sources().Source
+		r.ofOriginal = identity.unadopted()
 		r.record = nil
 		r.revision = 0
 		r.owner = ""

@@ -113,11 +113,11 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	state, err := o.schema().State(ctx, o.DB)
+	identity, err := o.schema().identity(ctx, o.DB)
 	if err != nil {
 		return done, err
 	}
-	if state.unadopted() {
+	if identity.unadopted() {
 		return done, fmt.Errorf("outbox: cannot give up %s: %s", u.Consumer, unadoptedReason)
 	}
 	if err := o.checkNoOpenFlow(ctx, u); err != nil {

@@ -91,3 +91,20 @@ func TestUnadoptedCopyDecidesNothingForItsOriginal(t *testing.T) {
 		t.Errorf("the original's event has the records %v", got)
 	}
 }
+
+// A test's database is the copy of a template. Its first relay takes the lease before it gives the outbox an id.
+func TestCopyOfATemplateIsNoOriginalsAfterItsFirstLease(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t).Copy()
+	own(t, env, "orders")
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	exec(t, env, `update mesh.meta set lease_epoch = 1`)
+
+	if _, err := operator(env, env.NewMesh()).Skip(t.Context(), id, outbox.Action{}); err != nil {
+		t.Error(err)
+	}
+	sources, err := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+	if err != nil || len(sources.Original) > 0 {
+		t.Errorf("got %+v, %v; want no original", sources, err)
+	}
+}

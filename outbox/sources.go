@@ -40,13 +40,17 @@ type outboxIdentity struct {
 	former, original []string
 	home             string // identity of the database that the ids belong to
 	copied           bool   // true if the ids belong to another database, of which this is a copy
-	epoch            int64  // epoch of the latest lease
+	hadRelay         bool   // a lease does not show this: a template's copy has one before it gets its own id
 }
+
+// unadopted reports whether the outbox is a copy whose events a relay of the original may have sent.
+func (m outboxIdentity) unadopted() bool { return m.copied && m.hadRelay }
 
 func (s Schema) identity(ctx context.Context, db Querier) (m outboxIdentity, err error) {
 	err = store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
-		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), lease_epoch from {{schema}}.meta`),
-		nil, &m.source, &m.former, &m.original, &m.home, &m.copied, &m.epoch)
+		select source_id::text, former_sources::text[], original_sources::text[], home, home <> {{schema}}.home(), stream_created is not null
+		from {{schema}}.meta`),
+		nil, &m.source, &m.former, &m.original, &m.home, &m.copied, &m.hadRelay)
 	if err != nil {
 		return outboxIdentity{}, fmt.Errorf("outbox: read table meta: %w", err)
 	}
@@ -57,7 +61,7 @@ func (m outboxIdentity) sources() Sources {
 	switch {
 	case !m.copied:
 		return Sources{Source: m.source, Former: m.former, Original: m.original}
-	case m.epoch > 0:
+	case m.hadRelay:
 		return Sources{Original: append(slices.Clone(m.former), m.source)}
 	default:
 		return Sources{}

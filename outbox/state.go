@@ -22,9 +22,6 @@ type State struct {
 	Asleep bool // the relay waits for a notification
 }
 
-// unadopted reports whether the outbox is a copy whose events a relay of the original may have sent.
-func (s State) unadopted() bool { return s.Copied && s.Lease.Epoch > 0 }
-
 // State reads the outbox's state. It needs the select privilege on table meta.
 func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 	if err := s.Check(); err != nil {
