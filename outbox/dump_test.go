@@ -4,15 +4,18 @@ package outbox_test
 
 import (
 	"context"
+	"errors"
 	osexec "os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -32,7 +35,7 @@ func newDumped(t *testing.T) *dumped {
 	t.Helper()
 	d := &dumped{Env: meshtest.New(t), t: t, file: filepath.Join(t.TempDir(), "dump")}
 	exec(t, d.Env, `create table visit (seq serial, n int, position bigint)`)
-	d.stopRelay = began(t, d.Env)
+	d.stopRelay = d.Run("relay", d.superviseRelay)
 	stop := d.subscribe()
 	d.publish(0, 0)
 	d.AwaitCount(outbox.StatusDispatched, 1)
@@ -50,6 +53,20 @@ func newDumped(t *testing.T) *dumped {
 		return err == nil && r.Head == 5
 	})
 	return d
+}
+
+// superviseRelay runs a relay, and starts it again if it ends because it looked at a schema that was half restored.
+func (d *dumped) superviseRelay(ctx context.Context) error {
+	for b := retry.Start(20*time.Millisecond, time.Second); ctx.Err() == nil; b.Wait(ctx) {
+		relay, err := outbox.NewRelay(d.Pool, d.NewMesh(), outbox.RelayConfig{Logger: d.Log})
+		if err != nil {
+			return err
+		}
+		if err := relay.Run(ctx); !errors.As(err, new(*outbox.SchemaError)) {
+			return err
+		}
+	}
+	return nil
 }
 
 // run runs one of Postgres' programs on the database.
@@ -97,6 +114,7 @@ func TestDataOnlyRestoreIsRecoveredFrom(t *testing.T) {
 	t.Parallel()
 	d := newDumped(t)
 	d.stopRelay()
+	gaveBack(t, d.Env)
 	former := scan[string](t, d.Env, sourceID)
 	restored := *d.Env
 	restored.Pool = pgtest.Pool(t, meshtest.Migrate)
