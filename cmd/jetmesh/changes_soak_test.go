@@ -21,7 +21,7 @@ import (
 
 // The relay is of release 0.1 throughout, and so are most processes of the service.
 func TestSoakChangesBesideTheFirstRelease(t *testing.T) {
-	first, _, _, this, _ := buildReleases(t)
+	first, _, _, _, this, _ := buildReleases(t)
 	d := &deployment{t: t, db: newSecuredDatabase(t), nats: meshtest.StartFirstReleaseRoles(t)}
 	urls := []string{"--database-url", d.db.url("relay"), "--nats-url", d.nats.URL(mesh.RoleAdmin)}
 	jetmesh := func(code int, want string, args ...string) {

@@ -1,4 +1,4 @@
-// Command service writes events and handles them, until SIGTERM. A test builds it with the packages of two releases.
+// Command service writes events and handles them, until SIGTERM. Tests build it with every release, so it keeps to the API of 0.1.
 //
 // It records events in table handled, whose key makes it fail when an event has its effect twice.
 package main
@@ -47,7 +47,7 @@ func run() error {
 	}
 	release := os.Getenv("RELEASE")
 	for consumer := range strings.SplitSeq(cmp.Or(os.Getenv("CONSUMERS"), "orders"), ",") {
-		s := outbox.Handle(outbox.New(pool), mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		s := outbox.OnceRaw(pool, consumer, mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
 			_, err := tx.Exec(ctx, `insert into handled (id, written_by, handled_by) values ($1, $2, $3)`, d.ID, string(d.Data), release)
 			return err
 		})
