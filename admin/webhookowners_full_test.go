@@ -3,10 +3,12 @@
 package admin_test
 
 import (
+	"context"
 	"errors"
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"sync"
 	"testing"
 
 	"jetmesh/admin/client"
@@ -84,4 +86,200 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	decide(exhausted, "replay")
 	c.await(t, 1, exhausted)
+}
+
+// ownerSwap is a mesh whose consumer "pay" changes hands between Go and an endpoint.
+type ownerSwap struct {
+	*meshtest.Env
+	t         *testing.T
+	m         *mesh.Mesh
+	request   func(method, path, body string, status int) client.WebhookEndpoint
+	look      func()
+	customer  *customer
+	stopRelay func()
+
+	mu  sync.Mutex
+	got []string // by Go
+}
+
+func newOwnerSwap(t *testing.T) *ownerSwap {
+	env := meshtest.New(t)
+	s := serve(t, env)
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	return &ownerSwap{Env: env, t: t, stopRelay: stopRelay, m: s.admin.Service.Mesh, customer: newCustomer(t), look: func() { s.admin.LookAtEndpoints(t.Context()) },
+		request: func(method, path, body string, status int) client.WebhookEndpoint {
+			return as[client.WebhookEndpoint](s, s.token, method, path, body, status)
+		}}
+}
+
+// showRelay restarts the relay, which may take some seconds to learn of another owner.
+func (o *ownerSwap) showRelay() {
+	o.stopRelay()
+	var relay *outbox.Relay
+	relay, o.stopRelay = o.Relay(outbox.RelayConfig{})
+	meshtest.Await(o.t, "the relay", func() bool { return relay.Stats().Active })
+}
+
+// inGo returns an ordered owner, which refuses the type "bad".
+func (o *ownerSwap) inGo(consumer string) mesh.Subscription {
+	sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.Type == "bad" {
+			return mesh.Permanent(errors.New("refused"))
+		}
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.got = append(o.got, d.ID)
+		return nil
+	})
+	sub.Name = "payments"
+	sub.Ordered = true
+	return sub
+}
+
+func (o *ownerSwap) write(consumer, eventType, aggregate string) string {
+	e := meshtest.Event(consumer)
+	e.Type = eventType
+	e.AggregateID = aggregate
+	return o.Write(e)[0].Row.ID
+}
+
+func (o *ownerSwap) awaitAcks(subscription string) {
+	meshtest.Await(o.t, "the acks", func() bool {
+		d, found, _ := o.m.Durable(o.t.Context(), o.m.Names.OwnerDurable(subscription))
+		return found && d.Lag() == 0
+	})
+}
+
+func (o *ownerSwap) removeGo(stop func()) {
+	o.awaitAcks("payments")
+	stop()
+	if err := o.m.RemoveSubscription(o.t.Context(), "payments", mesh.RemoveOptions{Force: true}); err != nil {
+		o.t.Fatal(err)
+	}
+}
+
+func (o *ownerSwap) create(more string, status int) client.WebhookEndpoint {
+	return o.request("POST", "/webhook-endpoints", `{"name":"pay","owner":"pay","url":"`+o.customer.URL+`","secret":"`+hookSecret+`"`+more+`}`, status)
+}
+
+func (o *ownerSwap) remove(e client.WebhookEndpoint) {
+	o.request("DELETE", "/webhook-endpoints/"+e.Id, "", 200)
+	meshtest.Await(o.t, "the durable to be deleted", func() bool {
+		o.look()
+		_, found, err := o.m.Durable(o.t.Context(), o.m.Names.OwnerDurable(e.Subscription))
+		return err == nil && !found
+	})
+}
+
+func (o *ownerSwap) checkGoGot(want ...string) {
+	o.t.Helper()
+	o.awaitAcks("payments")
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if !slices.Equal(slices.Sorted(slices.Values(o.got)), slices.Sorted(slices.Values(want))) {
+		o.t.Errorf("Go got the events %v, want %v", o.got, want)
+	}
+}
+
+func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
+	t.Parallel()
+	o := newOwnerSwap(t)
+	_, stop := o.Handle(o.inGo("pay"), o.inGo("refunds"))
+	first, exhausted := o.write("pay", "good", "1"), o.write("pay", "bad", "2")
+	o.AwaitStatus(first, outbox.StatusDispatched)
+	o.AwaitStatus(exhausted, outbox.StatusFailed)
+	o.removeGo(stop)
+	other := o.write("refunds", "good", "1")
+
+	e := o.create("", 201)
+	o.showRelay()
+	stop = runEndpoints(t, o.Env)
+	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
+	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, outbox.Action{By: "ann"}); err != nil {
+		t.Fatal(err)
+	}
+	o.AwaitStatus(exhausted, outbox.StatusDispatched)
+	o.awaitAcks(e.Subscription)
+	stop()
+	waiting := o.write("pay", "good", "1")
+	o.AwaitStatus(waiting, outbox.StatusDispatching)
+	o.remove(e)
+
+	o.Handle(o.inGo("pay"), o.inGo("refunds"))
+	o.AwaitStatus(waiting, outbox.StatusDispatched)
+	o.AwaitStatus(other, outbox.StatusDispatched)
+	o.checkGoGot(first, other, waiting)
+	if rec, _, err := o.m.Record(t.Context(), "payments", exhausted); err != nil || rec != nil && !rec.Closed() {
+		t.Errorf("the event that the endpoint has handled has the record %+v, error %v; want it closed", rec, err)
+	}
+}
+
+func TestNewOwnerTakesOverFromAnEndpointByAMove(t *testing.T) {
+	t.Parallel()
+	o := newOwnerSwap(t)
+	e := o.create("", 201)
+	runEndpoints(t, o.Env)
+	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
+	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Move(t.Context(), mesh.Move{From: e.Subscription, To: "payments"}, outbox.MoveOptions{NoInbox: true}); err != nil {
+		t.Fatal(err)
+	}
+	o.remove(e)
+	sub := o.inGo("pay")
+	sub.Ordered = false
+	o.Handle(sub)
+	id := o.write("pay", "good", "1")
+	o.AwaitStatus(id, outbox.StatusDispatched)
+	o.checkGoGot(id)
+}
+
+func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
+	t.Parallel()
+	o := newOwnerSwap(t)
+	holding := o.inGo("pay")
+	holding.HoldOnFailure = true
+	_, stop := o.Handle(holding)
+	head := o.write("pay", "bad", "1")
+	o.AwaitStatus(head, outbox.StatusFailed)
+	held := o.write("pay", "good", "1")
+	meshtest.Await(t, "the hold", func() bool { row, _ := o.Row(held); return row.Held })
+	o.removeGo(stop)
+	o.showRelay()
+
+	e := o.create(`,"ordered":true`, 201)
+	stop = runEndpoints(t, o.Env)
+	free := o.write("pay", "good", "2")
+	o.AwaitStatus(free, outbox.StatusDispatched)
+	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable(e.Subscription)); err != nil || !d.HoldOnFailure {
+		t.Fatalf("the endpoint's durable is %+v, error %v; want it to hold", d, err)
+	}
+	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), head, outbox.Action{By: "ann"}); err != nil {
+		t.Fatal(err)
+	}
+	o.AwaitStatus(held, outbox.StatusDispatched)
+	o.customer.mu.Lock()
+	if want := []string{free, head, held}; !slices.Equal(o.customer.got, want) {
+		t.Errorf("the endpoint got %v, want %v", o.customer.got, want)
+	}
+	o.customer.mu.Unlock()
+	stop()
+	o.remove(e)
+	o.create("", 422)
+}
+
+func TestReturningOwnerKeepsTheHoldOfTheEndpoint(t *testing.T) {
+	t.Parallel()
+	o := newOwnerSwap(t)
+	_, stop := o.Handle(o.inGo("pay"))
+	o.removeGo(stop)
+	e := o.create(`,"ordered":true`, 201)
+	if err := o.m.SetSubscription(t.Context(), e.Subscription, mesh.Settings{HoldOnFailure: new(true)}, 0); err != nil {
+		t.Fatal(err)
+	}
+	o.remove(e)
+	o.Handle(o.inGo("pay"))
+	o.showRelay()
+	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
+	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable("payments")); err != nil || !d.HoldOnFailure {
+		t.Errorf("the durable is %+v, error %v; want it to hold", d, err)
+	}
 }

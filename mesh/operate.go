@@ -93,8 +93,10 @@ func (m *Mesh) RemoveSubscription(ctx context.Context, name string, o RemoveOpti
 
 // EndSubscription deletes a subscription's durable and releases its name and consumers. Unless o.Forget is set, its
 // checkpoint, failure records and dead letters remain, and a later subscription of the same name resumes at the
-// checkpoint. New events for an owner's consumers wait in the outbox until they have an owner again, and their failures
-// remain in the outbox rows.
+// checkpoint. An earlier owner of its consumers that returns resumes there too.
+//
+// New events for an owner's consumers wait in the outbox until they have an owner again, and their failures remain in
+// the outbox rows.
 //
 // After a failure, call it again to resume.
 func (m *Mesh) EndSubscription(ctx context.Context, name string, o RemoveOptions) (done Ended, err error) {

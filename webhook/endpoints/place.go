@@ -124,13 +124,13 @@ func (r Registry) checkUnowned(ctx context.Context, e *Endpoint) error {
 	return &mesh.FieldError{Field: "owner", Reason: fmt.Sprintf("%s is handled by subscription %s already: %s", e.Consumers[0], owner, remedy)}
 }
 
-// succeedOwner gives a new owner endpoint the position and the failure records of its consumer's removed owner. It
+// succeedOwner gives a new owner endpoint the position, hold and failure records of its consumer's removed owner. It
 // precedes the storing of the endpoint, after which any runner may create the durable.
 func (r Registry) succeedOwner(ctx context.Context, e *Endpoint) error {
 	if err := r.checkUnowned(ctx, e); err != nil {
 		return err
 	}
-	return meshaccess.Engine(r.documents.Mesh).Registry.Inherit(ctx, SubscriptionOf(e.ID), e.Consumers[0])
+	return meshaccess.Engine(r.documents.Mesh).Registry.Inherit(ctx, SubscriptionOf(e.ID), e.Consumers[0], e.Ordered)
 }
 
 // claim makes a new owner endpoint the owner of its consumer. If that fails, for example because a concurrent Create

@@ -142,6 +142,9 @@ func (r *runner) place(ctx context.Context, stream jetstream.Stream, want jetstr
 			return nil, err
 		}
 	}
+	if checkpoint != nil && checkpoint.HoldOnFailure && r.sub.Ordered { // or the held events would pass their exhausted one
+		registry.SetHold(&want, true)
+	}
 	registry.CopyPause(checkpoint, &want, r.bus.Now())
 	c, err = stream.CreateConsumer(ctx, want)
 	if errors.Is(err, jetstream.ErrConsumerExists) {

@@ -12,7 +12,7 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// MoveRecords copies records and open decisions to another subscription, without overwriting existing records. It skips
+// MoveRecords copies records and open decisions to another subscription, without overwriting newer records. It skips
 // the records of the consumers in keeps, and returns the old keys for the caller to purge.
 func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []string) (copied []kv.Version, err error) {
 	var records, decisions []*streamread.Message
@@ -33,7 +33,7 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 			continue
 		}
 		r.Subscription = to
-		if _, err := l.Store(ctx, &r, 0); err != nil && !errors.Is(err, meshtype.ErrConflict) {
+		if err := l.storeUnlessOlder(ctx, &r); err != nil && !errors.Is(err, meshtype.ErrConflict) {
 			return nil, err
 		}
 	}
@@ -52,4 +52,20 @@ func (l *Ledger) MoveRecords(ctx context.Context, from, to string, keeps []strin
 		}
 	}
 	return copied, nil
+}
+
+// storeUnlessOlder replaces the record that a subscription still has from an earlier time as the event's owner.
+func (l *Ledger) storeUnlessOlder(ctx context.Context, r *meshtype.Record) error {
+	if _, err := l.Store(ctx, r, 0); !errors.Is(err, meshtype.ErrConflict) {
+		return err
+	}
+	stored, revision, err := l.Record(ctx, r.Subscription, r.EventID)
+	if errors.Is(err, meshtype.ErrUnreadable) {
+		return nil
+	}
+	if err != nil || stored != nil && cmp.Or(cmp.Compare(r.Generation, stored.Generation), r.UpdatedAt.Compare(stored.UpdatedAt)) <= 0 {
+		return err
+	}
+	_, err = l.Store(ctx, r, revision)
+	return err
 }

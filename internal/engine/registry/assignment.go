@@ -10,9 +10,11 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/natsx/natsconn"
 )
 
 // An Assignment holds the changes that operators' commands made to a subscription. Processes follow it, whatever their
@@ -79,6 +81,18 @@ func (h ackedMessages) Has(seq uint64, stored time.Time) bool {
 	}
 	_, open := slices.BinarySearch(h.Except, seq)
 	return !open
+}
+
+// with returns the messages that h or other has. It ignores other if that is of an earlier stream.
+func (h ackedMessages) with(other ackedMessages, stream *jetstream.StreamInfo) ackedMessages {
+	if other.UpTo > stream.State.LastSeq || !other.At.After(natsconn.FirstCreated(stream)) {
+		return h
+	}
+	if other.UpTo > h.UpTo {
+		h, other = other, h
+	}
+	h.Except = slices.DeleteFunc(slices.Clone(h.Except), func(seq uint64) bool { return other.Has(seq, time.Time{}) })
+	return h
 }
 
 // sequenceList is an ascending list of stream sequences. It is delta-encoded, so that a durable's 100,000 unacked

@@ -169,6 +169,11 @@ func (reg *Registry) EndSubscription(ctx context.Context, name string, o meshtyp
 			return done, err
 		}
 	}
+	if s.Kind == meshtype.KindOwner && !o.Forget {
+		if err := reg.handBack(ctx, name); err != nil {
+			return done, err
+		}
+	}
 	// After a rename, dead letters under this name belong to the new name.
 	renamed := s.Floor != nil && s.Floor.RenamedTo != ""
 	if o.Forget && !renamed {
