@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"errors"
+	"net"
 	"time"
 
 	"jetmesh/internal/retry"
@@ -12,7 +13,9 @@ import (
 
 // awaitAdmission returns once the database is no unadopted copy, and the subscriptions have their durables. A refusal
 // must not end Run: the commands that lift it need this NATS.
-func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh) error {
+func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh, console net.Listener) error {
+	var standIn standIn
+	defer standIn.stop()
 	for range retry.NowAndEvery(ctx, time.Second) {
 		err := s.cfg.Schema.RefuseCopy(ctx, s.cfg.DB)
 		unanswered := err != nil && !errors.Is(err, outbox.ErrCopy)
@@ -27,6 +30,7 @@ func (s *Server) awaitAdmission(ctx context.Context, m *mesh.Mesh) error {
 			s.waitForPostgres(err)
 		default:
 			s.waitForOperator(err)
+			standIn.start(console)
 		}
 	}
 	return ctx.Err()

@@ -87,6 +87,12 @@ func (f *folder) hasStore() bool {
 	return err == nil
 }
 
+// hasStreams is false for a store of which only the directories are left.
+func (f *folder) hasStreams() bool {
+	found, _ := fs.Glob(os.DirFS(f.store()), "jetstream/*/streams/*/meta.inf") // only a wrong pattern is an error
+	return len(found) > 0
+}
+
 // write replaces a file, which only the process's user may read. A crash leaves the old text or the new one.
 func (f *folder) write(name, text string) error {
 	file, err := os.OpenFile(f.file(name+".new"), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

@@ -35,8 +35,8 @@ var defaultTimes = leaseTimes{renew: time.Second, trust: 10 * time.Second, expir
 //
 // The lease is a row of table admin_backup, which only the schema's owner may write and `jetmesh outbox detach`
 // empties. No bucket has the row's name, so backups ignore it. Column revision identifies one tenure and is 0 while
-// the lease is free; saved_at is the last renewal. The document names the holder, its subscriptions, and the folder of
-// the latest store.
+// the lease is free; saved_at is the last renewal. The document names the holder, its subscriptions, and the folder and
+// version of the latest store.
 type lease struct {
 	db     readcommitted.DB // has its own connection, so that busy handlers cannot delay a renewal
 	schema outbox.Schema
@@ -46,8 +46,14 @@ type lease struct {
 
 	tenure   int64
 	deadline expiry.Deadline
-	ousted   bool                            // another instance took the last tenure
-	store    struct{ folder, holder string } // whose store was used last; empty before the first start
+	ousted   bool        // another instance took the last tenure
+	store    latestStore // zero before the first start
+}
+
+// latestStore says whose store was used last.
+type latestStore struct {
+	folder, holder string
+	version        int64
 }
 
 func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times leaseTimes) (*lease, error) {
@@ -78,7 +84,8 @@ on conflict (bucket, key) do update
 set document = (b.document::jsonb || excluded.document::jsonb)::json, revision = excluded.revision, saved_at = clock_timestamp()
 where b.revision = 0 or not $6::bool and b.document::jsonb @> excluded.document::jsonb
 	or $4::bool and greatest(b.saved_at, pg_postmaster_start_time()) + $5::bigint * interval '1 ms' < clock_timestamp()
-returning coalesce(document->>'storeFolder', ''), coalesce(document->>'storeHolder', ''), ` + readcommitted.DurableCommitSQL
+returning coalesce(document->>'storeFolder', ''), coalesce(document->>'storeHolder', ''),
+	case when document->>'versionOf' = document->>'storeFolder' then (document->>'version')::bigint else 0 end, ` + readcommitted.DurableCommitSQL
 
 const selectHolder = `select document->>'holder' from {{schema}}.admin_backup where bucket = 'embedded' and key = 'lease'`
 
@@ -89,7 +96,7 @@ func (l *lease) take(ctx context.Context, takeExpired bool) (holder string, err 
 	asked := time.Now()
 	l.tenure = rand.Int64N(math.MaxInt64) + 1
 	err = l.db.QueryRow(ctx, l.schema.SQL(takeLease), l.holder, l.folder.id, l.tenure, takeExpired, l.times.expiry.Milliseconds(), l.ousted).
-		Scan(&l.store.folder, &l.store.holder, nil)
+		Scan(&l.store.folder, &l.store.holder, &l.store.version, nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		err = l.db.QueryRow(ctx, l.schema.SQL(selectHolder)).Scan(&holder)
 		return holder, err
@@ -116,10 +123,13 @@ func (l *lease) update(ctx context.Context, assignments string, args ...any) err
 // recordStore notes that this instance's store is the latest from now on, and which subscriptions it runs. It retries
 // until ctx ends.
 func (l *lease) recordStore(ctx context.Context, subscriptions []string) error {
-	const record = `document = (document::jsonb || jsonb_build_object('folder', $2::text, 'storeFolder', $2::text, 'storeHolder', $3::text,
-		'subscriptions', $4::text[], 'subscriptionsOf', revision::text))::json`
+	const record = `document = (document::jsonb || jsonb_build_object(` + storeVersion + `, 'folder', $3::text, 'storeFolder', $3::text,
+		'storeHolder', $4::text, 'subscriptions', $5::text[], 'subscriptionsOf', revision::text))::json`
+	if err := l.folder.raiseVersion(); err != nil {
+		return err
+	}
 	for range retry.NowAndEvery(ctx, l.times.renew) {
-		if l.update(ctx, record, l.folder.id, l.holder, subscriptions) == nil {
+		if l.update(ctx, record, l.folder.version(), l.folder.id, l.holder, subscriptions) == nil {
 			return nil
 		}
 	}

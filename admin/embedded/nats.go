@@ -23,7 +23,7 @@ var noReconnect = []nats.Option{nats.NoReconnect(), nats.RetryOnFailedConnect(fa
 // checkStore warns if the folder lacks the latest store, and sets any other store aside. An older one would deliver
 // events again that have since been handled or skipped. Another database's would have its events handled in this one.
 func (s *Server) checkStore(dir *folder, l *lease) (lost bool, err error) {
-	if l.store.folder == dir.id && dir.hasStore() {
+	if l.store.folder == dir.id && l.store.version <= dir.version() && dir.hasStreams() {
 		return false, nil
 	}
 	log := s.cfg.Logger.With().Str("dir", dir.path)

@@ -67,13 +67,14 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 		return err
 	}
 	defer os.Remove(dir.file("env"))
-	if err := s.awaitAdmission(ctx, m); err != nil {
+	if err := s.awaitAdmission(ctx, m, console); err != nil {
 		return err
 	}
 	// An instance that has failed up to here has handled nothing, so the former store is still the latest.
 	if err := l.recordStore(ctx, s.subscriptionNames()); err != nil {
 		return err
 	}
+	defer l.keepVersion(held)()
 	done, err := s.monitor.AddCollectors(svc.Collector(), a.Collector())
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@ package embedded_test
 import (
 	"context"
 	"io"
+	"io/fs"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -127,6 +128,16 @@ func TestRestoredDumpIsAdoptedThroughTheEmbeddedNATS(t *testing.T) {
 	}
 	id := s.write()
 	next := s.start("next", embedded.Config{Dir: old.dir}).awaitReadyz(503, "waiting for an operator: outbox: this database is a copy")
+	client := http.Client{Timeout: time.Minute}
+	defer client.CloseIdleConnections()
+	res, err := client.Get(next.variable("JETMESH_ADMIN_URL") + eventsPath)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	if body, _ := io.ReadAll(res.Body); res.StatusCode != 503 || !strings.Contains(string(body), "jetmesh outbox adopt") {
+		t.Errorf("the console answers %d %s, want 503 and the remedy", res.StatusCode, body)
+	}
 	next.operate(func(m *mesh.Mesh) error {
 		op := outbox.Operator{DB: s.Pool, Mesh: m}
 		adoption, err := op.Adoption(t.Context())
@@ -136,6 +147,9 @@ func TestRestoredDumpIsAdoptedThroughTheEmbeddedNATS(t *testing.T) {
 		return op.Adopt(t.Context(), adoption)
 	})
 	s.AwaitStatus(id, "dispatched")
+	if status := next.console(eventsPath, next.read("token")); status != 200 {
+		t.Errorf("afterwards the console answers %d", status)
+	}
 }
 
 func TestOverviewNamesASecondServiceThatWaits(t *testing.T) {
@@ -213,6 +227,64 @@ func TestOverviewNamesALostStoreUntilItIsDismissed(t *testing.T) {
 		t.Fatal(err)
 	}
 	again.awaitOverview("jetmesh subs refill", false)
+}
+
+func TestOlderCopyOfTheFolderIsALostStore(t *testing.T) {
+	t.Parallel()
+	for _, copied := range []string{"stopped", "running", "without files"} {
+		t.Run(copied, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+			first := s.start("first", embedded.Config{}).awaitActive()
+			if copied != "running" {
+				first.stop()
+			}
+			snapshot := t.TempDir()
+			err := fs.WalkDir(os.DirFS(first.dir), ".", func(path string, d fs.DirEntry, _ error) error {
+				if d.IsDir() {
+					return os.MkdirAll(filepath.Join(snapshot, path), 0o700)
+				}
+				data, err := os.ReadFile(filepath.Join(first.dir, path))
+				if err != nil || copied == "without files" && strings.HasPrefix(path, "nats/") {
+					return nil // a running NATS deletes files
+				}
+				return os.WriteFile(filepath.Join(snapshot, path), data, 0o600)
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			switch copied {
+			case "stopped":
+				s.start("second", embedded.Config{Dir: first.dir}).awaitActive().stop()
+			case "running":
+				first.stop()
+			}
+			restored := s.start("restored", embedded.Config{Dir: snapshot}).awaitActive()
+			restored.read("lost")
+			restored.stop()
+			if s.start("again", embedded.Config{Dir: snapshot}).awaitActive().logged(lostStore) {
+				t.Error("the new store was taken for outdated too")
+			}
+		})
+	}
+}
+
+func TestOlderBackupOfPostgresKeepsTheStore(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	exec := func(sql string) {
+		if _, err := s.Pool.Exec(t.Context(), sql); err != nil {
+			t.Fatal(err)
+		}
+	}
+	first := s.start("first", embedded.Config{}).awaitActive()
+	first.stop()
+	exec(`create table backup as select document from mesh.admin_backup where bucket = 'embedded'`)
+	s.start("second", embedded.Config{Dir: first.dir}).awaitActive().stop()
+	exec(`update mesh.admin_backup set document = (select document from backup) where bucket = 'embedded'`)
+	if s.start("third", embedded.Config{Dir: first.dir}).awaitActive().logged(lostStore) {
+		t.Error("the store was taken for outdated")
+	}
 }
 
 // checkRefused runs an instance until it is ready or returns.
