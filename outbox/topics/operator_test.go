@@ -46,6 +46,21 @@ func TestOnlyAnOperatorRemovesAndRenewsASubscriber(t *testing.T) {
 	e.expectSeen([2]int{1, 6})
 }
 
+func TestRelayStoresAnUnsubscribeBeforeItStops(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	_, stop := e.Relay(outbox.RelayConfig{PollInterval: time.Second})
+	e.Handle(e.loyalty(mesh.FromOldest))
+	e.publish(1, 1)
+	e.expectSeen([2]int{1, 1})
+	_, err := e.op.Unsubscribe(t.Context(), "loyalty", placed.Type)
+	e.check(err)
+	stop()
+	if e.count("mesh.topic_subscriber where removed") != 1 {
+		t.Error("only NATS knows of the unsubscribe")
+	}
+}
+
 func TestSubscribingAgainAfterALostStoreKeepsThePlace(t *testing.T) {
 	t.Parallel()
 	e := newEnv(t)

@@ -45,6 +45,9 @@ func (t *topics) topicsLoop(ctx context.Context) (err error) {
 	case <-ctx.Done():
 	}
 	wg.Wait()
+	if err == nil && t.s.stopping() {
+		t.log.Finish(ctx)
+	}
 	return err
 }
 

@@ -125,6 +125,22 @@ func (l *Log) Run(ctx context.Context) {
 	wg.Wait()
 }
 
+// Finish stores the last changes of the registrations, which would otherwise be lost with the NATS store. Call it after
+// Run, when the relay stops.
+func (l *Log) Finish(ctx context.Context) {
+	if !l.topicsInUse.Load() || !l.Mesh.Conn().IsConnected() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	defer cancel()
+	if err := l.sync(ctx); err != nil {
+		l.Logger.Debug().Err(err).Msg("cannot sync subscribers at the stop; the next relay does")
+	}
+}
+
+// finishTimeout bounds [Log.Finish], which delays the next relay.
+const finishTimeout = 2 * time.Second
+
 // Recover rebuilds the log's state after the database has lost transactions. It syncs the registrations, skips
 // superseded copies, moves due scheduled events into the log, and numbers and copies events again. If a step fails, Run
 // finishes the work later.
