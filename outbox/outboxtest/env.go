@@ -53,7 +53,6 @@ type Env struct {
 	middleware []mesh.Middleware
 	started    bool // a subscription runs
 	relaying   bool
-	timetable  timetable
 	failed     chan error // the first error of a function given to Go
 }
 

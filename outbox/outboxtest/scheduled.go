@@ -14,12 +14,10 @@ import (
 // Advance brings every scheduled event d closer to its time. That includes debounced events, and the occurrences of
 // recurring ones. Calls add up.
 //
-// It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. After a schedule's
-// first 100 occurrences in a call, the rest come in groups; with SkipUnsettled, only the first of each. An Env that has
-// no handler and has never settled only makes the events due.
-//
-// An event that a handler schedules on the way keeps its whole wait, unless an event with a later time would overtake
-// it: then it comes in its turn.
+// It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. The rest of d
+// passes for the events that the handler schedules, too. After 100 such stops for one type or schedule in a call, its
+// events come in groups; with SkipUnsettled, only the first of each. An Env that has no handler and has never settled
+// only makes the events due.
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times. But the Time
 // of a recurring event is advanced, so a time that a handler computes from it is further off by all calls so far.
@@ -30,62 +28,63 @@ func (e *Env) Advance(d time.Duration) {
 	}
 	if !e.relaying && !slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) }) {
 		e.start(meshaccess.Private.IsTask) // declares the recurring events
-		e.timetable.begin(e.readTimers())
-		e.move(e.timetable.pass(d))
+		e.pass(d)
 		return
 	}
 	e.Settle()
-	e.timetable.begin(e.readTimers())
+	steps := timetable{}
 	for left := d; left > 0; {
-		moves, passed := e.timetable.step(left)
-		e.move(moves)
+		step := steps.step(e.readTimers(left), left)
+		e.pass(step)
 		e.Settle()
-		e.timetable.update(e.readTimers())
-		left -= passed
+		left -= step
 	}
-	for kind, n := range e.timetable.steps {
+	for kind, n := range steps {
 		if n > maxSteps {
 			e.tb.Logf("outboxtest: Advance(%s) gave the events of %s in groups after the first %d: advance in shorter steps", d, kind, maxSteps)
 		}
 	}
 }
 
-// selectTimers gives a paused schedule a time that never comes.
-const selectTimers = `
-select id::text, event_type, false, not_before, now() from {{schema}}.scheduled
-union all select id::text, event_type, false, not_before, now() from {{schema}}.topic_scheduled
-union all select name, name, true, coalesce(check_at, '9999-01-01'), now() from {{schema}}.recurring`
+// span is the duration in parameter $1.
+const span = `$1::bigint * interval '1 microsecond'`
 
-func (e *Env) readTimers() []timer {
+const selectTimers = `
+select kind, (extract(epoch from greatest(due_at, now()) - now()) * 1000000)::bigint from (
+	select event_type, not_before from {{schema}}.scheduled where id not in (select id from ` + dueEvents + ` where taken)
+	union all select event_type, not_before from {{schema}}.topic_scheduled
+	union all select name, check_at from {{schema}}.recurring) t (kind, due_at)
+where due_at <= now() + ` + span + ` order by due_at`
+
+// readTimers returns the timers that run out within d, the earliest first.
+func (e *Env) readTimers(d time.Duration) []timer {
 	e.tb.Helper()
-	rows, _ := e.Pool.Query(e.tb.Context(), e.Schema.SQL(selectTimers)) // CollectRows returns the error
+	rows, _ := e.Pool.Query(e.tb.Context(), e.Schema.SQL(selectTimers), d.Microseconds()) // CollectRows returns the error
 	timers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t timer, err error) {
-		var now time.Time
-		err = row.Scan(&t.id, &t.kind, &t.recurring, &t.at, &now)
-		t.wait = t.at.Sub(now)
+		var micros int64
+		err = row.Scan(&t.kind, &micros)
+		t.wait = time.Duration(micros) * time.Microsecond
 		return t, err
 	})
 	e.check("read the scheduled events", err)
 	return timers
 }
 
-// moveTimers moves events earlier, but not before 1970, the earliest time that the table accepts. An event with another
-// time has been rescheduled, and stays.
+// moveTimers moves events earlier, but not before 1970, the earliest time that the table accepts.
 const (
-	moveEarlier = `s set not_before = greatest(not_before - m.span, 'epoch'), debounce_until = debounce_until - m.span
-	from m where s.id::text = m.id and s.not_before = m.at`
-	moveTimers = `
-with m as (select id, at, micros * interval '1 microsecond' as span from unnest($1::text[], $2::timestamptz[], $3::bigint[]) u (id, at, micros)),
-written as (update {{schema}}.scheduled ` + moveEarlier + `),
+	moveEarlier = `set not_before = greatest(not_before - ` + span + `, 'epoch'), debounce_until = debounce_until - ` + span
+	moveTimers  = `
+with written as (update {{schema}}.scheduled ` + moveEarlier + `),
 published as (update {{schema}}.topic_scheduled ` + moveEarlier + `)
-update {{schema}}.recurring set ahead = ahead + m.span, check_at = check_at - m.span from m where name = m.id`
+update {{schema}}.recurring set ahead = ahead + ` + span + `, check_at = check_at - ` + span
 )
 
-func (e *Env) move(m moves) {
+// pass brings all timers d closer.
+func (e *Env) pass(d time.Duration) {
 	e.tb.Helper()
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	_, err := e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), m.ids, m.times, m.micros)
+	_, err := e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), d.Microseconds())
 	e.check("advance the scheduled events", err)
 }
 

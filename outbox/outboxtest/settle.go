@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/hold"
@@ -27,6 +28,8 @@ func (e *Env) Settle() {
 		e.relaying = true
 	}
 	e.await(e.unsettled)
+	sweeper := upkeep.DeadSweeper{Mesh: e.Mesh, Owns: func(string) bool { return true }} // the relay's own comes seconds later
+	e.check("remove the dead letters of settled events", sweeper.Sweep(e.tb.Context()))
 	e.logTaken()
 }
 

@@ -107,6 +107,16 @@ func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	}
 }
 
+func TestAdvancePassesADeadlineThatFollowsASleep(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	steps := []flow.Step[int]{flow.Sleep[int](30 * time.Minute), flow.Await[int](shipped).Within(time.Hour)}
+	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, flow.Definition[int]{Name: "parcel", Steps: steps}))
+	flows.Start("1", 0)
+	env.Advance(48 * time.Hour)
+	flows.Require("1", flow.Undone)
+}
+
 func TestAdvancePassesADeadlineThatPrecedesTheAwaitedEvent(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
