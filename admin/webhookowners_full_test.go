@@ -21,7 +21,7 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	s := serve(t, env)
-	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	env.Relay(outbox.RelayConfig{})
 	m := s.admin.Service.Mesh
 	create := func(url, more string) client.WebhookEndpoint {
 		return as[client.WebhookEndpoint](s, s.token, "POST", "/webhook-endpoints", `{"name":"pay","owner":"pay","url":"`+url+`","secret":"`+hookSecret+`"`+more+`}`, 201)
@@ -82,8 +82,6 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 		_, err := m.Subscription(t.Context(), first.Subscription)
 		return errors.Is(err, mesh.ErrNoSubscription)
 	})
-	stopRelay() // it may take some seconds to learn of the new owner
-	env.Relay(outbox.RelayConfig{})
 	decide(exhausted, "replay")
 	c.await(t, 1, exhausted)
 }
@@ -91,12 +89,11 @@ func TestOwnerEndpointResumesWhereTheRemovedOneStopped(t *testing.T) {
 // ownerSwap is a mesh whose consumer "pay" changes hands between Go and an endpoint.
 type ownerSwap struct {
 	*meshtest.Env
-	t         *testing.T
-	m         *mesh.Mesh
-	request   func(method, path, body string, status int) client.WebhookEndpoint
-	look      func()
-	customer  *customer
-	stopRelay func()
+	t        *testing.T
+	m        *mesh.Mesh
+	request  func(method, path, body string, status int) client.WebhookEndpoint
+	look     func()
+	customer *customer
 
 	mu  sync.Mutex
 	got []string // by Go
@@ -105,19 +102,11 @@ type ownerSwap struct {
 func newOwnerSwap(t *testing.T) *ownerSwap {
 	env := meshtest.New(t)
 	s := serve(t, env)
-	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	return &ownerSwap{Env: env, t: t, stopRelay: stopRelay, m: s.admin.Service.Mesh, customer: newCustomer(t), look: func() { s.admin.LookAtEndpoints(t.Context()) },
+	env.Relay(outbox.RelayConfig{})
+	return &ownerSwap{Env: env, t: t, m: s.admin.Service.Mesh, customer: newCustomer(t), look: func() { s.admin.LookAtEndpoints(t.Context()) },
 		request: func(method, path, body string, status int) client.WebhookEndpoint {
 			return as[client.WebhookEndpoint](s, s.token, method, path, body, status)
 		}}
-}
-
-// showRelay restarts the relay, which may take some seconds to learn of another owner.
-func (o *ownerSwap) showRelay() {
-	o.stopRelay()
-	var relay *outbox.Relay
-	relay, o.stopRelay = o.Relay(outbox.RelayConfig{})
-	meshtest.Await(o.t, "the relay", func() bool { return relay.Stats().Active })
 }
 
 // inGo returns an ordered owner, which refuses the type "bad".
@@ -192,7 +181,6 @@ func TestReturningOwnerResumesWhereTheEndpointStopped(t *testing.T) {
 	other := o.write("refunds", "good", "1")
 
 	e := o.create("", 201)
-	o.showRelay()
 	stop = runEndpoints(t, o.Env)
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
 	if _, err := (outbox.Operator{DB: o.Pool, Mesh: o.m}).Replay(t.Context(), exhausted, outbox.Action{By: "ann"}); err != nil {
@@ -243,7 +231,6 @@ func TestHoldOutlastsAChangeOfOwners(t *testing.T) {
 	held := o.write("pay", "good", "1")
 	meshtest.Await(t, "the hold", func() bool { row, _ := o.Row(held); return row.Held })
 	o.removeGo(stop)
-	o.showRelay()
 
 	e := o.create(`,"ordered":true`, 201)
 	stop = runEndpoints(t, o.Env)
@@ -277,7 +264,6 @@ func TestReturningOwnerKeepsTheHoldOfTheEndpoint(t *testing.T) {
 	}
 	o.remove(e)
 	o.Handle(o.inGo("pay"))
-	o.showRelay()
 	o.AwaitStatus(o.write("pay", "good", "1"), outbox.StatusDispatched)
 	if d, _, err := o.m.Durable(t.Context(), o.m.Names.OwnerDurable("payments")); err != nil || !d.HoldOnFailure {
 		t.Errorf("the durable is %+v, error %v; want it to hold", d, err)

@@ -30,6 +30,7 @@ type reader struct {
 	*session
 	*readProgress
 	routes     *routes
+	watcher    *routeWatcher
 	publisher  *publisher
 	holds      *aggregateHolder
 	fair       *fairness
@@ -228,6 +229,7 @@ func (r *reader) send(ctx context.Context, items []*item) error {
 
 // handToPublisher implements publish and send. It marks rows that can never be published as failed.
 func (r *reader) handToPublisher(ctx context.Context, items []*item, mayWait bool) error {
+	r.watcher.confirmOwners(ctx, items)
 	var mayHold []*item
 	for _, it := range items {
 		if !it.publishable || it.tracked == store.TrackHeld || mayWait && r.waitsForRetry(it) || r.lacksOwner(it) || r.publisher.inFlight(it.event.ID) {

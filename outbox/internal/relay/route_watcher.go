@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -96,6 +97,33 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 		}
 	}
 	return nil
+}
+
+// confirmOwners lists the durables if the owner of a replay among the items has gone. A replay's subject names its
+// owner, so no successor would get it. Without a quick answer, the routes stay as they are.
+func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
+	consumers := map[string]bool{}
+	for _, it := range items {
+		if it.isReplay() {
+			consumers[it.event.Consumer] = true
+		}
+	}
+	if len(consumers) == 0 {
+		return
+	}
+	asking, cancel := context.WithTimeout(ctx, routesInterval)
+	defer cancel()
+	for consumer := range consumers {
+		owner := l.routes.subscription(consumer)
+		if owner == "" {
+			continue
+		}
+		d, _, err := l.m.Durable(asking, l.m.Names.OwnerDurable(owner))
+		if err == nil && !slices.Contains(d.Consumers, consumer) {
+			_ = l.refresh(ctx, true) // routesLoop reports a failure that lasts
+			return
+		}
+	}
 }
 
 // ensureFresh lists the durables unless the last listing is younger than routesInterval. Call it before judging a

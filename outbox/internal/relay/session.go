@@ -208,7 +208,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	}
 	holds.publisher = publisher
 	fair := s.newFairness(ctx, routes, publisher, topics)
-	reader := &reader{session: s, readProgress: front, routes: routes, publisher: publisher, holds: holds, fair: fair, maxPayload: maxPayload, cursor: cursor,
+	reader := &reader{session: s, readProgress: front, routes: routes, watcher: watcher, publisher: publisher, holds: holds, fair: fair, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
 	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
 	settler.gatherer = traffic.Gatherer{Window: settleSpacing, Worth: s.tuning.WorthGathering}
