@@ -26,6 +26,38 @@ func decode(data []byte, v any) (err error) {
 	return json.Unmarshal(data, v)
 }
 
+// decodeAnew is decode for a pointer to a value in use. Decoding alone would keep omitted fields and merge maps.
+func decodeAnew(data []byte, v any) error {
+	target := reflect.ValueOf(v)
+	stored := reflect.New(target.Type().Elem())
+	if decode(data, stored.Interface()) == nil { // an UnmarshalJSON may need its receiver's state
+		reset(target, stored)
+	}
+	return decode(data, v)
+}
+
+// reset clears the parts of v that JSON stores. It keeps the pointers that stored has too: the caller may read through them.
+func reset(v, stored reflect.Value) {
+	switch {
+	case v.Kind() == reflect.Pointer && !v.IsNil() && !stored.IsNil():
+		reset(v.Elem(), stored.Elem())
+	case v.Kind() == reflect.Interface && v.Elem().Kind() == reflect.Pointer && !stored.IsNil():
+		reset(v.Elem(), reflect.New(v.Elem().Type().Elem()))
+	case v.Kind() == reflect.Struct && !decodesItself(v.Type()):
+		for i := range v.NumField() {
+			if f := v.Type().Field(i); f.Tag.Get("json") != "-" && (f.IsExported() || f.Anonymous) {
+				reset(v.Field(i), stored.Field(i))
+			}
+		}
+	case v.CanSet():
+		v.SetZero()
+	}
+}
+
+func decodesItself(t reflect.Type) bool {
+	return implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t)
+}
+
 // checkRenamed fails if V lacks a stored value and has a field that is not stored. See [shape.Drift.Added] for blank.
 func checkRenamed[V any](stored []byte, blank []string) error {
 	var v V
@@ -76,7 +108,7 @@ func (c typeCheck) check(t reflect.Type, path string, top bool) error {
 		return nil
 	}
 	c.seen[t] = true
-	if implements[json.Unmarshaler](t) || implements[encoding.TextUnmarshaler](t) {
+	if decodesItself(t) {
 		return nil
 	}
 	if implements[json.Marshaler](t) || implements[encoding.TextMarshaler](t) {

@@ -204,7 +204,7 @@ func (s *storedRequest) fillResult(result any) error {
 		return fmt.Errorf("saga %s has committed, but stored no result: its first request had no Work.Result", s.id)
 	}
 	stored := []byte(s.result)
-	if err := decode(stored, result); err != nil {
+	if err := decodeAnew(stored, result); err != nil {
 		return fmt.Errorf("saga %s has committed, but its stored result does not fit Work.Result: %w", s.id, err)
 	}
 	if renamed := renamedField(result, stored, nil); renamed != "" {
