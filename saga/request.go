@@ -100,6 +100,7 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 // executeOnce executes the unit unless its Work.ID was seen before. If two executions race, the unique index on request
 // ids picks the winner.
 func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
+	r.warnOfUnlistedTenant(ctx)
 	first, err := r.findRequest(ctx)
 	if err != nil {
 		return false, err
@@ -122,6 +123,17 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 		return false, nil
 	}
 	return false, err
+}
+
+// warnOfUnlistedTenant only warns, because the IDs may be unique among all tenants.
+func (r *run) warnOfUnlistedTenant(ctx context.Context) {
+	if travel.Header(ctx, travel.Tenant) == "" || slices.Contains(r.x.cfg.ContextHeaders, travel.Tenant) {
+		return
+	}
+	if logging.IsNew("unlisted tenant", r.x.cfg.Service+"/"+r.name()) {
+		r.x.cfg.Logger.Warn().Ctx(ctx).Str("name", r.name()).
+			Msg("tenants share their Work.IDs, so one may get another's result: list tenant in saga.Config.ContextHeaders")
+	}
 }
 
 // A storedRequest is the saga of a request's first execution.
