@@ -31,6 +31,7 @@ type Enqueued struct {
 	// command, and nothing was written.
 	Existed bool
 	// Differs is true if the existing command has a different payload, content type, consumer, type, aggregate or tenant.
+	// Another NotBefore, Headers or MaxAttempts is ignored with a warning.
 	Differs bool
 }
 
@@ -76,6 +77,7 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			if stored.Status == StatusPending && !stored.NotBefore.After(now(c.Mesh)) {
 				err = operatorErrorOnly(s.publishHint(ctx, stored.Consumer, stored.Type, stored.ID))
 			}
+			cmd.warnOfDroppedSettings(c.Mesh.Logger(), &stored, now(c.Mesh))
 			return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: cmd.differs(&stored)}, err
 		}
 		if !errors.Is(err, ErrNotFound) {

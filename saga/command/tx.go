@@ -36,7 +36,7 @@ const bridgeRetries = 1000
 //
 // A known key is not an error, unless it belongs to a command of another consumer, type or tenant. Write then returns a
 // [mesh.FieldError], and the transaction stays usable. With another aggregate or payload, Write keeps the existing
-// command, sets [Enqueued].Differs and logs a warning.
+// command, sets [Enqueued].Differs and logs a warning. Another NotBefore, Headers or MaxAttempts gets only the warning.
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
@@ -84,6 +84,7 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		}
 		e.Command = before
 		e.Differs = cmd.differs(&before)
+		cmd.warnOfDroppedSettings(logging.From(ctx), &before, time.Now())
 	}
 	if e.Differs { // not an error, because the caller may act on Differs
 		warnOfReusedKey(logging.From(ctx), &cmd)
