@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
 )
@@ -34,6 +35,9 @@ func (b Documents) Get(ctx context.Context, key string) (data []byte, revision u
 // Put stores data under key, or returns [ErrConflict] if the key is no longer at revision. Nil data deletes the key.
 // The document expires after ttl; 0 means never.
 func (b Documents) Put(ctx context.Context, key string, data []byte, revision uint64, ttl time.Duration) (uint64, error) {
+	if err := check.Retention("ttl", ttl); err != nil {
+		return 0, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, bus.DocumentTimeout)
 	defer cancel()
 	if data == nil {

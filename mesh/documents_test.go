@@ -3,6 +3,7 @@
 package mesh_test
 
 import (
+	"errors"
 	"testing"
 
 	"jetmesh/mesh"
@@ -24,5 +25,14 @@ func TestGetOfADocumentIsOneRequest(t *testing.T) {
 	}
 	if sent := m.Conn().Stats().OutMsgs - before; sent != 10 {
 		t.Errorf("10 reads took %d requests", sent)
+	}
+}
+
+func TestDocumentsTTLWithoutAUnitIsRefused(t *testing.T) {
+	t.Parallel()
+	m := start(t).mesh(mesh.Config{})
+	_, err := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}.Put(t.Context(), "key", []byte("1"), 0, 3600)
+	if !errors.As(err, new(*mesh.FieldError)) {
+		t.Errorf("got %v, want a FieldError", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -100,6 +101,9 @@ func (p Participant) Purge(ctx context.Context, retention time.Duration) (int64,
 		return 0, errNoDB
 	case retention < 0:
 		return 0, errors.New("saga: purge the barrier: the retention is negative")
+	}
+	if err := check.Retention("retention", retention); err != nil {
+		return 0, fmt.Errorf("saga: purge the barrier: %w", err)
 	}
 	if err := p.schema().Check(); err != nil {
 		return 0, err

@@ -107,9 +107,9 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.OrphanAfter = cmp.Or(cfg.OrphanAfter, DefaultOrphanAfter)
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, DefaultDrainTimeout)
 	cfg.DeadConsumer = cmp.Or(cfg.DeadConsumer, DefaultDeadConsumer)
+	errs := []error{logErr, check.Retention("Retention", cfg.Retention), check.Retention("BarrierRetention", cfg.BarrierRetention)}
 	cfg.Retention = cmp.Or(cfg.Retention, DefaultRetention)
 	cfg.BarrierRetention = cmp.Or(cfg.BarrierRetention, 4*cfg.Retention)
-	errs := []error{logErr}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))

@@ -70,6 +70,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		Read: d.read, Blank: blankFields[S], Converts: d.Convert != nil,
 	}
 	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
+	errs = append(errs, check.Retention("Retention", def.Retention), check.Retention("BarrierRetention", def.BarrierRetention))
 	require := func(ok bool, format string, args ...any) {
 		if !ok {
 			errs = append(errs, fmt.Errorf(format, args...))
@@ -118,7 +119,6 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	if err := errors.Join(errs...); err != nil {
 		return nil, fmt.Errorf("flow: definition %.80q: %w", d.Name, err)
 	}
-	warnOfMissingUnit(d.Name, "Retention", def.Retention)
 	noteTwins(def.Steps)
 	return def, nil
 }

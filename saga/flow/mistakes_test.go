@@ -77,11 +77,14 @@ func TestDurationWithoutAUnitIsNamed(t *testing.T) {
 			t.Errorf("Within(%d): got %v, want a refusal: %t", d, err, refused)
 		}
 	}
-	var err error
+	_, err := Definition[None]{Name: "order", Retention: 30, BarrierRetention: 28, Steps: []Step[None]{await}}.compile()
+	if err == nil || !strings.Contains(err.Error(), " Retention is only 30ns") || !strings.Contains(err.Error(), "BarrierRetention is only 28ns") {
+		t.Errorf("got %v, want both retentions refused", err)
+	}
 	log := logOf(func() {
-		_, err = Definition[None]{Name: rand.Text(), Retention: 30, Steps: []Step[None]{Sleep[None](30)}}.compile()
+		_, err = Definition[None]{Name: rand.Text(), Steps: []Step[None]{Sleep[None](30)}}.compile()
 	})
-	if err != nil || !strings.Contains(log, "Retention") || !strings.Contains(log, "Sleep") {
-		t.Errorf("got %v and the log %q, want two warnings", err, log)
+	if err != nil || !strings.Contains(log, "Sleep") {
+		t.Errorf("got %v and the log %q, want a warning", err, log)
 	}
 }

@@ -92,6 +92,10 @@ func TestEndpointsAreFollowedWhileTheRunnerRuns(t *testing.T) {
 		t.Error("an endpoint was sent what does not match its filter")
 	}
 
+	if _, err := f.registry.Rotate(t.Context(), third.ID, "a secret that is refused", 24, 0, "ann"); !errors.As(err, new(*mesh.FieldError)) {
+		t.Errorf("an overlap without a unit: got %v, want a FieldError", err)
+	}
+
 	// Another secret, with the old one for a while.
 	if _, err := f.registry.Rotate(t.Context(), third.ID, "a new secret of the tests", time.Hour, 0, "ann"); err != nil {
 		t.Fatal(err)

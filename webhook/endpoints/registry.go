@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -104,6 +105,9 @@ const maxSecrets = 10
 // Rotate gives an endpoint a new secret. The previous secrets also keep signing requests, for at most the duration
 // keep.
 func (r Registry) Rotate(ctx context.Context, id, secret string, keep time.Duration, revision uint64, by string) (Endpoint, error) {
+	if err := check.Retention("keep", keep); err != nil {
+		return Endpoint{}, err
+	}
 	return r.change(ctx, id, revision, by, func(e *Endpoint) error {
 		now := r.documents.Mesh.Now().UTC()
 		secrets := []webhook.Secret{{Value: secret}}

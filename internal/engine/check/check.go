@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
 	"github.com/rs/zerolog"
 
@@ -25,6 +26,17 @@ func Type(field, s string) error { return fieldError(field, bounds.BadType(s)) }
 
 // Text checks one line of 1 to limit bytes of UTF-8.
 func Text(field, s string, limit int) error { return fieldError(field, bounds.BadText(s, limit)) }
+
+// Retention refuses a plain number, such as 28 for days or 2592000 for seconds, which would keep nothing. Tests use a
+// nanosecond or whole microseconds to force a purge.
+func Retention(field string, d time.Duration) error {
+	small := d < time.Millisecond && d%time.Microsecond != 0
+	hoursInSeconds := d < time.Second && d%3600 == 0 && d%time.Millisecond != 0
+	if d > time.Nanosecond && (small || hoursInSeconds) {
+		return Errorf(field, "is only %s: multiply it by a unit, such as time.Hour", d)
+	}
+	return nil
+}
 
 func fieldError(field, reason string) error {
 	if reason == "" {
