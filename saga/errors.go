@@ -1,10 +1,17 @@
 package saga
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/nats-io/nats.go"
 )
 
 var (
@@ -50,11 +57,32 @@ var (
 // will. Examples are a business refusal or, in Forward only, a connection that was never established. The saga does not
 // compensate such a call. Any other error means that the outcome is unknown. In Forward, so does a refusal that
 // is joined with another error. NotApplied(nil) is nil.
+//
+// A timeout, a cancellation or a broken connection is returned unchanged, because the call may have been applied.
 func NotApplied(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || lostAnswer(err) {
+		return err
 	}
 	return &notApplied{err}
+}
+
+// lostAnswer reports whether a call ended without an answer, and may have been sent.
+func lostAnswer(err error) bool {
+	switch e := err.(type) {
+	case *pgconn.ConnectError:
+		return false
+	case *net.OpError:
+		return e.Op != "dial" && e.Op != "proxyconnect"
+	case *url.Error:
+		return e.Err == io.EOF || lostAnswer(e.Err)
+	case interface{ Unwrap() []error }:
+		return slices.ContainsFunc(e.Unwrap(), lostAnswer)
+	}
+	if inner := errors.Unwrap(err); inner != nil {
+		return lostAnswer(inner)
+	}
+	timeout, is := err.(interface{ Timeout() bool })
+	return is && timeout.Timeout() || err == context.Canceled || err == io.ErrUnexpectedEOF || err == nats.ErrTimeout
 }
 
 type notApplied struct{ err error }
