@@ -79,16 +79,31 @@ func (p Participant) behindBarrier(ctx context.Context, key string, op Op, fn fu
 	if p.DB == nil {
 		return errNoDB
 	}
-	return pgx.BeginFunc(ctx, p.DB, func(tx pgx.Tx) error {
+	// A transaction of the pool would release its connection if fn ended it, and hasEnded reads that connection.
+	conn, err := p.DB.Acquire(ctx)
+	if err != nil {
+		return err
+	}
+	defer conn.Release()
+	return pgx.BeginFunc(ctx, conn, func(tx pgx.Tx) error {
 		first, err := BarrierIn(ctx, tx, p.schema(), key, op)
 		if err != nil || !first {
 			return err
 		}
-		return fn(tx)
+		if err := fn(tx); err != nil {
+			return err
+		}
+		if hasEnded(tx) {
+			return errParticipantEnded
+		}
+		return nil
 	})
 }
 
-var errNoDB = errors.New("saga: Participant.DB is missing")
+var (
+	errNoDB             = errors.New("saga: Participant.DB is missing")
+	errParticipantEnded = errors.New("saga: a participant's function ended the transaction: do not commit or roll back, and return an error to roll back")
+)
 
 func (p Participant) schema() outbox.Schema { return cmp.Or(p.Schema, outbox.DefaultSchema) }
 
