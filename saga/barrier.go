@@ -1,6 +1,7 @@
 package saga
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -57,6 +58,7 @@ func BarrierSQLIn(ctx context.Context, tx outbox.SQLTx, schema outbox.Schema, ke
 }
 
 func barrier(ctx context.Context, tx anydriver.Conn, schema outbox.Schema, key string, op Op) (bool, error) {
+	schema = cmp.Or(schema, outbox.DefaultSchema)
 	if err := schema.Check(); err != nil {
 		return false, err
 	}
@@ -106,20 +108,30 @@ func barrierCompensate(ctx context.Context, tx anydriver.Conn, schema outbox.Sch
 	return first && !empty, nil
 }
 
+// createBarrier takes the lock of the schema's migrations. It looks before it creates, because "if not exists" needs the
+// right to create.
 const createBarrier = `
-create schema if not exists {{schema}};
-create table if not exists {{schema}}.barrier (
-    key        text not null,
-    op         text not null check (op in ('forward', 'compensate')),
-    by         text not null check (by in ('forward', 'compensate')), -- who made the row
-    created_at timestamptz not null default now(),
-    primary key (key, op)
-);
-create index if not exists barrier_created_at on {{schema}}.barrier (created_at);
-`
+do $$ begin
+	if to_regclass('{{schema}}.barrier') is not null then
+		return;
+	end if;
+	perform pg_advisory_xact_lock(hashtextextended('jetmesh.migrate.%[1]s', 0));
+	if not exists (select from pg_namespace where nspname = '%[1]s') then
+		create schema if not exists {{schema}};
+	end if;
+	create table if not exists {{schema}}.barrier (
+		key        text not null,
+		op         text not null check (op in ('forward', 'compensate')),
+		by         text not null check (by in ('forward', 'compensate')), -- who made the row
+		created_at timestamptz not null default now(),
+		primary key (key, op)
+	);
+	create index if not exists barrier_created_at on {{schema}}.barrier (created_at);
+end $$`
 
 // CreateBarrier creates the table that [Barrier] uses. Only a participant without an outbox needs it, because the
-// outbox's migrations create the same table. It is safe to call at every start. [Participant.Purge] deletes old rows.
+// outbox's migrations create the same table. It is safe to call at every start. An empty schema means "mesh".
+// [Participant.Purge] deletes old rows.
 func CreateBarrier(ctx context.Context, db interface {
 	Exec(ctx context.Context, sql string, args ...any) (pgconn.CommandTag, error)
 }, schema outbox.Schema) error {
@@ -132,10 +144,11 @@ func CreateBarrierSQL(ctx context.Context, db *sql.DB, schema outbox.Schema) err
 }
 
 func createBarrierWith[R any](ctx context.Context, exec func(context.Context, string, ...any) (R, error), schema outbox.Schema) error {
+	schema = cmp.Or(schema, outbox.DefaultSchema)
 	if err := schema.Check(); err != nil {
 		return err
 	}
-	if _, err := exec(ctx, schema.SQL(createBarrier)); err != nil {
+	if _, err := exec(ctx, schema.SQL(fmt.Sprintf(createBarrier, schema))); err != nil {
 		return fmt.Errorf("saga: create the barrier's table: %w", err)
 	}
 	return nil
