@@ -28,7 +28,7 @@ type Enqueued struct {
 	Command  Command // the stored command
 	Revision uint64  // revision of the command's document; 0 from Write
 	// Existed is true if a command with this idempotency key (or id) already existed. Command is then the existing
-	// command, and nothing was written.
+	// command, and nothing was written. From Write it has no Status, which only [Commands.Get] knows.
 	Existed bool
 	// Differs is true if the existing command has a different payload, content type, consumer, type, aggregate or tenant.
 	// Another NotBefore, Headers or MaxAttempts is ignored with a warning.

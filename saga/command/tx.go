@@ -89,7 +89,9 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 	if e.Differs { // not an error, because the caller may act on Differs
 		warnOfReusedKey(logging.From(ctx), &cmd)
 	}
-	e.Command.Status = StatusPending
+	if !e.Existed {
+		e.Command.Status = StatusPending
+	}
 	return e, nil
 }
 
