@@ -93,6 +93,7 @@ type examination struct {
 	topics *topicwatch.Mesh // the topics' state in NATS; set by checkSubscribers
 
 	noJetStream bool // NATS is connected, but JetStream does not answer
+	sharesMesh  bool // other outboxes use the mesh
 }
 
 // Run runs all checks and returns their findings. Each check has a timeout, so Run returns even if a server hangs.
@@ -120,6 +121,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkEndpointFilters)...)
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
 		e.nameStarvedRelay(ctx, findings)
+		e.nameOutbox(findings)
 	}
 	putCausesFirst(findings)
 	return newReport(append([]Finding{programVersion()}, findings...))

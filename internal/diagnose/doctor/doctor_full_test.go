@@ -219,6 +219,25 @@ func TestWaitingEventsAreReported(t *testing.T) {
 	})
 }
 
+func TestAdviceNamesItsOutboxAmongSeveral(t *testing.T) {
+	t.Parallel()
+	p := newPatient(t)
+	shop := p.Shop()
+	shop.Sell(t.Context(), "place-order")
+	shop.Pass(t.Context())
+	if _, by := examine(t, p.cfg); strings.Contains(by["sagas"].Advice, "--outbox") {
+		t.Errorf("got the advice %q, want no flag for the only outbox", by["sagas"].Advice)
+	}
+	p.serve()
+	other := &patient{Env: meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), p.NC), t: t}
+	other.serve()
+	_, by := examine(t, p.cfg)
+	expect(t, by, "outboxes", doctor.OK, "this outbox is")
+	if want := "sagas ls --outcome dead --outbox " + by["outboxes"].Facts["source"].(string) + "`"; !strings.Contains(by["sagas"].Advice, want) {
+		t.Errorf("got the advice %q, want %q", by["sagas"].Advice, want)
+	}
+}
+
 func TestDeadAndOverdueSagasAreReported(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -214,6 +215,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			findings = append(findings, f)
 		}
 	}
+	e.sharesMesh = others+silent > 0
 	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("silent", silent).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
@@ -221,6 +223,22 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	}
 	return append([]Finding{f}, findings...), nil
 }}
+
+// outboxCommand matches the advised commands that look into one outbox, up to their closing quote.
+var outboxCommand = regexp.MustCompile("`jetmesh (sagas|scheduled|events show|trace) [^`]*")
+
+// nameOutbox makes advised commands reach this outbox through any admin server of the mesh.
+func (e *examination) nameOutbox(findings []Finding) {
+	if !e.sharesMesh {
+		return
+	}
+	withFlag := "${0} --outbox " + e.sources.Source
+	for i := range findings {
+		f := &findings[i]
+		f.Found = outboxCommand.ReplaceAllString(f.Found, withFlag)
+		f.Advice = outboxCommand.ReplaceAllString(f.Advice, withFlag)
+	}
+}
 
 // unreadAdvice returns the remedy for unread outcomes under a source id.
 func (e *examination) unreadAdvice(source string) string {
