@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/travel"
 )
@@ -34,7 +35,8 @@ type attemptState struct {
 	inbox       *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery
 	seat        *gather.Seat            // nil unless the event is in a batch
 	stopping    <-chan struct{}
-	payloads    *Payloads // decoding rules of a typed handler; nil means plain encoding/json
+	held        sibling.HeldEvent // nil unless the engine made the delivery
+	payloads    *Payloads         // decoding rules of a typed handler; nil means plain encoding/json
 	publishedAt time.Time
 	clock       interface{ Now() time.Time } // the mesh's
 	outer       context.Context              // the context before any middleware; nil without middleware
@@ -78,7 +80,7 @@ func (h Handler) adapt(rules Payloads) consume.Handler {
 		}
 		return h(ctx, Delivery[[]byte]{
 			Event: e, Data: c.Event.Payload, Subscription: c.Subscription, Attempt: c.Attempt, MaxAttempts: c.MaxAttempts, Redelivered: c.Redelivered,
-			state: attemptState{log: c.Log, note: c.Note, inbox: c.Inbox, stopping: c.Stopping, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
+			state: attemptState{log: c.Log, note: c.Note, inbox: c.Inbox, stopping: c.Stopping, held: c.Held, payloads: payloads, publishedAt: c.PublishedAt, clock: c.Clock},
 		})
 	}
 }

@@ -93,6 +93,10 @@ func (private) Until(s Subscription, t time.Time) Subscription {
 
 func (private) Around(s Subscription, wrap func(Handler) Handler) Subscription { return s.around(wrap) }
 
+func (private) MaySend(ctx context.Context, d *Delivery[[]byte]) bool {
+	return d.state.held == nil || d.state.held.MaySend(ctx)
+}
+
 func (private) BuiltIn(s Subscription) Subscription {
 	s.builtIn = true
 	return s

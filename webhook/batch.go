@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/mesh"
@@ -56,9 +57,10 @@ type batch struct {
 
 // A batchMember is an event whose handler waits for its result.
 type batchMember struct {
-	id     string
-	number int    // the event's attempt number
-	item   []byte // the encoded batchItem
+	id      string
+	number  int    // the event's attempt number
+	item    []byte // the encoded batchItem
+	maySend func() bool
 
 	done    chan struct{}
 	attempt *Attempt
@@ -66,10 +68,10 @@ type batchMember struct {
 }
 
 // A sendFunc sends one request. It returns an error only if no request was made.
-type sendFunc func(*mesh.Event) (*Attempt, error)
+type sendFunc func(e *mesh.Event, maySend func() bool) (*Attempt, error)
 
 // add puts an event into the open batch and waits for its result. The caller that opened the batch sends it.
-func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendFunc) (*Attempt, error) {
+func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, maySend func() bool, send sendFunc) (*Attempt, error) {
 	item := batchItem{ID: e.ID, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Time: e.Time, DataBase64: e.Payload}
 	if (e.ContentType == "" || strings.Contains(e.ContentType, "json")) && json.Valid(e.Payload) {
 		item.Data = e.Payload
@@ -81,7 +83,7 @@ func (b *batcher) add(ctx context.Context, e *mesh.Event, number int, send sendF
 	if err := encoder.Encode(item); err != nil {
 		return nil, mesh.Permanent(err)
 	}
-	m := &batchMember{id: e.ID, number: number, item: bytes.TrimSpace(data.Bytes()), done: make(chan struct{})}
+	m := &batchMember{id: e.ID, number: number, item: bytes.TrimSpace(data.Bytes()), maySend: maySend, done: make(chan struct{})}
 	if mine, first := b.join(m); first {
 		b.send(b.gather(ctx, mine), nil, send)
 	}
@@ -140,7 +142,7 @@ func (b *batcher) gather(ctx context.Context, mine *batch) []*batchMember {
 // batch's attempt; otherwise it is nil. The halves are sent one after the other, so that splitting does not raise the
 // endpoint's concurrency.
 func (b *batcher) send(members []*batchMember, whole *Attempt, send sendFunc) {
-	a, err := send(batchOf(members))
+	a, err := send(batchOf(members), func() bool { return maySendAll(members) })
 	switch {
 	case err == nil && b.shouldSplit(a, members):
 		b.observeSplit(*a, members)
@@ -158,6 +160,21 @@ func (b *batcher) send(members []*batchMember, whole *Attempt, send sendFunc) {
 		m.err = err
 		close(m.done)
 	}
+}
+
+// maySendAll asks for all members at once, because each may need a request to NATS.
+func maySendAll(members []*batchMember) bool {
+	var withdrawn atomic.Bool
+	var asking sync.WaitGroup
+	for _, m := range members {
+		asking.Go(func() {
+			if !m.maySend() {
+				withdrawn.Store(true)
+			}
+		})
+	}
+	asking.Wait()
+	return !withdrawn.Load()
 }
 
 func batchOf(members []*batchMember) *mesh.Event {

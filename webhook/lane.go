@@ -12,7 +12,6 @@ import (
 	"github.com/sony/gobreaker/v2"
 	"golang.org/x/time/rate"
 
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
 )
@@ -90,21 +89,33 @@ func newLane(subscription, key string, e *Endpoint, states *States, metrics *Met
 // errCanceledLocally marks an attempt that this process cancelled. It does not count for or against the endpoint.
 var errCanceledLocally = errors.New("cut off")
 
-// try runs send if the endpoint can take a request now. Otherwise it returns an error that postpones the event. The
-// request's own failure is in the Attempt.
-func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) {
+// errWithdrawn marks a request that was no longer allowed when its turn came. Its events must go back to the engine,
+// which finds out why.
+var errWithdrawn = newAttemptError(CodeUnavailable, "not sent: the subscription was paused, changed or stopped, an operator withdrew the event, or NATS does not answer")
+
+// checkReady returns an error that postpones the event if the endpoint takes no requests.
+func (l *lane) checkReady(ctx context.Context) error {
 	st, known := l.currentState(ctx)
 	if !known {
-		return nil, postpone(jitter(stateRefreshInterval), CodeUnavailable, "cannot read the state of endpoint %s from NATS: its events wait", l.key)
+		return postpone(jitter(stateRefreshInterval), CodeUnavailable, "cannot read the state of endpoint %s from NATS: its events wait", l.key)
 	}
 	if st.Disabled {
-		return nil, postpone(jitter(disabledRecheckInterval), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
+		return postpone(jitter(disabledRecheckInterval), CodeDisabled, "endpoint %s is disabled (%s): its events wait", l.key, st.Reason)
 	}
 	if pause := l.pauseRemaining(); pause > 0 {
-		return nil, postpone(min(pause+rand.N(minPostpone), jitter(disabledRecheckInterval)), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
+		return postpone(min(pause+rand.N(minPostpone), jitter(disabledRecheckInterval)), CodeUnavailable, "endpoint %s has asked for a pause until %s", l.key, time.Now().Add(pause).UTC().Format(time.RFC3339))
 	}
 	if l.breaker.State() == gobreaker.StateOpen {
-		return nil, l.breakerOpenError()
+		return l.breakerOpenError()
+	}
+	return nil
+}
+
+// try waits for a request's turn, and runs send if the endpoint and maySend then allow it. Otherwise it returns an error
+// that postpones the event. The request's own failure is in the Attempt.
+func (l *lane) try(ctx context.Context, stopping <-chan struct{}, maySend func() bool, send func() *Attempt) (*Attempt, error) {
+	if err := l.checkReady(ctx); err != nil {
+		return nil, err
 	}
 	for _, room := range []chan struct{}{l.queue, l.shared} {
 		if room == nil {
@@ -122,13 +133,15 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 		return nil, ctx.Err()
 	}
 	defer l.beginRequest()()
-	if err := l.limit.Wait(ctx); ctx.Err() != nil {
-		return nil, ctx.Err()
-	} else if err != nil { // the wait would exceed the handler's deadline
-		return nil, postpone(l.nextRetryDelay(), CodeBusy, "endpoint %s is at its rate limit", l.key)
+	if err := l.awaitRate(ctx, stopping); err != nil {
+		return nil, err
 	}
-	if sibling.Paused(ctx) { // the subscription may have been paused while the event waited
-		return nil, postpone(minPostpone, CodeUnavailable, "subscription %s is paused, or NATS does not answer", l.subscription)
+	// Anything may have changed during the waits. None may follow these checks.
+	if err := l.checkReady(ctx); err != nil {
+		return nil, err
+	}
+	if !maySend() {
+		return nil, mesh.Postpone(minPostpone, errWithdrawn)
 	}
 	a, err := l.breaker.Execute(func() (*Attempt, error) {
 		a := send()
@@ -144,6 +157,29 @@ func (l *lane) try(ctx context.Context, send func() *Attempt) (*Attempt, error) 
 	}
 	l.recordAttempt(ctx, a, err)
 	return a, nil
+}
+
+// awaitRate waits until the endpoint's rate allows a request.
+func (l *lane) awaitRate(ctx context.Context, stopping <-chan struct{}) error {
+	turn := l.limit.Reserve()
+	wait := turn.Delay()
+	if wait == 0 {
+		return ctx.Err()
+	}
+	if deadline, ok := ctx.Deadline(); ok && wait > time.Until(deadline) {
+		turn.Cancel()
+		return postpone(l.nextRetryDelay(), CodeBusy, "endpoint %s is at its rate limit", l.key)
+	}
+	select {
+	case <-time.After(wait):
+		return nil
+	case <-stopping:
+		turn.Cancel()
+		return mesh.Postpone(0, errWithdrawn)
+	case <-ctx.Done():
+		turn.Cancel()
+		return ctx.Err()
+	}
 }
 
 // beginRequest counts a request as in flight until end is called.

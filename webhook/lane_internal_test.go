@@ -8,6 +8,22 @@ import (
 	"github.com/rs/zerolog"
 )
 
+func TestRequestThatWaitsForTheRateHeedsTheEndpointsState(t *testing.T) {
+	for code, state := range map[string]State{CodeDisabled: {Disabled: true}, CodeUnavailable: {PausedUntil: time.Now().Add(time.Hour)}} {
+		synctest.Test(t, func(t *testing.T) {
+			l := newLane("webhook", "default", new((&Endpoint{Rate: 1}).withDefaults(endpointDefaults)), nil, NewMetrics(), zerolog.Nop())
+			l.limit.Allow()
+			go func() {
+				synctest.Wait()
+				l.updateState(t.Context(), func(st *State) bool { *st = state; return true })
+			}()
+			if _, err := l.try(t.Context(), nil, func() bool { return true }, func() *Attempt { return new(Attempt) }); !hasCode(err, code) {
+				t.Errorf("got %v, want a postponement with %s", err, code)
+			}
+		})
+	}
+}
+
 // The lanes of a subscription share their handlers, so an idle endpoint's event can find no room.
 func TestPostponementGrowsOnlyWhileARequestIsUnanswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

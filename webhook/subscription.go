@@ -238,15 +238,16 @@ func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *deli
 		d.Payload = body
 		d.ContentType = mesh.DefaultContentType
 	}
-	send := func(e *mesh.Event) (*Attempt, error) {
-		return l.try(ctx, func() *Attempt { return to.send(ctx, e, d.Attempt) })
+	maySend := func() bool { return meshaccess.Private.MaySend(ctx, &d) }
+	send := func(e *mesh.Event, maySend func() bool) (*Attempt, error) {
+		return l.try(ctx, d.Stopping(), maySend, func() *Attempt { return to.send(ctx, e, d.Attempt) })
 	}
 	var a *Attempt
 	var err error
 	if h.batcher != nil {
-		a, err = h.batcher.add(ctx, &d.Event, d.Attempt, send)
+		a, err = h.batcher.add(ctx, &d.Event, d.Attempt, maySend, send)
 	} else {
-		a, err = send(&d.Event)
+		a, err = send(&d.Event, maySend)
 	}
 	if err != nil {
 		l.meters.countPostponed(err)

@@ -122,7 +122,7 @@ func (h *handler) deliverWhenReady(ctx context.Context, d mesh.Delivery[[]byte])
 	for {
 		err := h.deliver(ctx, d, &r.delivery, r.lane)
 		postponed := (*mesh.PostponedError)(nil)
-		if !errors.As(err, &postponed) {
+		if !errors.As(err, &postponed) || errors.Is(err, errWithdrawn) {
 			return err
 		}
 		wait := min(postponed.Delay, time.Minute) // recheck regularly: an operator may end the pause early

@@ -27,21 +27,47 @@ type Handler struct {
 // deliver processes one event once. The event's failure record and dead letter are stored before its copy is removed,
 // so a crash in between repeats a step and loses nothing.
 func (r *Runner) deliver(accepting, ctx context.Context, queue string, h *Handler, c *eventCopy) sibling.QueueResult {
+	held := &heldCopy{r, queue, h, c, accepting.Done()}
 	q := &sibling.Queued{
 		Queue: queue, MaxRetries: h.MaxRetries, Malformed: c.malformed, Seq: c.msg.Sequence, Unrecorded: c.unrecorded,
-		Stopping: accepting.Done(), Persist: r.persist, Log: r.log,
-		MayStart: func() bool {
-			_, wait := r.queueState(queue)
-			return wait <= 0 && accepting.Err() == nil
-		},
+		Stopping: accepting.Done(), Persist: r.persist, Log: r.log, MayStart: held.mayStart, Held: held,
 	}
-	ctx = sibling.WithPaused(ctx, func(context.Context) bool { return r.isPaused(queue) })
 	result, err := meshaccess.Engine(r.m).Pool.HandleQueued(ctx, q, c.event, meshaccess.Private.Handler(h.Handle), h.Backoff)
 	if err != nil {
 		r.logError(err)
 		result.Delay = max(result.Delay, maxErrorBackoff)
 	}
 	return result
+}
+
+// A heldCopy is a copy whose delivery has begun.
+type heldCopy struct {
+	r        *Runner
+	queue    string
+	handler  *Handler
+	event    *eventCopy
+	stopping <-chan struct{}
+}
+
+func (c *heldCopy) mayStart() bool {
+	select {
+	case <-c.stopping:
+		return false
+	default:
+		_, wait := c.r.queueState(c.queue)
+		return wait <= 0
+	}
+}
+
+// MaySend implements [sibling.HeldEvent].
+func (c *heldCopy) MaySend(ctx context.Context) bool {
+	if seq := c.event.msg.Sequence; !c.r.isFresh(c.event) {
+		now, _ := c.r.readFirst(ctx, c.queue, seq) // the worker reads it again, and reports the error
+		if now == nil || now.msg.Sequence != seq {
+			return false
+		}
+	}
+	return c.r.handler(c.queue) == c.handler && c.mayStart()
 }
 
 // persist retries step until it succeeds, ctx ends or the connection closes, and reports success. It is for the steps

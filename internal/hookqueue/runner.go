@@ -294,9 +294,3 @@ func (r *Runner) queueState(name string) (last uint64, wait time.Duration) {
 	}
 	return r.lastSeq[name], wait
 }
-
-func (r *Runner) isPaused(name string) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.paused[name].After(r.m.Now())
-}

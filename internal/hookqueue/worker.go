@@ -70,6 +70,19 @@ type queueResult struct {
 	handler *Handler
 }
 
+// A tenure is the time for which a queue has one handler. Its end releases the deliveries that still wait in that
+// handler, so that they start again with the new settings.
+type tenure struct {
+	handler   *Handler
+	accepting context.Context
+	end       context.CancelFunc
+}
+
+func newTenure(ctx context.Context, h *Handler) tenure {
+	accepting, end := context.WithCancel(ctx)
+	return tenure{h, accepting, end}
+}
+
 var aggregateSeed = maphash.MakeSeed()
 
 // mayHaveUnread reports whether the stream may hold unread events of the queue, given its latest sequence.
@@ -79,6 +92,7 @@ func (w *worker) mayHaveUnread(last uint64) bool { return last >= w.next && last
 // deletions before it returns.
 func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 	reading, stopReading := context.WithCancel(accepting)
+	current := newTenure(reading, nil)
 	defer func() {
 		stopReading()
 		w.ahead.close()
@@ -100,6 +114,10 @@ func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 		if h == nil {
 			return false
 		}
+		if h != current.handler {
+			current.end()
+			current = newTenure(reading, h)
+		}
 		w.window = min(w.window, h.Concurrency)
 		last, wait := w.r.queueState(w.name)
 		w.addHints(w.r.takeAnnounced(w))
@@ -119,7 +137,7 @@ func (w *worker) run(accepting, handlers context.Context) (empty bool) {
 			}
 			read = w.ahead.prepare(reading, from, w.upcoming)
 			if read == nil {
-				w.backOff(accepting, w.start(accepting, handlers, h, due, last))
+				w.backOff(accepting, w.start(current.accepting, handlers, h, due, last))
 				continue
 			}
 		case len(w.waiting) > 0:

@@ -32,6 +32,7 @@ type delivery struct {
 	revision      uint64           // the record's KV revision
 	attempt       int
 	startedAt     time.Time
+	readAt        time.Time       // when the process got the message's content
 	interruptions uint64          // the runner's count of disconnects and stalls when the message arrived
 	streamCreated time.Time       // creation time of the stream that delivered the message
 	incarnation   uint64          // changes when the durable is recreated; see [recall.Member.Incarnation]
@@ -193,7 +194,7 @@ func (d *delivery) call(handlers context.Context) {
 	invoke.Try(ctx, d.r.sub.Timeout, &d.failure, func(ctx context.Context) error {
 		return h(ctx, Call{
 			Event: &d.event, Subscription: d.r.sub.Name, Inbox: &d.inbox, Clock: d.r.pool.bus, Log: &d.r.log,
-			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(),
+			Attempt: d.attempt, MaxAttempts: last, Redelivered: d.mayHaveRun(), Note: &d.note, Stopping: d.r.stopping, PublishedAt: d.publishedAt(), Held: d,
 		})
 	})
 	if d.failure == nil {

@@ -44,6 +44,7 @@
 //	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions
 //	limit* pausegate connection*         the waits before a handler starts
+//	held                                 the last checks before a webhook request
 //	batch                                handlers that take several events, see package gather
 //	fair                                 FairBy: the durable's setting, and a shorter prefetch
 //	tap passover unhandled skip          events that get no handler here

@@ -35,7 +35,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	h := &orderedMsg{
 		streamCreated: o.r.streamCreatedAt(), incarnation: o.r.recall.Incarnation(),
 		o: o, seq: meta.Sequence.Stream, deliverySeq: meta.Sequence.Consumer, interruptions: interruptions,
-		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true,
+		subject: msg.Subject, header: msg.Header, data: msg.Data, size: messageMemory(msg), loaded: true, readAt: time.Now(),
 	}
 	h.arrival.Store(&latestDelivery{reply: msg.Reply, meta: meta})
 	e, err := event.ParseMessage(h.header, h.data)

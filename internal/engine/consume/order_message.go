@@ -39,6 +39,7 @@ type orderedMsg struct {
 	header        nats.Header
 	data          []byte
 	loaded        bool
+	readAt        time.Time // when the content was loaded
 	interruptions uint64    // the runner's count of disconnects and stalls at arrival or at the last attempt's end
 	tries         int       // earlier attempts in this process
 	replay        int       // generation of the replay that runs on this message, or 0; see [delivery.replayInPlace]
@@ -119,6 +120,7 @@ func (d *delivery) load(ctx context.Context) bool {
 		d.r.slots.mu.Unlock()
 	}
 	if h.loaded {
+		d.readAt = h.readAt
 		return true
 	}
 	defer h.o.readAhead(ctx, h)()
@@ -140,6 +142,7 @@ func (d *delivery) load(ctx context.Context) bool {
 	}
 	d.r.slots.mu.Lock()
 	h.reloadLocked(msg)
+	d.readAt = h.readAt
 	d.r.slots.mu.Unlock()
 	return true
 }
@@ -175,6 +178,7 @@ func (h *orderedMsg) reloadLocked(msg *jetstream.RawStreamMsg) {
 	h.header = msg.Header
 	h.data = msg.Data
 	h.loaded = true
+	h.readAt = time.Now()
 	if h.o.lanes.bySeq[h.seq] == h { // the lease may have ended meanwhile
 		h.o.lanes.loaded += h.size
 	}

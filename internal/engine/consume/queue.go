@@ -95,7 +95,7 @@ func (pool *Pool) callQueued(ctx context.Context, d queuedEvent, a *meshtype.Att
 	note := ""
 	invoke.Try(ctx, queueTimeout, &f, func(ctx context.Context) error {
 		return d.handle(ctx, Call{
-			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping,
+			Event: d.event, Subscription: d.Queue, Attempt: a.Number, Redelivered: a.Number > 1, Note: &note, Stopping: d.Stopping, Held: d.Held,
 		})
 	})
 	a.Duration = time.Since(a.StartedAt)

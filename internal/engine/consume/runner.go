@@ -17,9 +17,9 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -47,6 +47,7 @@ type runner struct {
 	limiter    *limiter         // nil unless the subscription has a Limit
 	gatherer   *gather.Gatherer // nil unless a handler takes batches
 	gate       *pauseGate
+	events     streamread.Handle
 	recall     *recall.Member
 	meters     subscriptionMeters
 
@@ -95,6 +96,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.budget.shared = sub.Budget
 	r.recall = r.newRecall()
 	r.gate = newPauseGate(r)
+	r.events = streamread.Handle{JS: r.bus.JS, Stream: r.bus.Names.EventsStream()}
 	r.warnOfSharedConnection()
 	r.warnOfMissingUnits()
 	if sub.Limit != (meshtype.Limit{}) {
@@ -114,7 +116,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 
 // run pulls messages until ctx ends. It returns when all handlers have returned, or after DrainTimeout.
 func (r *runner) run(ctx context.Context) {
-	handlers, cutOff := context.WithCancel(sibling.WithPaused(context.WithoutCancel(ctx), r.gate.closed))
+	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
 	r.stopping = ctx.Done()
 	defer r.budget.join()()

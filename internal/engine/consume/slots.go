@@ -47,6 +47,7 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 	}
 	d := &delivery{r: s.r, pulled: pulledMsg{nc: s.r.bus.Conn, msg: msg}, startedAt: time.Now(), interruptions: s.r.interruptions()}
 	d.msg = &d.pulled
+	d.readAt = d.startedAt
 	d.incarnation = s.r.recall.Incarnation()
 	d.streamCreated = s.r.streamCreatedAt()
 	s.mu.Lock()

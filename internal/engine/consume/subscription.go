@@ -62,6 +62,7 @@ type Call struct {
 	Note         *string                 // receives the text given to mesh.Delivery.Note
 	Inbox        *atomic.Pointer[string] // receives the inbox's name from outbox.FirstDelivery; may be nil
 	Stopping     <-chan struct{}
+	Held         sibling.HeldEvent
 	PublishedAt  time.Time // zero for a replay or a refill
 	Clock        interface{ Now() time.Time }
 }

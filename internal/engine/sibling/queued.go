@@ -15,8 +15,9 @@ type Queued struct {
 	Seq        uint64 // sequence in the stream of queues
 	Unrecorded bool   // a recent lookup found no failure record, so skip the lookup
 
-	MayStart func() bool                              // checked just before the handler runs
-	Stopping <-chan struct{}                          // closed when the runner stops taking events
+	MayStart func() bool     // checked just before the handler runs
+	Stopping <-chan struct{} // closed when the runner stops taking events, or replaces the handler
+	Held     HeldEvent
 	Persist  func(context.Context, func() error) bool // retries a write until it succeeds; false if it gave up
 	Log      zerolog.Logger
 }

@@ -48,6 +48,8 @@ var Private = sibling.Mesh.(interface {
 	Until(s mesh.Subscription, t time.Time) mesh.Subscription
 	// Around wraps each handler of s.
 	Around(s mesh.Subscription, wrap func(mesh.Handler) mesh.Handler) mesh.Subscription
+	// MaySend asks the [sibling.HeldEvent] of d.
+	MaySend(ctx context.Context, d *mesh.Delivery[[]byte]) bool
 	// BuiltIn keeps the application's middleware away from the handlers of s.
 	BuiltIn(s mesh.Subscription) mesh.Subscription
 	// WithShapes sets a function that gets the handlers' readers, and returns the result of Shapes.
