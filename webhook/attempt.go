@@ -148,7 +148,7 @@ func (d *delivery) send(ctx context.Context, e *mesh.Event, number int) *Attempt
 		d.Headers = joinHeaders(d.Headers, map[string]string{"Authorization": "Bearer " + token})
 		d.cachedSecrets = nil
 		defer func() {
-			if a.Status == http.StatusUnauthorized {
+			if a.Status == http.StatusUnauthorized || a.Status == http.StatusForbidden { // some gateways answer a revoked token with 403
 				d.tokens.invalidate(token)
 			}
 		}()

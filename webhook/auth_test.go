@@ -54,8 +54,8 @@ func TestOAuthTokenIsKeptUntilItIsRejected(t *testing.T) {
 		fmt.Fprintf(w, `{"access_token":"s3cr3t-token-%d","token_type":"bearer","expires_in":3600}`, n)
 	})
 	r := newReceiver(t, func(w http.ResponseWriter, r *http.Request, n int) {
-		if n == 2 {
-			http.Error(w, "revoked: "+r.Header.Get("Authorization"), http.StatusUnauthorized)
+		if status, rejects := map[int]int{2: http.StatusUnauthorized, 4: http.StatusForbidden}[n]; rejects {
+			http.Error(w, "revoked: "+r.Header.Get("Authorization"), status)
 		}
 	})
 	e := endpoint(r.URL)
@@ -73,10 +73,10 @@ func TestOAuthTokenIsKeptUntilItIsRejected(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, want := range []string{"1", "1", "2"} {
+	for i, want := range []string{"1", "1", "2", "2", "3"} {
 		err := sender.Handle(t.Context(), mesh.Delivery[[]byte]{Event: meshtest.Event("webhook")})
-		if got := r.all()[i].Header.Get("Authorization"); got != "Bearer s3cr3t-token-"+want || (err != nil) != (i == 1) {
-			t.Errorf("request %d: Authorization %q, error %v; want token %s, and an error only for request 1", i, got, err, want)
+		if got := r.all()[i].Header.Get("Authorization"); got != "Bearer s3cr3t-token-"+want || (err != nil) != (i%2 == 1) {
+			t.Errorf("request %d: Authorization %q, error %v; want token %s, and an error only for requests 1 and 3", i, got, err, want)
 		}
 	}
 	for want, credentials := range map[string]*webhook.OAuth{
