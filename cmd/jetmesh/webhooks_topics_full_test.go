@@ -37,6 +37,14 @@ func TestChangeOfFiltersNamesItsEffects(t *testing.T) {
 	}
 }
 
+func TestCommaInAFilterIsWarnedOf(t *testing.T) {
+	t.Parallel()
+	o := operatedWithHooks(t)
+	for _, filter := range []string{"region=eu,us", "region=eu,tier=gold"} {
+		o.expect(exitOK, "was created", "a comma separates nothing", "webhooks create --name n --url http://127.0.0.1 --match "+filter)
+	}
+}
+
 func TestSecondTenantIsRefused(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)

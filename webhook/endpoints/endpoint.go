@@ -236,6 +236,10 @@ func (e *Endpoint) Warnings(before *Endpoint) (warnings []string) {
 		if strings.EqualFold(name, TenantHeader) {
 			warnings = append(warnings, fmt.Sprintf("match %s does not match the header tenant, because names are case-sensitive: for one tenant's events, create an endpoint and set tenant", name))
 		}
+		if value := e.Match[name]; strings.Contains(value, ",") && value != before.Match[name] {
+			warnings = append(warnings, fmt.Sprintf("match %s takes only events whose header is exactly %q, because a comma separates nothing: "+
+				"give each header its own --match, and each value its own endpoint", name, value))
+		}
 	}
 	if e.DefaultScheme && before.newestIsStandard() && !e.newestIsStandard() {
 		warnings = append(warnings, "the new secret does not begin with whsec_, so v1 signatures and the header Webhook-Id end with the old secret. "+

@@ -19,7 +19,8 @@ from unnest($1::text[]) c (consumer),
 	jsonb_each_text(o.headers) h
 where lower(h.key) = any($2) and h.value is not null`
 
-// checkEndpointFilters reports the endpoints whose tenant or filter differs only by case from recent events' headers.
+// checkEndpointFilters reports the endpoints whose tenant or filter only resembles recent events' headers: it differs by
+// case, or is a list that has their value.
 var checkEndpointFilters = check{"topics.misspelt", func(ctx context.Context, e *examination) (findings []Finding, err error) {
 	all, _ := endpoints.NewRegistry(e.m).List(ctx) // not every NATS user may read them
 	recent, err := e.readRecentHeaders(ctx, all)
@@ -28,8 +29,10 @@ var checkEndpointFilters = check{"topics.misspelt", func(ctx context.Context, e 
 		for _, name := range slices.Sorted(maps.Keys(headers)) {
 			filter := name + "=" + headers[name]
 			var spellings []string
-			for _, consumer := range endpoint.Consumers {
-				spellings = append(spellings, recent[foldedHeader{consumer, strings.ToLower(filter)}]...)
+			for _, value := range append(strings.Split(headers[name], ","), headers[name]) {
+				for _, consumer := range endpoint.Consumers {
+					spellings = append(spellings, recent[foldedHeader{consumer, strings.ToLower(name + "=" + value)}]...)
+				}
 			}
 			if len(spellings) == 0 || slices.Contains(spellings, filter) {
 				continue
@@ -38,6 +41,9 @@ var checkEndpointFilters = check{"topics.misspelt", func(ctx context.Context, e 
 			advice := "case matters: if that is meant, correct it with `jetmesh webhooks update " + endpoint.ID + " --match`"
 			if name == endpoints.TenantHeader && endpoint.Tenant != "" {
 				advice = "case matters: if that is meant, create the endpoint again with that --tenant"
+			}
+			if !strings.EqualFold(meant, filter) {
+				advice = "a comma separates nothing: with `jetmesh webhooks update " + endpoint.ID + "`, give each header its own --match. Each value needs its own endpoint"
 			}
 			f := ok("endpoint %s: it takes only events with %s, but recent events have %s", endpoint.Name, filter, meant).
 				fact(EndpointFact, endpoint.Name).fact("filter", filter).fact("resembles", meant).level(Warning, "%s", advice)

@@ -24,24 +24,27 @@ func createEndpoint(t *testing.T, registry endpoints.Registry, e endpoints.Endpo
 	return e.ID
 }
 
-func TestFilterInTheWrongCaseIsNamed(t *testing.T) {
+func TestFilterThatOnlyResemblesAHeaderIsNamed(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()
 	p.exec(`select mesh.write('webhook', 'order.placed', 'order', 'O-1', '1', headers => h::jsonb)
-		from unnest(array['{"tenant":"acme","region":"eu"}', '{"tenant":"globex"}', '{"tenant":"Globex"}']) h`)
+		from unnest(array['{"tenant":"acme","region":"eu"}', '{"tenant":"globex","region":"eu,uk"}', '{"tenant":"Globex"}']) h`)
 	m, _ := p.subscribers()
 	create := func(e endpoints.Endpoint) string {
 		return "topics.misspelt " + createEndpoint(t, endpoints.NewRegistry(m), e)
 	}
 	wrong := map[string]string{
-		create(endpoints.Endpoint{Tenant: "Acme"}):                           "tenant=Acme, but recent events have tenant=acme",
-		create(endpoints.Endpoint{Match: map[string]string{"Region": "eu"}}): "Region=eu, but recent events have region=eu",
-		create(endpoints.Endpoint{Match: map[string]string{"region": "EU"}}): "region=EU, but recent events have region=eu",
+		create(endpoints.Endpoint{Tenant: "Acme"}):                                     "tenant=Acme, but recent events have tenant=acme",
+		create(endpoints.Endpoint{Match: map[string]string{"Region": "eu"}}):           "Region=eu, but recent events have region=eu",
+		create(endpoints.Endpoint{Match: map[string]string{"region": "EU"}}):           "region=EU, but recent events have region=eu",
+		create(endpoints.Endpoint{Match: map[string]string{"region": "us,eu"}}):        "region=us,eu, but recent events have region=eu",
+		create(endpoints.Endpoint{Match: map[string]string{"region": "eu,tier=gold"}}): "region=eu,tier=gold, but recent events have region=eu",
 	}
 	sound := []string{
 		create(endpoints.Endpoint{Tenant: "acme", Match: map[string]string{"region": "eu"}}),
 		create(endpoints.Endpoint{Tenant: "Globex"}),
+		create(endpoints.Endpoint{Match: map[string]string{"region": "eu,uk"}}),
 		create(endpoints.Endpoint{Tenant: "quiet"}),
 		create(endpoints.Endpoint{Tenant: "Acme", Consumers: []string{"other"}}),
 	}
