@@ -4613,7 +4613,7 @@ components:
         queued: {type: boolean, description: 'its events wait in a queue, which is not listed among the subscriptions'}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}
-        waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full'}
+        waiting: {type: integer, description: 'events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters'}
         warnings: {type: array, items: {type: string}, description: 'in the answer to a change: why the endpoint may not work as expected, or which reports were cleared'}
         tenant: {type: string}
         ordered: {type: boolean}

@@ -4058,7 +4058,7 @@ type WebhookEndpoint struct {
 	// Url its host; empty if configured
 	Url string `json:"url"`
 
-	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full
+	// Waiting events in its queue, and an estimate of those that wait in the outbox because it was full. Without a queue, the events that its subscription has not acked, before its filters
 	Waiting int `json:"waiting,omitempty,omitzero"`
 
 	// Warnings in the answer to a change: why the endpoint may not work as expected, or which reports were cleared

@@ -45,6 +45,18 @@ func TestCommaInAFilterIsWarnedOf(t *testing.T) {
 	}
 }
 
+func TestShowCountsTheEventsThatWaitWithoutAQueue(t *testing.T) {
+	t.Parallel()
+	o := operatedWithHooks(t)
+	o.Relay(outbox.RelayConfig{})
+	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders")
+	o.expect(exitOK, "", "", "webhooks disable "+id)
+	for _, written := range o.Write(meshtest.Event("orders"), meshtest.Event("orders")) {
+		o.AwaitStatus(written.Row.ID, outbox.StatusDispatched)
+	}
+	o.expect(exitOK, "2 events, before its filters", "", "webhooks show "+id)
+}
+
 func TestSecondTenantIsRefused(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)

@@ -145,10 +145,21 @@ func (s *Handlers) GetWebhookEndpoint(ctx context.Context, r handler.In[handler.
 	shown := shownEndpoint(r.Id, &e, &st)
 	if shown.Queued {
 		shown.Waiting = s.QueueBacklog(ctx, shown.Subscription)[shown.Subscription]
+	} else if !shown.Configured { // those share their subscription
+		shown.Waiting = s.durableBacklog(ctx, shown.Subscription)
 	}
 	all := []client.WebhookEndpoint{shown}
 	s.addHealth(ctx, all)
 	return handler.Out{ETag: handler.ETag(version), Body: all[0]}, nil
+}
+
+// durableBacklog counts the events that an endpoint's durable has not acked, whether they pass its filters or not.
+func (s *Handlers) durableBacklog(ctx context.Context, subscription string) int {
+	sub, err := s.Mesh.Subscription(ctx, subscription)
+	if err != nil {
+		s.Mesh.Logger().Debug().Err(err).Msg("count the events that wait for webhook endpoints")
+	}
+	return int(sub.Lag())
 }
 
 // UpdateWebhookEndpoint replaces an endpoint's settings. Masked values and an omitted secret stay unchanged.

@@ -67,5 +67,8 @@ func (s *Handlers) countEndpoints(ctx context.Context, list []client.WebhookEndp
 	for i := range list {
 		b := backlogs[list[i].Subscription]
 		list[i].Counts = new(t.Counts(list[i].Subscription, b.Undelivered, b.Unacked))
+		if !list[i].Queued {
+			list[i].Waiting = int(b.Undelivered) + int(b.Unacked)
+		}
 	}
 }

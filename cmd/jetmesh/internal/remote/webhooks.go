@@ -93,8 +93,11 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("paused until", e.PausedUntil)
 	t.Field("may lack events since", e.LostSince)
 	t.Field("out of order since", e.UnorderedSince)
-	if e.Queued {
-		t.Field("waiting", operate.Count(e.Waiting, "event", "events"))
+	switch waiting := operate.Count(e.Waiting, "event", "events"); {
+	case e.Queued:
+		t.Field("waiting", waiting)
+	case e.Waiting > 0: // a server before 0.5 does not count them
+		t.Field("waiting", waiting+", before its filters")
 	}
 	t.Field("subscription", e.Subscription)
 	if e.Configured {
