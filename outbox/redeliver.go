@@ -17,7 +17,7 @@ const opRedeliver = "redeliver"
 // replay, and keeps its retry count; see [Action].ResetRetries.
 //
 // It returns [ErrNotFound] if the outbox has no such event. It returns a [StateError] if the tap does not subscribe to
-// the event's consumer, if the payload was purged, or if a replay to the tap is in progress. It returns
+// the event's consumer, if the payload was erased or purged, or if a replay to the tap is in progress. It returns
 // [mesh.ErrConflict] if the tap or another operator changed the event's record meanwhile.
 func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error {
 	refuse := func(status, reason string) error {
@@ -33,6 +33,8 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	case s.Kind != mesh.KindTap || !s.Exists() || !slices.Contains(s.Consumers, row.Consumer):
 		return refuse("", fmt.Sprintf("%s is not a tap on the events of %s", tap, row.Consumer))
+	case row.ContentType == mesh.ErasedContentType:
+		return refuse("", "its payload was erased")
 	case row.Purged():
 		return refuse("", "its payload was purged")
 	}

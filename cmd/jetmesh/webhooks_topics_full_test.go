@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -55,6 +56,23 @@ func TestShowCountsTheEventsThatWaitWithoutAQueue(t *testing.T) {
 		o.AwaitStatus(written.Row.ID, outbox.StatusDispatched)
 	}
 	o.expect(exitOK, "2 events, before its filters", "", "webhooks show "+id)
+}
+
+func TestReplayLeavesOutErasedEvents(t *testing.T) {
+	t.Parallel()
+	o := operatedWithHooks(t)
+	o.Relay(outbox.RelayConfig{})
+	id, _ := o.createHook("--url http://127.0.0.1 --consumer orders")
+	erased := meshtest.Event("orders")
+	erased.AggregateID = "forgotten"
+	all := o.Write(erased, meshtest.Event("orders"))
+	o.AwaitCount(outbox.StatusDispatched, 2)
+	eraser := admin.Eraser{DB: o.Pool, Mesh: must(mesh.New(o.NC, mesh.Config{Logger: o.Log}))(t), By: "ann", SkipUnfinished: true}
+	must(eraser.Erase(t.Context(), erased.AggregateType, erased.AggregateID))(t)
+	o.expect(exitOK, "", "", "webhooks replay "+id+" --since 1h --yes")
+	if _, _, errs := runCommand(t, "webhooks", "redeliver", id, all[0].Row.ID); !strings.Contains(errs, "was erased") {
+		t.Errorf("redeliver: got %q; want that the payload was erased", errs)
+	}
 }
 
 func TestSecondTenantIsRefused(t *testing.T) {

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
 )
@@ -26,7 +27,8 @@ type eventSelection struct {
 const periodRows = `
 select id::text, seq, event_type from {{schema}}.outbox
 where consumer = $1 and seq > $2 and created_at < $4
-	and case when $5 then coalesce(published_at >= $3, status = 'pending') else created_at >= $3 and (published_at is not null or status = 'pending') end
+	and case when $5 then coalesce(published_at >= $3, status = 'pending')
+		else created_at >= $3 and (published_at is not null or status = 'pending') and content_type <> '` + mesh.ErasedContentType + `' end
 	and not exists (select from unnest($6::text[], $7::text[]) h (name, value) where headers ->> h.name is distinct from h.value)
 order by seq limit $8`
 
@@ -39,7 +41,7 @@ type periodRow struct {
 }
 
 // EachWritten calls fn, oldest first, with the id of each selected event of a consumer that was written in [from, to).
-// It leaves out events that an operator kept from being published.
+// It leaves out events that an operator erased, or kept from being published.
 func EachWritten(ctx context.Context, o outbox.Operator, consumer string, from, to time.Time, s eventSelection, fn func(id string) error) error {
 	return eachRowInPeriod(ctx, o, hookqueue.Gap{Consumer: consumer, Since: from, Until: to}, false, s, func(r periodRow) error { return fn(r.ID) })
 }
