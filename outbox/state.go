@@ -46,7 +46,7 @@ func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 func (l LeaseState) Void() bool { return l.Left > 2*tuning.Default().Lease }
 
 // Failed counts the events whose last attempt failed: those that will be retried, and exhausted ones, which wait for an
-// operator. It reads at most 100,000 failed rows.
+// operator. It counts up to 100,000 events, and may miss any beyond that.
 func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int64, err error) {
 	if err := s.Check(); err != nil {
 		return 0, 0, err
@@ -59,8 +59,11 @@ func (s Schema) Failed(ctx context.Context, db Querier) (retrying, exhausted int
 
 // failedQuery reads failed rows through the index outbox_tracked, up to $1 per tracked_status.
 const failedQuery = `
-select (select count(*) from (select from {{schema}}.outbox where tracked_status between 'retry' and 'retry' order by tracked_status, seq limit $1) r) + count(next_retry_at), count(*) - count(next_retry_at)
-from (select next_retry_at from {{schema}}.outbox where tracked_status between 'failed' and 'failed' order by tracked_status, seq limit $1) f`
+select count(*) filter (where f.status = 'failed' and (s.state = 'retry' or f.next_retry_at is not null)),
+	count(*) filter (where f.status = 'failed' and s.state <> 'retry' and f.next_retry_at is null)
+from unnest(array['failed', 'retry', 'republish', 'redeliver']) s (state), lateral (
+	select status, next_retry_at from {{schema}}.outbox where tracked_status between s.state and s.state order by tracked_status, seq limit $1
+) f`
 
 // A HeldAggregate has events that wait behind an exhausted one; see mesh.Subscription.HoldOnFailure.
 type HeldAggregate struct {

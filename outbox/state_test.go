@@ -54,12 +54,15 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 	insert(2, "orders", "pending", "replay", false, 28)
 	insert(6, "orders", "failed", "failed", true, 26)
 	insert(1, "orders", "failed", "retry", true, 26)
+	insert(2, "orders", "failed", "redeliver", true, 26)
+	insert(1, "orders", "failed", "republish", true, 26)
+	insert(4, "orders", "dispatching", "redeliver", false, 26)
 	insert(7, "orders", "failed", "failed", false, 90)
 	insert(9, "orders", "skipped", "skipped", false, 95)
 	if _, err := pool.Exec(t.Context(), `vacuum analyze mesh.outbox`); err != nil {
 		t.Fatal(err)
 	}
-	check(7, 7, outbox.WaitingConsumer{Consumer: "absent", Rows: 5, Oldest: 30 * time.Hour}, outbox.WaitingConsumer{Consumer: "gone", Rows: 3, Oldest: 29 * time.Hour})
+	check(10, 7, outbox.WaitingConsumer{Consumer: "absent", Rows: 5, Oldest: 30 * time.Hour}, outbox.WaitingConsumer{Consumer: "gone", Rows: 3, Oldest: 29 * time.Hour})
 
 	for _, query := range outbox.StateQueries() {
 		rows, err := pool.Query(t.Context(), "explain (analyze, timing off) "+query, pgx.QueryExecModeExec, int64(100_000))
