@@ -145,7 +145,7 @@ func (s *Handlers) respond(ctx context.Context, id string, row *flowstore.Row, e
 	d := detailOf(row)
 	// Ignore the error. The flow is worth showing without its request, and an action has already been committed by now.
 	if sent, _ := s.request(ctx, &row.Flow); sent != nil {
-		q := requestOf(sent)
+		q := requestOf(sent, row.Problem)
 		if actor := access.ActorOf(ctx); !actor.May(access.ViewEvents) || !actor.May(access.ViewSagas) {
 			q.Error = ""
 		}

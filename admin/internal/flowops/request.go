@@ -38,12 +38,12 @@ func (s *Handlers) request(ctx context.Context, f *flowstate.Flow) (*outbox.Row,
 	return nil, nil
 }
 
-func requestOf(r *outbox.Row) *client.FlowRequest {
+func requestOf(r *outbox.Row, problem string) *client.FlowRequest {
 	q := &client.FlowRequest{EventId: r.ID}
 	switch {
 	case r.Status == outbox.StatusDispatched:
 		q.State = "handled"
-		q.Advice = "Consumer " + r.Consumer + " has it, and its answer has not arrived. If the answer was lost, retry the flow."
+		q.Advice = adviceOnHandled(r.Consumer, problem)
 		return q
 	case r.Status == outbox.StatusSkipped:
 		q.State = "skipped"
@@ -60,6 +60,17 @@ func requestOf(r *outbox.Row) *client.FlowRequest {
 	}
 	q.Error, _ = render.SplitStack(r.ErrorMessage)
 	return q
+}
+
+// adviceOnHandled says what helps a flow with this problem, once the consumer has handled its request.
+func adviceOnHandled(consumer, problem string) string {
+	switch problem {
+	case flowstate.UndoRefused:
+		return "Consumer " + consumer + " has refused it. Fix the cause, then retry the flow."
+	case flowstate.UndoTooOld, flowstate.PastNoReturn, flowstate.Erased:
+		return "The flow no longer waits for an answer. See the flow's error."
+	}
+	return "Consumer " + consumer + " has it, and its answer has not arrived. If the answer was lost, retry the flow."
 }
 
 // replayRequest replays the flow's request or undo if its delivery has failed. Sending a new event instead would leave
