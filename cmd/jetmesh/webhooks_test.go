@@ -184,7 +184,7 @@ func TestWebhookEventTypes(t *testing.T) {
 	if guide := o.expect(exitOK, "# Receiving our webhooks", "", "webhooks guide"); !strings.Contains(guide, "### `order.paid`\n\nIt was paid.") {
 		t.Errorf("the guide lacks the type: %s", guide)
 	}
-	o.expect(exitOK, "was removed", "", "webhooks types rm order.paid")
+	o.expect(exitOK, "endpoints still receive its events", "", "webhooks types rm order.paid")
 	o.expect(3, "", "no such event type", "webhooks types rm order.paid")
 }
 

@@ -43,7 +43,9 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 		return operate.PrintJSON(c.out, answer.Body)
 	})
 	remove := newAction(s, eventTypeResource, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
-		describe: func(any) string { return "was removed" },
+		describe: func(any) string {
+			return "was removed from the catalogue, but endpoints still receive its events: to stop that, use `jetmesh webhooks update --type`"
+		},
 		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
 			return c.DeleteWebhookEventType(ctx, name, client.DeleteWebhookEventTypeParams{IdempotencyKey: a.idempotencyKey(name)})
 		}})
