@@ -105,7 +105,7 @@ func (s *Handlers) refusals(ctx context.Context, jobKind string, targets []jobs.
 				return err
 			}
 			rec, _, err := s.Mesh.Record(ctx, t.Subscription, t.ID)
-			if rec != nil && rec.Status != mesh.RecordFailed && rec.Status != mesh.RecordSkipped {
+			if rec != nil && rec.Status != mesh.RecordFailed {
 				errs[i] = &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
 			}
 			return err

@@ -127,6 +127,9 @@ func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) erro
 	if err := t.CheckWanted(ctx, j.Bucket.Mesh); err != nil {
 		return err
 	}
+	if err := j.checkNotSkipped(ctx, t); err != nil {
+		return err
+	}
 	_, err := j.operator.ReplayDead(ctx, t.Seq, a)
 	if !errors.Is(err, mesh.ErrNoDeadLetter) || t.Subscription == "" {
 		return err
@@ -137,6 +140,19 @@ func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) erro
 	}
 	if rec != nil && rec.DecisionID == a.ID {
 		return nil
+	}
+	return err
+}
+
+// checkNotSkipped refuses a dead letter whose event has been skipped. Such a letter stays until the next sweep, and a
+// replay would undo the skip.
+func (j *Runner) checkNotSkipped(ctx context.Context, t Target) error {
+	if t.Subscription == "" || t.ID == "" { // the letter was missing or malformed
+		return nil
+	}
+	rec, _, err := j.Bucket.Mesh.Record(ctx, t.Subscription, t.ID)
+	if rec != nil && rec.Status == mesh.RecordSkipped {
+		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Status: rec.Status}
 	}
 	return err
 }

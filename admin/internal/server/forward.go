@@ -51,6 +51,7 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	if err != nil {
 		return nil, problem.Of(err)
 	}
+	x.limitDeadLetters(o.Name)
 	if !o.Own {
 		return &o, nil
 	}
