@@ -2,7 +2,7 @@ import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
 import { api, ask, inOutbox, Problem, type Schemas } from '../api/client';
-import { outboxes, several, shownOutbox } from '../api/outboxes';
+import { findOutbox, outboxes, several, shownOutbox } from '../api/outboxes';
 import { close, closer, Dialog, show } from '../frame/dialog';
 import { newKey } from '../key';
 import { Bar, Loading } from '../parts/states';
@@ -43,6 +43,8 @@ interface Many {
   which?: string;
   /** What else to know before it is done. */
   note?: string | undefined;
+  /** Throws a Problem if the choice is out of date. It runs after the preview, since the job refuses any later change. */
+  check?: (signal: AbortSignal) => Promise<void>;
   after?: () => void;
 }
 
@@ -66,12 +68,18 @@ function sumOf(parts: readonly Part[]): Preview {
   return { count: sum('count'), total: sum('total'), examined: sum('examined'), refusedCount: sum('refusedCount'), refused: all.flatMap((p) => p.refused) };
 }
 
+/** The outbox that a filter of dead letters names; '' if it covers all. */
+function sourceOf(choice: Choice): string {
+  return ('filter' in choice && 'source' in choice.filter ? choice.filter.source : undefined) ?? '';
+}
+
 const paces = [5, 20, 100, undefined];
 const typedFrom = 100;
 
-function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Element {
+function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX.Element {
   const { path, noun, verb } = kinds[kind];
   const replays = verb === 'replay';
+  const ofAll = noun === 'dead letter' && 'filter' in choice && !sourceOf(choice);
   const key = useRef(newKey());
   const [everywhere, setEverywhere] = useState(false);
   const [parts, setParts] = useState<Part[]>();
@@ -92,18 +100,19 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
 
   useEffect(() => {
     const stop = new AbortController();
-    const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [chosenOutbox.peek()];
+    const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [ofAll ? '' : chosenOutbox.peek()];
     const counted = names.map((outbox) => send(outbox, { ...choice, dryRun: true }, stop.signal).then((answer) => ({ outbox, preview: answer as Preview }), (e: unknown): Part => {
       if (everywhere && e instanceof Problem) return { outbox };
       throw e;
     }));
-    Promise.all(counted).then((all) => {
+    Promise.all(counted).then(async (all) => {
+      await check?.(stop.signal);
       key.current = newKey();
       setParts(all);
       setAt(Date.now());
       const n = sumOf(all).count;
       setPerSecond(n <= 20 ? undefined : n > 20_000 ? 100 : 20);
-    }, (e: unknown) => {
+    }).catch((e: unknown) => {
       if (e instanceof Problem) setProblem(e);
     });
     return () => stop.abort();
@@ -142,11 +151,13 @@ function ManyDialog({ kind, choice, which = '', note, after }: Many): JSX.Elemen
     }
   };
 
+  const home = noun === 'event' ? shownOutbox.value : findOutbox(sourceOf(choice));
+  const where = everywhere || ofAll ? ' in all outboxes' : home ? ` in the outbox ${home.name}` : '';
   const whole = `${capital(verb)} ${preview ? count(n, noun) : `${noun}s`}`;
   return (
     <Dialog
       title={preview && n === 0 ? `Nothing to ${verb}` : `${whole}${which && ` ${which}`}?`}
-      text={preview && `Counted${noun === 'event' && several.value ? everywhere ? ' in all outboxes' : ` in the outbox ${shownOutbox.value?.name ?? ''}` : ''} at ${clock(at)}. Later matches are not included.`}
+      text={preview && `Counted${several.value ? where : ''} at ${clock(at)}. Later matches are not included.`}
       onSubmit={() => void run()}
       foot={<>
         <span class="hint">{n > 0 && 'Runs as a background job. You can pause or cancel it.'}</span>

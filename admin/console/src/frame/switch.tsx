@@ -32,11 +32,13 @@ export function OutboxSwitch(): JSX.Element | null {
   const page = path[0] ?? '';
   const searching = searches.includes(page);
   const listing = lists.includes(page) && path.length === 1;
-  const offersAll = searching || listing || forAll.includes(page);
+  const letters = page === 'dead-letters' && path.length === 1;
+  const offersAll = searching || listing || letters || forAll.includes(page);
   const value = searching || (listing ? all : offersAll && !chosenOutbox.value) ? '*' : (shownOutbox.value?.name ?? chosenOutbox.value);
   const choose = (name: string) => {
     const outbox = name === '*' && !listing ? '' : name;
     const filters = Object.fromEntries([...query.keys()].map((key) => [key, query.getAll(key)]));
+    if (letters) delete filters['source']; // it would override the choice
     go(searching ? link({ outbox }) : link(...path.slice(0, shared.includes(page) ? 2 : 1), filters, { cursor: undefined, outbox }));
   };
   return (

@@ -6,18 +6,19 @@ import { ActButton } from '../actions/act';
 import { type Choice, many } from '../actions/many';
 import { api, ask, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
-import { findOutbox } from '../api/outboxes';
+import { findOutbox, several } from '../api/outboxes';
 import { discardLetter, letterName, replayLetter } from '../actions/letters';
 import { copy } from '../parts/copy';
 import { Takeaway } from '../parts/export';
 import { asked, errorTextFilter, type Filter, Filters, Pager, variantFilter } from '../parts/filters';
 import { Head } from '../parts/head';
 import { displayName } from '../parts/names';
+import { OnlyOne, OutboxTag } from '../parts/outboxes';
 import { Part, State } from '../parts/states';
 import { useSubscriptions } from '../parts/subscriptions';
 import { type Column, type Selection, Table, useSelection } from '../parts/table';
 import { Ago } from '../parts/when';
-import { link, place, refine } from '../router';
+import { chosenOutbox, link, place, refine } from '../router';
 import { gist, number } from '../words';
 
 type Letter = Schemas['DeadLetter'];
@@ -31,11 +32,12 @@ const columns: readonly Column<Letter>[] = [
   { head: 'Stored', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
 ];
 
+const outboxColumn: Column<Letter> = { head: 'Outbox', class: 'c4', width: 'w-con', cell: (d) => <OutboxTag name={d.outbox} /> };
+
 /** Copies of a subscription's exhausted events. */
 export function DeadLetters(): JSX.Element {
   const query = place.value.query;
   const cursor = query.get('cursor') ?? undefined;
-  const selection = useSelection();
   const subs = useSubscriptions(0);
   const filters: readonly Filter[] = [
     { name: 'subscription', word: 'Subscription', show: displayName, values: subs.value?.map((s) => s.name) ?? [] },
@@ -44,17 +46,20 @@ export function DeadLetters(): JSX.Element {
     errorTextFilter, { name: 'fingerprint', word: 'Group', several: true, rare: true, show: (v) => v.slice(0, 6) }, variantFilter,
     { name: 'source', word: 'Outbox', rare: true, show: (v) => findOutbox(v)?.name ?? v },
   ];
-  const filter = asked(filters);
+  const typed = asked(filters);
+  const filter = { ...(chosenOutbox.value && { source: chosenOutbox.value }), ...typed };
   const live = useLive(
     `dead letters ${JSON.stringify([filter, cursor])}`,
     (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters', { params: { query: { ...filter, cursor, limit: 50 } }, signal })),
     { newer: (shown, fresh) => fresh.items.filter((d) => d.seq > (shown.items[0]?.seq ?? 0)).length },
   );
-  const some = Object.keys(filter).length > 0;
+  const selection = useSelection(live.value?.items.map((d) => String(d.seq)) ?? []);
+  const some = Object.keys(typed).length > 0;
   const all: Choice = { filter };
   return (
     <>
       <Head tab="Dead letters" title="Dead letters" live={live} text="Stored copies of exhausted events, with their attempts. A replay goes only to the subscription that failed." />
+      {!query.has('source') && <OnlyOne />}
       <section class="sec" aria-labelledby="letters">
         <h2 class="vh" id="letters">Results</h2>
         <Filters filters={filters} end={(
@@ -69,7 +74,7 @@ export function DeadLetters(): JSX.Element {
         <Part live={live} what="the dead letters" rows={8}>{({ items, nextCursor }) => items.length === 0 ? <None some={some} /> : (
           <>
             <Table
-              label="Dead letters" rows={items} columns={columns} id={(d) => String(d.seq)} name={letterName} href={(d) => link('dead-letters', d.seq)} selection={selection}
+              label="Dead letters" rows={items} columns={several.value ? columns.toSpliced(3, 0, outboxColumn) : columns} id={(d) => String(d.seq)} name={letterName} href={(d) => link('dead-letters', d.seq)} selection={selection}
               keys={{ r: (d) => replayLetter(d, live.again), s: (d) => discardLetter(d, live.again), y: (d) => void copy(d.eventId, 'the event id') }}
             />
             <Selected selection={selection} again={live.again} />

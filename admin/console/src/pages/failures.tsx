@@ -18,7 +18,7 @@ import { endpointOf } from '../parts/subscriptions';
 import { link, place, refine } from '../router';
 import { count, number } from '../words';
 import { GroupPane } from './failures/group';
-import { chosenKey, counted, first, type Group, keyOf, matches, queryOf, type Show, sorted, sorts, sum } from './failures/groups';
+import { chosenKey, counted, first, type Group, keyOf, matches, narrowing, queryOf, type Show, sorted, sorts, sum } from './failures/groups';
 import { GroupList } from './failures/list';
 import { listingsOf } from './failures/listings';
 import { useEndpointNames } from './webhooks/endpoints';
@@ -73,10 +73,11 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
   const query = place.value.query;
   const key = chosenKey(query, all);
   const now = all.find((g) => keyOf(g) === key);
-  const seen = useRef<Group | undefined>(undefined);
-  if (now) seen.current = now;
-  const known = now ?? (seen.current && keyOf(seen.current) === key ? seen.current : undefined);
-  const filteredOut = known !== undefined && !matches(known, query);
+  const filters = narrowing(query);
+  const seen = useRef<{ group: Group; filters: string } | undefined>(undefined);
+  if (now) seen.current = { group: now, filters };
+  const known = seen.current && keyOf(seen.current.group) === key ? seen.current : undefined;
+  const filteredOut = known !== undefined && (!matches(known.group, query) || (read && known.filters !== filters));
   // A link to a consumer's failures of one type means the group itself, also on a phone; from there one goes back to the list.
   const linked = useRef(query.has('consumer') && query.has('eventType'));
   useEffect(() => {
@@ -92,8 +93,7 @@ function useChosen(all: readonly Group[], read: boolean): { chosen: Group | unde
 
 /** An unfiltered list ends after 1,000 groups; the overview counts them all. */
 function wholeOf(answer: Answer | undefined): Schemas['Counts'] | undefined {
-  const filtered = ['handler', 'consumer', 'eventType', 'errorText'].some((name) => place.value.query.has(name));
-  return answer?.more && !filtered ? overview.value?.value?.counts?.all : undefined;
+  return answer?.more && !narrowing(place.value.query) ? overview.value?.value?.counts?.all : undefined;
 }
 
 function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer> }): JSX.Element {

@@ -49,8 +49,7 @@ function commandOf({ path, filters }: Listing, ...more: string[]): string {
     const values = valuesOf(value);
     return (joined.has(name) && values.length > 1 ? [values.join()] : values).map((v) => `${flag}${name === 'exhausted' ? '=' : ' '}${quoted(v)}`);
   });
-  // The page of dead letters covers all outboxes, unless it is filtered.
-  if (chosenOutbox.value && path !== 'dead-letters') words.push('--outbox', quoted(chosenOutbox.value));
+  if (chosenOutbox.value && !filters['source']) words.push('--outbox', quoted(chosenOutbox.value));
   return ['jetmesh', commands[path], ...words, ...more, '--admin-url', quoted(me.value?.consoleUrl ?? location.origin + root.slice(0, -1))].join(' ');
 }
 

@@ -28,8 +28,13 @@ export class Selection {
   };
 }
 
-export function useSelection(): Selection {
+/** Selects among the listed ids. A row that leaves the page leaves the selection, so no action takes it unseen. */
+export function useSelection(listed: readonly string[]): Selection {
   const [ids, set] = useState<ReadonlySet<string>>(new Set());
+  useLayoutEffect(() => {
+    const kept = listed.filter((id) => ids.has(id));
+    if (kept.length < ids.size) set(new Set(kept));
+  }, [listed, ids]);
   const some = ids.size > 0;
   useEffect(() => (some ? hold() : undefined), [some]);
   return useMemo(() => new Selection(ids, set), [ids]);
@@ -117,7 +122,7 @@ export function Table<T>({ label, rows, columns, id, name, href, selection, open
             }}
             {...(selection ? longPress(() => select(i, false)) : {})}
           >
-            {selection && <td><input class="check" type="checkbox" tabIndex={-1} aria-label={`Select ${name(row)}`} checked={selection.has(id(row))} onClick={(e) => { e.preventDefault(); select(i, e.shiftKey); }} /></td>}
+            {selection && <td><input class="check" type="checkbox" tabIndex={-1} aria-label={`Select ${name(row)}`} checked={selection.has(id(row))} onClick={(e) => select(i, e.shiftKey)} /></td>}
             {columns.map((c, n) => <td key={n} class={c.class}>{c.cell(row)}</td>)}
           </tr>
         ))}

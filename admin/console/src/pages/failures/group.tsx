@@ -12,7 +12,7 @@ import { now, second, span } from '../../time';
 import { count, number, stateWord } from '../../words';
 import { ErrorText } from './error-text';
 import { GroupEvents } from './events';
-import { eventsOf, type Group, isMixed, keyOf, queryOf } from './groups';
+import { eventsOf, type Group, isMixed, keyOf, narrowing, queryOf } from './groups';
 import { type Endpoints, isDeleted, receiver } from './names';
 import { OwnRemedies } from './own';
 import { TapRemedies } from './tap';
@@ -33,7 +33,7 @@ export function GroupPane({ group, all, endpoints, live }: Props): JSX.Element {
   const title = group && <>{group.eventType || 'All events'} <span class="faint">in {receiver(group, endpoints)}</span></>;
   return (
     <Pane
-      name={group ? `${group.eventType || 'All events'} in ${receiver(group, endpoints)}` : 'This group is empty'} title={title} text={group && <p class="dim"><Sentence group={group} /></p>}
+      name={group ? `${group.eventType || 'All events'} in ${receiver(group, endpoints)}` : narrowing(place.value.query) ? 'No matching events in this group' : 'This group is empty'} title={title} text={group && <p class="dim"><Sentence group={group} /></p>}
       back={{ href: link('failures', { ...query, fingerprint: undefined, status: undefined, subscription: undefined, source: undefined }), word: 'Failures' }} live={live}
     >
       {group ? <Body group={group} endpoints={endpoints} again={live.again} /> : <Gone all={all} />}
@@ -94,13 +94,14 @@ function Next({ at }: { at: string | undefined }): JSX.Element | null {
   return <>, next attempt {wait < second ? 'now' : `in ${span(wait)}`}</>;
 }
 
-/** Its events were replayed, handled or skipped since the address was made. */
+/** Its events were replayed, handled or skipped since the address was made, unless a filter hides them. */
 function Gone({ all }: { all: readonly Group[] }): JSX.Element {
   const query = place.value.query;
   const other = all.find((g) => g.fingerprint !== '' && g.fingerprint === query.get('fingerprint'));
+  const why = narrowing(query) ? 'The filters hide this group, or its events have been handled or are in flight.' : 'Its events have been handled or are in flight.';
   return (
     <>
-      <p class="dim">{other ? `${count(other.total, 'event')} with this error ${other.total === 1 ? 'is' : 'are'} ${stateWord(other.status)} now.` : 'Its events have been handled or are in flight.'}</p>
+      <p class="dim">{other ? `${count(other.total, 'event')} with this error ${other.total === 1 ? 'is' : 'are'} ${stateWord(other.status)} now.` : why}</p>
       {other && <p><a class="btn" href={link('failures', Object.fromEntries(query), queryOf(other))}>View events</a></p>}
     </>
   );

@@ -107,6 +107,11 @@ export function matches(g: Group, query: URLSearchParams): boolean {
     && (!show || !(show in counted) || counted[show as Show](g) > 0);
 }
 
+/** The filters that leave groups out of the loaded list, unlike those that only matches applies. */
+export function narrowing(query: URLSearchParams): string {
+  return [...query].filter(([name]) => ['handler', 'consumer', 'eventType', 'errorText'].includes(name)).join('&');
+}
+
 /** The server's order is that of what waits for a person. */
 export function sorted(groups: readonly Group[], by: string | null): readonly Group[] {
   const time = (iso: string) => Date.parse(iso);
@@ -130,5 +135,5 @@ export function eventsOf(g: Group, more: Query = {}): string {
 
 /** The dead letters of a group with a subscription. */
 export function lettersOf(g: Group): string {
-  return link('dead-letters', { subscription: g.subscription, source: g.source, consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, variant: g.variant, errorText: g.errorText });
+  return link('dead-letters', { outbox: '', subscription: g.subscription, source: g.source, consumer: g.consumer, eventType: g.eventType, fingerprint: g.fingerprint, variant: g.variant, errorText: g.errorText });
 }

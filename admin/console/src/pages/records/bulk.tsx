@@ -12,7 +12,8 @@ import { Icon } from '../../parts/icon';
 import { Menu } from '../../parts/menu';
 import type { Selection } from '../../parts/table';
 import { count, number } from '../../words';
-import type { Kind, Query } from './kind';
+import { checkUnchanged } from './changed';
+import type { Kind, Query, Row } from './kind';
 
 type Verb = 'replay' | 'skip' | 'fail' | 'done';
 
@@ -20,15 +21,21 @@ const mostIds = 10_000;
 const page = 200;
 
 /** What can be done with the rows that are selected, or with all that the filters show. */
-export function Bulk({ kind, selection, after }: { kind: Kind; selection: Selection; after: () => void }): JSX.Element {
+export function Bulk({ kind, rows, selection, after }: { kind: Kind; rows: readonly Row[]; selection: Selection; after: () => void }): JSX.Element {
   const [all, setAll] = useState(false);
   const [reading, setReading] = useState(false);
   const filter = asked(kind.filters);
   const filtered = Object.keys(filter).length > 0 || exhaustedAsked() !== undefined;
 
+  const startOver = () => { selection.clear(); after(); };
+  const check = (signal: AbortSignal) => checkUnchanged(kind, rows.filter((r) => selection.has(r.id)), signal).catch((e: unknown) => {
+    if (e instanceof Problem) startOver();
+    throw e;
+  });
+
   const run = async (verb: Verb) => {
     const word = verb !== 'done' ? verb : kind.noun === 'event' ? 'dispatch' : 'succeed';
-    const open = (choice: Choice, which?: string) => many({ kind: `${word} ${kind.noun}s` as ManyKind, choice, which, after: () => { selection.clear(); after(); } });
+    const open = (choice: Choice, which?: string) => many({ kind: `${word} ${kind.noun}s` as ManyKind, choice, which, after: startOver, ...(!all && { check }) });
     const whole = asFilter(verb, filter);
     if (!all || whole) {
       if (all && whole) open({ filter: whole }, 'matching the filters');

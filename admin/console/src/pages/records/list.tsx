@@ -1,6 +1,7 @@
 import type { JSX } from 'preact';
 
 import { ActButton } from '../../actions/act';
+import { Problem } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
@@ -17,6 +18,7 @@ import { Table, useSelection } from '../../parts/table';
 import { link, place, refine } from '../../router';
 import { capital, count, stateWord } from '../../words';
 import { Bulk, exhaustedAsked } from './bulk';
+import { versionOf } from './changed';
 import { columns, ColumnsMenu } from './columns';
 import { decide, nameOf, whyNot, type What } from './deeds';
 import type { Kind, Page, Row, Troubles } from './kind';
@@ -42,13 +44,21 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const all = kind.noun === 'event' && place.value.all; // only for reading, because an action runs in one outbox
   const live = useLive<Page>(`${kind.path} ${key}`, (signal) => kind.list(query, signal, all), { newer: newerOnes });
   const troubles = useLive<Troubles>(`troubles of ${kind.path}`, kind.troubles);
-  const selection = useSelection();
+  const rows = live.value?.items ?? [];
+  const selection = useSelection(rows.map((r) => r.id));
   const takeaway = !all && <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: { ...query, limit: undefined, cursor: undefined } }]} />;
   const noun = `${kind.noun}s`;
   const alone = (what: What) => (row: Row) => {
     const why = all ? 'Open the event, or choose its outbox first.' : whyNot(kind, what, row);
-    if (why) say({ text: why, bad: true });
-    else decide(kind, what, row, { after: live.again });
+    if (why) {
+      say({ text: why, bad: true });
+      return;
+    }
+    versionOf(kind, row).then((etag) => decide(kind, what, row, { etag, after: live.again }), (e: unknown) => {
+      if (!(e instanceof Problem)) throw e;
+      say({ text: e.message, bad: true });
+      live.again();
+    });
   };
 
   return (
@@ -79,7 +89,7 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
             </>
           );
         }}</Part>
-        {selection.size > 0 && !all && <Bulk kind={kind} selection={selection} after={live.again} />}
+        {selection.size > 0 && !all && <Bulk kind={kind} rows={rows} selection={selection} after={live.again} />}
       </section>
     </>
   );
