@@ -26,6 +26,7 @@ var (
 	// FromOldest starts with the oldest event that the outboxes keep.
 	FromOldest = From{kind: fromOldest}
 	// FromNow starts with the events that commit after the first subscription, and may include the 5 s before it.
+	// In packages service and embedded it counts from New, so it includes a wait for NATS or for another instance.
 	FromNow = From{kind: fromNow}
 )
 

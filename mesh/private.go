@@ -30,9 +30,17 @@ func (private) Check(subs []Subscription) error {
 
 func (private) Reusable(subs []Subscription) (reusable []Subscription, end func()) {
 	var ends []func()
+	now := time.Now()
 	for _, s := range subs {
 		ends = append(ends, s.atEnd...)
 		s.atEnd = nil
+		s.topics = maps.Clone(s.topics)
+		for r, from := range s.topics {
+			if from.Now && from.Asked.IsZero() {
+				from.Asked = now
+				s.topics[r] = from
+			}
+		}
 		reusable = append(reusable, s)
 	}
 	return reusable, func() {

@@ -16,6 +16,8 @@ import (
 type From struct {
 	Now  bool
 	Time time.Time
+	// Asked, if set, is the moment that Now means, by this process's clock.
+	Asked time.Time
 	// Find, if set, supplies Time when the subscription binds. It is a pointer so that From stays comparable.
 	Find *func(context.Context) time.Time
 	// Retention is the retention that the subscriber's code declares for the topic, or 0 if it declares none.
@@ -110,6 +112,9 @@ func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string)
 			g.starts[r] = from.Time
 			if from.Now {
 				g.starts[r] = g.bus.Now().Add(-subscribers.ClockSlack)
+			}
+			if !from.Asked.IsZero() {
+				g.starts[r] = g.starts[r].Add(-time.Since(from.Asked))
 			}
 		}
 		if wanted[r.Consumer] == nil {

@@ -24,7 +24,7 @@ var Private = sibling.Mesh.(interface {
 	// Check reports the invalid settings that [mesh.Mesh.Run] would report.
 	Check([]mesh.Subscription) error
 	// Reusable returns the subscriptions without their AtEnd functions, so that one Run after another can use them. end
-	// calls those functions.
+	// calls those functions. FromNow then means the time of the first call, however long a Run waits.
 	Reusable([]mesh.Subscription) (reusable []mesh.Subscription, end func())
 	// PassesOver reports whether a subscription skips the event types that it has never handled.
 	PassesOver(mesh.Subscription) bool
