@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -70,6 +71,13 @@ func (private) Database(s Subscription) sibling.Database {
 		return db
 	}
 	return nil
+}
+
+func (private) Databases(s Subscription) []sibling.Database {
+	if s.task != nil && s.task.db != nil {
+		return []sibling.Database{s.task.db}
+	}
+	return slices.Collect(maps.Values(s.databases))
 }
 
 func (private) ReadModel(consumer string, model consume.ReadModel) Subscription {

@@ -22,7 +22,7 @@ import (
 type Config struct {
 	// DB needs at least 4 connections, and a user that owns the schema or may create it. The server never closes it.
 	DB     *pgxpool.Pool
-	Schema outbox.Schema // default "mesh"
+	Schema outbox.Schema // default "mesh"; give your clients the same, with [outbox.Client.WithSchema]
 	// MigrateURL is a direct connection to DB's database. If DB goes through a pooler such as PgBouncer, migrations use
 	// it. Without it they work too, except that new indexes of a large outbox are left unbuilt, with a warning.
 	MigrateURL string

@@ -21,11 +21,18 @@ import (
 // watchConflict looks for another program that keeps this one from working, until stop is called. find describes the
 // conflict, or returns "". One that outlasts a deploy is reported.
 func (s *Server) watchConflict(ctx context.Context, report lasterror.Report, find func(context.Context) string) (stop func()) {
+	return s.watchLasting(ctx, report, find, func(conflict string) {
+		s.cfg.Logger.Warn().Str("error", conflict).Str("remedy", report.Remedy).Msg("another program on this schema keeps this instance from working")
+	})
+}
+
+// watchLasting reports a problem that outlasts a deploy, and calls warn once for it.
+func (s *Server) watchLasting(ctx context.Context, report lasterror.Report, find func(context.Context) string, warn func(problem string)) (stop func()) {
 	since := time.Now()
 	warned := false
 	return s.watch(ctx, report, func(ctx context.Context) (string, time.Time) {
-		conflict := find(ctx)
-		if conflict == "" {
+		problem := find(ctx)
+		if problem == "" {
 			since = time.Now()
 			warned = false
 		}
@@ -33,10 +40,10 @@ func (s *Server) watchConflict(ctx context.Context, report lasterror.Report, fin
 			return "", since
 		}
 		if !warned {
-			s.cfg.Logger.Warn().Str("error", conflict).Str("remedy", report.Remedy).Msg("another program on this schema keeps this instance from working")
+			warn(problem)
 		}
 		warned = true
-		return conflict, since
+		return problem, since
 	})
 }
 
@@ -95,7 +102,7 @@ from {{schema}}.admin_backup where bucket = 'embedded' and key = 'lease' and doc
 // watchOtherService reports this instance if it waits for another service, and not for a replica.
 func (s *Server) watchOtherService(ctx context.Context) (stop func()) {
 	report := lasterror.Report{Role: lasterror.Handlers,
-		Remedy: "only one embedded instance is active for a schema: finish the deploy, or give each service its own Config.Schema and Config.Dir"}
+		Remedy: "only one embedded instance is active for a schema: finish the deploy, or give each service its own Config.Dir and Config.Schema, and its clients that schema with WithSchema"}
 	return s.watchConflict(ctx, report, func(ctx context.Context) string {
 		if !s.state.Load().ready {
 			return ""

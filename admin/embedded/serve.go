@@ -88,6 +88,7 @@ func (s *Server) serve(ctx, held context.Context, dir *folder, l *lease) (err er
 	entry.Msg("this instance is active")
 	defer s.startup.Follow(svc.WaitStarted)()
 	defer s.watchOtherRelay(ctx, m)()
+	defer s.watchOtherSchemas(ctx, m)()
 	defer s.watchLoss(ctx, dir)()
 	return runWithConsole(ctx, held, svc, a, console)
 }

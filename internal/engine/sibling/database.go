@@ -34,6 +34,7 @@ type Database interface {
 // A RelayState is the result of [Database.RelayState].
 type RelayState struct {
 	Outbox    string // database.schema
+	Source    string
 	HadRelay  bool
 	HasEvents bool // or schedules
 }

@@ -35,6 +35,8 @@ var Private = sibling.Mesh.(interface {
 	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
 	// Database returns the database that InDatabase has set, or nil.
 	Database(mesh.Subscription) sibling.Database
+	// Databases returns the database of each route that has one, or that of a task.
+	Databases(mesh.Subscription) []sibling.Database
 	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
 	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
 	// ReadModelOf returns the consumer of a subscription that ReadModel has made, or else "".

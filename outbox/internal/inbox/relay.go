@@ -12,7 +12,7 @@ import (
 func (db *DB[Tx]) Identity() any { return [2]any{db.Home, db.Schema} }
 
 const selectRelayState = `
-select current_database()::text, stream_created is not null,
+select current_database()::text, source_id::text, stream_created is not null,
 	exists (select from {{schema}}.outbox) or exists (select from {{schema}}.topic_event) or exists (select from {{schema}}.scheduled)
 		or exists (select from {{schema}}.topic_scheduled) or exists (select from {{schema}}.recurring)
 from {{schema}}.meta`
@@ -30,7 +30,7 @@ func (db *DB[Tx]) RelayState(ctx context.Context) (s sibling.RelayState, err err
 	}
 	defer func() { _ = t.Rollback(ctx) }()
 	var database string
-	err = anydriver.QueryRow(ctx, t.AnyDriver(), db.Schema.SQL(selectRelayState), nil, &database, &s.HadRelay, &s.HasEvents)
+	err = anydriver.QueryRow(ctx, t.AnyDriver(), db.Schema.SQL(selectRelayState), nil, &database, &s.Source, &s.HadRelay, &s.HasEvents)
 	s.Outbox = database + "." + string(db.Schema)
 	return s, err
 }
