@@ -54,6 +54,8 @@ type Env struct {
 	started    bool // a subscription runs
 	relaying   bool
 	failed     chan error // the first error of a function given to Go
+
+	advancedMicros int64 // by all calls of Advance, which together may exceed a Duration
 }
 
 const (

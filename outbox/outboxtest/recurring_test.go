@@ -4,6 +4,7 @@ package outboxtest_test
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -81,5 +82,39 @@ func TestAdvanceEndsDespiteAFrequentSchedule(t *testing.T) {
 	var ticks int
 	if err := env.Pool.QueryRow(t.Context(), `select count(*) from mesh.outbox where event_type = 'tick'`).Scan(&ticks); err != nil || ticks < 100 || ticks > 1000 {
 		t.Errorf("%d ticks (%v), want the first hundred, and most others skipped", ticks, err)
+	}
+}
+
+func TestSchedulesShareTheAdvancedCalendar(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	env.Handle(mesh.Handle(mesh.RawRoute("clock", mesh.AnyType), succeed))
+	inTx := func(do func(context.Context, pgx.Tx) error) {
+		if err := env.Outbox.InTx(t.Context(), do); err != nil {
+			t.Fatal(err)
+		}
+	}
+	set := func(name string) {
+		tick := mesh.Route[int]{Consumer: "clock", Type: name, AggregateType: "clock"}
+		inTx(func(ctx context.Context, tx pgx.Tx) error {
+			return env.Outbox.SetRecurring(ctx, tx, outbox.Recurring{Name: name, Cron: fmt.Sprintf("0 %d * * *", (time.Now().UTC().Hour()+12)%24), Event: tick.New("1", 0)})
+		})
+	}
+	set("again")
+	set("steady")
+	env.Advance(72 * time.Hour)
+	inTx(func(ctx context.Context, tx pgx.Tx) error {
+		_, err := env.Outbox.RemoveRecurring(ctx, tx, "again")
+		return err
+	})
+	set("again")
+	set("late")
+	env.Advance(72 * time.Hour)
+	var again, late int
+	var sameDay bool
+	err := env.Pool.QueryRow(t.Context(), `select count(*) filter (where event_type = 'again'), count(*) filter (where event_type = 'late'),
+		(select max(last_at) - min(last_at) < '1 day' from mesh.recurring) from mesh.outbox`).Scan(&again, &late, &sameDay)
+	if err != nil || again != 6 || late != 3 || !sameDay {
+		t.Errorf("%d and %d events, ending on the same day: %t (%v); want 6 and 3, true", again, late, sameDay, err)
 	}
 }

@@ -2,6 +2,7 @@ package outboxtest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -79,12 +80,20 @@ published as (update {{schema}}.topic_scheduled ` + moveEarlier + `)
 update {{schema}}.recurring set ahead = ahead + ` + span + `, check_at = check_at - ` + span
 )
 
+// aheadOfNewSchedules gives later schedules the calendar of the others. On an earlier one they would repeat times, and
+// their events would be dropped as duplicates.
+const aheadOfNewSchedules = `alter table {{schema}}.recurring alter column ahead set default %[1]d * interval '1 microsecond',
+	alter column since set default clock_timestamp() + %[1]d * interval '1 microsecond'`
+
 // pass brings all timers d closer.
 func (e *Env) pass(d time.Duration) {
 	e.tb.Helper()
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	_, err := e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), d.Microseconds())
+	e.advancedMicros += d.Microseconds()
+	_, err := e.Pool.Exec(ctx, e.Schema.SQL(fmt.Sprintf(aheadOfNewSchedules, e.advancedMicros)))
+	e.check("advance the calendar", err)
+	_, err = e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), d.Microseconds())
 	e.check("advance the scheduled events", err)
 }
 
