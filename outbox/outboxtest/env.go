@@ -55,7 +55,8 @@ type Env struct {
 	relaying   bool
 	failed     chan error // the first error of a function given to Go
 
-	advancedMicros int64 // by all calls of Advance, which together may exceed a Duration
+	advancedMicros int64             // by all calls of Advance, which together may exceed a Duration
+	seenUntil      map[flowStep]bool // see logLateDeadlines
 }
 
 const (
@@ -70,6 +71,7 @@ var topology = mesh.Topology{MaxBytes: 256 << 20, MaxDeadBytes: 64 << 20, MaxLed
 func New(tb testing.TB, cfg Config) *Env {
 	tb.Helper()
 	e := &Env{Schema: cmp.Or(cfg.Schema, outbox.DefaultSchema), Timeout: time.Minute, tb: tb, cfg: cfg, failed: make(chan error, 1)}
+	e.seenUntil = map[flowStep]bool{}
 	e.Logger = zerolog.New(logtest.Tail(tb)).Level(zerolog.WarnLevel)
 	e.openDatabase()
 	server, nc := natstest.Start(tb)

@@ -22,6 +22,7 @@ import (
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times. But the Time
 // of a recurring event is advanced, so a time that a handler computes from it is further off by all calls so far.
+// So is a flow's Until, if its date is from before those calls; the test's log names the step.
 func (e *Env) Advance(d time.Duration) {
 	e.tb.Helper()
 	if d < 0 {
@@ -29,6 +30,7 @@ func (e *Env) Advance(d time.Duration) {
 	}
 	if !e.relaying && !slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) }) {
 		e.start(meshaccess.Private.IsTask) // declares the recurring events
+		e.logLateDeadlines()
 		e.pass(d)
 		return
 	}

@@ -31,6 +31,7 @@ func (e *Env) Settle() {
 	sweeper := upkeep.DeadSweeper{Mesh: e.Mesh, Owns: func(string) bool { return true }} // the relay's own comes seconds later
 	e.check("remove the dead letters of settled events", sweeper.Sweep(e.tb.Context()))
 	e.logTaken()
+	e.logLateDeadlines()
 }
 
 // start runs the chosen subscriptions that are not running yet.

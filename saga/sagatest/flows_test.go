@@ -6,6 +6,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/fataltest"
+	"jetmesh/internal/testkit/logtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/outboxtest"
@@ -135,4 +138,32 @@ func TestAdvancePassesADeadlineThatPrecedesTheAwaitedEvent(t *testing.T) {
 	}
 	env.Advance(48 * time.Hour)
 	flows.Require("1", flow.Undone)
+}
+
+// A loggingTB keeps the lines of Logf.
+type loggingTB struct {
+	testing.TB
+	log logtest.Log
+}
+
+func (tb *loggingTB) Logf(format string, args ...any) { fmt.Fprintf(&tb.log, format+"\n", args...) }
+
+func TestAdvanceNamesAnUntilThatMayComeLate(t *testing.T) {
+	t.Parallel()
+	tb := &loggingTB{TB: t}
+	env := outboxtest.New(tb, outboxtest.Config{})
+	steps := []flow.Step[time.Time]{
+		flow.Sleep[time.Time](time.Hour).Until(func(due time.Time) time.Time { return due.Add(-48 * time.Hour) }),
+		flow.Await[time.Time](shipped).Within(time.Hour).Until(func(due time.Time) time.Time { return due }),
+	}
+	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, flow.Definition[time.Time]{Name: "rental", Steps: steps}))
+	flows.Start("1", time.Now().Add(5*24*time.Hour))
+	env.Advance(48 * time.Hour)
+	if tb.log.Has("Until") {
+		t.Errorf("the first deadline is on time, but the log has %s", &tb.log)
+	}
+	env.Advance(48 * time.Hour)
+	if !tb.log.Has("step parcel.shipped of flow rental", "Until", "72h0m0s late") || strings.Count(tb.log.String(), "Until") != 1 {
+		t.Errorf("want one line about the second deadline, got %q", &tb.log)
+	}
 }
