@@ -17,8 +17,8 @@ import (
 //
 // It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. The rest of d
 // passes for the events that the handler schedules, too. After 100 such stops for one type or schedule in a call, its
-// events come in groups; with SkipUnsettled, only the first of each. An Env that has no handler and has never settled
-// only makes the events due.
+// events come in groups; with SkipUnsettled, only the first of each. A handler that schedules its next event is followed
+// to the end if that takes under 1,000 stops. An Env that has no handler and has never settled only makes the events due.
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times. But the Time
 // of a recurring event is advanced, so a time that a handler computes from it is further off by all calls so far.
@@ -35,17 +35,15 @@ func (e *Env) Advance(d time.Duration) {
 		return
 	}
 	e.Settle()
-	steps := timetable{}
+	steps := newTimetable(e.readTimers(d), d)
 	for left := d; left > 0; {
 		step := steps.step(e.readTimers(left), left)
 		e.pass(step)
 		e.Settle()
 		left -= step
 	}
-	for kind, n := range steps {
-		if n > maxSteps {
-			e.tb.Logf("outboxtest: Advance(%s) gave the events of %s in groups after the first %d: advance in shorter steps", d, kind, maxSteps)
-		}
+	for kind := range steps.grouped {
+		e.tb.Logf("outboxtest: Advance(%s) gave the later events of %s in groups, so a handler that schedules its next event has missed runs: advance in shorter steps", d, kind)
 	}
 }
 
@@ -53,10 +51,10 @@ func (e *Env) Advance(d time.Duration) {
 const span = `$1::bigint * interval '1 microsecond'`
 
 const selectTimers = `
-select kind, (extract(epoch from greatest(due_at, now()) - now()) * 1000000)::bigint from (
-	select event_type, not_before from {{schema}}.scheduled where id not in (select id from ` + dueEvents + ` where taken)
-	union all select event_type, not_before from {{schema}}.topic_scheduled
-	union all select name, check_at from {{schema}}.recurring) t (kind, due_at)
+select id, kind, (extract(epoch from greatest(due_at, now()) - now()) * 1000000)::bigint from (
+	select id::text, event_type, not_before from {{schema}}.scheduled where id not in (select id from ` + dueEvents + ` where taken)
+	union all select id::text, event_type, not_before from {{schema}}.topic_scheduled
+	union all select '', name, check_at from {{schema}}.recurring) t (id, kind, due_at)
 where due_at <= now() + ` + span + ` order by due_at`
 
 // readTimers returns the timers that run out within d, the earliest first.
@@ -65,7 +63,7 @@ func (e *Env) readTimers(d time.Duration) []timer {
 	rows, _ := e.Pool.Query(e.tb.Context(), e.Schema.SQL(selectTimers), d.Microseconds()) // CollectRows returns the error
 	timers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t timer, err error) {
 		var micros int64
-		err = row.Scan(&t.kind, &micros)
+		err = row.Scan(&t.id, &t.kind, &micros)
 		t.wait = time.Duration(micros) * time.Microsecond
 		return t, err
 	})

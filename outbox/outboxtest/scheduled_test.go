@@ -195,3 +195,22 @@ func TestSettleLeavesHeldEventsUntilTheyAreFree(t *testing.T) {
 	env.RequireHandled(third)
 	env.RequireDeadLetters(0, "mail")
 }
+
+func TestAdvanceFollowsAHandlerThatSchedulesItsNextEvent(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	next := func() mesh.Event {
+		return mesh.Event{Consumer: "rent", Type: "due", AggregateType: "bike", AggregateID: "1", Payload: []byte("1"), NotBefore: time.Now().Add(24 * time.Hour)}
+	}
+	var runs atomic.Int64
+	env.Handle(outbox.Handle(env.Outbox, mesh.RawRoute("rent", "due"), func(ctx context.Context, tx pgx.Tx, _ delivery) error {
+		runs.Add(1)
+		_, err := env.Outbox.Write(ctx, tx, next())
+		return err
+	}))
+	env.Write(next())
+	env.Advance(110 * 24 * time.Hour)
+	if runs.Load() != 110 {
+		t.Errorf("%d runs, want 110", runs.Load())
+	}
+}
