@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/rs/zerolog"
@@ -30,9 +31,17 @@ func (private) Check(subs []Subscription) error {
 
 func (private) Reusable(subs []Subscription) (reusable []Subscription, end func()) {
 	var ends []func()
+	now := time.Now()
 	for _, s := range subs {
 		ends = append(ends, s.atEnd...)
 		s.atEnd = nil
+		s.topics = maps.Clone(s.topics)
+		for r, from := range s.topics {
+			if from.Now && from.Asked.IsZero() {
+				from.Asked = now
+				s.topics[r] = from
+			}
+		}
 		reusable = append(reusable, s)
 	}
 	return reusable, func() {
@@ -62,6 +71,13 @@ func (private) Database(s Subscription) sibling.Database {
 		return db
 	}
 	return nil
+}
+
+func (private) Databases(s Subscription) []sibling.Database {
+	if s.task != nil && s.task.db != nil {
+		return []sibling.Database{s.task.db}
+	}
+	return slices.Collect(maps.Values(s.databases))
 }
 
 func (private) ReadModel(consumer string, model consume.ReadModel) Subscription {

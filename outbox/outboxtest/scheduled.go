@@ -2,6 +2,7 @@ package outboxtest
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -16,11 +17,12 @@ import (
 //
 // It calls [Env.Settle] first, and again at each event's time, so a handler can cancel a later event. The rest of d
 // passes for the events that the handler schedules, too. After 100 such stops for one type or schedule in a call, its
-// events come in groups; with SkipUnsettled, only the first of each. An Env that has no handler and has never settled
-// only makes the events due.
+// events come in groups; with SkipUnsettled, only the first of each. A handler that schedules its next event is followed
+// to the end if that takes under 1,000 stops. An Env that has no handler and has never settled only makes the events due.
 //
 // No clock changes: retries, delayed commands and events that are scheduled afterwards keep their times. But the Time
 // of a recurring event is advanced, so a time that a handler computes from it is further off by all calls so far.
+// So is a flow's Until, if its date is from before those calls; the test's log names the step.
 func (e *Env) Advance(d time.Duration) {
 	e.tb.Helper()
 	if d < 0 {
@@ -28,21 +30,20 @@ func (e *Env) Advance(d time.Duration) {
 	}
 	if !e.relaying && !slices.ContainsFunc(e.unstarted, func(s mesh.Subscription) bool { return !meshaccess.Private.IsTask(s) }) {
 		e.start(meshaccess.Private.IsTask) // declares the recurring events
+		e.logLateDeadlines()
 		e.pass(d)
 		return
 	}
 	e.Settle()
-	steps := timetable{}
+	steps := newTimetable(e.readTimers(d), d)
 	for left := d; left > 0; {
 		step := steps.step(e.readTimers(left), left)
 		e.pass(step)
 		e.Settle()
 		left -= step
 	}
-	for kind, n := range steps {
-		if n > maxSteps {
-			e.tb.Logf("outboxtest: Advance(%s) gave the events of %s in groups after the first %d: advance in shorter steps", d, kind, maxSteps)
-		}
+	for kind := range steps.grouped {
+		e.tb.Logf("outboxtest: Advance(%s) gave the later events of %s in groups, so a handler that schedules its next event has missed runs: advance in shorter steps", d, kind)
 	}
 }
 
@@ -50,10 +51,10 @@ func (e *Env) Advance(d time.Duration) {
 const span = `$1::bigint * interval '1 microsecond'`
 
 const selectTimers = `
-select kind, (extract(epoch from greatest(due_at, now()) - now()) * 1000000)::bigint from (
-	select event_type, not_before from {{schema}}.scheduled where id not in (select id from ` + dueEvents + ` where taken)
-	union all select event_type, not_before from {{schema}}.topic_scheduled
-	union all select name, check_at from {{schema}}.recurring) t (kind, due_at)
+select id, kind, (extract(epoch from greatest(due_at, now()) - now()) * 1000000)::bigint from (
+	select id::text, event_type, not_before from {{schema}}.scheduled where id not in (select id from ` + dueEvents + ` where taken)
+	union all select id::text, event_type, not_before from {{schema}}.topic_scheduled
+	union all select '', name, check_at from {{schema}}.recurring) t (id, kind, due_at)
 where due_at <= now() + ` + span + ` order by due_at`
 
 // readTimers returns the timers that run out within d, the earliest first.
@@ -62,7 +63,7 @@ func (e *Env) readTimers(d time.Duration) []timer {
 	rows, _ := e.Pool.Query(e.tb.Context(), e.Schema.SQL(selectTimers), d.Microseconds()) // CollectRows returns the error
 	timers, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (t timer, err error) {
 		var micros int64
-		err = row.Scan(&t.kind, &micros)
+		err = row.Scan(&t.id, &t.kind, &micros)
 		t.wait = time.Duration(micros) * time.Microsecond
 		return t, err
 	})
@@ -79,12 +80,20 @@ published as (update {{schema}}.topic_scheduled ` + moveEarlier + `)
 update {{schema}}.recurring set ahead = ahead + ` + span + `, check_at = check_at - ` + span
 )
 
+// aheadOfNewSchedules gives later schedules the calendar of the others. On an earlier one they would repeat times, and
+// their events would be dropped as duplicates.
+const aheadOfNewSchedules = `alter table {{schema}}.recurring alter column ahead set default %[1]d * interval '1 microsecond',
+	alter column since set default clock_timestamp() + %[1]d * interval '1 microsecond'`
+
 // pass brings all timers d closer.
 func (e *Env) pass(d time.Duration) {
 	e.tb.Helper()
 	ctx, cancel := context.WithTimeout(e.tb.Context(), e.Timeout)
 	defer cancel()
-	_, err := e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), d.Microseconds())
+	e.advancedMicros += d.Microseconds()
+	_, err := e.Pool.Exec(ctx, e.Schema.SQL(fmt.Sprintf(aheadOfNewSchedules, e.advancedMicros)))
+	e.check("advance the calendar", err)
+	_, err = e.Pool.Exec(ctx, e.Schema.SQL(moveTimers), d.Microseconds())
 	e.check("advance the scheduled events", err)
 }
 

@@ -24,7 +24,7 @@ var Private = sibling.Mesh.(interface {
 	// Check reports the invalid settings that [mesh.Mesh.Run] would report.
 	Check([]mesh.Subscription) error
 	// Reusable returns the subscriptions without their AtEnd functions, so that one Run after another can use them. end
-	// calls those functions.
+	// calls those functions. FromNow then means the time of the first call, however long a Run waits.
 	Reusable([]mesh.Subscription) (reusable []mesh.Subscription, end func())
 	// PassesOver reports whether a subscription skips the event types that it has never handled.
 	PassesOver(mesh.Subscription) bool
@@ -35,6 +35,8 @@ var Private = sibling.Mesh.(interface {
 	InDatabase(s mesh.Subscription, db sibling.Database) mesh.Subscription
 	// Database returns the database that InDatabase has set, or nil.
 	Database(mesh.Subscription) sibling.Database
+	// Databases returns the database of each route that has one, or that of a task.
+	Databases(mesh.Subscription) []sibling.Database
 	// ReadModel returns a subscription without handlers, which Run adds to the one that owns the consumer.
 	ReadModel(consumer string, model consume.ReadModel) mesh.Subscription
 	// ReadModelOf returns the consumer of a subscription that ReadModel has made, or else "".
