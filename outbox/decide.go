@@ -49,6 +49,9 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 	if err != nil {
 		return err
 	}
+	if err := o.refuseLostSources(ctx, identity); err != nil {
+		return err
+	}
 	owners := map[string]string{}
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {

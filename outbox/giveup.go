@@ -120,6 +120,9 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if identity.unadopted() {
 		return done, fmt.Errorf("outbox: cannot give up %s: %s", u.Consumer, unadoptedReason)
 	}
+	if err := o.refuseLostSources(ctx, identity); err != nil {
+		return done, err
+	}
 	if err := o.checkNoOpenFlow(ctx, u); err != nil {
 		return done, err
 	}

@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -73,6 +74,9 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 		if err := d.require(ctx, "outbox", "select"); err != nil {
 			return err
 		}
+		if err := s.requireLive(ctx, d); err != nil {
+			return err
+		}
 		ids, err := d.Schema.Sources(ctx, d.db())
 		if err != nil {
 			return err
@@ -92,6 +96,10 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := cmp.Or(s.Inbox.require(ctx, "inbox", "select"), s.ToInbox.require(ctx, "inbox", "insert")); err != nil {
 		return err
 	}
+	// The new owner's database may be an unadopted copy, as when a service is split.
+	if err := cmp.Or(s.requireLive(ctx, s.Inbox), s.refuseReplaced(ctx, s.ToInbox)); err != nil {
+		return err
+	}
 	// Allow a margin: an inbox row carries its transaction's start time, which is earlier than awaitHandlers can see
 	// the transaction.
 	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
@@ -104,6 +112,23 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 			from.Subscription, s.Inbox.name(), setting.Name("MoveOptions.Inbox, or set NoInbox", "--inbox-url, or give --no-inbox"))
 	}
 	return s.copyNotes(ctx, consumers, time.Time{})
+}
+
+// requireLive refuses a database that lacks the latest rows and notes, because another one does its work.
+func (s *moveStore) requireLive(ctx context.Context, d Database) error {
+	err := d.Schema.RefuseCopy(ctx, d.DB)
+	if errors.Is(err, ErrCopy) {
+		return refuseMove("%s: %s", d.name(), unadoptedReason)
+	}
+	return cmp.Or(err, s.refuseReplaced(ctx, d))
+}
+
+// refuseReplaced names the database, since a move has several.
+func (s *moveStore) refuseReplaced(ctx context.Context, d Database) error {
+	if err := s.op.in(d).refuseReplaced(ctx); err != nil {
+		return fmt.Errorf("outbox: %s: %w", d.name(), err)
+	}
+	return nil
 }
 
 func (s *moveStore) Stopped(ctx context.Context, consumers []string) error {

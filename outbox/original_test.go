@@ -7,8 +7,10 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -64,6 +66,54 @@ func TestRelayRefusesAReplacedOriginal(t *testing.T) {
 			}
 			began(t, copied)
 		})
+	}
+}
+
+func TestOperatorRefusesAReplacedOriginal(t *testing.T) {
+	t.Parallel()
+	original, ctx := meshtest.New(t), t.Context()
+	stopRelay := began(t, original)
+	fail := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("broken"))
+	})
+	tap := mesh.Tap("search", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	_, stopHandlers := original.Handle(fail, tap)
+	id := original.AwaitStatus(original.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
+	stopHandlers()
+	stopRelay()
+	m := original.NewMesh()
+	live := operator(original.Copy(), m)
+	adopt(t, live)
+	op := operator(original, m)
+	dead, err := m.JetStream().Stream(ctx, m.Names.DeadStream())
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	refused := func(name string, err error) {
+		t.Helper()
+		if !outbox.Refused(err) || !strings.Contains(err.Error(), "has replaced this database") {
+			t.Errorf("%s: got %v, want a final refusal of the replaced database", name, err)
+		}
+	}
+	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	_, err = op.ReplayDead(ctx, dead.CachedInfo().State.LastSeq, outbox.Action{})
+	refused("ReplayDead", err)
+	_, err = op.Skip(ctx, id, outbox.Action{})
+	refused("Skip", err)
+	refused("ReplayMany", op.ReplayMany(ctx, []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err)
+	_, err = op.Replace(ctx, id, outbox.Edit{Payload: []byte(`{}`)}, outbox.Action{})
+	refused("Replace", err)
+	refused("Redeliver", op.Redeliver(ctx, "search", id, outbox.Action{}))
+	_, err = op.Refill(ctx, "search", "orders", from, to)
+	refused("Refill", err)
+	_, err = live.RefillWith(ctx, "orders", "orders", from, to, outbox.RefillOptions{ForgetNotes: true, Inbox: outbox.Database{DB: op.DB}})
+	refused("RefillWith its inbox", err)
+	_, err = op.GiveUp(ctx, outbox.Unwanted{Consumer: "orders"}, outbox.Action{})
+	refused("GiveUp", err)
+
+	if _, err := live.Skip(ctx, id, outbox.Action{}); err != nil {
+		t.Errorf("the copy cannot skip the event: %v", err)
 	}
 }
 

@@ -16,6 +16,8 @@ func init() { sibling.Outbox = private{} }
 
 func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrationSource() }
 
+func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
+
 // anyClient is a [Client] of any transaction type.
 type anyClient interface {
 	anyConn(tx any) (txConn, error)

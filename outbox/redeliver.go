@@ -23,6 +23,9 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
 	}
+	if err := o.refuseReplaced(ctx); err != nil {
+		return err
+	}
 	row, _, err := o.schema().Get(ctx, o.db(), id)
 	if err != nil {
 		return err

@@ -89,6 +89,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
+	if err := o.refuseReplaced(ctx); err != nil {
+		return done, err
+	}
 	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, subscription)
 	switch {
 	case err != nil:
@@ -110,6 +113,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 	}
 	if opts.ForgetNotes {
+		if err := o.in(inbox).refuseReplaced(ctx); err != nil {
+			return done, fmt.Errorf("outbox: the inbox in %s: %w", inbox.name(), err)
+		}
 		if err = inbox.require(ctx, "inbox", "select", "delete"); err == nil && tap {
 			err = inbox.requireNotes(ctx, subscription)
 		}

@@ -166,7 +166,7 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 // Run relays events until ctx ends, then waits for outstanding acks from NATS and returns nil.
 //
 // It retries after failures of Postgres and NATS. It returns an error only if an operator is needed: for a schema of
-// another version, [ErrCopy], a database that an adopted copy has replaced, a mismatched topology, or a closed NATS
+// another version, [ErrCopy], [ErrReplaced], a mismatched topology, or a closed NATS
 // connection. If its NATS user lacks a permission, it logs an error and retries, without counting an attempt against any row.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 

@@ -32,16 +32,9 @@ func (h relayHost) RefuseCopy(ctx context.Context) error {
 }
 
 func (h relayHost) RefuseReplaced(ctx context.Context) error {
-	m, err := h.op.Schema.identity(ctx, h.op.db())
-	if errors.Is(err, pgx.ErrNoRows) { // RequireMeta explains that
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	lost, err := h.op.lostSources(ctx, m)
-	if len(lost) > 0 {
-		return relay.Fatal(errReplaced)
+	err := h.op.refuseReplaced(ctx)
+	if errors.Is(err, ErrReplaced) {
+		return relay.Fatal(err)
 	}
 	return err
 }

@@ -6,20 +6,59 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
+	"jetmesh/outbox/internal/store"
 )
 
 // An adoption cannot write to the original, so NATS tells the original that it was replaced. For each adopted source id
 // it lists the identities of the databases that have had the id, the present one last.
 
-var errReplaced = errors.New("outbox: an adopted copy has replaced this database, and sends events under its source id:\n" +
+// ErrReplaced is returned by relays, erasures and operators' changes in a database that an adopted copy has replaced.
+var ErrReplaced error = &mesh.ChangeError{Reason: replacedReason}
+
+const replacedReason = "an adopted copy has replaced this database, and sends events under its source id:\n" +
 	"  - to use the copy, correct the database's URL, and stop the services that still write here;\n" +
 	"  - to go back to this database, stop the copy's relay and run `jetmesh outbox adopt` here;\n" +
-	"  - to keep this database for tests, run `jetmesh outbox detach` here, which drops its unfinished work")
+	"  - to keep this database for tests, run `jetmesh outbox detach` here, which drops its unfinished work"
+
+// refuseReplaced returns [ErrReplaced] if the database has lost a source id. Whatever changes the mesh on behalf of a
+// database calls it first, since the change would reach the copy's events.
+func (o Operator) refuseReplaced(ctx context.Context) error {
+	if o.DB == nil || o.Mesh == nil {
+		return nil
+	}
+	if err := o.schema().Check(); err != nil {
+		return err
+	}
+	m, err := o.schema().identity(ctx, o.db())
+	// A missing grant, table, column or schema. The caller reports it, unless it needs no table meta.
+	unreadable := slices.Contains([]string{"42501", "42P01", "42703", "3F000"}, store.SQLState(err))
+	if unreadable || errors.Is(err, pgx.ErrNoRows) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return o.refuseLostSources(ctx, m)
+}
+
+// refuseLostSources is refuseReplaced for a caller that has read the identity.
+func (o Operator) refuseLostSources(ctx context.Context, m outboxIdentity) error {
+	lost, err := o.lostSources(ctx, m)
+	if len(lost) > 0 {
+		return ErrReplaced
+	}
+	return err
+}
+
+// in returns the operator of another database on the same mesh.
+func (o Operator) in(d Database) Operator { return Operator{DB: d.DB, Mesh: o.Mesh, Schema: d.Schema} }
 
 // lostSources returns the outbox's source ids that another database has adopted. A database that NATS does not list
 // keeps its ids, because release 0.4 notes no adoption.

@@ -74,6 +74,11 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 // decideAt stores the record of a replay to a subscription. If the subscription is a webhook queue that is full, it
 // stores nothing and returns an error.
 func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
+	if to.Kind == mesh.KindOwner { // a tap's dead letter needs no database
+		if err := o.refuseReplaced(ctx); err != nil {
+			return err
+		}
+	}
 	if to.Queue != nil {
 		if depths, err := hookqueue.Of(o.Mesh).Depths(ctx, to.Name); err != nil || depths.Room(to.Name) == 0 {
 			return cmp.Or(err, hookqueue.ErrFull)

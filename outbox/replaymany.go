@@ -37,10 +37,10 @@ type Replayed struct {
 }
 
 // Refused reports whether an operation's error is final: the event does not exist, its state does not allow the
-// operation, or the input is invalid.
+// operation, the input is invalid, or the database was replaced.
 func Refused(err error) bool {
 	state, field := (*StateError)(nil), (*mesh.FieldError)(nil)
-	return errors.Is(err, ErrNotFound) || errors.As(err, &state) || errors.As(err, &field)
+	return errors.Is(err, ErrNotFound) || errors.Is(err, ErrReplaced) || errors.As(err, &state) || errors.As(err, &field)
 }
 
 // decideConcurrency bounds the batches that one call processes at once. Each batch mostly waits for NATS and Postgres.

@@ -142,6 +142,50 @@ func TestChangeToAnotherDatabase(t *testing.T) {
 	}
 }
 
+func TestCommandsRefuseAReplacedOriginal(t *testing.T) {
+	c := newChangingMesh(t)
+	c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+	c.AwaitStatus(c.write("mail", "order.created", "1"), outbox.StatusDispatched)
+	old := c.Pool.Config().ConnString()
+	copied, url := c.copyDatabase()
+	refuses := func(code int, want string, args ...string) {
+		t.Helper()
+		got, out, errs := runCommand(t, c.asOperator(args)...)
+		if got != code || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), want) {
+			t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, want, out, errs)
+		}
+	}
+	refuses(operate.ExitConflict, "is a copy", "subs", "move", "mail", "mailer", "--database-url", url)
+	refuses(operate.ExitConflict, "is a copy", "subs", "move", "mail", "mailer", "--inbox-url", url)
+	refuses(operate.ExitConflict, "is a copy", "subs", "rename", "mail", "mailer", "--database-url", url)
+
+	c.Env = copied
+	meshtest.Await(t, "the adoption", func() bool {
+		code, _, _ := runCommand(t, c.asOperator([]string{"outbox", "adopt", "--yes"})...)
+		return code == exitOK
+	})
+	c.relay(c.Env, "")
+	const replaced = "has replaced this database"
+	for _, command := range []string{
+		"erase order 1 --yes --skip-unfinished", "erase order 1 --dry-run", "topics retain order.created 400d --yes", "topology restore",
+		"topics unsubscribe flow-join waiver.signed --yes", "subs refill mail --owner --consumer mail --from 1h", "subs give-up mail --yes",
+		"subs rename mail mailer", "subs move mail mailer --no-inbox",
+	} {
+		refuses(operate.ExitConflict, replaced, append(strings.Fields(command), "--database-url", old)...)
+	}
+	for _, flag := range []string{"--inbox-url", "--to-inbox-url", "--outbox-url"} {
+		refuses(operate.ExitConflict, replaced, "subs", "move", "mail", "mailer", flag, old)
+	}
+	refuses(exitFailure, replaced, "doctor", "--database-url", old)
+	if _, out, _ := runCommand(t, c.asOperator([]string{"doctor", "--database-url", old})...); strings.Contains(out, "run `jetmesh serve`") {
+		t.Errorf("doctor advises a relay, which would refuse:\n%s", out)
+	}
+	c.jetmesh(exitOK, "mailer now owns mail", "subs", "move", "mail", "mailer", "--no-inbox")
+
+	c.jetmesh(exitOK, "detached", "outbox", "detach", "--yes", "--database-url", old)
+	c.jetmesh(exitOK, "Not reached", "erase", "order", "1", "--yes", "--database-url", old)
+}
+
 func TestChangeToAnotherSchema(t *testing.T) {
 	c := newChangingMesh(t)
 	c.deploy("old", serviceCode{name: "mail", consumers: "mail", inbox: c.inbox()})

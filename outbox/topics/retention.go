@@ -93,6 +93,9 @@ func (o Operator) SetRetention(ctx context.Context, eventType string, r Retentio
 	if r != DefaultRetention && r != Forever && time.Duration(r) < time.Minute {
 		return retentionError(r.String())
 	}
+	if err := o.refuseReplaced(ctx); err != nil {
+		return err
+	}
 	_, err := readcommitted.DB{Pool: o.DB}.Exec(ctx, schema.SQL(setRetention), eventType, max(time.Duration(r), 0).Seconds(), r == Forever)
 	switch {
 	case store.SQLState(err) == "42P01", store.SQLState(err) == "42703", store.SQLState(err) == "3F000": // no such table, column or schema

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -132,6 +133,11 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	if err := errors.Join(check.Consumer(consumer), check.Type("eventType", eventType)); err != nil {
 		return result, err
 	}
+	if flowstate.IsConsumer(consumer) { // other consumers need no database
+		if err := o.refuseReplaced(ctx); err != nil {
+			return result, err
+		}
+	}
 	if _, err := o.Mesh.Events(ctx); err != nil { // the reply syncs the mesh's clock with the server
 		return result, err
 	}
@@ -152,6 +158,10 @@ func (o Operator) Unsubscribe(ctx context.Context, consumer, eventType string) (
 	removed, err := o.store().Remove(ctx, consumer, []string{eventType}, o.Mesh.Now())
 	result.Changed = len(removed) > 0
 	return result, err
+}
+
+func (o Operator) refuseReplaced(ctx context.Context) error {
+	return outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: o.DB, Mesh: o.Mesh, Schema: o.Schema})
 }
 
 const selectAwaiting = `select exists (select from {{schema}}.flow where definition = $1 and state in ('running', 'dead') and progress::text ~ $2)`

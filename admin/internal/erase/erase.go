@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -105,6 +106,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
+		return report, err
+	}
+	if err := outboxaccess.Private.RefuseReplaced(ctx, x.operator()); err != nil {
 		return report, err
 	}
 	if x.listed, err = x.listedSources(ctx); err != nil {
@@ -238,6 +242,10 @@ func (x *erasure) eraseDerived(ctx context.Context) error {
 
 func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
+func (x *erasure) operator() outbox.Operator {
+	return outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}
+}
+
 // addEvent records an event or command of the aggregate, and the subscriptions that receive it.
 func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 	x.ids[id] = true
@@ -279,7 +287,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
-			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
+			_, err = x.operator().Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
 		}
 		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
 			return err

@@ -9,6 +9,7 @@ import (
 	"jetmesh/admin/internal/erase"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/pg/pgrights"
+	"jetmesh/outbox"
 )
 
 // maxUnfinishedListed keeps a job's document within one NATS message.
@@ -40,7 +41,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 		if failure == nil {
 			report.NotReached, failure = request.AppendKeptSamples(ctx, report.NotReached)
 		}
-		if failure == nil || errors.Is(failure, erase.ErrUnfinished) || pgrights.DescribeDenial(failure) != "" {
+		if failure == nil || errors.Is(failure, erase.ErrUnfinished) || errors.Is(failure, outbox.ErrReplaced) || pgrights.DescribeDenial(failure) != "" {
 			return nil
 		}
 		if isPermanent(failure) {

@@ -121,6 +121,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkEndpointFilters)...)
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
 		e.nameStarvedRelay(ctx, findings)
+		e.nameReplacement(ctx, findings)
 		e.nameOutbox(findings)
 	}
 	putCausesFirst(findings)

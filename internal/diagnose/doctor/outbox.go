@@ -2,12 +2,15 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/outbox"
 )
 
@@ -49,6 +52,25 @@ var checkLease = check{"relay.lease", func(ctx context.Context, e *examination) 
 	}
 	return findings, nil
 }}
+
+// nameReplacement corrects the findings of a database that an adopted copy has replaced, since relays refuse it.
+func (e *examination) nameReplacement(ctx context.Context, findings []Finding) {
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
+	defer cancel()
+	err := outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: e.db, Mesh: e.m, Schema: e.Schema})
+	if !errors.Is(err, outbox.ErrReplaced) { // other checks report a server that fails
+		return
+	}
+	for i, f := range findings {
+		if f.Check == checkLease.name {
+			f.Found = "an adopted copy has replaced this database, so relays refuse it"
+			findings[i] = f.level(Error, "use the copy's URL, and stop the services that still write here; to go back, stop the copy's relay and run `jetmesh outbox adopt` here").
+				fact("replaced", true)
+		} else if f.Level != OK && slices.Contains(consequences, f.Check) {
+			findings[i].Advice = "see " + checkLease.name + " first: this may be its consequence"
+		}
+	}
+}
 
 // copyFinding returns a finding if the outbox is a copy of another outbox. The finding persists until the copy's relay
 // runs or an operator adopts the copy.

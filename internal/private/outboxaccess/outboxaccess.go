@@ -14,6 +14,8 @@ import (
 var Private = sibling.Outbox.(interface {
 	// MigrationSource returns the SQL from which `jetmesh migrate sql` writes files for goose and golang-migrate.
 	MigrationSource(outbox.Schema) (migrationfile.Source, error)
+	// RefuseReplaced returns [outbox.ErrReplaced] if an adopted copy has replaced the operator's database, if it has one.
+	RefuseReplaced(context.Context, outbox.Operator) error
 	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
 	// a trace id the one that the transaction's events share.
 	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)

@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -59,7 +60,8 @@ func toAPIError(err error) error {
 		return nil
 	case errors.Is(err, mesh.ErrNoSubscription), errors.Is(err, topics.ErrNotSubscribed):
 		return operate.NotFound(err.Error())
-	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
+	case errors.Is(err, mesh.ErrInUse), errors.Is(err, outbox.ErrRelayWorks), errors.Is(err, outbox.ErrCopy),
+		errors.As(err, new(*mesh.ChangeError)), errors.As(err, new(*outbox.AdoptionError)):
 		return operate.Conflict(err.Error())
 	case errors.As(err, new(*mesh.FieldError)):
 		return settings.NewUsageError(err)
@@ -71,8 +73,19 @@ func toAPIError(err error) error {
 	return err
 }
 
-// withOperator connects to Postgres and NATS, and calls do with an operator for the outbox.
+// withOperator connects to Postgres and NATS, and calls do with an operator for the outbox. It refuses a replaced
+// database, before do can ask or report anything about its outdated rows.
 func withOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
+	return withUncheckedOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+		if err := outboxaccess.Private.RefuseReplaced(ctx, op); err != nil {
+			return err
+		}
+		return do(ctx, op)
+	})
+}
+
+// withUncheckedOperator is like withOperator, but accepts a replaced database.
+func withUncheckedOperator(s *settings.Settings, cmd *cobra.Command, do func(context.Context, outbox.Operator) error) error {
 	pool, err := s.Pool(cmd.Context(), 1)
 	if err != nil {
 		return err

@@ -36,7 +36,7 @@ SOURCE names further ids under which this outbox has sent events. jetmesh doctor
 			if done, err := adoptSagas(s, cmd, yes); done || err != nil {
 				return err
 			}
-			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
+			return withUncheckedOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				adoption, err := op.Adoption(ctx, further...)
 				if err != nil {
 					return err

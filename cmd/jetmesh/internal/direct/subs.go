@@ -1,6 +1,7 @@
 package direct
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -295,6 +297,18 @@ listed under both. If its handlers are transactional, give the --database-url of
 For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				op := outbox.Operator{Mesh: m, Schema: outbox.Schema(s.Schema)}
+				if s.DatabaseURL != "" {
+					pool, err := s.Pool(ctx, 1)
+					if err != nil {
+						return err
+					}
+					defer pool.Close()
+					op.DB = pool
+					if err := cmp.Or(op.Schema.RefuseCopy(ctx, pool), outboxaccess.Private.RefuseReplaced(ctx, op)); err != nil {
+						return err
+					}
+				}
 				err := auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "renameSubscription", Target: args[0], TargetName: args[0] + " to " + args[1]}, func() (err error) {
 					return m.RenameSubscription(ctx, args[0], args[1], force)
 				})
@@ -302,13 +316,8 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 					return err
 				}
 				inbox := ""
-				if s.DatabaseURL != "" {
-					pool, err := s.Pool(ctx, 1)
-					if err != nil {
-						return err
-					}
-					defer pool.Close()
-					n, err := outbox.Schema(s.Schema).RenameInbox(ctx, pool, args[0], args[1])
+				if op.DB != nil {
+					n, err := op.Schema.RenameInbox(ctx, op.DB, args[0], args[1])
 					if err != nil {
 						return err
 					}

@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook"
@@ -44,6 +45,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			}
 			defer pool.Close()
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				if err := outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)}); err != nil {
+					return toAPIError(err)
+				}
 				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.Schema), Mesh: m, Key: key, Logger: s.Logger(cmd.ErrOrStderr())})
 				if err != nil {
 					return s.Explain(err)
