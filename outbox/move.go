@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
@@ -100,6 +102,9 @@ func (s *moveStore) Prepare(ctx context.Context, from mesh.Durable, consumers []
 	if err := cmp.Or(s.requireLive(ctx, s.Inbox), s.refuseReplaced(ctx, s.ToInbox)); err != nil {
 		return err
 	}
+	if err := s.refuseLeavingFlows(ctx, consumers); err != nil {
+		return err
+	}
 	// Allow a margin: an inbox row carries its transaction's start time, which is earlier than awaitHandlers can see
 	// the transaction.
 	const look = `select now() - interval '5 min', exists (select from {{schema}}.inbox where subscription = $1)`
@@ -129,6 +134,37 @@ func (s *moveStore) refuseReplaced(ctx context.Context, d Database) error {
 		return fmt.Errorf("outbox: %s: %w", d.name(), err)
 	}
 	return nil
+}
+
+const selectOpenDefinition = `
+select coalesce(min(definition), ''), {{schema}}.home() from {{schema}}.flow where definition = any($1) and state in ('running', 'undoing', 'dead')`
+
+// refuseLeavingFlows keeps a runner with its open flows. In another database or schema it would drop their events.
+func (s *moveStore) refuseLeavingFlows(ctx context.Context, consumers []string) error {
+	var definitions []string
+	for _, consumer := range consumers {
+		if definition, ofFlows := strings.CutPrefix(consumer, flowstate.Consumer("")); ofFlows {
+			definitions = append(definitions, definition)
+		}
+	}
+	if len(definitions) == 0 || s.Inbox == s.ToInbox {
+		return nil
+	}
+	var open, home, toHome string
+	switch err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(selectOpenDefinition), definitions).Scan(&open, &home); {
+	case store.SQLState(err) == "42P01", err == nil && open == "": // a schema before 0.3 has no flows
+		return nil
+	case err != nil:
+		return fmt.Errorf("outbox: look for flows in %s: %w", s.Inbox.name(), err)
+	}
+	if err := s.ToInbox.db().QueryRow(ctx, s.ToInbox.Schema.SQL(`select {{schema}}.home()`)).Scan(&toHome); err != nil {
+		return fmt.Errorf("outbox: identify %s: %w", s.ToInbox.name(), err)
+	}
+	if home == toHome && s.Inbox.Schema == s.ToInbox.Schema { // two URLs of one database
+		return nil
+	}
+	return refuseMove("%s has open flows in %s, whose events a runner elsewhere would drop: nothing was changed; "+
+		"start no more, and let them finish or resolve them. `jetmesh sagas flows --name %[1]s` lists them", open, s.Inbox.name())
 }
 
 func (s *moveStore) Stopped(ctx context.Context, consumers []string) error {

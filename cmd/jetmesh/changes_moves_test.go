@@ -186,6 +186,24 @@ func TestCommandsRefuseAReplacedOriginal(t *testing.T) {
 	c.jetmesh(exitOK, "Not reached", "erase", "order", "1", "--yes", "--database-url", old)
 }
 
+func TestRunnerIsNotMovedAwayFromItsOpenFlows(t *testing.T) {
+	c := newChangingMesh(t)
+	c.deploy("runner", serviceCode{name: "flow-join", consumers: "flow-join", inbox: c.inbox()})
+	c.jetmesh(exitOK, "outbox", "migrate", "up", "--schema", "events")
+	c.number(`insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, data, progress, history)
+		values (gen_random_uuid(), 'join', '1', 't', 'running', 'waiver', '{}', '{}', '[]') returning 1`)
+	other := pgtest.Pool(t, meshtest.Migrate).Config().ConnString()
+	for _, state := range []string{"running", "undoing", "dead"} {
+		c.number(`update mesh.flow set state = '` + state + `' returning 1`)
+		for _, target := range []string{other, "#events"} {
+			c.jetmesh(operate.ExitConflict, "has open flows", "subs", "move", "flow-join", "joiner", "--to-inbox-url", target)
+		}
+	}
+	c.jetmesh(exitOK, "joiner now owns", "subs", "move", "flow-join", "joiner", "--to-inbox-url", c.Pool.Config().ConnString())
+	c.number(`update mesh.flow set state = 'done' returning 1`)
+	c.jetmesh(exitOK, "greeter now owns", "subs", "move", "joiner", "greeter", "--to-inbox-url", other)
+}
+
 func TestChangeToAnotherSchema(t *testing.T) {
 	c := newChangingMesh(t)
 	c.deploy("old", serviceCode{name: "mail", consumers: "mail", inbox: c.inbox()})
