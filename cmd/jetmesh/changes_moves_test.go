@@ -186,6 +186,17 @@ func TestCommandsRefuseAReplacedOriginal(t *testing.T) {
 	c.jetmesh(exitOK, "Not reached", "erase", "order", "1", "--yes", "--database-url", old)
 }
 
+func TestErasureNamesTheCopiesThatItLeaves(t *testing.T) {
+	c := newChangingMesh(t)
+	for _, want := range []string{"the tables of retired outboxes", "nats.outdated-"} {
+		t.Run(want, func(t *testing.T) {
+			if _, out, _ := runCommand(t, c.asOperator([]string{"erase", "order", "1", "--yes"})...); !strings.Contains(out, want) {
+				t.Errorf("the report lacks %q:\n%s", want, out)
+			}
+		})
+	}
+}
+
 func TestRunnerIsNotMovedAwayFromItsOpenFlows(t *testing.T) {
 	c := newChangingMesh(t)
 	c.deploy("runner", serviceCode{name: "flow-join", consumers: "flow-join", inbox: c.inbox()})

@@ -63,6 +63,8 @@ type placeReport struct {
 var unerasableData = []string{
 	"data that webhook receivers have stored",
 	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
+	"the tables of retired outboxes and of replaced databases: drop them, or run `jetmesh erase` there",
+	"the NATS stores that embedded.Run has set aside in its folder: delete nats.outdated-*",
 	"logs, traces, notifications and alerts that were sent, and reasons in the audit log and in bulk jobs",
 	"error texts of outcomes that wait for a stopped relay; it discards them when it runs",
 	"requests, results and errors of sagas, and events of other aggregates",
