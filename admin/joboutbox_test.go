@@ -113,6 +113,26 @@ func TestJobFollowsAnAdoptionAndNoClone(t *testing.T) {
 	copied.expect(id, client.JobResultComplete)
 }
 
+func TestJobsEndAsRefusedInAReplacedOriginal(t *testing.T) {
+	t.Parallel()
+	original := newJobsOutbox(t, meshtest.New(t)).relayed("orders")
+	original.stopRelay()
+	copied := newJobsOutbox(t, original.Copy())
+	meshtest.Await(t, "the adoption", func() bool {
+		a, err := copied.Operator.Adoption(t.Context())
+		return err == nil && copied.Operator.Adopt(t.Context(), a) == nil
+	})
+	skip := original.skip(original.pending())
+	erasure, err := original.EraseAggregate(t.Context(), handler.In[handler.None, client.EraseAction]{Body: &client.EraseAction{AggregateType: "member", AggregateId: "1"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, id := range []string{skip, erasure.Body.(client.ErasureJobs).Items[0].Id} {
+		original.work()
+		original.expect(id, client.JobResultRefused)
+	}
+}
+
 func TestJobOfTheSecondReleaseRunsWhereItsEventsAre(t *testing.T) {
 	t.Parallel()
 	shop := newJobsOutbox(t, meshtest.New(t)).relayed("orders")
