@@ -142,6 +142,79 @@ func TestChangeToAnotherDatabase(t *testing.T) {
 	}
 }
 
+func TestCommandsRefuseAReplacedOriginal(t *testing.T) {
+	c := newChangingMesh(t)
+	c.deploy("mail", serviceCode{name: "mail", consumers: "mail"})
+	c.AwaitStatus(c.write("mail", "order.created", "1"), outbox.StatusDispatched)
+	old := c.Pool.Config().ConnString()
+	copied, url := c.copyDatabase()
+	refuses := func(code int, want string, args ...string) {
+		t.Helper()
+		got, out, errs := runCommand(t, c.asOperator(args)...)
+		if got != code || !strings.Contains(strings.Join(strings.Fields(out+errs), " "), want) {
+			t.Errorf("%q: exit code %d, want %d and %q:\n%s%s", args, got, code, want, out, errs)
+		}
+	}
+	refuses(operate.ExitConflict, "is a copy", "subs", "move", "mail", "mailer", "--database-url", url)
+	refuses(operate.ExitConflict, "is a copy", "subs", "move", "mail", "mailer", "--inbox-url", url)
+	refuses(operate.ExitConflict, "is a copy", "subs", "rename", "mail", "mailer", "--database-url", url)
+
+	c.Env = copied
+	meshtest.Await(t, "the adoption", func() bool {
+		code, _, _ := runCommand(t, c.asOperator([]string{"outbox", "adopt", "--yes"})...)
+		return code == exitOK
+	})
+	c.relay(c.Env, "")
+	const replaced = "has replaced this database"
+	for _, command := range []string{
+		"erase order 1 --yes --skip-unfinished", "erase order 1 --dry-run", "topics retain order.created 400d --yes", "topology restore",
+		"topics unsubscribe flow-join waiver.signed --yes", "subs refill mail --owner --consumer mail --from 1h", "subs give-up mail --yes",
+		"subs rename mail mailer", "subs move mail mailer --no-inbox",
+	} {
+		refuses(operate.ExitConflict, replaced, append(strings.Fields(command), "--database-url", old)...)
+	}
+	for _, flag := range []string{"--inbox-url", "--to-inbox-url", "--outbox-url"} {
+		refuses(operate.ExitConflict, replaced, "subs", "move", "mail", "mailer", flag, old)
+	}
+	refuses(exitFailure, replaced, "doctor", "--database-url", old)
+	if _, out, _ := runCommand(t, c.asOperator([]string{"doctor", "--database-url", old})...); strings.Contains(out, "run `jetmesh serve`") {
+		t.Errorf("doctor advises a relay, which would refuse:\n%s", out)
+	}
+	c.jetmesh(exitOK, "mailer now owns mail", "subs", "move", "mail", "mailer", "--no-inbox")
+
+	c.jetmesh(exitOK, "detached", "outbox", "detach", "--yes", "--database-url", old)
+	c.jetmesh(exitOK, "Not reached", "erase", "order", "1", "--yes", "--database-url", old)
+}
+
+func TestErasureNamesTheCopiesThatItLeaves(t *testing.T) {
+	c := newChangingMesh(t)
+	for _, want := range []string{"the tables of retired outboxes", "nats.outdated-"} {
+		t.Run(want, func(t *testing.T) {
+			if _, out, _ := runCommand(t, c.asOperator([]string{"erase", "order", "1", "--yes"})...); !strings.Contains(out, want) {
+				t.Errorf("the report lacks %q:\n%s", want, out)
+			}
+		})
+	}
+}
+
+func TestRunnerIsNotMovedAwayFromItsOpenFlows(t *testing.T) {
+	c := newChangingMesh(t)
+	c.deploy("runner", serviceCode{name: "flow-join", consumers: "flow-join", inbox: c.inbox()})
+	c.jetmesh(exitOK, "outbox", "migrate", "up", "--schema", "events")
+	c.number(`insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, data, progress, history)
+		values (gen_random_uuid(), 'join', '1', 't', 'running', 'waiver', '{}', '{}', '[]') returning 1`)
+	other := pgtest.Pool(t, meshtest.Migrate).Config().ConnString()
+	for _, state := range []string{"running", "undoing", "dead"} {
+		c.number(`update mesh.flow set state = '` + state + `' returning 1`)
+		for _, target := range []string{other, "#events"} {
+			c.jetmesh(operate.ExitConflict, "has open flows", "subs", "move", "flow-join", "joiner", "--to-inbox-url", target)
+		}
+	}
+	c.jetmesh(exitOK, "joiner now owns", "subs", "move", "flow-join", "joiner", "--to-inbox-url", c.Pool.Config().ConnString())
+	c.number(`update mesh.flow set state = 'done' returning 1`)
+	c.jetmesh(exitOK, "greeter now owns", "subs", "move", "joiner", "greeter", "--to-inbox-url", other)
+}
+
 func TestChangeToAnotherSchema(t *testing.T) {
 	c := newChangingMesh(t)
 	c.deploy("old", serviceCode{name: "mail", consumers: "mail", inbox: c.inbox()})

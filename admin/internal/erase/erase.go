@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -62,6 +63,8 @@ type placeReport struct {
 var unerasableData = []string{
 	"data that webhook receivers have stored",
 	"backups, WAL archives, and disk blocks that Postgres and NATS have not reused yet",
+	"the tables of retired outboxes and of replaced databases: drop them, or run `jetmesh erase` there",
+	"the NATS stores that embedded.Run has set aside in its folder: delete nats.outdated-*",
 	"logs, traces, notifications and alerts that were sent, and reasons in the audit log and in bulk jobs",
 	"error texts of outcomes that wait for a stopped relay; it discards them when it runs",
 	"requests, results and errors of sagas, and events of other aggregates",
@@ -105,6 +108,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 		sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
+		return report, err
+	}
+	if err := outboxaccess.Private.RefuseReplaced(ctx, x.operator()); err != nil {
 		return report, err
 	}
 	if x.listed, err = x.listedSources(ctx); err != nil {
@@ -238,6 +244,10 @@ func (x *erasure) eraseDerived(ctx context.Context) error {
 
 func (x *erasure) db() readcommitted.DB { return readcommitted.DB{Pool: x.DB} }
 
+func (x *erasure) operator() outbox.Operator {
+	return outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}
+}
+
 // addEvent records an event or command of the aggregate, and the subscriptions that receive it.
 func (x *erasure) addEvent(id, consumer string, unfinished bool) {
 	x.ids[id] = true
@@ -279,7 +289,7 @@ func (x *erasure) rows(ctx context.Context) ([]func() error, error) {
 	}
 	return x.findRows(ctx, rowsToErase, func(id string, unfinished bool) (err error) {
 		if unfinished {
-			_, err = outbox.Operator{DB: x.DB, Mesh: x.Mesh, Schema: x.Schema}.Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
+			_, err = x.operator().Skip(sibling.ClearingAway(ctx), id, outbox.Action{By: x.By})
 		}
 		if err != nil && !errors.As(err, new(*outbox.StateError)) { // a StateError means that the event has settled since the search
 			return err
