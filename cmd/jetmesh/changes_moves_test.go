@@ -27,6 +27,8 @@ import (
 func (c *changingMesh) copyDatabase() (_ *meshtest.Env, url string) {
 	c.stopTraffic()
 	c.stopRelay()
+	// A relay has only a second to release its lease, and a copy with a lease counts as incomplete.
+	c.number(`update mesh.meta set lease_holder = null, lease_until = null returning 1`)
 	c.write("mail", "order.created", "")
 	clone := c.Copy()
 	return clone, clone.Pool.Config().ConnString()
