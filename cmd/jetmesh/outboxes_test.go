@@ -93,6 +93,7 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	stopRelay()
 	billing.Write(meshtest.Event("nobody"))
 	says("doctor"+direct, -1, "Warnings and errors of 1 other outbox", "relay.lease billing")
+	says("doctor --schema unmigrated"+direct, -1, "Warnings and errors of 2 outboxes of the mesh")
 	says("doctor --outbox billing", -1, "relay.lease")
 	says("outbox retire billing --yes", 5, "running admin server")
 }
