@@ -10,6 +10,8 @@ import (
 
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -29,6 +31,8 @@ const replayInterruptedAfter = time.Minute
 // record's generation by compare-and-set, updates the row if the subscription is the owner, sends the event, and
 // then deletes the dead letter. Of several concurrent calls one wins, and the others get a [StateError]. After an
 // interruption the dead letter remains, and may be replayed again a minute later.
+//
+// If the owner has HoldOnFailure and the event is another outbox's, the dead letter remains until the event is settled.
 //
 // It returns [mesh.ErrNoDeadLetter] if no dead letter has that sequence. It returns a StateError if the event has been
 // settled since, if it was replayed and has a newer dead letter, or if the subscription no longer exists.
@@ -123,6 +127,14 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 	if row.ContentType == mesh.ErasedContentType { // an erasure deletes dead letters last, and may have been interrupted
 		return refuse(row.Status, "its payload was erased")
 	}
+	// An owner with HoldOnFailure returns a replay to its row, and the row's relay sends it in its turn.
+	returned := owns && !ours && s.Durable != nil && s.Durable.HoldOnFailure
+	rowLost := false
+	if returned {
+		if rowLost, err = o.admitLostRow(ctx, &letter); err != nil {
+			return DeadReplay{}, err
+		}
+	}
 	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
 		next = nextRecord(OpReplay, *next, row.Generation, a, now)
@@ -141,10 +153,17 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 			return DeadReplay{}, err
 		}
 	}
-	if err := o.publishReplay(ctx, &s, letter.Event, next); err != nil {
+	publish := o.publishReplay
+	if rowLost {
+		publish = o.publishWithoutRow
+	}
+	if err := publish(ctx, &s, letter.Event, next); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
 	}
 	done := DeadReplay{EventID: letter.ID, Subscription: s.Name, Generation: next.Generation}
+	if returned && !rowLost { // the other outbox may have lost the row, and then the letter is the only copy
+		return done, nil
+	}
 	if err := o.Mesh.DiscardDeadLetter(ctx, seq); err != nil && !errors.Is(err, mesh.ErrNoDeadLetter) {
 		return done, fmt.Errorf("outbox: the event was replayed, its dead letter stays: %w", err)
 	}
@@ -166,6 +185,35 @@ func (o Operator) checkLetterOfOwner(ctx context.Context, letter *mesh.DeadLette
 		return err
 	}
 	return &StateError{Op: OpReplay, EventID: letter.ID, Status: rec.Status, Reason: "it was skipped in outbox " + o.outboxName(ctx, letter.Source) + ": replay it there"}
+}
+
+// admitLostRow reports whether a dead letter without a row here is this outbox's, as after a restore. The relay cannot
+// keep its replay in order, so admitLostRow refuses while an earlier event of the aggregate is unsettled.
+func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lost bool, err error) {
+	own, err := o.schema().Sources(ctx, o.db())
+	if err != nil || !own.Owns(letter.Source) {
+		return false, err
+	}
+	var waits bool
+	err = o.db().QueryRow(ctx, o.schema().SQL(hasFollowers), letter.AggregateID, 0, letter.Sequence, letter.AggregateType, letter.Consumer, true).Scan(&waits)
+	if err != nil {
+		return false, fmt.Errorf("outbox: replay dead letter %d: %w", letter.Seq, err)
+	}
+	if waits {
+		return false, &StateError{Op: OpReplay, EventID: letter.ID, Status: StatusFailed,
+			Reason: "it has no row to wait in, and would overtake an earlier event of its aggregate: wait for that event, or replay or skip it first"}
+	}
+	return true, nil
+}
+
+// publishWithoutRow sends a replay that an owner with HoldOnFailure runs at once. It has its own message id, because the
+// owner may have returned an earlier message of this generation.
+func (o Operator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+	e = replayOf(e, to, rec)
+	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)+"#lost")
+	msg.Header.Set(sibling.HeaderAfter, sibling.AfterNothing)
+	_, errs := natsconn.Of(o.Mesh.JetStream()).PublishAll(ctx, msg)
+	return cmp.Or(errs...)
 }
 
 func (o Operator) outboxName(ctx context.Context, source string) string {

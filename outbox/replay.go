@@ -84,13 +84,17 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 
 // publishReplay sends an event to one subscription, in the generation of its record.
 func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+	return o.sendTo(ctx, to, "", new(Refilled), replayOf(e, to, rec))
+}
+
+func replayOf(e mesh.Event, to *mesh.SubscriptionState, rec *mesh.Record) mesh.Event {
 	e.Generation = rec.Generation
 	e.Failures = 0
 	e.LastAttempt = 0
 	if to.Kind == mesh.KindOwner {
 		e.Failures = rec.RetryCount
 	}
-	return o.sendTo(ctx, to, "", new(Refilled), e)
+	return e
 }
 
 // sendTo publishes events to one subscription only, and counts them in done. A refill does not raise the records'

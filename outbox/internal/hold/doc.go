@@ -27,6 +27,8 @@
 //   - A held event that is skipped or erased stops being a predecessor, and the head goes on holding the others.
 //   - A process is killed or loses its lease: its successor remembers no success, and returns the followers.
 //   - The relay is killed, or NATS is wiped: every step is one transaction, and no state lies outside the rows.
+//   - A restore loses rows: their held and returned events are gone, and their heads hold nothing. The replay of such a
+//     head's dead letter says "after nothing".
 //   - Predecessors are looked up in one outbox, so an aggregate id in another outbox is not held.
 //   - The option is switched off: the scan releases all rows, and until then new rows are held behind them.
 //   - A relay before 0.3 names no predecessor, so the process returns its messages. That relay reads "held" as

@@ -274,6 +274,80 @@ func TestMessageWithoutAPredecessorIsReturned(t *testing.T) {
 	e.expectAllInOrder()
 }
 
+// loseRow waits for an exhausted event's dead letter, and deletes its row, as a restore of an older backup does.
+func (e *env) loseRow(id string) (letter uint64) {
+	e.t.Helper()
+	meshtest.Await(e.t, "the dead letter", func() bool {
+		e.must(e.mesh.EachDeadLetter(e.t.Context(), mesh.DeadFilter{}, func(d mesh.DeadLetter) error {
+			if d.ID == id {
+				letter = d.Seq
+			}
+			return nil
+		}))
+		return letter > 0
+	})
+	_, err := e.Pool.Exec(e.t.Context(), `delete from mesh.outbox where id = $1`, id)
+	e.must(err)
+	return letter
+}
+
+func (e *env) awaitAcks() {
+	e.t.Helper()
+	meshtest.Await(e.t, "a durable without unacked messages", func() bool {
+		s, err := e.mesh.Subscription(e.t.Context(), "ledger")
+		return err == nil && s.Durable.Lag() == 0
+	})
+}
+
+func TestDeadLetterWithoutARowIsReplayed(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(1)
+	letter := e.loseRow(ids[0])
+	e.setFails(nil)
+	_, err := e.op.ReplayDead(t.Context(), letter, outbox.Action{})
+	e.must(err)
+	e.awaitAcks()
+	e.expectBooked("a", 1)
+}
+
+func TestDeadLetterWithoutARowOvertakesNoEvent(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(2)
+	e.setFails(func(string, int) error { return errDown })
+	_, err := e.op.Skip(t.Context(), ids[0], outbox.Action{})
+	e.must(err)
+	e.awaitRows(exhausted, 1)
+	letter := e.loseRow(ids[1])
+	e.replay(ids[0])
+	e.awaitRows(exhausted, 1)
+	e.setFails(nil)
+	if _, err := e.op.ReplayDead(t.Context(), letter, outbox.Action{}); !errors.As(err, new(*outbox.StateError)) {
+		t.Fatalf("replay behind an exhausted event: %v, want a StateError", err)
+	}
+	e.replay(ids[0])
+	e.awaitRows(unsettled, 0)
+	_, err = e.op.ReplayDead(t.Context(), letter, outbox.Action{})
+	e.must(err)
+	e.awaitAcks()
+	e.expectBooked("a", 1, 2)
+}
+
+func TestReplayAtAnotherOutboxKeepsTheDeadLetter(t *testing.T) {
+	e := newEnv(t)
+	ids, _ := e.start(1)
+	letter := e.loseRow(ids[0])
+	e.setFails(nil)
+	other := envOf(t, meshtest.On(t, meshtest.New(t).Pool, e.NC))
+	job := outbox.Action{ID: "job"} // repeats its replay without waiting a minute
+	_, err := other.op.ReplayDead(t.Context(), letter, job)
+	e.must(err)
+	e.awaitAcks()
+	_, err = e.op.ReplayDead(t.Context(), letter, job)
+	e.must(err)
+	e.awaitAcks()
+	e.expectBooked("a", 1)
+}
+
 func TestOptionIsRefusedWhereItCannotHold(t *testing.T) {
 	e := newEnv(t)
 	refused := func(err error, want string) {
