@@ -45,3 +45,29 @@ func TestHeldEventsAreNamedWithTheirHead(t *testing.T) {
 		}
 	}
 }
+
+func TestOverviewNamesDeadLettersWithoutRows(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("the bank is down"))
+	}))
+	env.Relay(outbox.RelayConfig{})
+	lost := env.Write(meshtest.Event("ledger"), meshtest.Event("ledger"))[0].Row.ID
+	env.AwaitCount(outbox.StatusFailed, 2)
+	if _, err := env.Pool.Exec(t.Context(), `delete from mesh.outbox where id = $1`, lost); err != nil {
+		t.Fatal(err)
+	}
+	body := s.awaitText(base+"/overview", "ledger has 1 dead letter without a row")
+	if want := "dead ls --subscription ledger"; !strings.Contains(string(body), want) {
+		t.Errorf("got %s, want %s in it", body, want)
+	}
+	err := m.EachDeadLetter(t.Context(), mesh.DeadFilter{}, func(d mesh.DeadLetter) error { return m.DiscardDeadLetter(t.Context(), d.Seq) })
+	if err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "an overview without the discarded letter", func() bool {
+		return !strings.Contains(string(s.ask("GET", base+"/overview", "").body), "without a row")
+	})
+}

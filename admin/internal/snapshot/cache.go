@@ -71,6 +71,7 @@ type Snapshot struct {
 	Failures         []outbox.FailureGroup  // failure groups of this outbox
 	unlistedFailures []outbox.FailureGroup  // sums of the groups that do not fit in Failures
 	Held             []outbox.HeldAggregate // up to MaxHeld, oldest first
+	LostRows         []mesh.DeadLetter      // owners' dead letters without a row; up to MaxLostRows, latest first
 	Overdue          []overdue.Group        // scheduled events that are past their time
 	Recurring        []recurring.Group      // recurring events in trouble
 	TopicLog         topicwatch.Log
@@ -198,6 +199,11 @@ func (c *Cache) refresh(ctx context.Context) {
 	if results[NATSServer] == nil {
 		c.readTopics(ctx, &snap)
 		c.readHealth(ctx, &snap)
+	}
+	if results[NATSServer] == nil && results[PostgresServer] == nil {
+		if err := c.readLostRows(ctx, &snap); err != nil {
+			c.log.Debug().Err(err).Msg("cannot look for dead letters without rows")
+		}
 	}
 	if ctx.Err() != nil {
 		return

@@ -1,8 +1,10 @@
 package view
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 
@@ -53,6 +55,22 @@ func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]meshtype.De
 		}
 	}
 	return list, nil
+}
+
+// DeadAtOwners returns the ids of one outbox's events that are unsettled at their owner and may have a dead letter, the
+// latest letter first. own lists the outbox's source ids.
+func (v *View) DeadAtOwners(own []string) []string {
+	latest := map[string]uint64{}
+	v.mu.Lock()
+	if len(v.dead) > 0 {
+		for _, r := range v.mirror.Data().records {
+			if seqs := v.dead[r.EventID]; len(seqs) > 0 && !r.Closed() && slices.Contains(own, r.Source) && !v.isTapLocked(r.Subscription) {
+				latest[r.EventID] = seqs[len(seqs)-1]
+			}
+		}
+	}
+	v.mu.Unlock()
+	return slices.SortedFunc(maps.Keys(latest), func(a, b string) int { return cmp.Compare(latest[b], latest[a]) })
 }
 
 func (v *View) forgetDead(eventID string, seq uint64) {
