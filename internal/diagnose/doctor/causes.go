@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/pg/pgrights"
 )
 
 // causes are the checks whose errors stop the flow of events. Each may be the cause of the later ones.
@@ -105,12 +106,16 @@ var checkFailingProcesses = check{"process.failing", func(ctx context.Context, e
 	return findings, err
 }}
 
-// checkLostDocuments ignores errors: other checks report the servers, and a read-only user may not read the copy.
+// checkLostDocuments ignores the errors of servers, which other checks report.
 var checkLostDocuments = check{"admin.backup", func(ctx context.Context, e *examination) ([]Finding, error) {
 	if e.Lost == nil || e.db == nil || e.m == nil || e.tableLocked {
 		return nil, nil
 	}
-	if n, _ := e.Lost(ctx, e.db, e.m); n > 0 {
+	n, err := e.Lost(ctx, e.db, e.m)
+	if pgrights.DescribeDenial(err) != "" {
+		return []Finding{ok("not checked: this user may not read the copy of tokens, rules and endpoints; `jetmesh overview` names their loss")}, nil
+	}
+	if n > 0 {
 		return []Finding{ok("NATS has lost %d tokens, notification rules or webhook endpoints, or their latest changes: they do nothing, or work as they did earlier", n).
 			level(Warning, "run `jetmesh topology restore`").fact("lost", n).stopsWork()}, nil
 	}

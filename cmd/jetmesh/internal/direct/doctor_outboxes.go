@@ -99,15 +99,19 @@ func checkOtherOutboxes(ctx context.Context, s *settings.Settings, own doctor.Re
 	why := "give --admin-url and a token to check them"
 	if s.Origins[settings.AdminURLFlag] != "" || s.Admin.Token != "" || s.Admin.TokenFile != "" {
 		findings, others, err := otherFindings(ctx, s, source)
+		counted := operate.Count(others, "other outbox", "other outboxes")
+		if source == "" { // unknown, so this outbox may be among them
+			counted = operate.Count(others, "outbox", "outboxes") + " of the mesh"
+		}
 		switch {
 		case err != nil:
 			why = operate.AsProblem(err, false).Detail
 		case others == 0:
 			return nil
 		case len(findings) == 0:
-			return &othersReport{Text: operate.Count(others, "other outbox has", "other outboxes have") + " no warnings or errors."}
+			return &othersReport{Text: "The admin servers of " + counted + " report no warnings or errors."}
 		default:
-			return &othersReport{"Warnings and errors of " + operate.Count(others, "other outbox", "other outboxes") + ", which the exit code does not cover:", findings}
+			return &othersReport{"Warnings and errors of " + counted + ", which the exit code does not cover:", findings}
 		}
 	}
 	if running+silent == 0 {
