@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -28,6 +29,7 @@ type changingMesh struct {
 	admin         *mesh.Mesh
 	stopRelay     func()
 	stopTraffic   func()
+	unsure        []string    // events that a recovery may deliver once more
 	broken        atomic.Bool // while set, events of the aggregate "bad" fail
 
 	mu      sync.Mutex
@@ -272,7 +274,7 @@ func (c *changingMesh) eachOnce() {
 	c.AwaitCount(outbox.StatusFailed, 0)
 	c.drained()
 	for i, id := range c.written {
-		if n := c.count(c.effects, id); n != 1 {
+		if n := c.count(c.effects, id); n != 1 && (n != 2 || !slices.Contains(c.unsure, id)) {
 			c.t.Errorf("event %d of %d had its effect %d times", i, len(c.written), n)
 		}
 	}

@@ -27,8 +27,6 @@ import (
 func (c *changingMesh) copyDatabase() (_ *meshtest.Env, url string) {
 	c.stopTraffic()
 	c.stopRelay()
-	// A relay has only a second to release its lease, and a copy with a lease counts as incomplete.
-	c.number(`update mesh.meta set lease_holder = null, lease_until = null returning 1`)
 	c.write("mail", "order.created", "")
 	clone := c.Copy()
 	return clone, clone.Pool.Config().ConnString()
@@ -126,6 +124,8 @@ func TestChangeToAnotherDatabase(t *testing.T) {
 			c.works("mail")
 			c.Env, _ = c.copyDatabase()
 			if serveFirst {
+				// With a new id, nothing proves that the copy is complete. So its relay distrusts the successes in flight.
+				c.check(c.Pool.QueryRow(t.Context(), `select array_agg(id::text) from mesh.outbox where status in ('dispatching', 'failed')`).Scan(&c.unsure))
 				var out output
 				stop := c.Run("serve", func(ctx context.Context) error {
 					runHere(ctx, t, c.asOperator([]string{"serve", "--roles", "saga", "--adopt-copy"}), &out, io.Discard)

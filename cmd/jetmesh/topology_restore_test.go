@@ -104,7 +104,7 @@ func (m *lossyMesh) configured() string {
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	backlog := regexp.MustCompile(`(?s)"(pending|waiting)": \d+|"health": \{.*?\n      \}`) // these change when a restored queue is refilled
+	backlog := regexp.MustCompile(`(?s),\s*"(pending|waiting)": \d+|"health": \{.*?\n      \}`) // these change when a restored queue is refilled
 	return string(text) + m.expect(exitOK, "", "", "rules ls -o json") + backlog.ReplaceAllString(m.expect(exitOK, "", "", "webhooks ls -o json"), "")
 }
 
