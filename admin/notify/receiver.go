@@ -6,8 +6,10 @@ import (
 	"net/mail"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 
+	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
 
@@ -138,23 +140,33 @@ func (to Receiver) Shown() Receiver {
 }
 
 // restoreMasked restores the stored target and secret of receivers that a client sent back in masked form. Clients
-// of release 0.1 omit the secret instead.
-func (r *Rule) restoreMasked(old []Receiver) {
-	taken := make([]bool, len(old))
+// of release 0.1 omit the secret instead. Receivers that look alike are matched by their order, so all or none of them
+// must come back masked.
+func (r *Rule) restoreMasked(old []Receiver) error {
+	old = slices.Clone(old)
 	for _, sameFormat := range []bool{true, false} {
+		fits := func(given, stored Receiver) bool {
+			return given.Kind == KindWebhook && stored.Kind == KindWebhook && given.Target == stored.Shown().Target &&
+				(!sameFormat || stored.Format == cmp.Or(given.Format, FormatJSON))
+		}
+		restored := map[int]Receiver{} // by index, as they were given
+		for i, given := range r.Receivers {
+			j := slices.IndexFunc(old, func(stored Receiver) bool { return fits(given, stored) })
+			if j < 0 {
+				continue
+			}
+			r.Receivers[i].Target = old[j].Target
+			if sameFormat && (given.Secret == "" || given.Secret == mask) {
+				r.Receivers[i].Secret = old[j].Secret
+			}
+			restored[i] = given
+			old = slices.Delete(old, j, j+1)
+		}
 		for i := range r.Receivers {
-			to := &r.Receivers[i]
-			for j, o := range old {
-				if taken[j] || to.Kind != KindWebhook || o.Kind != KindWebhook || o.Shown().Target != to.Target || sameFormat && o.Format != cmp.Or(to.Format, FormatJSON) {
-					continue
-				}
-				to.Target = o.Target
-				taken[j] = true
-				if sameFormat && (to.Secret == "" || to.Secret == mask) {
-					to.Secret = o.Secret
-				}
-				break
+			if slices.ContainsFunc(old, func(left Receiver) bool { return fits(restored[i], left) }) {
+				return &mesh.FieldError{Field: fmt.Sprintf("receivers.%d.target", i), Reason: "is masked, and could mean several receivers on this host: give the whole URL"}
 			}
 		}
 	}
+	return nil
 }

@@ -105,7 +105,7 @@ func (s Rules) Create(ctx context.Context, r Rule, by string) (Rule, error) {
 }
 
 // Update replaces the rule with r's id if its revision matches; revision 0 matches any. A webhook target in the masked
-// form of [Receiver.Shown] keeps its stored value.
+// form of [Receiver.Shown] keeps its stored value, unless it could mean several.
 func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	old, err := s.Get(ctx, r.ID)
 	if err != nil {
@@ -114,7 +114,9 @@ func (s Rules) Update(ctx context.Context, r Rule, by string) (Rule, error) {
 	if r.Revision != 0 && r.Revision != old.Revision {
 		return Rule{}, mesh.ErrConflict
 	}
-	r.restoreMasked(old.Receivers)
+	if err := r.restoreMasked(old.Receivers); err != nil {
+		return Rule{}, err
+	}
 	if err := r.normalize(); err != nil {
 		return Rule{}, err
 	}

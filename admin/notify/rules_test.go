@@ -232,3 +232,37 @@ func TestNothingIsLostWhileNobodyRuns(t *testing.T) {
 		}
 	}
 }
+
+func TestMaskedTargetThatFitsSeveralReceiversIsRefused(t *testing.T) {
+	t.Parallel()
+	m, _ := newMesh(t)
+	rules := notify.NewRules(m)
+	const first, second, masked = "https://chat.example.com/old", "https://chat.example.com/oncall", "https://chat.example.com/…"
+	to := func(format, target string) notify.Receiver {
+		return notify.Receiver{Kind: notify.KindWebhook, Format: format, Target: target}
+	}
+	type list = []notify.Receiver
+	channels, mixed := list{to("slack", first), to("slack", second)}, list{to("slack", first), to("text", second)}
+	for name, test := range map[string]struct {
+		old, given, want list
+		refused          string
+	}{
+		"one removed":          {old: channels, given: list{to("slack", masked)}, refused: "receivers.0.target"},
+		"one replaced":         {old: channels, given: list{to("slack", first+"2"), to("slack", masked)}, refused: "receivers.1.target"},
+		"one in a new format":  {old: channels, given: list{to("text", masked), to("slack", masked)}, refused: "receivers.1.target"},
+		"neither's format":     {old: mixed, given: list{to("teams", masked)}, refused: "receivers.0.target"},
+		"both kept":            {old: channels, given: list{to("slack", masked), to("slack", masked)}, want: channels},
+		"both in a new format": {old: channels, given: list{to("text", masked), to("text", masked)}, want: list{to("text", first), to("text", second)}},
+		"told apart by format": {old: mixed, given: list{to("text", masked)}, want: mixed[1:]},
+	} {
+		r, err := rules.Create(t.Context(), notify.Rule{Name: name, Source: notify.SourceSagaDead, Receivers: test.old}, "ann")
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.Receivers = test.given
+		r, err = rules.Update(t.Context(), r, "bob")
+		if strings.Join(wrongFields(err), " ") != test.refused || !slices.Equal(r.Receivers, test.want) {
+			t.Errorf("%s: got %v, %v; want %v, or a refusal of %q", name, r.Receivers, err, test.want, test.refused)
+		}
+	}
+}
