@@ -178,7 +178,7 @@ func (e *Endpoint) complete() error {
 	if _, err := compile(e.Transform); err != nil {
 		wrong("transform", "is not a valid CEL expression over event and data: %.300s", err)
 	}
-	if o := e.Settings.OAuth; o != nil && strings.HasSuffix(o.TokenURL, Hidden) {
+	if o := e.Settings.OAuth; o != nil && strings.Contains(o.TokenURL, Hidden) {
 		wrong("oauth.tokenUrl", "is a masked value: give the full URL")
 	}
 	if e.DefaultScheme {
@@ -196,11 +196,11 @@ func (e *Endpoint) complete() error {
 	}
 	if e.Settings.URL == "" {
 		wrong("url", "is missing")
-	} else if strings.HasSuffix(e.Settings.URL, Hidden) {
+	} else if strings.Contains(e.Settings.URL, Hidden) {
 		wrong("url", "is a masked value: give the full URL")
 	}
 	for name, value := range e.Settings.Headers {
-		if value == Hidden {
+		if strings.Contains(value, Hidden) {
 			wrong("headers", "have only a masked value for %.60q: give the value again, also when the URL leads to another host", name)
 		}
 	}

@@ -260,6 +260,22 @@ func TestRegistryRejectsInvalidEndpoints(t *testing.T) {
 	if _, err := f.registry.Update(t.Context(), elsewhere, "bob"); err == nil || !strings.Contains(err.Error(), "headers have only a masked value") {
 		t.Errorf("Update to another host with masked headers = %v, want a refusal", err)
 	}
+	for want, edit := range map[string]func(*webhook.Endpoint){
+		"url is a masked value":            func(s *webhook.Endpoint) { s.URL += "/v2" },
+		"headers have only a masked value": func(s *webhook.Endpoint) { s.Headers["Authorization"] = "Bearer " + endpoints.Hidden },
+		"oauth.tokenUrl is a masked value": func(s *webhook.Endpoint) {
+			s.Headers = nil
+			s.OAuth = &webhook.OAuth{TokenURL: s.URL + "/v2", ClientID: "shop", ClientSecret: "s3cr3t"}
+		},
+	} {
+		partly := changed.Shown()
+		partly.Revision = 0
+		partly.Settings.Secrets = nil
+		edit(&partly.Settings)
+		if _, err := f.registry.Update(t.Context(), partly, "bob"); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("Update with a partly masked value = %v, want %q", err, want)
+		}
+	}
 	changed.Consumers = []string{"orders"}
 	if _, err := f.registry.Update(t.Context(), changed, "bob"); err == nil || !strings.Contains(err.Error(), "consumers cannot be changed") {
 		t.Errorf("Update with other consumers = %v, want a refusal", err)
