@@ -89,6 +89,18 @@ func TestRecurringEventIsFoundInItsOutbox(t *testing.T) {
 	shop.expect(3, "", "give --outbox billing", "recurring rm invoices")
 }
 
+func TestRecordIsNotCalledMissingWhileAnOutboxDoesNotAnswer(t *testing.T) {
+	t.Parallel()
+	shop := operated(t)
+	billing := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.NC) // has no admin server
+	billing.Relay(outbox.RelayConfig{})
+	id := billing.Write(meshtest.Event("mail"))[0].Row.ID
+	shop.await("otherOutboxes", "events ls -o json")
+	for _, line := range []string{"events show " + id, "events replay " + id, "events wait " + id, "recurring pause invoices"} {
+		shop.expect(7, "", "Another outbox may have it", line)
+	}
+}
+
 func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	t.Parallel()
 	billing := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "billing" })

@@ -72,6 +72,15 @@ func isNotFound(err error) bool {
 	return ok && e.Code == client.CodeNotFound
 }
 
+// unsearched replaces the error for a missing record if an outbox did not answer. A script must not conclude that the
+// record does not exist.
+func unsearched(missing *operate.Error, advice string) *operate.Error {
+	e := operate.Unreachable("not in this outbox")
+	e.Target = missing.Target
+	e.Advice = advice
+	return e
+}
+
 // inItsOutbox calls do for a record. If this outbox lacks the record and one other has it, do runs again in that outbox.
 func (c *adminCall) inItsOutbox(k resource, id string, do func() error) error {
 	return c.inFoundOutbox(k, outboxFinders[k.command], id, do)
@@ -96,6 +105,9 @@ func (c *adminCall) inFoundOutbox(k resource, find outboxFinder, id string, do f
 		advised.Advice = "No other outbox has it."
 	case ok:
 		advised.Advice = "Another outbox may have it: " + strings.TrimSuffix(unanswered.Detail, ".") + "."
+		if unanswered.Code == client.CodeUnavailable || unanswered.Code == client.CodeTimeout {
+			return unsearched(missing, advised.Advice)
+		}
 	case failed != nil:
 		return err
 	case len(found) > 1:

@@ -75,6 +75,7 @@ func (c *adminCall) waitForEvent(id, subscriber string, until time.Time) (answer
 		for _, other := range c.otherOutboxes() {
 			c.ctx = client.WithOutbox(c.ctx, other.Name)
 			if other.Admin != "running" {
+				missing = unsearched(missing, "Another outbox may have it: "+other.Name+" did not answer.")
 				continue
 			}
 			if failed, ok := errors.AsType[*operate.Error](ask()); !ok || failed.Exit != operate.ExitNotFound {
