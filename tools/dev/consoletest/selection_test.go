@@ -157,3 +157,18 @@ func TestGroupThatAFilterHidesIsNotCalledHandled(t *testing.T) {
 	b.open(hiding)
 	b.sees("The filters hide this group")
 }
+
+func TestUntickingARowEndsAllMatching(t *testing.T) {
+	t.Parallel()
+	s, _ := exhaustedReceipts(t)
+	b := newTab(t, s.base, desk)
+	b.open("/events?exhausted=true")
+	b.sees("O-70002")
+	b.press("Select this page")
+	b.press("Select all matching")
+	b.sees("Keep only the 2 selected")
+	b.press("Select receipt.requested for order O-70001")
+	b.gone("All matching")
+	b.press("Replay")
+	b.sees("Replay 1 event?")
+}

@@ -22,7 +22,9 @@ const page = 200;
 
 /** What can be done with the rows that are selected, or with all that the filters show. */
 export function Bulk({ kind, rows, selection, after }: { kind: Kind; rows: readonly Row[]; selection: Selection; after: () => void }): JSX.Element {
-  const [all, setAll] = useState(false);
+  // Any change of the ticks makes a new selection, and so ends "all matching".
+  const [widened, widen] = useState<Selection>();
+  const all = widened === selection;
   const [reading, setReading] = useState(false);
   const filter = asked(kind.filters);
   const filtered = Object.keys(filter).length > 0 || exhaustedAsked() !== undefined;
@@ -70,8 +72,8 @@ export function Bulk({ kind, rows, selection, after }: { kind: Kind; rows: reado
       </Menu>
       <span class="sep not-small" />
       {all
-        ? <button class="link not-small" type="button" onClick={() => setAll(false)}>Keep only the {number(selection.size)} selected</button>
-        : <button class="link not-small" type="button" aria-disabled={!filtered || undefined} onClick={() => (filtered ? setAll(true) : say({ text: `Add a filter first. Without one, every ${kind.noun} would be selected.`, bad: true }))}>Select all matching</button>}
+        ? <button class="link not-small" type="button" onClick={() => widen(undefined)}>Keep only the {number(selection.size)} selected</button>
+        : <button class="link not-small" type="button" aria-disabled={!filtered || undefined} onClick={() => (filtered ? widen(selection) : say({ text: `Add a filter first. Without one, every ${kind.noun} would be selected.`, bad: true }))}>Select all matching</button>}
       <button class="btn btn-quiet btn-icon" type="button" aria-label="Clear selection" onClick={selection.clear}><Icon name="x" /></button>
     </div>
   );
