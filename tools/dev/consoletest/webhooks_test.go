@@ -5,6 +5,7 @@ package consoletest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -86,4 +87,38 @@ func TestTimelineKeepsAnEndpointApartFromAConsumerOfItsName(t *testing.T) {
 	if strings.Contains(b.text(), "Delivered to fees: exhausted") {
 		t.Error("the endpoint got the handler's dead letter")
 	}
+}
+
+func TestEndpointPageDoesNotCallFilteredEventsDelivered(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	e, err := s.admin.Service.Endpoints.Create(t.Context(), endpoints.Endpoint{
+		Name: "acme", Consumers: []string{"orders"}, Match: map[string]string{"region": "eu"},
+		Settings: webhook.Endpoint{URL: s.base, Secrets: []webhook.Secret{{Value: "a long secret"}}},
+	}, "test")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runner, err := endpoints.NewRunner(endpoints.RunnerConfig{Conn: s.env.NC, Mesh: mesh.Config{Logger: s.env.Log}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.env.Run("endpoints", runner.Run)
+	// An earlier server has recorded the last minutes, so the chart need not wait for one.
+	counters := fmt.Appendf(nil, `{"subs":{%q:[0,0,0]},"handled":{%[1]q:155}}`, endpoints.SubscriptionOf(e.ID))
+	m := s.admin.Service.Mesh
+	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
+	for ago := range int64(3) {
+		key := fmt.Sprint("rate.", time.Now().Unix()/60-2-ago)
+		meshtest.Await(t, "the bucket", func() bool {
+			_, err := bucket.Put(t.Context(), key, counters, 0, time.Hour)
+			return err == nil || errors.Is(err, mesh.ErrConflict)
+		})
+	}
+
+	b := newTab(t, s.base, desk)
+	b.open("/webhooks/" + e.ID)
+	b.sees("No deliveries yet")
+	b.sees("handled or filtered out")
+	b.gone("is accepting events")
 }

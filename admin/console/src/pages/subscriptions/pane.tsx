@@ -119,6 +119,7 @@ function PausedBy({ audit }: { audit: Live<Audit> }): JSX.Element | null {
 
 export function LastHour({ subscription }: { subscription: string }): JSX.Element {
   const live = useLive(`rates ${subscription}`, (signal) => ask(api.GET('/api/v1/admin/outbox/rates', { params: { query: { subscription } }, signal })), { every: 15 * second });
+  const handled = endpointOf(subscription) ? 'handled or filtered out' : 'handled'; // an endpoint also acks the events that it does not send
   return (
     <section class="sec" aria-label="Last hour">
       <Part live={live} what="the last hour" rows={2}>{({ items }) => {
@@ -126,9 +127,9 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
         if (!last) return <p class="dim">Collecting the first minute of data.</p>;
         return (
           <Chart
-            label="Events handled and pending per minute in the last hour" unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
-            title={<><a><b>{number(last.handled)}</b> handled</a> <a><b>{number(last.lag)}</b> pending</a></>}
-            lines={[{ word: 'handled', values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'pending', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
+            label={`Events ${handled} and pending per minute in the last hour`} unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
+            title={<><a><b>{number(last.handled)}</b> {handled}</a> <a><b>{number(last.lag)}</b> pending</a></>}
+            lines={[{ word: handled, values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'pending', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />
         );
       }}</Part>

@@ -89,7 +89,7 @@ function Matter({ endpoint: e, last }: { endpoint: Endpoint; last: Attempt | und
       <p class="dim">
         {!e.enabled && <>Disabled by {e.enabledChangedBy || 'an operator'} <Ago at={e.enabledChangedAt} /> ago{e.enabledReason && `: ${e.enabledReason}`}. Events wait until it is enabled.</>}
         {e.enabled && e.pausedUntil && <>The endpoint asked for a pause until <At at={e.pausedUntil} />. Events wait until then.{answer}</>}
-        {e.enabled && !e.pausedUntil && (e.failingSince ? <>Failing for <Ago at={e.failingSince} />. Deliveries are retried automatically.{answer}</> : <>{word === 'healthy' && 'The endpoint is accepting events.'}{answer}</>)}
+        {e.enabled && !e.pausedUntil && (e.failingSince ? <>Failing for <Ago at={e.failingSince} />. Deliveries are retried automatically.{answer}</> : <>{word === 'healthy' && last && 'The endpoint is accepting events.'}{answer}</>)}
       </p>
       <Conditions health={e.health} except={e.pausedUntil ? ['paused', 'disabled', 'retrying'] : ['disabled', 'retrying']} />
     </>
