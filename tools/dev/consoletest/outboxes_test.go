@@ -3,7 +3,10 @@
 package consoletest
 
 import (
+	"context"
+	"errors"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -161,5 +164,32 @@ func TestConsoleRefreshesOnceASecond(t *testing.T) {
 		if starts[i+2]-starts[i] < 1000 {
 			t.Fatalf("refreshes began at %.0f ms, want no three within a second", starts)
 		}
+	}
+}
+
+func TestGroupOfAnotherOutboxOpensThere(t *testing.T) {
+	t.Parallel()
+	shop, billing := twoOutboxes(t)
+	refuse := func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.AggregateID == "O-70001" {
+			return mesh.Permanent(errors.New("ledger: customer is unknown"))
+		}
+		return mesh.Permanent(errors.New("ledger: down"))
+	}
+	shop.env.Handle(mesh.Handle(mesh.RawRoute("mail", "receipt.requested"), refuse))
+	billing.env.Write(receipt(1, mesh.NoRetries), receipt(2, mesh.NoRetries), receipt(3, mesh.NoRetries))
+	billing.env.AwaitCount(outbox.StatusFailed, 3)
+
+	b := newTab(t, shop.base, desk)
+	b.openWithSwitch("/failures?errorText=ledger")
+	b.await("both groups", func() bool { return eval[bool](b, `document.querySelectorAll('a.group').length === 2`) })
+	eval[chromedp.Void](b, `[...document.querySelectorAll('a.group')].find((a) => a.innerText.includes('customer')).click()`)
+	b.sees("1 event failing since")
+	b.press("Open in billing")
+	b.gone("These events belong to")
+	b.sees("O-70001")
+	b.sees("1 event failing since")
+	if !strings.Contains(b.address(), "errorText=ledger") {
+		t.Errorf("the address is %s, want the filter in it", b.address())
 	}
 }

@@ -96,7 +96,9 @@ export function chosenKey(query: URLSearchParams, all: readonly Group[]): string
   const [fingerprint, subscription] = [query.get('fingerprint') ?? '', query.get('subscription') ?? ''];
   if (!fingerprint && !subscription) return undefined;
   const key = [query.get('status') ?? 'failed', fingerprint, subscription, query.get('source') ?? ''].join(' ');
-  return all.map(keyOf).find((k) => k.startsWith(key)) ?? key;
+  // Another outbox's link names an owner's group by its subscription, which here is its handler.
+  const owned = all.find((g) => keyOf({ ...g, subscription: g.handler ?? '' }) === key);
+  return all.map(keyOf).find((k) => k.startsWith(key)) ?? (owned ? keyOf(owned) : key);
 }
 
 export function matches(g: Group, query: URLSearchParams): boolean {

@@ -56,7 +56,8 @@ function advice(g: Group, id: string | undefined, endpoint: ReturnType<Endpoints
 /** Where the events of another outbox are opened. */
 function homeOf(g: Group): { href: string; word: string } | undefined {
   const outbox = other(g.source);
-  const query = { consumer: g.consumer, eventType: g.eventType };
+  const { consumer, eventType, errorText, fingerprint, status, subscription = '', source = '' } = g;
+  const query = { consumer, eventType, ...(errorText && { errorText }), fingerprint, status, subscription, source };
   if (outbox) return { href: link('failures', { outbox }, query), word: `Open in ${outbox}` };
   return g.consoleUrl ? { href: `${g.consoleUrl.replace(/\/$/, '')}/failures?${new URLSearchParams(query).toString()}`, word: 'Open its console' } : undefined;
 }
