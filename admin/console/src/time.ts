@@ -52,6 +52,13 @@ export function span(ms: number): string {
   return days === 1 ? '1 day' : `${days} days`;
 }
 
+/** "1 min 30 s", for a setting, which must not be rounded. */
+export function exactSpan(seconds: number): string {
+  const ms = seconds * second;
+  const amounts = [ms - (ms % day), (ms % day) - (ms % hour), (ms % hour) - (ms % minute), ms % minute];
+  return amounts.filter(Boolean).map(span).join(' ') || span(0);
+}
+
 /** Kept: making one takes longer than all that it formats on a page. */
 const formats = new Map<string, Intl.DateTimeFormat>();
 

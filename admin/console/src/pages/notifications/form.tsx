@@ -7,7 +7,7 @@ import { say } from '../../frame/toast';
 import { Check, FormDialog, Pick, Text } from '../../parts/form';
 import { Icon } from '../../parts/icon';
 import { go, link } from '../../router';
-import { second, span } from '../../time';
+import { exactSpan } from '../../time';
 import { capital } from '../../words';
 import { type Input, type Receiver, type Rule, sources } from './rules';
 
@@ -42,10 +42,11 @@ function receiverOf({ way, target, secret }: Way): Receiver {
   return format ? { kind: 'webhook', format, ...to } : { kind: way as Receiver['kind'], ...to };
 }
 
-/** The server matches hidden URLs by their order, so a later receiver that looks the same must be entered again. */
-function without(tell: readonly Way[], at: number): Way[] {
-  const twin = (w: Way) => w.target.endsWith('…') && w.target === tell[at]?.target && w.way === tell[at].way;
-  return tell.map((w, i) => (i > at && twin(w) ? { ...newWay, way: w.way } : w)).filter((_w, i) => i !== at);
+/** The server tells hidden URLs that look alike apart by their order, so it keeps all of them or none. */
+function maskHint(to: Way, tell: readonly Way[], stored: readonly Receiver[] = []): string {
+  const alike = (w: Way) => w.target === to.target && w.way === to.way;
+  const lost = tell.filter(alike).length < stored.map(wayOf).filter(alike).length;
+  return lost ? 'Another receiver on this host was changed or removed, so enter this URL again.' : 'Only the host is shown. Leave it as is to keep the current URL.';
 }
 
 export function create(again: () => void): void {
@@ -95,7 +96,7 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
             <div class="stack-s">
               <Text
                 name={`receivers.${i}.target`} label="Destination" first={!rule && i === 0} value={to.target} change={(target) => change(i, { target })} placeholder={ways[to.way]?.place}
-                hint={to.target.endsWith('…') ? 'Only the host is shown. Leave it as is to keep the current URL.' : ways[to.way]?.hint}
+                hint={to.target.endsWith('…') ? maskHint(to, tell, rule?.receivers) : ways[to.way]?.hint}
               />
               {ways[to.way]?.secret && (
                 <Text
@@ -104,12 +105,12 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
                 />
               )}
             </div>
-            <button class="btn btn-quiet btn-icon" type="button" aria-label={`Remove receiver ${i + 1}`} onClick={() => setTell(without(tell, i))}><Icon name="x" /></button>
+            <button class="btn btn-quiet btn-icon" type="button" aria-label={`Remove receiver ${i + 1}`} onClick={() => setTell(tell.filter((_w, at) => at !== i))}><Icon name="x" /></button>
           </div>
         ))}
         {tell.length < 10 && <button class="btn btn-quiet" type="button" onClick={() => setTell([...tell, newWay])}><Icon name="plus" />Add receiver</button>}
       </fieldset>
-      <Pick name="dedupeWindowSeconds" label="Minimum time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), span(s * second)])} />
+      <Pick name="dedupeWindowSeconds" label="Minimum time between repeats" value={v.dedupe} change={put('dedupe')} choices={windows.map((s) => [String(s), exactSpan(s)])} />
       <Check label="Enabled" value={v.enabled} change={put('enabled')} />
     </FormDialog>
   );

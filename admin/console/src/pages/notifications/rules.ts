@@ -1,5 +1,5 @@
 import type { Schemas } from '../../api/client';
-import { span } from '../../time';
+import { exactSpan } from '../../time';
 import { list } from '../../words';
 
 export type Rule = Schemas['NotificationRule'];
@@ -29,7 +29,7 @@ const forPeople = (to: Receiver) => to.kind === 'email' || (to.kind === 'webhook
 /** Who gets what, and how often. */
 export function sentence(r: Rule): string {
   if (r.receivers.length === 0) return `This rule has no receivers, so nobody is notified when ${occasion(r)}.`;
-  const every = span(r.dedupeWindowSeconds * 1000);
+  const every = exactSpan(r.dedupeWindowSeconds);
   const get = (to: Receiver[], what: string) => (to.length > 0 ? [`${list(to.map(receiverName))} ${to.length === 1 ? 'gets' : 'get'} ${what}`] : []);
   const parts = [
     ...get(r.receivers.filter(forPeople), `one alert per incident, with updates at least ${every} apart`),
