@@ -70,9 +70,10 @@ func TestLostAckRunsNoHandlerAgain(t *testing.T) {
 					t.Errorf("%d dead letters, were %d", n, letters)
 				}
 				// The outcome is told again, since it may be what was lost.
+				await(t, "the outcome to be told again", func() bool { return len(e.outcomesOf(ev.ID)) > c.calls })
 				all := e.outcomesOf(ev.ID)
 				last := all[len(all)-1]
-				if len(all) <= c.calls || last.Attempt != final.Attempt || last.Code != final.Code || last.Exhausted != final.Exhausted ||
+				if last.Attempt != final.Attempt || last.Code != final.Code || last.Exhausted != final.Exhausted ||
 					last.RetryCount != final.RetryCount || !last.StartedAt.Equal(final.StartedAt) || last.Duration != final.Duration || last.Instance == final.Instance {
 					t.Errorf("outcome %+v, want that of %+v from another instance", last, final)
 				}
