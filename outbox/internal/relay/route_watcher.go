@@ -99,8 +99,9 @@ func (l *routeWatcher) refreshDurablesLocked(ctx context.Context, info *jetstrea
 	return nil
 }
 
-// confirmOwners lists the durables if the owner of a replay among the items has gone. A replay's subject names its
-// owner, so no successor would get it. Without a quick answer, the routes stay as they are.
+// confirmOwners lists the durables if the owner of a replay among the items has gone or has changed. A replay's subject
+// names its owner, so no successor would get it. And an owner that has begun to hold returns a message that names no
+// predecessor. Without a quick answer, the routes stay as they are.
 func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
 	consumers := map[string]bool{}
 	for _, it := range items {
@@ -119,7 +120,7 @@ func (l *routeWatcher) confirmOwners(ctx context.Context, items []*item) {
 			continue
 		}
 		d, _, err := l.m.Durable(asking, l.m.Names.OwnerDurable(owner))
-		if err == nil && !slices.Contains(d.Consumers, consumer) {
+		if err == nil && (!slices.Contains(d.Consumers, consumer) || d.HoldOnFailure != l.routes.holdsOnFailure(consumer)) {
 			_ = l.refresh(ctx, true) // routesLoop reports a failure that lasts
 			return
 		}
