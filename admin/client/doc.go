@@ -10,7 +10,8 @@
 //
 // A request that gets no response, or the status 429, 502, 503 or 504, is retried until [Config].Timeout expires, with
 // at most five tries in total. Every write carries an Idempotency-Key, generated unless the parameters set one, so a
-// retry is never applied twice. Every error from a call is an [*Error].
+// retry gets the first try's answer. After a 5xx the server runs the action again, and answers [CodeTransition] if the
+// first try had completed it. Every error from a call is an [*Error].
 package client
 
 //go:generate go run github.com/oapi-codegen/oapi-codegen/v2/cmd/oapi-codegen@v2.8.2 -config generate.yaml ../openapi.yaml

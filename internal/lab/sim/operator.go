@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
 	"time"
 
 	"jetmesh/admin/client"
@@ -19,15 +20,34 @@ const adminHost = "admin.test"
 
 // admin returns a client of a running admin server of an outbox. Without one, its calls are refused.
 func (w *world) admin(db *database) *client.Client {
-	return must(client.New(client.Config{URL: "http://" + adminHost, Timeout: 20 * time.Second, Transport: adminTransport(w.instances("admin-" + db.name))}))
+	return must(client.New(client.Config{URL: "http://" + adminHost, Timeout: 20 * time.Second, Transport: &adminTransport{servers: w.instances("admin-" + db.name)}}))
 }
 
 // adminAt returns a client of the admin server that a line names.
 func (w *world) adminAt(l line) *client.Client { return w.admin(w.database(l.arg("at"))) }
 
-type adminTransport []*instance
+type adminTransport struct {
+	servers []*instance
+	inDoubt sync.Map // the Idempotency-Keys of tries that may have been applied without saying so
+}
 
-func (servers adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+// RoundTrip hides the refusal of a retry if an earlier try may have been applied; see [refused].
+func (t *adminTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	answer, err := t.serve(r)
+	key := r.Header.Get("Idempotency-Key")
+	if key == "" {
+		return answer, err
+	}
+	if err != nil || answer.StatusCode >= 500 {
+		t.inDoubt.Store(key, true)
+	} else if _, doubted := t.inDoubt.Load(key); doubted && answer.StatusCode >= 400 && answer.Header.Get("Retry-After") == "" {
+		return &http.Response{StatusCode: http.StatusInternalServerError, Body: http.NoBody}, nil
+	}
+	return answer, err
+}
+
+func (t *adminTransport) serve(r *http.Request) (*http.Response, error) {
+	servers := t.servers
 	if err := r.Context().Err(); err != nil { // or a job that waits for an open transaction would be polled for ever
 		return nil, err
 	}
