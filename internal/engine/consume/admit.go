@@ -36,7 +36,9 @@ func (d *delivery) due(ctx context.Context) bool {
 	if first && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
 		return true
 	}
-	if !d.loadRecord(ctx) {
+	var loaded bool
+	d.askNATS(func() { loaded = d.loadRecord(ctx) })
+	if !loaded {
 		return false
 	}
 	d.replayInPlace()

@@ -51,11 +51,30 @@ func (s *Subscription) usualRequest() int {
 func (s *slots) fairRoomLocked() int {
 	least := s.r.sub.leastAhead()
 	ahead := max(int(s.prefetch.recent), least)
-	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started
+	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started - s.askingNATS
 	if unstarted >= max(least, ahead*3/4) {
 		return 0
 	}
 	return ahead - unstarted
+}
+
+// askNATS runs a request that must precede the delivery's handler. A fair process pulls on meanwhile. The delivery keeps
+// no other from starting, and a slow NATS would otherwise set the pace.
+func (d *delivery) askNATS(request func()) {
+	if d.r.sub.FairBy != "" {
+		d.r.slots.addAskingNATS(1)
+		defer d.r.slots.addAskingNATS(-1)
+	}
+	request()
+}
+
+func (s *slots) addAskingNATS(n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.askingNATS += n
+	if s.hasRoomLocked() {
+		s.signalFreed()
+	}
 }
 
 // noteStart records that the delivery's handler is about to run. A fair process counts a message as handled from then

@@ -107,7 +107,9 @@ func (d *delivery) recordStart(ctx context.Context) bool {
 		}
 		rec = d.currentRecord()
 		rec.Starts++
-		switch d.storeRecord(ctx, rec) {
+		var result storeResult
+		d.askNATS(func() { result = d.storeRecord(ctx, rec) })
+		switch result {
 		case storeCancelled:
 			d.r.slots.forget(d)
 			return false

@@ -19,15 +19,16 @@ type slots struct {
 	r     *runner
 	freed chan struct{} // signalled when there is more room for messages
 
-	mu        sync.Mutex
-	waiting   []*delivery // deliveries that wait for a slot
-	busy      int         // slots in use, out of Concurrency
-	storing   int         // deliveries that have freed their slot and are storing their record
-	abandoned int         // handlers that ignored their timeout and still run, without a slot
-	started   int         // of those three, the deliveries whose handler has started; counted only with FairBy
-	stopped   bool
-	workers   workers
-	prefetch  prefetch
+	mu         sync.Mutex
+	waiting    []*delivery // deliveries that wait for a slot
+	busy       int         // slots in use, out of Concurrency
+	storing    int         // deliveries that have freed their slot and are storing their record
+	abandoned  int         // handlers that ignored their timeout and still run, without a slot
+	started    int         // of those three, the deliveries whose handler has started; counted only with FairBy
+	askingNATS int         // of the others, those that wait for their failure record; counted only with FairBy
+	stopped    bool
+	workers    workers
+	prefetch   prefetch
 }
 
 // A slotState says which counter of [slots] includes a started delivery: busy, storing or abandoned.
