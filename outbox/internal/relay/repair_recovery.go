@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/anydriver"
@@ -189,6 +190,19 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	}
 	more, err := r.recheckRecords(ctx)
 	return again + more, err
+}
+
+// awaitNATS repeats a read until it succeeds, or has failed for NATSOutage. An error ends the session, and the next one
+// begins the recovery again.
+func (r *recovery) awaitNATS(ctx context.Context, read func() error) error {
+	err := read()
+	giveUp := time.Now().Add(r.tuning.NATSOutage)
+	for b := retry.Start(100*time.Millisecond, time.Second); err != nil && ctx.Err() == nil && time.Now().Before(giveUp); {
+		r.logFault(zerolog.DebugLevel, err).Msg("cannot read failure records for the recovery, retrying")
+		b.Wait(ctx)
+		err = read()
+	}
+	return err
 }
 
 // identifyTable returns the oid of table outbox. It fails while a restore may still be loading the rows, which comes

@@ -81,11 +81,14 @@ func (r *recovery) recheckRows(ctx context.Context) (again int, err error) {
 func (r *recovery) recheckRecords(ctx context.Context) (again int, err error) {
 	var ids []string
 	var generations []int
-	err = meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
-		if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
-			ids = append(ids, rec.EventID)
-			generations = append(generations, rec.Generation)
-		}
+	err = r.awaitNATS(ctx, func() error {
+		ids, generations = nil, nil
+		return meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+			if r.owns(rec.Source) && rec.Subscription == r.routes.subscription(rec.Consumer) && store.CheckUUID("id", rec.EventID) == nil {
+				ids = append(ids, rec.EventID)
+				generations = append(generations, rec.Generation)
+			}
+		})
 	})
 	if err == nil {
 		err = r.reopenUnowned(ctx, ids, generations)
@@ -221,7 +224,11 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 		for i, d := range rows {
 			wanted[i] = d.id
 		}
-		records, err := meshaccess.Engine(r.m).Ledger.Records(ctx, owner, wanted)
+		var records []ledger.Recorded
+		err := r.awaitNATS(ctx, func() (err error) {
+			records, err = meshaccess.Engine(r.m).Ledger.Records(ctx, owner, wanted)
+			return err
+		})
 		if err != nil {
 			return again, err
 		}
