@@ -99,15 +99,17 @@ func (h *handler) handleReplayed(ctx context.Context, d mesh.Delivery[[]byte]) e
 
 // handleOnce handles an event by inserting a row in tx. A failed attempt must leave no row.
 func (h *handler) handleOnce(ctx context.Context, tx *sql.Tx, d mesh.Delivery[[]byte]) error {
-	return h.runWithJournal(ctx, d, h.insertEffect(ctx, tx, d.ID, d.Attempt))
+	return h.runWithJournal(ctx, d, insertEffect(ctx, tx, h.name, d))
 }
 
-func (h *handler) insertEffect(ctx context.Context, tx *sql.Tx, id string, attempt int) func(workload.Fate) error {
+func insertEffect[T any](ctx context.Context, tx *sql.Tx, process string, d mesh.Delivery[T]) func(workload.Fate) error {
 	return func(fate workload.Fate) error {
-		if _, err := tx.ExecContext(ctx, workload.InsertEffect, id, attempt, h.name); err != nil {
+		if _, err := tx.ExecContext(ctx, workload.InsertEffect, d.ID, d.Attempt, process); err != nil {
 			return err
 		}
-		return fate.Result(attempt)
+		// A wait for the database postpones the event. That takes an attempt's number, but none of the planned failures.
+		postponed := d.MaxAttempts - workload.MaxRetries
+		return fate.Result(d.Attempt - postponed)
 	}
 }
 
