@@ -130,18 +130,22 @@ func divide(ctx context.Context, m *mesh.Mesh, total int64, t *mesh.Topology, ho
 	return err
 }
 
-// streamsError replaces err's text with a count of the misconfigured streams, whose details were already printed.
+// streamsError replaces err's text with a count of the faulty streams, whose details were already printed.
 func streamsError(states []mesh.StreamState, err error) error {
-	wrong := 0
+	wrong, verdict := 0, "are misconfigured"
 	for _, st := range states {
-		if st.Err != nil {
-			wrong++
+		if st.Err == nil {
+			continue
+		}
+		wrong++
+		if _, differs := errors.AsType[*mesh.TopologyError](st.Err); !differs {
+			verdict = "have failed"
 		}
 	}
 	if wrong == 0 {
 		return err
 	}
-	return settings.Reword(err, fmt.Sprintf("%d of %d streams and buckets are misconfigured, see above", wrong, len(states)))
+	return settings.Reword(err, fmt.Sprintf("%d of %d streams and buckets %s, see above", wrong, len(states), verdict))
 }
 
 // streamProblem shortens an error to one line. For a stream with the wrong settings, it lists the differences.

@@ -1,0 +1,20 @@
+package direct
+
+import (
+	"context"
+	"testing"
+
+	"jetmesh/mesh"
+)
+
+func TestStreamThatDoesNotAnswerIsNotCalledMisconfigured(t *testing.T) {
+	t.Parallel()
+	for want, err := range map[string]error{
+		"1 of 2 streams and buckets have failed, see above":       context.DeadlineExceeded,
+		"1 of 2 streams and buckets are misconfigured, see above": &mesh.TopologyError{},
+	} {
+		if got := streamsError([]mesh.StreamState{{}, {Err: err}}, err); got.Error() != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
