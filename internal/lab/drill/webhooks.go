@@ -125,19 +125,20 @@ func (d *drill) replayWebhooks(ctx context.Context, process string, ids []string
 		return err
 	}
 	defer c.Close()
+	var jobs errgroup.Group // at once, because an endpoint's wait for its replay counts as its delay
 	for _, id := range ids {
-		job, err := c.ReplayToWebhookEndpoint(ctx, id, client.WebhookReplay{From: missed.from, To: missed.to, Reason: "drill"})
-		if err == nil {
-			job, err = c.Wait(ctx, job.Id, nil)
-		}
-		if err != nil {
+		jobs.Go(func() error {
+			job, err := c.ReplayToWebhookEndpoint(ctx, id, client.WebhookReplay{From: missed.from, To: missed.to, Reason: "drill"})
+			if err == nil {
+				job, err = c.Wait(ctx, job.Id, nil)
+			}
+			if err == nil && job.Done != job.Total {
+				return fmt.Errorf("job %s is %s, at %d of %d", job.Id, job.State, job.Done, job.Total)
+			}
 			return err
-		}
-		if job.Done != job.Total {
-			return fmt.Errorf("job %s is %s, at %d of %d", job.Id, job.State, job.Done, job.Total)
-		}
+		})
 	}
-	return nil
+	return jobs.Wait()
 }
 
 // missingWebhooks returns the creation times of the events that an endpoint has yet to accept.
