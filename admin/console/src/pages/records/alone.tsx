@@ -38,7 +38,7 @@ function Events({ of }: { of: Detail }): JSX.Element {
       return (
         <p class="dim">
           One of <a class="link" href={link('events', { fingerprint: group.fingerprint, status: group.status })}>{count(group.total, 'event')}</a> with {isMixed(group) ? 'a similar' : 'the same'} error since {clock(group.firstSeenAt)}{isMixed(group) && `: ${mixOf(group)}`}.{' '}
-          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>View group</a>{elsewhere}
+          <a class="link nowrap" href={link('failures', { fingerprint: group.fingerprint, status: group.status })}>View group</a>.{elsewhere}
         </p>
       );
     }}</Part>
