@@ -65,6 +65,7 @@ var recurrence = feature{
 }
 
 // watchOccurrences logs each event that a schedule makes, and gives it a mark. The first has the mark of its schedule.
+// After a rollback, two versions may both make one time. They share its id and its mark, so it must be handled once.
 const watchOccurrences = `
 create table occurrence (n serial, name text, template text, id uuid, consumer text, payload jsonb, at timestamptz, made timestamptz,
 	missed int, behind_unsettled bool, by_removal bool);
@@ -76,7 +77,13 @@ declare
 	earlier int := (select count(*) from occurrence where template = template_mark);
 	previous uuid := (select id from occurrence where name = schedule order by n desc limit 1);
 	by_removal bool := (current_setting('sim.removes', true) = 'on') is true;
+	twin jsonb := (select payload from occurrence where id = new.id and template <> template_mark limit 1);
 begin
+	if twin is not null then
+		new.trace_id := twin ->> 'mark';
+		new.payload := convert_to(twin::text, 'UTF8');
+		return new;
+	end if;
 	new.trace_id := template_mark || case when earlier > 0 then 'x' || earlier else '' end;
 	data := data || jsonb_build_object('mark', new.trace_id);
 	new.payload := convert_to(data::text, 'UTF8');
