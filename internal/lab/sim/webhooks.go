@@ -51,6 +51,7 @@ var webhooks = feature{
 		if r := w.reader("hook"); r != nil && r.stopped == "disabled" {
 			w.switchEndpoint(w.admin(w.databases[0]), true)
 		}
+		w.clearRefillReport()
 	},
 }
 
@@ -183,6 +184,17 @@ func (w *world) receive(conn net.Conn) {
 		if answer.Write(conn) != nil {
 			return
 		}
+	}
+}
+
+// clearRefillReport does what the overview asks for once an ordered endpoint's events have outlasted the stream.
+func (w *world) clearRefillReport() {
+	id, api := stateOf[hookState](w).id, w.admin(w.databases[0])
+	if id == "" || w.settings["hook-ordered"] != "yes" || w.settings.duration("stream-retention") >= time.Hour {
+		return
+	}
+	if e, err := api.GetWebhookEndpoint(call(), id); err == nil && e.Enabled && !e.UnorderedSince.IsZero() && e.LostSince.IsZero() {
+		w.switchEndpoint(api, true)
 	}
 }
 
