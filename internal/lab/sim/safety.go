@@ -59,12 +59,16 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 // as a whole, or an accident must have hit the event before the success was reported.
 func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool {
 	who := []string{"relay-" + e.outbox.name, "stream"}
+	ready := w.readyAt(f, r, e, success)
 	reported := success.Add(time.Second)
 	for _, run := range f.runsOf(r.name, e.Mark) {
 		if !run.spoiled.IsZero() && !run.began.After(success) {
 			return true
 		}
 		who = append(who, run.process)
+		if run.ended.Equal(success) && run.began.Before(ready) {
+			ready = run.began // with skewed clocks, readyAt is only an upper bound
+		}
 		if run.ended.Equal(success) && run.settings["batch"] != "0" {
 			reported = reported.Add(handlerTimeout) // its batch goes on
 		}
@@ -72,7 +76,7 @@ func (w *world) mayRepeat(f *facts, r *reader, e *event, success time.Time) bool
 	unsettledAtWipe := slices.ContainsFunc(*stateOf[wipes](w), func(at time.Time) bool {
 		return at.After(success) && w.delayed(success, reported, "relay-"+e.outbox.name)
 	})
-	return unsettledAtWipe || w.hit(w.readyAt(f, r, e, success), reported, who...)
+	return unsettledAtWipe || w.hit(ready, reported, who...)
 }
 
 // checkAttempts: no event is given up before it has used its attempts, or is called a crash without one.
