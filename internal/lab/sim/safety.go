@@ -34,6 +34,9 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 	if e.consumer == "" {
 		allowed *= 1 + r.rebuilds
 	}
+	if e.consumer == "" && !r.once {
+		allowed += w.timesAskedAgain(f, r.consumer(), e)
+	}
 	if e.parent != nil {
 		allowed *= len(f.effectsOf("orders", e.parent.Mark))
 	}

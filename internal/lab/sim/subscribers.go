@@ -11,6 +11,7 @@ type registration struct {
 	consumer, kind  string
 	asked, answered time.Time
 	from            time.Time // zero for the oldest event
+	repeatsUntil    time.Time // as its answer has warned
 	fromNow, ends   bool
 	sure            bool // it was answered, and has changed something
 }
@@ -74,6 +75,15 @@ func (w *world) subscriberDuty(f *facts, consumer string, e *event) (d duty) {
 		}
 	}
 	return d
+}
+
+// timesAskedAgain counts how often an operator has subscribed a consumer anew from before an event whose copy may have
+// been purged, and was warned that it may repeat.
+func (w *world) timesAskedAgain(f *facts, consumer string, e *event) int {
+	purged := e.entered().Add(w.settings.duration("retention"))
+	return len(filter(w.registrations(f, consumer, e.kind), func(r registration) bool {
+		return e.entered().After(r.from) && e.entered().Before(r.repeatsUntil) && r.answered.After(purged)
+	}))
 }
 
 // mayBeLoggedAfter reports whether an event may have waited for a relay until a time. Its commit time is then unknown.

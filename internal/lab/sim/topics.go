@@ -73,6 +73,7 @@ func subscribe(w *world, l line) bool {
 	from, at := startOf(l)
 	r := registration{consumer: l.target(), kind: typeOf(l), asked: time.Now(), from: at, fromNow: from == "now"}
 	answer, err := w.adminAt(l).SubscribeToTopic(call(), r.consumer, client.TopicSubscribeAction{EventType: r.kind, From: from})
+	r.repeatsUntil = answer.RepeatsUntil
 	return w.register(r, answer.Changed, err)
 }
 
