@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -132,5 +133,55 @@ func TestDecisionEndsTheLongDelayOfARetry(t *testing.T) {
 		}
 		time.Sleep(2 * time.Minute)
 		o.expectHealth("mail", "healthy ok")
+	})
+}
+
+func TestReplayAfterADeployEndsTheLongDelayOfARetry(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var runs atomic.Int64
+		mail := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			if runs.Add(1) > 1 {
+				return nil
+			}
+			return mesh.RetryAfter(24*time.Hour, errors.New("the mailbox is full"))
+		})
+		_, stop := o.Handle(mail)
+		row := o.AwaitStatus(o.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusFailed)
+		for range 2 {
+			stop()
+			_, stop = o.Handle(mail)
+			time.Sleep(10 * time.Second)
+		}
+		row = o.AwaitStatus(row.ID, outbox.StatusFailed)
+		if runs.Load() != 1 || row.RetryCount != 1 {
+			t.Fatalf("after the deploys: %d runs and %d failures, want one of each", runs.Load(), row.RetryCount)
+		}
+		operator := outbox.Operator{DB: o.Pool, Mesh: o.NewMesh()}
+		if _, err := operator.Replay(t.Context(), row.ID, outbox.Action{}); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * time.Minute)
+		o.expectHealth("mail", "healthy ok")
+	})
+}
+
+func TestDeployDoesNotEndATapsPostponement(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{})
+		var runs atomic.Int64
+		stats := mesh.Tap("stats", mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+			runs.Add(1)
+			return mesh.Postpone(time.Hour, errors.New("not yet"))
+		}))
+		_, stop := o.Handle(stats)
+		o.write("mail", 1)
+		meshtest.Await(t, "the first run", func() bool { return runs.Load() == 1 })
+		stop()
+		o.Handle(stats)
+		time.Sleep(20 * time.Second)
+		if n := runs.Load(); n != 1 {
+			t.Errorf("got %d runs, want 1", n)
+		}
 	})
 }

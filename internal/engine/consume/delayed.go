@@ -11,6 +11,8 @@ const (
 	longDelay = 30 * time.Second
 	// decidedDelay gives an operator time to store the record, which follows the decision.
 	decidedDelay = 2 * time.Second
+	// maxHandedOver bounds the redeliveries that the next process reads before new events.
+	maxHandedOver = 1000
 )
 
 // delayedMessages are those that this process has nak'd with a long delay, by event id. If an operator replays or skips
@@ -22,12 +24,14 @@ type delayedMessage struct {
 	generation    int
 	until         time.Time
 	streamCreated time.Time
+	recorded      bool // the failure record has the delay too, so an early delivery does not run
 }
 
 // nakAfter returns the answer that brings the message back after delay, or soon after an operator's decision.
 func (d *delivery) nakAfter(delay time.Duration) func(message) error {
 	if delay >= longDelay && d.ordered == nil {
-		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.pulled.msg.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated})
+		recorded := d.record != nil && d.record.Generation == d.event.Generation && d.record.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack
+		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.pulled.msg.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated, recorded})
 	}
 	return nakAfter(delay)
 }
@@ -41,9 +45,25 @@ func (r *runner) recallDecided(decisions []ledger.Decision) {
 			continue
 		}
 		r.delayed.byEvent.Delete(decision.EventID)
-		if time.Until(m.until) > decidedDelay && m.streamCreated.Equal(r.streamCreatedAt()) {
-			_ = r.pool.bus.Conn.Publish(m.ackSubject, delayedNak(decidedDelay)) // after a failure the delay stays
+		r.shortenDelay(m)
+	}
+}
+
+// handOverDelayed passes the delayed messages to the next process, since a replay often follows a deploy. That process
+// delays them again by their records.
+func (r *runner) handOverDelayed() {
+	left := maxHandedOver
+	for _, value := range r.delayed.byEvent.Range {
+		if m := value.(delayedMessage); left > 0 && m.recorded && time.Until(m.until) > longDelay {
+			r.shortenDelay(m)
+			left--
 		}
+	}
+}
+
+func (r *runner) shortenDelay(m delayedMessage) {
+	if time.Until(m.until) > decidedDelay && m.streamCreated.Equal(r.streamCreatedAt()) {
+		_ = r.pool.bus.Conn.Publish(m.ackSubject, delayedNak(decidedDelay)) // after a failure the delay stays
 	}
 }
 

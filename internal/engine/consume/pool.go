@@ -139,6 +139,9 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	stop := time.AfterFunc(pool.cfg.DrainTimeout, stopSettling)
 	writer.Wait()
 	stop.Stop()
+	for _, r := range runners {
+		r.handOverDelayed()
+	}
 	pool.flush()
 	unlist()
 	announcing.Wait()
