@@ -130,6 +130,9 @@ func (i *instance) beginBatch(ctx context.Context, reader string, b mesh.Batch[p
 	})
 	return context.WithValue(ctx, batchKey{}, call), func() {
 		i.world.journal.add(func(*journal) {
+			for _, r := range call.runs {
+				r.batchEnded = time.Now()
+			}
 			if slices.ContainsFunc(call.runs, func(r *run) bool { return !r.spoiled.IsZero() }) {
 				for _, r := range call.runs {
 					r.spoiled = time.Now()
