@@ -6,7 +6,7 @@ go 1.26.0
 require (
 	entgo.io/ent v0.14.6
 	github.com/golang-migrate/migrate/v4 v4.20.1
-	github.com/jackc/pgx/v5 v5.13.0
+	github.com/jackc/pgx/v5 v5.14.1
 	github.com/nats-io/nats.go v1.56.0
 	github.com/pressly/goose/v3 v3.27.0
 	github.com/uptrace/bun v1.3.0
