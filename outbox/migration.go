@@ -37,7 +37,10 @@ func init() {
 //     additions' records, but not their objects;
 //   - not prevent dropping the tables of migrations 1 to 3: no view or foreign key may refer to them;
 //   - not require a new grant for services;
-//   - name each table that it locks as {{schema}}.name, so that package tablelock finds it.
+//   - name each table that it locks as {{schema}}.name, so that package tablelock finds it;
+//   - have the whole body of each function that it changes. Migration 38 shows how to keep an operator's settings.
+//
+// A released migration never changes. The files in internal/schema show the result of all migrations.
 const firstReleaseVersion = 3
 
 // oldestProgramPrefix, followed by a version, is the first line of an addition that older programs cannot work with.

@@ -79,6 +79,7 @@ var packages = []string{
 	"internal/recurring",
 
 	// The outbox
+	"outbox/internal/schema",
 	"outbox/internal/store",
 	"outbox/internal/readmodel",
 	"outbox/internal/inbox",
