@@ -1,6 +1,6 @@
 #!/bin/sh
 # Puts prometheus and promtool, which test the alert rules, into .cache/prometheus where the system has none: out of
-# Debian's package, which is not installed, so that no service starts. Needs Debian or Ubuntu; on other systems it
+# Debian's packages, which are not installed, so that no service starts. Needs Debian or Ubuntu; on other systems it
 # says what to do.
 set -eu
 cd "$(dirname "$0")/.."
@@ -29,8 +29,14 @@ mkdir -p .cache
 tmp=$(mktemp -d "$PWD/.cache/prometheus-XXXXXX")
 trap 'rm -rf "$tmp"' EXIT
 chmod 755 "$tmp"
-(cd "$tmp" && apt-get download -q prometheus >&2)
 mkdir "$tmp/root"
-dpkg-deb --fsys-tarfile "$tmp"/*.deb | tar -x -C "$tmp/root" ./usr/bin
-# Of two that unpack at once the first wins.
-mv -T "$tmp/root" "$target" 2>/dev/null || [ -x "$target/usr/bin/promtool" ]
+# Up to Debian 12, the package prometheus has both programs.
+for program in prometheus promtool; do
+	if [ ! -x "$tmp/root/usr/bin/$program" ]; then
+		(cd "$tmp" && apt-get download -q "$program" >&2)
+		dpkg-deb --fsys-tarfile "$tmp/$program"_*.deb | tar -x -C "$tmp/root" ./usr/bin
+	fi
+done
+# Each program arrives whole, even if two scripts unpack at once, or an earlier run has left only one.
+mkdir -p "$target/usr/bin"
+mv -f "$tmp/root/usr/bin/prometheus" "$tmp/root/usr/bin/promtool" "$target/usr/bin"
