@@ -58,11 +58,17 @@ func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
 		{"Rollback", true, 2, "no stock"},
 		{"Rollback", false, 2, "rolled tx back"},
 		{"rollback", false, 2, "rolled tx back"},
+		{"Commit", true, 1, "It failed with: panic: no stock"},
+		{"commit", true, 1, "It failed with: panic: no stock"},
+		{"Rollback", true, 2, "panic: no stock"},
 	}
 	handle := func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
 		c := cases[b[0].Data]
 		if err := errors.Join(insertEffects(ctx, tx, b), endWith(ctx, tx, c.end)); err != nil || !c.fails {
 			return err
+		}
+		if strings.Contains(c.text, "panic") {
+			panic("no stock")
 		}
 		return errors.New("no stock")
 	}
@@ -85,7 +91,7 @@ func TestHandlerThatEndsItsTransactionLosesNoEvent(t *testing.T) {
 				t.Errorf("%+v: the event is %s after %d failures: %s", c, row.Status, row.RetryCount, row.ErrorMessage)
 			}
 		}
-		requireEffects(t, env, "0 1 2 3")
+		requireEffects(t, env, "0 1 2 3 7 8")
 	}
 	t.Run("Handle", func(t *testing.T) {
 		t.Parallel()
@@ -115,6 +121,24 @@ func TestCommitInABatchFailsItsUnhandledEventsToo(t *testing.T) {
 		env.Relay(outbox.RelayConfig{})
 		env.Write(countedEvents(4)...)
 		env.AwaitCount(outbox.StatusFailed, 4)
+	})
+}
+
+func TestBatchThatCommitsAndThenPanicsFailsAllItsEvents(t *testing.T) {
+	t.Parallel()
+	eachBatchWay(t, func(t *testing.T, env *meshtest.Env, once batchWay) {
+		env.Handle(inFullBatches(4, once(func(ctx context.Context, tx anydriver.Conn, _ mesh.Batch[int]) error {
+			if err := endWith(ctx, tx, "Commit"); err != nil {
+				return err
+			}
+			panic("no stock")
+		})))
+		env.Relay(outbox.RelayConfig{})
+		for _, written := range env.Write(countedEvents(4)...) {
+			if row := env.AwaitStatus(written.Row.ID, outbox.StatusFailed); row.ErrorCode != "committed_early" {
+				t.Errorf("the event has failed with %s: %s", row.ErrorCode, row.ErrorMessage)
+			}
+		}
 	})
 }
 

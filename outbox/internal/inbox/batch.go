@@ -150,14 +150,14 @@ var errSomeNoted = errors.New("some of the events were handled before")
 // but not all are new, as after a crash, a second transaction inserts them one by one.
 func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriver.Conn, []Note, readmodel.Run) error) (splittable bool, err error) {
 	insert := insertTogether[Tx]
+	var call handlerCall[Tx]
+	defer db.recoverAfterCommit(ctx, &call, &err)
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
 			return false, db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, known, done, ended := false, false, false, false
-		var failure error
-		var anyFresh Note
+		noted, known, done := false, false, false
 		err = t.Run(ctx, func(tx Tx) error {
 			fresh, inbox, err := insert(ctx, t, notes)
 			if err != nil {
@@ -174,15 +174,13 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			db.learnName(inbox)
 			if len(fresh) > 0 {
 				db.markRunning(ctx, t, notes[0].Subscription)
-				anyFresh = fresh[0]
-				failure = fn(tx, t.AnyDriver(), fresh, run)
-				ended = failure == nil && t.Ended() || failure != nil && hasEnded(ctx, t)
+				call.run(ctx, t, fresh[0], func() error { return fn(tx, t.AnyDriver(), fresh, run) })
 			}
-			done = failure == nil
-			return failure
+			done = call.failure == nil
+			return call.failure
 		})
 		switch {
-		case err == nil && !ended, known: // see [DB.once]
+		case err == nil && !call.ended, known: // see [DB.once]
 			return true, nil
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]
@@ -191,8 +189,8 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			return false, err
 		case !noted:
 			return true, db.beforeHandler(ctx, err)
-		case ended, done && isClosed(err):
-			lost, err := db.resultOfEnded(ctx, anyFresh, failure)
+		case call.ended, done && isClosed(err):
+			lost, err := db.resultOfEnded(ctx, call.note, call.failure)
 			return !lost, err
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return true, fmt.Errorf("outbox: the batch's handler succeeded although a statement of its transaction had failed: return that error: %w", err)

@@ -106,14 +106,15 @@ func Handler[T, Tx any](db *DB[Tx], fn func(context.Context, Tx, mesh.Delivery[T
 // maxInsertTries bounds the tries of a transaction whose insert into the inbox has a serialization failure.
 const maxInsertTries = 3
 
-func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx) error) error {
+func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx) error) (err error) {
+	var call handlerCall[Tx]
+	defer db.recoverAfterCommit(ctx, &call, &err)
 	for try := 1; ; try++ {
 		t, err := db.take(ctx)
 		if err != nil {
 			return db.beforeHandler(ctx, fmt.Errorf("outbox: begin transaction: %w", err))
 		}
-		noted, known, done, ended := false, false, false, false
-		var failure error
+		noted, known, done := false, false, false
 		err = t.Run(ctx, func(tx Tx) error {
 			first, inbox, err := t.Insert(ctx, n)
 			if err != nil {
@@ -136,23 +137,22 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 				log(readmodel.Superseded)
 			} else if first {
 				db.markRunning(ctx, t, n.Subscription)
-				failure = fn(tx)
-				ended = failure == nil && t.Ended() || failure != nil && hasEnded(ctx, t)
+				call.run(ctx, t, n, func() error { return fn(tx) })
 			}
-			done = failure == nil
-			return failure
+			done = call.failure == nil
+			return call.failure
 		})
 		switch {
 		case known && sibling.FollowsEarlyCommit(ctx):
 			return errStillNoted
-		case err == nil && !ended, known: // an earlier run has committed, whatever becomes of this transaction
+		case err == nil && !call.ended, known: // an earlier run has committed, whatever becomes of this transaction
 			return nil
 		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case !noted:
 			return db.beforeHandler(ctx, err)
-		case ended, done && isClosed(err):
-			_, err = db.resultOfEnded(ctx, n, failure)
+		case call.ended, done && isClosed(err):
+			_, err = db.resultOfEnded(ctx, n, call.failure)
 			return err
 		case errors.Is(err, pgx.ErrTxCommitRollback):
 			return fmt.Errorf("outbox: the handler of event %s succeeded although a statement of its transaction had failed: return that error: %w", n.Event.ID, err)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +26,42 @@ func (e earlyCommit) ErrorCode() string { return sibling.CodeCommittedEarly }
 func (e earlyCommit) Error() string {
 	return "outbox: the handler committed tx and then failed. Finish the event by hand and skip it, " +
 		"or mark it as done and repeat it with `jetmesh subs refill --owner --forget-notes`; " + string(e)
+}
+
+func failedAfterCommit(failure string) error {
+	return mesh.Permanent(earlyCommit(leaveTxOpen + ". It failed with: " + failure))
+}
+
+// A handlerCall records how a handler left its transaction.
+type handlerCall[Tx any] struct {
+	note     Note // one that the transaction has inserted
+	returned bool
+	failure  error
+	ended    bool // the handler has committed or rolled back
+}
+
+func (c *handlerCall[Tx]) run(ctx context.Context, t Transaction[Tx], n Note, handler func() error) {
+	c.note = n
+	defer func() {
+		if c.returned && c.failure == nil {
+			c.ended = t.Ended()
+		} else {
+			c.ended = hasEnded(ctx, t)
+		}
+	}()
+	c.failure = handler()
+	c.returned = true
+}
+
+// recoverAfterCommit turns the panic of a handler that has committed into a result, since a retry would find the note
+// and succeed. Any other panic goes on. It must be deferred.
+func (db *DB[Tx]) recoverAfterCommit(ctx context.Context, c *handlerCall[Tx], result *error) {
+	if c.returned || !c.ended {
+		return
+	}
+	if committed, _ := db.hasNote(ctx, c.note); committed {
+		*result = failedAfterCommit(fmt.Sprintf("panic: %v\n%s", recover(), debug.Stack()))
+	}
 }
 
 // isClosed reports whether err says that a transaction had already ended.
@@ -56,7 +93,7 @@ func (db *DB[Tx]) resultOfEnded(ctx context.Context, n Note, failure error) (los
 	case committed && failure == nil:
 		return false, nil
 	case committed:
-		return true, mesh.Permanent(earlyCommit(leaveTxOpen + ". It failed with: " + failure.Error()))
+		return true, failedAfterCommit(failure.Error())
 	case failure != nil:
 		return false, failure
 	case err != nil:
