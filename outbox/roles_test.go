@@ -26,7 +26,15 @@ import (
 // Relay, handlers and an operator do everything there is to do, each as its own user of nats.conf, and the server denies nothing.
 func TestEachRoleDoesItsWholeWork(t *testing.T) {
 	t.Parallel()
-	roles := meshtest.StartRoles(t)
+	doWholeWork(t, meshtest.StartRoles(t))
+}
+
+func TestEachRoleMayAckInTheLongForm(t *testing.T) {
+	t.Parallel()
+	doWholeWork(t, meshtest.StartRolesWithLongAcks(t))
+}
+
+func doWholeWork(t *testing.T, roles *meshtest.Roles) {
 	admin := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	relays, handlers := roles.As(admin, mesh.RoleRelay), roles.As(admin, mesh.RoleHandler)
 	operator, err := mesh.New(admin.NC, mesh.Config{Logger: admin.Log})
@@ -161,6 +169,7 @@ func TestEachRoleIsRefusedWhatIsNotItsWork(t *testing.T) {
 	roles := meshtest.StartRoles(t)
 	meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), roles.Connect(mesh.RoleAdmin))
 	nobodys := []string{
+		"$JS.ACK._.hash.OTHER.x.1.1.1.1.0", "$JS.ACK.OTHER.x.MESH_EVENTS.1.1.1.0",
 		"$JS.API.STREAM.DELETE.OTHER", "$JS.API.STREAM.CREATE.OTHER", "$JS.API.CONSUMER.CREATE.OTHER", "$JS.API.CONSUMER.CREATE.OTHER.MESH_EVENTS.x",
 		"$JS.API.STREAM.MSG.GET.OTHER", "$JS.API.META.LEADER.STEPDOWN", "$JS.API.ACCOUNT.PURGE.x", "$KV.other.key", "other", "_INBOX.x", "_INBOX_relay.x", "_INBOX_handler.x", "_INBOX_admin.x",
 	}

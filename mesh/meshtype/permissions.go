@@ -76,6 +76,7 @@ func (n Names) Permissions(r Role) Permissions {
 		}
 	}
 	read := func(stream string) { add("$JS.API.STREAM.MSG.GET." + stream) }
+	ack := func(stream string) { add("$JS.ACK."+stream+".>", natsrights.LongAck(stream, "*")) }
 	// Listing and watching a stream use short-lived consumers with generated names.
 	list := func(stream string) {
 		add("$JS.API.CONSUMER.CREATE."+stream+".>", "$JS.API.CONSUMER.INFO."+stream+".*",
@@ -96,7 +97,8 @@ func (n Names) Permissions(r Role) Permissions {
 		add("$JS.API.CONSUMER.CREATE."+events+"."+natsrights.TrimCounter, "$JS.API.CONSUMER.DELETE."+events+"."+natsrights.TrimCounter)
 		// Consume the outbox's outcomes through its durable.
 		add("$JS.API.CONSUMER.CREATE."+outcomes+".*."+n.OutcomeSubject("*"), "$JS.API.CONSUMER.INFO."+outcomes+".*",
-			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*", "$JS.ACK."+outcomes+".>")
+			"$JS.API.CONSUMER.MSG.NEXT."+outcomes+".*")
+		ack(outcomes)
 		// Read the failure records of waiting rows, apply operators' decisions to rows, and delete both when finished.
 		read(failures)
 		list(failures)
@@ -115,7 +117,8 @@ func (n Names) Permissions(r Role) Permissions {
 		add(n.prefix+".outcomes.*", n.prefix+".dead.>")
 		// Create, check and recreate durables, and read the messages that a replaced durable held.
 		add("$JS.API.CONSUMER.LIST."+events, "$JS.API.CONSUMER.CREATE."+events+".*", "$JS.API.CONSUMER.INFO."+events+".*",
-			"$JS.API.CONSUMER.MSG.NEXT."+events+".*", "$JS.API.CONSUMER.DELETE."+events+".*", "$JS.ACK."+events+".>")
+			"$JS.API.CONSUMER.MSG.NEXT."+events+".*", "$JS.API.CONSUMER.DELETE."+events+".*")
+		ack(events)
 		read(events)
 		// Read and write failure records and leases.
 		read(failures)
@@ -138,7 +141,8 @@ func (n Names) Permissions(r Role) Permissions {
 		list(commands)
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
 		add("$JS.API.CONSUMER.CREATE."+hints+".*."+n.CommandFilter("*"), "$JS.API.CONSUMER.INFO."+hints+".*",
-			"$JS.API.CONSUMER.MSG.NEXT."+hints+".*", "$JS.ACK."+hints+".>")
+			"$JS.API.CONSUMER.MSG.NEXT."+hints+".*")
+		ack(hints)
 	case RoleAdmin:
 		// Full access to the mesh's streams, through jetmesh or by hand, and no access to other streams.
 		for _, stream := range all {
@@ -160,15 +164,18 @@ func (n Names) Permissions(r Role) Permissions {
 		// Enqueue compensation commands, and change them for operators.
 		add("$KV."+n.CommandsBucket()+".*", n.prefix+".commands.>")
 		// Notifications: rules, pending notifications, publishing to subjects, and acking the failures read.
-		add("$KV."+n.RulesBucket()+".>", n.NotificationSubject(">"), "$JS.ACK."+failures+"."+NotifyDurable+".>", "$JS.ACK."+commands+"."+NotifyDurable+".>",
-			"$JS.ACK."+checkpoints+"."+NotifyDurable+".>")
+		add("$KV."+n.RulesBucket()+".>", n.NotificationSubject(">"))
+		for _, stream := range []string{failures, commands, checkpoints} {
+			add("$JS.ACK."+stream+"."+NotifyDurable+".>", natsrights.LongAck(stream, NotifyDurable))
+		}
 		// Write webhook endpoints, and publish the results of test requests.
 		add("$KV."+n.WebhooksBucket()+".>", n.AttemptSubject("*"))
 	case RoleReceiver:
 		stream := n.NotificationsStream()
 		read(stream)
 		list(stream)
-		add("$JS.API.STREAM.INFO."+stream, "$JS.ACK."+stream+".>")
+		add("$JS.API.STREAM.INFO." + stream)
+		ack(stream)
 		return Permissions{Publish: publish, Subscribe: []string{n.InboxPrefix(r) + ".>", n.NotificationSubject(">")}}
 	default:
 		return Permissions{}

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -205,7 +206,7 @@ func (x *Executor) start(ctx context.Context, by map[string]*consumerRunner) err
 func (x *Executor) logDenied() func(*mesh.PermissionError) bool {
 	var last atomic.Int64
 	return func(e *mesh.PermissionError) bool {
-		if !strings.HasPrefix(e.Subject, "$JS.ACK."+x.m.Names.CommandsStream()+".") {
+		if !strings.HasPrefix(natsrights.Plain(e.Subject), "$JS.ACK."+x.m.Names.CommandsStream()+".") {
 			return false
 		}
 		const every = int64(10 * time.Second)

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/mesh"
 )
 
@@ -36,7 +37,9 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 	may, lacks := []string{}, map[mesh.Role][]string{}
 	var closestRole mesh.Role // the role with the fewest missing permissions
 	peers := e.m.Names.AdminSubject(">")
-	optional := func(subject string) bool { return subject == peers || hookstream.Of(e.m.Names).IsRight(subject) }
+	optional := func(subject string) bool {
+		return subject == peers || hookstream.Of(e.m.Names).IsRight(subject) || natsrights.IsLongAck(subject)
+	}
 	for _, role := range mesh.Roles() {
 		lacks[role] = slices.DeleteFunc(info.missingPermissions(e.m.Names.Permissions(role)), optional)
 		if len(lacks[role]) == 0 {
@@ -52,6 +55,10 @@ var checkPermissions = check{"nats.permissions", func(ctx context.Context, e *ex
 		// This is no warning, because a mesh with one outbox does not need the subject.
 		if slices.Contains(may, string(mesh.RoleAdmin)) && !info.Data.Permissions.Publish.AllowsAll(peers) {
 			f.Found += "; to reach other outboxes, let it publish and subscribe to " + peers
+		}
+		// Neither is this, because a server does not tell a client its feature flags.
+		if slices.ContainsFunc(info.missingPermissions(e.m.Names.Permissions(mesh.Role(may[0]))), natsrights.IsLongAck) {
+			f.Found += "; with the NATS feature flag js_ack_fc_v2, it needs the acks that `jetmesh topology permissions` prints"
 		}
 		return []Finding{f}, nil
 	}

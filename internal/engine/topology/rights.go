@@ -41,12 +41,20 @@ func ConsumeSubjects(stream, durable string) []string {
 // user.
 func (m *Manager) RequireRights(rights natsrights.Rights, role meshtype.Role, subjects ...string) error {
 	for _, subject := range subjects {
-		if !rights.AllowsSome(subject) && !m.allowsLongAck(rights, subject) {
+		if !rights.AllowsSome(shortIfAck(subject)) && !m.allowsLongAck(rights, subject) {
 			denied := &meshtype.PermissionError{Subject: natsrights.InDomain(rights.Domain, subject), User: natsconn.UserOf(m.bus.Conn.ConnectedUrl())}
 			return fmt.Errorf("%w; connect with the permissions of the user %s", denied, m.bus.Names.User(role))
 		}
 	}
 	return nil
+}
+
+// shortIfAck narrows a durable's acks to their short form, which a rule for another stream's long form does not match.
+func shortIfAck(subject string) string {
+	if strings.HasPrefix(subject, "$JS.ACK.") {
+		return strings.TrimSuffix(subject, ">") + "*.*.*.*.*"
+	}
+	return subject
 }
 
 // allowsLongAck reports whether a rule allows an ack on a server that puts its domain and the account's hash before the

@@ -21,8 +21,11 @@ func InDomain(domain, subject string) string {
 }
 
 // Plain is the inverse of [InDomain], for any domain. Compare denied subjects in this form: a server may add or remove
-// a domain before it checks permissions.
+// a domain before it checks permissions. An ack gets its short form.
 func Plain(subject string) string {
+	if IsLongAck(subject) {
+		return ackPrefix + strings.SplitN(subject, ".", 5)[4]
+	}
 	rest, isJS := strings.CutPrefix(subject, "$JS.")
 	if !isJS {
 		return subject

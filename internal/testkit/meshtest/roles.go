@@ -51,6 +51,13 @@ func StartRolesWith(tb testing.TB, subjects string) *Roles {
 	return startRoles(tb, bytes.Replace(jetmesh.NATSConf, []byte(adminOnlySubject), []byte(adminOnlySubject+", "+subjects), 1))
 }
 
+// StartRolesWithLongAcks is like StartRoles, with the feature flag js_ack_fc_v2.
+func StartRolesWithLongAcks(tb testing.TB) *Roles {
+	tb.Helper()
+	natstest.NeedVersion(tb, "2.14.0", "ack subjects with a domain")
+	return startRoles(tb, append([]byte("feature_flags { js_ack_fc_v2: true }\n"), jetmesh.NATSConf...))
+}
+
 func startRoles(tb testing.TB, conf []byte) *Roles {
 	tb.Helper()
 	names, err := mesh.NewNames("")

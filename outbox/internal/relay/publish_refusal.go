@@ -88,7 +88,7 @@ func (p *publisher) denied(e *mesh.PermissionError, end chan<- error) bool {
 	case p.failSubject(e.Subject):
 	case slices.ContainsFunc(p.s.sourceIDs(), func(source string) bool {
 		durable := names.OutcomesStream() + "." + names.OutcomesDurable(source)
-		return natsrights.Plain(e.Subject) == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(e.Subject, "$JS.ACK."+durable+".")
+		return natsrights.Plain(e.Subject) == "$JS.API.CONSUMER.MSG.NEXT."+durable || strings.HasPrefix(natsrights.Plain(e.Subject), "$JS.ACK."+durable+".")
 	}):
 	default:
 		return false
