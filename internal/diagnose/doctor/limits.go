@@ -1,11 +1,14 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/mesh"
 )
 
 // A NATS limit below one of these values causes a warning.
@@ -29,12 +32,9 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 		add("disk_max_stream_bytes", n, ok("%s: no stream is larger", formatBytes(n)))
 	}
 	if n := l.MaxConsumers; n > 0 {
-		f := ok("%d: each subscription and each outbox takes one", n)
-		if l.Consumers >= n {
-			f.Found = fmt.Sprintf("%d: all are in use, so no new subscription can start", n)
-			f = f.level(Warning, natsconn.ConsumerLimitAdvice)
-		}
-		add("max_consumers", n, f)
+		streams, unlisted := e.m.Streams(ctx)
+		err = cmp.Or(err, unlisted)
+		add("max_consumers", n, consumerLimitFinding(n, streams, e.m.Names))
 	}
 	if n := l.MaxAckPending; n > 0 {
 		f := ok("%d: a subscription pauses while that many of its events run or wait for a retry", n)
@@ -58,3 +58,21 @@ var checkLimits = check{"nats.limits", func(ctx context.Context, e *examination)
 	}
 	return findings, err
 }}
+
+// consumerLimitFinding judges the stream with the most consumers, since the account's limit applies to each stream.
+func consumerLimitFinding(limit int, streams []*jetstream.StreamInfo, names mesh.Names) Finding {
+	fullest := new(jetstream.StreamInfo)
+	for _, s := range streams {
+		if s.Config.Name == names.EventsStream() && s.State.Consumers >= limit {
+			return ok("%d: all are in use, so no new subscription can start", limit).level(Warning, natsconn.ConsumerLimitAdvice)
+		}
+		if s.State.Consumers > fullest.State.Consumers {
+			fullest = s
+		}
+	}
+	if fullest.State.Consumers >= limit {
+		f := ok("%d: all are in use on stream %s, so a new process gets none there", limit, fullest.Config.Name)
+		return f.level(Warning, "raise max_consumers of the NATS account and run `jetmesh topology apply --change`, or run fewer processes")
+	}
+	return ok("%d for each stream, and the fullest has %d: each subscription, outbox and process takes one", limit, fullest.State.Consumers)
+}

@@ -6,8 +6,11 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/diagnose/doctor"
@@ -80,5 +83,52 @@ func TestLimitsOfConnectionsAndConsumersHaveTheirRemedies(t *testing.T) {
 	_, by = examine(t, doctor.Config{ConnectNATS: connect(server.URL()), Timeout: meshtest.Patience})
 	if f := by["nats.connection"]; !strings.Contains(f.Advice, "raise max_connections") {
 		t.Errorf("got %+v", f)
+	}
+}
+
+func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
+	t.Parallel()
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
+		jetstream { max_file_store: 10GB }
+		accounts { APP { users: [{user: app, password: p}], jetstream { max_consumers: 2 } } }
+		no_auth_user: app`)})
+	nc, err := mesh.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
+	takeConsumer := func(name string) map[string]doctor.Finding {
+		if _, err := op.Mesh.JetStream().CreateConsumer(t.Context(), "KV_mesh-failures", jetstream.ConsumerConfig{Durable: name}); err != nil {
+			t.Fatal(err)
+		}
+		_, by := examine(t, doctor.Config{Conn: nc, Timeout: meshtest.Patience})
+		return by
+	}
+	expect(t, takeConsumer("first"), "nats.limits max_consumers", doctor.OK, "the fullest has 1")
+	expect(t, takeConsumer("second"), "nats.limits max_consumers", doctor.Warning, "all are in use on stream KV_mesh-failures")
+
+	skipped, release := context.WithCancel(t.Context())
+	defer release()
+	var runs atomic.Int32
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		runs.Add(1)
+		<-skipped.Done()
+		return nil
+	})
+	sub.Concurrency = 1
+	env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	rows := env.Write(meshtest.Event("orders"), meshtest.Event("orders"), meshtest.Event("orders"))
+	env.AwaitCount(outbox.StatusDispatching, 3)
+	meshtest.Await(t, "the first run", func() bool { return runs.Load() == 1 })
+	if _, err := op.Skip(t.Context(), rows[1].Row.ID, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	env.AwaitStatus(rows[2].Row.ID, outbox.StatusDispatched)
+	if n := runs.Load(); n != 2 {
+		t.Errorf("%d of 3 events ran, though one was skipped", n)
 	}
 }

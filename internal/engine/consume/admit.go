@@ -33,7 +33,7 @@ func (d *delivery) admit(ctx context.Context) bool {
 // may have written one.
 func (d *delivery) due(ctx context.Context) bool {
 	first := d.meta.NumDelivered == 1 && d.event.Generation == 0 && !d.republished() && !d.maybeSentBefore()
-	if first && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
+	if first && !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) && !d.r.failedIDs.mayHaveRecord(d.event.ID, d.interruptions) {
 		return true
 	}
 	var loaded bool
@@ -75,7 +75,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 		return false
 	}
 	// The failure record may have changed during the wait. A redelivery detects that when it records its start.
-	if d.meta.NumDelivered > 1 && !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
+	if d.meta.NumDelivered > 1 && !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) {
 		return true
 	}
 	return d.due(ctx)

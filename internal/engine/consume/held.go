@@ -51,7 +51,7 @@ func (d *delivery) mayBeErased(ctx context.Context) bool {
 
 // mayBeSuperseded reports whether an operator has replayed, skipped or marked the event since its message was sent.
 func (d *delivery) mayBeSuperseded(ctx context.Context) bool {
-	if !d.r.pool.decided.Has(d.r.sub.Name, d.event.ID) {
+	if !d.r.pool.decided.MayHave(d.r.sub.Name, d.event.ID) {
 		return false
 	}
 	rec, _, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)

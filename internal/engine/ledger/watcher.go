@@ -3,6 +3,7 @@ package ledger
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/bus"
@@ -13,7 +14,8 @@ import (
 // A DecisionWatcher tracks the open decisions of all of a mesh's subscriptions with one reader. It loads them all
 // before the first delivery, and a runner reloads its own when it rebinds its durable.
 type DecisionWatcher struct {
-	l *Ledger
+	l       *Ledger
+	polling atomic.Bool // the reader has no consumer, so it learns of decisions late
 
 	loadMu slowlock.Mutex
 	loaded bool // the initial load succeeded
@@ -39,6 +41,20 @@ func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.open[subscription][eventID]
+}
+
+// MayHave reports whether the event's record must be read before its handler starts.
+func (d *DecisionWatcher) MayHave(subscription, eventID string) bool {
+	return d.polling.Load() || d.Has(subscription, eventID)
+}
+
+func (d *DecisionWatcher) setPolling(polling bool) {
+	d.polling.Store(polling)
+	if polling {
+		d.l.bus.Log.Warn().Str("stream", d.l.Stream).Msg("NATS has no consumer left to watch operators' decisions, so each event costs one more request: raise max_consumers")
+	} else {
+		d.l.bus.Log.Info().Msg("watching operators' decisions again")
+	}
 }
 
 // OnDecision registers fn to be called when a subscription gets decisions. Call it before any are loaded.
@@ -106,6 +122,7 @@ func (d *DecisionWatcher) Follow(ctx context.Context, notice func(subject string
 	d.l.source(d.l.DecisionSubject("*", "*")).Follow(ctx, streamread.Follower{
 		OnMessage: func(msg *streamread.Message) { d.add(msg); d.scheduleRelist(); notice(msg.Subject) },
 		PollNow:   d.relist,
+		OnPolling: d.setPolling,
 		OnError: func(err error) {
 			bus.LogTransient(d.l.bus.Log, err).Msg("cannot watch open operator decisions, retrying")
 		},

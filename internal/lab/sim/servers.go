@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -118,6 +119,23 @@ func (w *world) limitStream(room int) bool {
 		state.lasts = w.accident("stream")
 	}
 	return err == nil
+}
+
+// consumerLimits leaves a new process no consumer with which to watch decisions. That excuses nothing.
+var consumerLimits = feature{
+	name: "consumer-limits", fault: true, needs: []string{"decisions"},
+	ops:        []op{{"crowd-out handler1", 1, onProcess(func(w *world, p *process) bool { return w.limitConsumers(1) && w.stop(p) && w.start(p) })}},
+	situations: []situation{{name: "crowded", lines: "crowd-out handler1; {emit}"}},
+	next:       map[string]string{"crowded": "lagging retrying"},
+	heal:       func(w *world) { w.limitConsumers(1000) },
+}
+
+// limitConsumers limits the consumers of the failure records. An admin server has one.
+func (w *world) limitConsumers(limit int64) bool {
+	nc := w.nats.Conn()
+	defer nc.Close()
+	js := natsconn.Of(must(mesh.New(nc, mesh.Config{})).JetStream())
+	return js.SetStreamFields(call(), "KV_mesh-failures", map[string]int64{"max_consumers": limit}) == nil // a wipe may have taken it
 }
 
 // postgresRestarts crashes Postgres, which recovers all commits, and keeps the processes from it for a while.

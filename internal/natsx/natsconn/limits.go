@@ -89,8 +89,7 @@ func WantedAckPending(cfg jetstream.ConsumerConfig) int {
 type Limits struct {
 	MaxBytesRequired bool          // every stream must set max_bytes
 	MaxStreamBytes   int64         // maximum size of one stream
-	MaxConsumers     int           // each subscription needs one consumer
-	Consumers        int           // of the events stream; they count towards MaxConsumers
+	MaxConsumers     int           // of each stream
 	MaxAckPending    int           // unacked events per subscription; set only if below the mesh's 100,000
 	MaxRequestBatch  int           // messages per pull request
 	DuplicateWindow  time.Duration // set only if below the mesh's one hour
@@ -114,7 +113,6 @@ func (g *JS) Limits(ctx context.Context, eventsStream, deadStream string) (Limit
 		l.DuplicateWindow = window
 	}
 	durables, _, err := g.Durables(ctx, eventsStream)
-	l.Consumers = len(durables)
 	for _, d := range durables {
 		LowerLimit(&l.MaxRequestBatch, d.Config.MaxRequestBatch)
 		if d.Config.MaxAckPending < WantedAckPending(d.Config) {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/retry"
 )
 
@@ -27,6 +28,9 @@ type Follower struct {
 	// ExpectedCount returns how many messages the follower expects the stream to hold. A lasting difference means that
 	// messages were removed silently, and the stream is reread. Set it only if the source is a whole stream.
 	ExpectedCount func() int
+	// OnPolling is called with true when NATS has no consumer left for the follower, which then asks the leader for
+	// new messages twice a second. It is called with false once a consumer has caught up again.
+	OnPolling func(polling bool)
 	// OnError is called with each error. The follower then retries by itself.
 	OnError      func(error)
 	PollInterval time.Duration   // how often to poll the stream's leader; default 30s
@@ -40,10 +44,11 @@ type Moment struct {
 }
 
 const (
-	idleDelay      = 20 * time.Millisecond  // poll the leader after this long without a message
-	maxMissedPolls = 3                      // replace the consumer after this many polls in a row find messages it missed
-	minBackoff     = 100 * time.Millisecond // first delay between retries
-	maxBackoff     = 10 * time.Second       // longest delay between retries
+	idleDelay       = 20 * time.Millisecond  // poll the leader after this long without a message
+	maxMissedPolls  = 3                      // replace the consumer after this many polls in a row find messages it missed
+	minBackoff      = 100 * time.Millisecond // first delay between retries
+	maxBackoff      = 10 * time.Second       // longest delay between retries
+	leaderPollPause = 500 * time.Millisecond // between the polls of a follower without a consumer
 	// countMismatchGrace is how long the stream's and the follower's message counts may differ. They drop expired
 	// messages at different times.
 	countMismatchGrace = 30 * time.Second
@@ -58,10 +63,11 @@ type followState struct {
 	mismatchSince time.Time // since when ExpectedCount differs from the stream's message count; zero if equal
 	readStarted   time.Time // when the current read from the stream's start began
 	readDuration  time.Duration
+	polling       bool
 }
 
 // Follow reads the source's stored and new messages until ctx ends or the connection is closed permanently. It survives
-// a lost connection, a server restart and a recreated stream.
+// a lost connection, a server restart, a recreated stream and the limit of consumers.
 func (s Source) Follow(ctx context.Context, f Follower) {
 	f.PollInterval = cmp.Or(f.PollInterval, 30*time.Second)
 	w := followState{Source: s, Follower: f}
@@ -97,6 +103,9 @@ func (w *followState) runConsumer(ctx context.Context) error {
 		w.begin(info)
 	}
 	c, err := w.newConsumer(ctx, stream, w.next)
+	if natsconn.AtConsumerLimit(err) {
+		return w.pollLeader(ctx, stream)
+	}
 	if err != nil {
 		return err
 	}
@@ -111,6 +120,7 @@ func (w *followState) runConsumer(ctx context.Context) error {
 	}
 	current := func(at Moment, info *jetstream.StreamInfo) error {
 		behind.info = nil
+		w.setPolling(false)
 		w.reportCurrent(at)
 		if w.needsReread(info) {
 			w.next = 0
@@ -177,6 +187,51 @@ func (w *followState) runConsumer(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// pollLeader follows the source without a consumer, until it is time to ask for one again.
+func (w *followState) pollLeader(ctx context.Context, stream jetstream.Stream) error {
+	w.setPolling(true)
+	askAgain := time.After(min(w.PollInterval, maxBackoff))
+	for report := true; ; {
+		asked := time.Now()
+		info, err := stream.Info(ctx)
+		if err != nil {
+			return fmt.Errorf("read stream %s: %w", w.Stream, err)
+		}
+		if w.recreated(info) {
+			return errNewConsumer
+		}
+		for w.next <= info.State.LastSeq {
+			if _, err := w.catchUp(ctx, stream, info.State.LastSeq); err != nil {
+				return err
+			}
+		}
+		if report { // OnCaughtUp may cost too much for every poll
+			w.reportCurrent(Moment{At: asked, Server: info.TimeStamp})
+			if w.needsReread(info) {
+				w.next = 0
+				return errNewConsumer
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-askAgain:
+			return errNewConsumer
+		case <-w.PollNow:
+			report = true
+		case <-time.After(leaderPollPause):
+			report = false
+		}
+	}
+}
+
+func (w *followState) setPolling(polling bool) {
+	if polling != w.polling && w.OnPolling != nil {
+		w.OnPolling(polling)
+	}
+	w.polling = polling
 }
 
 // catchUp reads a batch of messages, up to sequence last, directly from the leader. It reports whether it found any.

@@ -405,3 +405,53 @@ func TestReadsAreCompleteWhileAReplicaCatchesUp(t *testing.T) {
 		t.Error("no read succeeded, want at least one")
 	}
 }
+
+func TestFollowerPollsUntilAConsumerIsFree(t *testing.T) {
+	t.Parallel()
+	server := natstest.Run(t, natsd.Config{ConfigText: []byte(`
+		jetstream { max_file_store: 1GB }
+		accounts { APP { users: [{user: app, password: p}], jetstream { max_consumers: 1 } } }
+		no_auth_user: app`)})
+	nc, err := nats.Connect(server.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	s := newStore(t, nc, 1)
+	source := streamread.Source{JS: s.js, Stream: "KV_" + bucket, Subject: "$KV." + bucket + ".>"}
+	if _, err := s.js.CreateConsumer(t.Context(), source.Stream, jetstream.ConsumerConfig{Durable: "other"}); err != nil {
+		t.Fatal(err)
+	}
+	seen := make(chan string, 16)
+	expect := func(want string) {
+		t.Helper()
+		select {
+		case got := <-seen:
+			if got != want {
+				t.Fatalf("got %q, want %q", got, want)
+			}
+		case <-time.After(patience):
+			t.Fatalf("got nothing, want %q", want)
+		}
+	}
+	s.put("a", "stored")
+	var following sync.WaitGroup
+	t.Cleanup(following.Wait)
+	following.Go(func() {
+		source.Follow(t.Context(), streamread.Follower{
+			PollInterval: time.Second,
+			OnMessage:    func(m *streamread.Message) { seen <- string(m.Data) },
+			OnPolling:    func(polling bool) { seen <- fmt.Sprint("polling ", polling) },
+		})
+	})
+	expect("polling true")
+	expect("stored")
+	s.put("b", "polled")
+	expect("polled")
+	if err := s.js.DeleteConsumer(t.Context(), source.Stream, "other"); err != nil {
+		t.Fatal(err)
+	}
+	expect("polling false")
+	s.put("c", "delivered")
+	expect("delivered")
+}
