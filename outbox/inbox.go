@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -30,7 +31,7 @@ func (d Database) or(other Database) Database {
 func (d Database) db() readcommitted.DB { return readcommitted.DB{Pool: d.DB} }
 
 func (d Database) name() string {
-	return fmt.Sprintf("schema %s of database %s", d.Schema, d.DB.Config().ConnConfig.Database)
+	return fmt.Sprintf("schema %s of database %s", d.Schema, pooler.Target(d.DB).Database)
 }
 
 // require checks that a table exists and that the user has the given privileges on it.

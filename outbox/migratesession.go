@@ -22,7 +22,7 @@ type migrationConn struct {
 
 func pgxMigrationConn(conn *pgx.Conn) migrationConn {
 	return migrationConn{unprepared(conn), func(ctx context.Context) (bool, error) {
-		return pooler.KeepsSession(ctx, conn.PgConn(), &conn.Config().Config)
+		return pooler.KeepsSession(ctx, conn)
 	}}
 }
 

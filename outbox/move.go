@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
@@ -65,7 +66,7 @@ func (s *moveStore) Target() string {
 	if s.NoInbox {
 		return "no inbox"
 	}
-	at := s.ToInbox.DB.Config().ConnConfig
+	at := pooler.Target(s.ToInbox.DB)
 	return fmt.Sprintf("%s at %s:%d", s.ToInbox.name(), at.Host, at.Port)
 }
 

@@ -69,7 +69,7 @@ func NotApplied(err error) error {
 // lostAnswer reports whether a call ended without an answer, and may have been sent.
 func lostAnswer(err error) bool {
 	switch e := err.(type) {
-	case *pgconn.ConnectError:
+	case *pgconn.ConnectError, *pgconn.ConnectionError:
 		return false
 	case *net.OpError:
 		return e.Op != "dial" && e.Op != "proxyconnect"

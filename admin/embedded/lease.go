@@ -61,11 +61,7 @@ func newLease(pool *pgxpool.Pool, schema outbox.Schema, dir *folder, times lease
 	if err != nil {
 		return nil, fmt.Errorf("embedded: name this instance: %w", err)
 	}
-	cfg := pool.Config()
-	cfg.MaxConns = 2
-	cfg.MinConns = 0
-	cfg.MinIdleConns = 0
-	own, err := pooler.NewPool(context.Background(), cfg)
+	own, err := pooler.Copy(context.Background(), pool.Config(), 2)
 	if err != nil {
 		return nil, fmt.Errorf("embedded: open a connection for the lease: %w", err)
 	}

@@ -64,7 +64,11 @@ func (s *Server) awaitPostgres(ctx context.Context) (conn *pgxpool.Conn, pooled 
 }
 
 // needsOperator reports whether Postgres refused the login (class 28), the database's name (3D), or a statement (42).
+// A pool from pgxpool.New2 also finds a wrong URL only when it connects.
 func needsOperator(err error) bool {
+	if failed, ok := errors.AsType[*pgconn.ConnectionError](err); ok && failed.Phase == "input" {
+		return true
+	}
 	refusal, ok := errors.AsType[*pgconn.PgError](err)
 	return ok && (strings.HasPrefix(refusal.Code, "28") || strings.HasPrefix(refusal.Code, "3D") || strings.HasPrefix(refusal.Code, "42"))
 }

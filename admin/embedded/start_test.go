@@ -9,11 +9,15 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -322,5 +326,36 @@ func TestStoreOfAnotherPrefixIsRefused(t *testing.T) {
 	back := s.start("back", embedded.Config{Dir: old.dir}).awaitActive()
 	if status := back.console(eventsPath, back.read("token")); status != 200 {
 		t.Errorf("the console answers the folder's token with %d", status)
+	}
+}
+
+// The lease, the service, the relay and doctor each copy the pool.
+func TestEverythingRunsOnAPoolFromNew2(t *testing.T) {
+	t.Parallel()
+	url := pgtest.URL(t, nil)
+	open := func(url string) *pgxpool.Pool {
+		pool, err := pgxpool.New2(t.Context(), url, pgxpool.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(pool.Close)
+		return pool
+	}
+	s := newSite(t, open(url))
+	s.start("first", embedded.Config{Subscriptions: orders(nil)}).awaitActive()
+	s.AwaitStatus(s.write(), outbox.StatusDispatched)
+
+	findings := doctor.Run(t.Context(), doctor.Config{Pool: s.Pool.Config(), Timeout: meshtest.Patience}).Findings
+	if !slices.ContainsFunc(findings, func(f doctor.Finding) bool {
+		return f.Check == "postgres.connection" && f.Level == doctor.OK && f.Facts["database"] != ""
+	}) {
+		t.Errorf("doctor names no database: %+v", findings)
+	}
+
+	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
+	defer cancel()
+	wrong := newSite(t, open(url+"&no_such_key=1")).prepare("second", embedded.Config{})
+	if err := wrong.Migrate(ctx); err == nil || !strings.Contains(err.Error(), "connect to Config.DB") {
+		t.Errorf("with a wrong URL, Migrate returned %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
 )
@@ -53,7 +54,7 @@ type OwnOutbox struct {
 
 // NewOwnOutbox returns the outbox in a schema. It does not query Postgres.
 func NewOwnOutbox(db *pgxpool.Pool, schema outbox.Schema) *OwnOutbox {
-	return &OwnOutbox{db: db, schema: schema, Name: db.Config().ConnConfig.Database + "." + string(schema)}
+	return &OwnOutbox{db: db, schema: schema, Name: pooler.Target(db).Database + "." + string(schema)}
 }
 
 // DisplayName returns the name by which people know the outbox.

@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
@@ -180,7 +181,7 @@ func Outage(err error) *Problem {
 		p.Cause = err
 		return p
 	}
-	connect, pg := (*pgconn.ConnectError)(nil), (*pgconn.PgError)(nil)
+	pg := (*pgconn.PgError)(nil)
 	api, denied := (*jetstream.APIError)(nil), (*mesh.PermissionError)(nil)
 	unanswered := (*mesh.UnansweredError)(nil)
 	op := (*net.OpError)(nil)
@@ -192,7 +193,7 @@ func Outage(err error) *Problem {
 		p := New(503, CodeUnavailable, pgrights.DescribeDenial(err))
 		p.Cause = err
 		return p
-	case errors.As(err, &connect):
+	case anydriver.IsConnectError(err):
 		return unavailable("Postgres")
 	case errors.As(err, &pg):
 		switch {

@@ -36,14 +36,13 @@ var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *ex
 	if err != nil { // do not report err: it may quote the password
 		return []Finding{ok("the database URL cannot be parsed").level(Error, "it must look like postgres://user:password@host:5432/database")}, nil
 	}
-	cfg.MaxConns = 2
-	cfg.MinConns = 0
-	cfg.MinIdleConns = 0
 	cfg.ConnConfig.ConnectTimeout = e.Timeout
 	// This mode works through every kind of connection pooler.
 	cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
-	cfg.ConnConfig.RuntimeParams["application_name"] = "jetmesh doctor"
-	db, err := pgxpool.NewWithConfig(ctx, cfg)
+	if params := cfg.ConnConfig.RuntimeParams; params != nil { // a pool from pgxpool.New2 has none
+		params["application_name"] = "jetmesh doctor"
+	}
+	db, err := pooler.Copy(ctx, cfg, 2)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
@@ -55,7 +54,7 @@ var checkPostgres = check{"postgres.connection", func(ctx context.Context, e *ex
 		return []Finding{f}, nil
 	}
 	e.db = db
-	c := cfg.ConnConfig
+	c := pooler.Target(db)
 	return []Finding{ok("connected to %s:%d, database %s, as %s", c.Host, c.Port, c.Database, c.User).
 		fact("host", c.Host).fact("port", c.Port).fact("database", c.Database).fact("user", c.User).fact("connectMs", time.Since(began).Milliseconds())}, nil
 }}
@@ -97,7 +96,7 @@ var checkProxy = check{"postgres.proxy", func(ctx context.Context, e *examinatio
 	if !behind {
 		return []Finding{ok("none: connected directly to Postgres").fact("proxy", false)}, nil
 	}
-	session, err := pooler.KeepsSession(ctx, conn.Conn().PgConn(), &conn.Conn().Config().Config)
+	session, err := pooler.KeepsSession(ctx, conn.Conn())
 	if err != nil {
 		return nil, err
 	}

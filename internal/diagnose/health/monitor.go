@@ -18,6 +18,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -118,7 +119,7 @@ func OutboxOf(pool *pgxpool.Pool, schema outbox.Schema) string {
 	if pool == nil {
 		return ""
 	}
-	return pool.Config().ConnConfig.Database + "." + string(schema)
+	return pooler.Target(pool).Database + "." + string(schema)
 }
 
 // ErrorsIn returns the place for reports of lasting errors in an outbox's database, or nil without a pool.

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/pg/anydriver"
 )
 
 // The roles of a [Report] that readers tell apart.
@@ -180,7 +181,7 @@ func remedyFor(err error) string {
 		return "give its database user the grants that `jetmesh migrate grants` prints"
 	case strings.HasPrefix(state, "28"):
 		return "Postgres refuses its login: check the user, the password and pg_hba.conf"
-	case state == "" && strings.Contains(text, "failed to connect to"), strings.HasPrefix(state, "57P"), state == "53300":
+	case state == "" && (anydriver.IsConnectError(err) || strings.Contains(text, "failed to connect to")), strings.HasPrefix(state, "57P"), state == "53300":
 		return "see that Postgres runs, has a free connection, and can be reached from this process"
 	case state == "25006":
 		return "make the database writable, or point the process to the primary"

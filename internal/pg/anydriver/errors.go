@@ -37,5 +37,10 @@ func IsUnreachable(err error) bool {
 		}
 	}
 	// A custom dialer, such as a cloud connector, has errors of its own.
-	return errors.As(err, new(net.Error)) || errors.As(err, new(*pgconn.ConnectError))
+	return errors.As(err, new(net.Error)) || IsConnectError(err)
+}
+
+// IsConnectError reports whether pgx could not open a connection. Connect and Connect2 each have their own error type.
+func IsConnectError(err error) bool {
+	return errors.As(err, new(*pgconn.ConnectError)) || errors.As(err, new(*pgconn.ConnectionError))
 }

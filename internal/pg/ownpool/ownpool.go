@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/pooler"
+	"jetmesh/internal/slowlock"
 )
 
 // MaxIdleTime returns to Postgres the connections that were needed only at a start or in a burst.
@@ -21,7 +21,7 @@ type shared struct {
 }
 
 var (
-	mu   sync.Mutex
+	mu   slowlock.Mutex
 	open = map[*pgxpool.Pool]*shared{} // keyed by the application's pool
 )
 
@@ -36,11 +36,8 @@ func OpenAtMost(app *pgxpool.Pool, conns int32) (own *pgxpool.Pool, release func
 	defer mu.Unlock()
 	if open[app] == nil {
 		cfg := app.Config()
-		cfg.MinConns = 0
-		cfg.MinIdleConns = 0
 		cfg.MaxConnIdleTime = min(cfg.MaxConnIdleTime, MaxIdleTime)
-		cfg.MaxConns = min(cfg.MaxConns, conns)
-		pool, err := pooler.NewPool(context.Background(), cfg)
+		pool, err := pooler.Copy(context.Background(), cfg, min(cfg.MaxConns, conns))
 		if err != nil {
 			return nil, nil, fmt.Errorf("open a second pool: %w", err)
 		}

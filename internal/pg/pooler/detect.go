@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -43,16 +44,16 @@ func Behind(ctx context.Context, conn *pgconn.PgConn) (bool, error) {
 
 // KeepsSession reports whether conn has a Postgres session to itself: it is direct, or its pooler is in session mode.
 // Behind a pooler it opens a second connection for a moment, and reports false if the pooler refuses that.
-func KeepsSession(ctx context.Context, conn *pgconn.PgConn, cfg *pgconn.Config) (bool, error) {
-	if behind, err := Behind(ctx, conn); !behind {
+func KeepsSession(ctx context.Context, conn *pgx.Conn) (bool, error) {
+	if behind, err := Behind(ctx, conn.PgConn()); !behind {
 		return err == nil, err
 	}
-	other, err := pgconn.ConnectConfig(ctx, cfg)
+	other, err := connectBare(ctx, conn.Config())
 	if err != nil {
 		return false, ctx.Err()
 	}
 	defer other.Close(ctx)
-	return Separate(ctx, BackendOf(conn), BackendOf(other))
+	return Separate(ctx, BackendOf(conn.PgConn()), BackendOf(other))
 }
 
 const (

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -48,14 +50,48 @@ func Connect(ctx context.Context, cfg *pgx.ConnConfig) (*pgx.Conn, error) {
 }
 
 // NewPool opens a pool that works through a pooler, and takes ownership of cfg. A mode in the URL takes precedence.
+// cfg must come from [pgxpool.ParseConfig]. For an application's pool, use [Copy].
 //
 // Each new connection looks for a pooler, in one round trip. If it finds one, it is replaced before its first use.
 func NewPool(ctx context.Context, cfg *pgxpool.Config) (*pgxpool.Pool, error) {
 	if hasDefaultMode(cfg.ConnConfig) {
 		adapt(cfg)
 	}
-	allowSkippingPings(cfg)
+	cfg.ShouldPing = skippable(cfg.ShouldPing)
 	return pgxpool.NewWithConfig(ctx, cfg)
+}
+
+// lookTimeout bounds the delay of a start while Postgres does not answer.
+const lookTimeout = 3 * time.Second
+
+// fixedMode returns the mode for a pool of [pgxpool.New2], or nil to leave it to the URL. No hook of such a pool can
+// change the mode, so fixedMode looks for a pooler now. Without an answer it chooses a mode that works either way.
+func fixedMode(ctx context.Context, cfg *pgx.ConnConfig) *pgx.QueryExecMode {
+	opts := cfg.Connect2Options
+	if cfg.DefaultQueryExecMode != 0 {
+		return &cfg.DefaultQueryExecMode
+	}
+	if opts.DefaultQueryExecMode != nil || strings.Contains(cfg.ConnString(), modeSetting) || isDirect(ctx, cfg) {
+		return opts.DefaultQueryExecMode
+	}
+	if n := opts.DescriptionCacheCapacity; n != nil && *n == 0 || n == nil && noDescriptionCache.MatchString(cfg.ConnString()) {
+		return new(pgx.QueryExecModeExec)
+	}
+	return new(pgx.QueryExecModeCacheDescribe)
+}
+
+var noDescriptionCache = regexp.MustCompile(`description_cache_capacity\s*=\s*'?0`)
+
+func isDirect(ctx context.Context, cfg *pgx.ConnConfig) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	conn, err := connectBare(ctx, cfg)
+	if err != nil {
+		return false
+	}
+	defer conn.Close(ctx)
+	behind, err := Behind(ctx, conn)
+	return err == nil && !behind
 }
 
 // behindKey holds the result of Behind in the custom data of a connection that names its statements.

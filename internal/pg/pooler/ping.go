@@ -8,6 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/pg/anydriver"
 )
 
 type skipPingKey struct{}
@@ -15,22 +17,24 @@ type skipPingKey struct{}
 // WithoutPing runs a poll without the ping that pgx sends on an idle connection, which would double the poll's
 // transactions. If the connection was broken, poll runs again with the ping, so it must be safe to repeat.
 //
-// Only pools of [NewPool] skip the ping.
+// Only pools of [NewPool] and [Copy] skip the ping.
 func WithoutPing(ctx context.Context, poll func(context.Context) error) error {
 	err := poll(context.WithValue(ctx, skipPingKey{}, true))
 	refusal, answered := errors.AsType[*pgconn.PgError](err)
 	if err == nil || errors.Is(err, pgx.ErrNoRows) || ctx.Err() != nil || answered && refusal.SeverityUnlocalized == "ERROR" {
 		return err
 	}
-	if _, unreachable := errors.AsType[*pgconn.ConnectError](err); unreachable {
+	if anydriver.IsConnectError(err) {
 		return err
 	}
 	return poll(ctx)
 }
 
-func allowSkippingPings(cfg *pgxpool.Config) {
-	user := cfg.ShouldPing
-	cfg.ShouldPing = func(ctx context.Context, p pgxpool.ShouldPingParams) bool {
+type pingHook = func(context.Context, pgxpool.ShouldPingParams) bool
+
+// skippable makes a pool's ShouldPing obey [WithoutPing].
+func skippable(user pingHook) pingHook {
+	return func(ctx context.Context, p pgxpool.ShouldPingParams) bool {
 		switch {
 		case ctx.Value(skipPingKey{}) != nil:
 			return false

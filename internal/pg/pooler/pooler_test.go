@@ -4,14 +4,18 @@ package pooler_test
 
 import (
 	"context"
+	"errors"
+	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/pgtest"
@@ -94,7 +98,7 @@ func TestSessionModeIsToldFromTransactionMode(t *testing.T) {
 	} {
 		conn := must(pgx.Connect(t.Context(), c.url))
 		defer conn.Close(t.Context())
-		if got, err := pooler.KeepsSession(t.Context(), conn.PgConn(), &conn.Config().Config); got != c.want || err != nil {
+		if got, err := pooler.KeepsSession(t.Context(), conn); got != c.want || err != nil {
 			t.Errorf("%s: got %v, %v", c.name, got, err)
 		}
 	}
@@ -149,5 +153,63 @@ func TestPollPingsOnlyAfterABrokenConnection(t *testing.T) {
 	}
 	if err := pooler.WithoutPing(ctx, poll); err != nil || pings == 0 {
 		t.Errorf("got %v after %d pings, want no error and a ping", err, pings)
+	}
+}
+
+func TestCopyOfAPoolFromNew2KeepsItsHooksAndFindsThePooler(t *testing.T) {
+	t.Parallel()
+	ctx, direct := t.Context(), pgtest.URL(t, nil)
+	pooled := pgtest.Bouncer(t, direct, 2)
+	for _, c := range []struct {
+		name, url string
+		chosen    *pgx.QueryExecMode
+		down      bool // while the pool is copied
+		want      pgx.QueryExecMode
+	}{
+		{name: "direct", url: direct, want: pgx.QueryExecModeCacheStatement},
+		{name: "pooled", url: pooled, want: pgx.QueryExecModeCacheDescribe},
+		{name: "down", url: pooled, down: true, want: pgx.QueryExecModeCacheDescribe},
+		{name: "no cache", url: pooled + "&description_cache_capacity=0", want: pgx.QueryExecModeExec},
+		{name: "chosen in the URL", url: pooled + "&default_query_exec_mode=cache_statement", want: pgx.QueryExecModeCacheStatement},
+		{name: "chosen in Go", url: pooled, chosen: new(pgx.QueryExecModeSimpleProtocol), want: pgx.QueryExecModeSimpleProtocol},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			var down atomic.Bool
+			down.Store(c.down)
+			opts := pgxpool.Options{AfterConnect: func(_ context.Context, conn *pgx.Conn) error {
+				conn.PgConn().CustomData()["hooked"] = true
+				return nil
+			}}
+			opts.Connection.DefaultQueryExecMode = c.chosen
+			opts.Connection.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+				if down.Load() {
+					return nil, errors.New("the tunnel is down")
+				}
+				return new(net.Dialer).DialContext(ctx, network, address)
+			}
+			app := must(pgxpool.New2(ctx, c.url+"&pool_min_conns=2", opts))
+			defer app.Close()
+			copied := must(pooler.Copy(ctx, app.Config(), 1))
+			defer copied.Close()
+			if err := copied.Ping(ctx); anydriver.IsUnreachable(err) != c.down {
+				t.Errorf("the ping returned %v", err)
+			}
+			down.Store(false)
+			held := must(copied.Acquire(ctx))
+			defer held.Release()
+			conn := held.Conn()
+			if got := conn.Config().DefaultQueryExecMode; got != c.want {
+				t.Errorf("the mode is %v, want %v", got, c.want)
+			}
+			if conn.PgConn().CustomData()["hooked"] != true || copied.Stat().MaxConns() != 1 {
+				t.Error("want the application's hook, and one connection")
+			}
+			if got, want := pooler.Target(app), conn.PgConn().ConnectionInfo(); got.Database != want.Database || got.Port != want.Port {
+				t.Errorf("the target is %+v, want %+v", got, want)
+			}
+			if got := must(pooler.KeepsSession(ctx, conn)); got != (c.url == direct) {
+				t.Errorf("KeepsSession returned %v", got)
+			}
+		})
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/pg/pooler"
 )
 
 // After a failed disk write, NATS stores nothing more in that stream until it is restarted. It stays connected and
@@ -65,7 +66,7 @@ func (r *Relay) reportFailures() (stop func()) {
 	db, schema := r.db, r.cfg.Schema
 	hiddenRows := r.hiddenRowsCheck()
 	reporter := &lasterror.Reporter{
-		Report: lasterror.Report{Instance: r.m.Instance(), Role: lasterror.Relay, Outbox: db.Pool.Config().ConnConfig.Database + "." + string(schema)},
+		Report: lasterror.Report{Instance: r.m.Instance(), Role: lasterror.Relay, Outbox: pooler.Target(db.Pool).Database + "." + string(schema)},
 		Conn:   r.m.Conn(), Streaks: []*lasterror.Streak{&r.restarts, &r.sends, &r.upkeep}, Tasks: &r.tasks,
 		Bucket: kv.Open(r.m.JetStream(), r.m.Names.FloorsBucket()), Now: r.m.Now,
 		Check: func(ctx context.Context) error { return cmp.Or(r.hangError(), hiddenRows(ctx)) },

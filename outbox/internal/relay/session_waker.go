@@ -58,7 +58,7 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 		return nil, fmt.Errorf("connect to Postgres: %w", err)
 	}
 	conn := pooled.Hijack()
-	own, err := pooler.KeepsSession(ctx, conn.PgConn(), &conn.Config().Config)
+	own, err := pooler.KeepsSession(ctx, conn)
 	canWait := conn.PgConn().Conn().SetReadDeadline(time.Time{}) == nil // an SSH tunnel has no deadlines, and would block the probe
 	if err == nil && (!own || !canWait) {
 		closeConn(conn)
