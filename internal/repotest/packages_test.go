@@ -7,6 +7,7 @@ var packages = []string{
 	"internal/text/clip",
 	"internal/slowlock",
 	"internal/retry",
+	"internal/tenant",
 	"internal/text/input",
 	"internal/text/consoleurl",
 	"internal/text/setting",
