@@ -22,7 +22,7 @@ console: # the bundle of the web console, from its source
 	scripts/console.sh
 
 reference: postgres # docs/reference/settings.md and docs/reference/metrics.md, from the help of flags and metrics
-	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh ./internal/repotest
+	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh/internal/cli ./internal/repotest
 
 recipes: # the code in examples/recipes that ent, sqlc and protobuf generate
 	go -C examples/recipes generate ./...
@@ -83,7 +83,7 @@ race: setup # the marked tests, with the race detector
 	@$(GOTEST) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
 
 # Packages start in this order, so that no long one is left to run alone.
-SLOWEST := ./cmd/jetmesh ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
+SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
 unmarked: setup # all other tests
 	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // known is the newest version of this program.
@@ -39,13 +40,6 @@ alter table {{schema}}.outbox drop column if exists note;`,
 	migration(2, "search.down"): `drop index if exists {{schema}}.outbox_note;`,
 }
 
-func migrated(t *testing.T, conn *pgx.Conn) {
-	t.Helper()
-	if err := outbox.Migrate(t.Context(), conn); err != nil {
-		t.Fatal(err)
-	}
-}
-
 // validate returns the error with which this program refuses the schema.
 func validate(t *testing.T, conn *pgx.Conn) error {
 	t.Helper()
@@ -60,14 +54,14 @@ func TestOlderProgramsWorkOnASchemaWithAdditions(t *testing.T) {
 	pool := pgtest.Pool(t, nil)
 	conn := connect(t, pool.Config().ConnString())
 	older := outbox.AddMigrations(t, additions)
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	if err := errors.Join(validate(t, conn), firstReleaseValidates(t, conn)); err != nil {
 		t.Fatal(err)
 	}
 	newest := shape(t, conn)
 
 	older()
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	if err := validate(t, conn); err != nil {
 		t.Error(err)
 	}
@@ -97,14 +91,14 @@ func TestFirstReleaseMigratesDownAndALaterOneUpAgain(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			outbox.AddMigrations(t, files)
 			conn := connect(t, pgtest.URL(t, nil))
-			migrated(t, conn)
+			fixture.Migrate(t, conn)
 			want := shape(t, conn)
 			for _, to := range []int{2, 0} {
 				firstReleaseMigratesDown(t, conn, to)
 				if err := validate(t, conn); err == nil {
 					t.Errorf("after the way down to %d the schema seems whole", to)
 				}
-				migrated(t, conn)
+				fixture.Migrate(t, conn)
 				if got := shape(t, conn); got != want {
 					t.Errorf("down to %d and up:\n%s\nwant:\n%s", to, got, want)
 				}
@@ -132,7 +126,7 @@ func TestProgramOlderThanTheSchemaAllowsIsRefused(t *testing.T) {
 	}
 	conn, bySQL := connect(t, pgtest.URL(t, nil)), connect(t, pgtest.URL(t, nil))
 	outbox.AddMigrations(t, narrowing)
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	sql, err := outbox.DefaultSchema.MigrationSQL(0)
 	if err != nil {
 		t.Fatal(err)
@@ -200,7 +194,7 @@ func TestReadersOfTheFirstReleasesSchemaNeedNoNewGrant(t *testing.T) {
 	if err := read(); err == nil || !strings.Contains(err.Error(), "migration 4 (failure) is not applied") {
 		t.Errorf("a schema of release 0.1: %v", err)
 	}
-	migrated(t, owner)
+	fixture.Migrate(t, owner)
 	if err := read(); err != nil {
 		t.Error(err)
 	}

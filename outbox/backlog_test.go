@@ -4,7 +4,6 @@ package outbox_test
 
 import (
 	"encoding/json"
-	"fmt"
 	"testing"
 	"time"
 
@@ -13,25 +12,14 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-// fillRows writes rows as SQL alone: how many, and what status and tracked_status they have by their number.
-func fillRows(t *testing.T, env *meshtest.Env, n int, status, tracked string) {
-	t.Helper()
-	_, err := env.Pool.Exec(t.Context(), fmt.Sprintf(`
-		insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, tracked_status, created_at)
-		select lpad(to_hex(i), 32, '0')::uuid, 'orders', 'order.created', 'order', 'O-1', '{}', 'application/json', 't', %s, %s, now() - interval '1 hour'
-		from generate_series(1, $1::int) i`, status, tracked), n)
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // Whatever there is in the table, a look reads a bounded part of it, through indexes.
 func TestBacklogReadsLittleOfALargeTable(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	fillRows(t, env, 200_000,
+	fixture.FillRows(t, env, 200_000,
 		`case when i > 150000 then 'pending' when i % 10 = 0 then 'failed' else 'dispatched' end`,
 		`case when i > 150000 then null when i % 10 = 0 then 'failed' end`)
 	for _, analyzed := range []bool{false, true} { // with statistics of an empty table, and of this one
@@ -108,6 +96,6 @@ func TestBacklogOfAnEmptyOutbox(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "a relay to hold the lease", func() bool {
 		b, err := outbox.Schema("mesh").Backlog(t.Context(), env.Pool)
-		return err == nil && b.Lease.Held() && b.Lease.Epoch == 1 && b.Lease.Left <= leaseTime
+		return err == nil && b.Lease.Held() && b.Lease.Epoch == 1 && b.Lease.Left <= fixture.LeaseTime
 	})
 }

@@ -3,12 +3,10 @@ package outbox_test
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"runtime"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -22,66 +20,8 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-// countedEvents returns events for consumer orders with the payloads 0 to n-1, each of its own aggregate.
-func countedEvents(n int) (events []mesh.Event) {
-	for i := range n {
-		e := meshtest.Event("orders")
-		e.AggregateID = fmt.Sprintf("O-%03d", i)
-		e.Payload = fmt.Append(nil, i)
-		events = append(events, e)
-	}
-	return events
-}
-
-// inFullBatches makes a subscription wait for size events, and gives each event a single attempt.
-func inFullBatches(size int, sub mesh.Subscription) mesh.Subscription {
-	sub.BatchSize = size
-	sub.BatchWait = 10 * time.Second
-	sub.MaxRetries = 1
-	return sub
-}
-
-// batchLog holds the payloads of each call of a handler.
-type batchLog struct {
-	mu    sync.Mutex
-	calls [][]int
-}
-
-func (l *batchLog) add(b mesh.Batch[int]) (payloads []int) {
-	for _, d := range b {
-		payloads = append(payloads, d.Data)
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.calls = append(l.calls, payloads)
-	return payloads
-}
-
-func (l *batchLog) String() string {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return fmt.Sprint(l.calls)
-}
-
-// awaitOnlyFailure waits until one event has failed with an error that contains text, and the others have succeeded
-// without a failed attempt.
-func awaitOnlyFailure(t *testing.T, env *meshtest.Env, written []outbox.Written, bad int, text string) {
-	t.Helper()
-	meshtest.Await(t, "all events to be settled", func() bool {
-		return env.Count(outbox.StatusDispatched)+env.Count(outbox.StatusFailed) == len(written)
-	})
-	for i, w := range written {
-		row, _ := env.Row(w.Row.ID)
-		got := row.ErrorCode + ": " + row.ErrorMessage
-		if i == bad && (row.RetryCount != 1 || !strings.Contains(got, text)) {
-			t.Errorf("the bad event has %d failures and the error %q, want one with %q", row.RetryCount, got, text)
-		} else if i != bad && (row.Status != outbox.StatusDispatched || row.RetryCount != 0) {
-			t.Errorf("event %d is %s after %d failures (%s), want dispatched after none", i, row.Status, row.RetryCount, got)
-		}
-	}
-}
 
 //test:race
 func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
@@ -94,15 +34,15 @@ func TestFailedBatchIsSplitUntilTheBadEventIsAlone(t *testing.T) {
 		t.Run(want, func(t *testing.T) {
 			t.Parallel()
 			env := meshtest.New(t)
-			var log batchLog
-			m, _ := env.Handle(inFullBatches(8, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, b mesh.Batch[int]) error {
-				if slices.Contains(log.add(b), 5) {
+			var log fixture.BatchLog
+			m, _ := env.Handle(fixture.InFullBatches(8, mesh.HandleBatch(mesh.Route[int]{Consumer: "orders", Type: "order.created"}, func(ctx context.Context, b mesh.Batch[int]) error {
+				if slices.Contains(log.Add(b), 5) {
 					return fail(ctx)
 				}
 				return nil
 			})))
 			env.Relay(outbox.RelayConfig{})
-			awaitOnlyFailure(t, env, env.Write(countedEvents(8)...), 5, want)
+			fixture.AwaitOnlyFailure(t, env, env.Write(fixture.CountedEvents(8)...), 5, want)
 			if !strings.HasPrefix(log.String(), "[[0 1 2 3 4 5 6 7] ") {
 				t.Errorf("the calls were %s, want the first with all events in stream order", &log)
 			}
@@ -121,7 +61,7 @@ func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
 	env := meshtest.New(t)
 	spans := tracetest.NewSpanRecorder()
 	env.Mesh.TracerProvider = sdktrace.NewTracerProvider(sdktrace.WithSpanProcessor(spans))
-	env.Handle(inFullBatches(2, outbox.OnceBatch(env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+	env.Handle(fixture.InFullBatches(2, outbox.OnceBatch(env.Pool, "orders", "order.created", func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
 		follow := meshtest.Event("leaf")
 		_, err := outbox.Write(ctx, tx, follow)
 		for _, d := range b {
@@ -136,7 +76,7 @@ func TestBatchHasASpanAndItsEventsAreCauses(t *testing.T) {
 	})))
 	env.Relay(outbox.RelayConfig{})
 	traces := map[string]string{}
-	for _, e := range countedEvents(2) {
+	for _, e := range fixture.CountedEvents(2) {
 		row := env.Write(e)[0].Row
 		traces[row.ID] = row.TraceID
 	}
@@ -179,7 +119,7 @@ func TestBatchSettingsAreChecked(t *testing.T) {
 		"concurrency of subscription orders must be": func(s *mesh.Subscription) { s.Concurrency = -1 },
 		"handler for orders order.created is nil":    func(s *mesh.Subscription) { *s = mesh.OnBatch[int]("orders", "order.created", nil) },
 		"are for handlers made with HandleBatch": func(s *mesh.Subscription) {
-			*s = inFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
+			*s = fixture.InFullBatches(5, mesh.On("orders", "order.created", func(context.Context, mesh.Delivery[int]) error { return nil }))
 		},
 	} {
 		sub := batched

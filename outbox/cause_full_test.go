@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 	"jetmesh/saga/command"
 )
 
@@ -58,7 +59,7 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 			}
 			tap := mesh.Tap("audit", outbox.OnceRaw(env.Pool, "pgx", mesh.AnyType, withPgx))
 			env.Handle(tap, outbox.OnceRaw(env.Pool, "pgx", mesh.AnyType, withPgx),
-				outbox.OnceRawSQL((&sqlDriver{name: "pq"}).on(t, env), "sql", mesh.AnyType, withSQL),
+				outbox.OnceRawSQL((&fixture.SQLDriver{Name: "pq"}).On(t, env), "sql", mesh.AnyType, withSQL),
 				outbox.SubscribeRaw(env.Pool, "leaf", "step.taken", mesh.FromOldest, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
 					delete(d.Headers, mesh.PublishedIDHeader)
 					if state := trace.SpanContextFromContext(ctx).TraceState(); len(d.Headers) > 0 || d.TraceState != "" || state.Len() > 0 {
@@ -86,7 +87,7 @@ func TestEventsOfAHandlerRecordTheirCause(t *testing.T) {
 // The test is not parallel, because it sets the global provider.
 func TestEventsOfATransactionShareATraceID(t *testing.T) {
 	env := meshtest.New(t)
-	ctx, db := t.Context(), (&sqlDriver{name: "pgx"}).on(t, env)
+	ctx, db := t.Context(), (&fixture.SQLDriver{Name: "pgx"}).On(t, env)
 	must := func(w []outbox.Written, err error) []outbox.Written {
 		t.Helper()
 		if err != nil {
@@ -121,7 +122,7 @@ func TestEventsOfATransactionShareATraceID(t *testing.T) {
 			must(nil, err)
 			defer tx.Rollback()
 			written, published := fourEvents("request")
-			return append(must(outbox.WriteManySQL(ctx, tx, written)), must(outbox.PublishEventsSQL(ctx, bunLikeTx{tx}, published...))...)
+			return append(must(outbox.WriteManySQL(ctx, tx, written)), must(outbox.PublishEventsSQL(ctx, fixture.BunLikeTx{Tx: tx}, published...))...)
 		},
 	}
 	seen := map[string]bool{}

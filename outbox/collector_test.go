@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func labelled(name, label, value string) string {
@@ -33,7 +34,7 @@ func labelled(name, label, value string) string {
 func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	r, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
+	r, _ := env.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
 	s := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 		switch d.AggregateID {
 		case "fails":
@@ -45,24 +46,24 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 	})
 	s.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
 	env.Handle(s)
-	list := events("orders", 6)
+	list := fixture.Events("orders", 6)
 	list[0].AggregateID = "fails"
 	list[1].AggregateID = "dies"
-	list = append(list, events("nobody", 3)...)
+	list = append(list, fixture.Events("nobody", 3)...)
 	env.Write(list...)
 	env.AwaitCount(outbox.StatusDispatched, 4)
 	env.AwaitCount(outbox.StatusFailed, 2)
 	// Those of the absent owner are set aside later, and what is committed is counted a moment afterwards.
 	got := promtest.Await(t, r.Collector(), map[string]float64{
 		labelled("tracked_rows", "state", "pending"): 3, labelled("tracked_rows", "state", "failed"): 2,
-		metric("up"): 1, metric("lease_held"): 1, metric("lease_epoch"): 1,
-		metric("pending_events"): 3, metric("published_total"): 6, metric("publish_errors_total"): 0,
-		metric("settled_rows_total"): 6, metric("parked_total"): 0,
+		fixture.Metric("up"): 1, fixture.Metric("lease_held"): 1, fixture.Metric("lease_epoch"): 1,
+		fixture.Metric("pending_events"): 3, fixture.Metric("published_total"): 6, fixture.Metric("publish_errors_total"): 0,
+		fixture.Metric("settled_rows_total"): 6, fixture.Metric("parked_total"): 0,
 		labelled("tracked_rows", "state", "skipped"): 0,
 		labelled("duplicates_total", "kind", "own"):  0,
-		metric("exhausted_events"):                   1,
+		fixture.Metric("exhausted_events"):           1,
 	})
-	for _, name := range []string{metric("oldest_unpublished_age_seconds"), metric("oldest_unsettled_age_seconds"), labelled("oldest_waiting_age_seconds", "waits_for", "owner")} {
+	for _, name := range []string{fixture.Metric("oldest_unpublished_age_seconds"), fixture.Metric("oldest_unsettled_age_seconds"), labelled("oldest_waiting_age_seconds", "waits_for", "owner")} {
 		if age := got[name]; age <= 0 || age > 600 {
 			t.Errorf("%s is %v", name, age)
 		}
@@ -73,7 +74,7 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 		got := promtest.Gather(t, r.Collector())
 		outcomes := func(kind string) float64 { return got[labelled("outcomes_total", "outcome", kind)] }
 		dispatched, failed, exhausted := outcomes("dispatched"), outcomes("failed"), outcomes("exhausted")
-		ignored, told := got[metric("ignored_outcomes_total")]
+		ignored, told := got[fixture.Metric("ignored_outcomes_total")]
 		return told && dispatched >= 4 && failed >= 1 && exhausted >= 1 && dispatched+failed+exhausted == 6+ignored
 	})
 	problems, err := testutil.CollectAndLint(r.Collector())
@@ -83,8 +84,8 @@ func TestMetricsTellWhatBecameOfEvents(t *testing.T) {
 
 	// One that stands by leaves the table to the one that works.
 	standby, _ := env.Relay(outbox.RelayConfig{})
-	got = promtest.Await(t, standby.Collector(), map[string]float64{metric("up"): 1, metric("lease_held"): 0, metric("lease_epoch"): 0})
-	for _, name := range []string{metric("pending_events"), metric("exhausted_events"), durable("pending_messages", "orders")} {
+	got = promtest.Await(t, standby.Collector(), map[string]float64{fixture.Metric("up"): 1, fixture.Metric("lease_held"): 0, fixture.Metric("lease_epoch"): 0})
+	for _, name := range []string{fixture.Metric("pending_events"), fixture.Metric("exhausted_events"), durable("pending_messages", "orders")} {
 		if _, told := got[name]; told {
 			t.Errorf("a relay that stands by tells %s", name)
 		}
@@ -111,7 +112,7 @@ func TestRelayTellsOfSubscriptionsWhoseProcessIsGone(t *testing.T) {
 	s.Concurrency = 1
 	env.Mesh.DrainTimeout = time.Millisecond
 	_, stop := env.Handle(s)
-	env.Write(events("orders", 20)...)
+	env.Write(fixture.Events("orders", 20)...)
 	<-held
 	stop()
 	idle := durable("idle_seconds", "orders")
@@ -130,8 +131,8 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{})
-	var h sink
-	m, _ := env.Handle(h.on("orders"))
+	var h fixture.Sink
+	m, _ := env.Handle(h.On("orders"))
 	floors, err := m.JetStream().Stream(t.Context(), "KV_mesh-floors")
 	if err != nil {
 		t.Fatal(err)
@@ -141,7 +142,7 @@ func TestRelayTellsHowFullStreamsAre(t *testing.T) {
 	if _, err := m.JetStream().UpdateStream(t.Context(), unlimited); err != nil {
 		t.Fatal(err)
 	}
-	env.Write(events("orders", 100)...)
+	env.Write(fixture.Events("orders", 100)...)
 	env.AwaitCount(outbox.StatusDispatched, 100)
 	var got map[string]float64
 	meshtest.Await(t, "a scrape with all streams", func() bool { // one that runs out of time lacks the later ones
@@ -172,13 +173,13 @@ func TestRelayTellsOfDeadLetters(t *testing.T) {
 	env := meshtest.New(t)
 	r, _ := env.Relay(outbox.RelayConfig{})
 	never := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("never")) }
-	var h sink
-	env.Handle(h.on("orders"), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), never)), mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), never))
+	var h fixture.Sink
+	env.Handle(h.On("orders"), mesh.Tap("audit", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), never)), mesh.Handle(mesh.RawRoute("mails", mesh.AnyType), never))
 	meshtest.Await(t, "the subscriptions", func() bool {
 		_, there := promtest.Gather(t, r.Collector())[`jetmesh_durable_idle_seconds{kind="tap",schema="mesh",subscription="audit"}`]
 		return there
 	})
-	env.Write(append(events("orders", 3), events("mails", 2)...)...)
+	env.Write(append(fixture.Events("orders", 3), fixture.Events("mails", 2)...)...)
 	env.AwaitCount(outbox.StatusFailed, 2)
 	meshtest.Await(t, "the dead letters", func() bool { // a collector looks at them now and then, a new one at once
 		return promtest.Gather(t, r.Collector())[`jetmesh_durable_dead_letters{kind="tap",schema="mesh",subscription="audit"}`] == 3
@@ -194,7 +195,7 @@ func TestOldTransactionsAreTold(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	age := metric("oldest_transaction_age_seconds")
+	age := fixture.Metric("oldest_transaction_age_seconds")
 	meshtest.Await(t, "its age", func() bool { return promtest.Gather(t, r.Collector())[age] > 2 })
 	if err := tx.Rollback(t.Context()); err != nil {
 		t.Fatal(err)
@@ -251,7 +252,7 @@ func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	m := env.NewMesh()
 	byHand := func(key string) uint64 {
 		t.Helper()
-		e := other.Write(keyed(key))[0].Row.Event
+		e := other.Write(fixture.Keyed(key))[0].Row.Event
 		ack, err := m.JetStream().PublishMsg(t.Context(), e.Message(m.Names.EventSubject(e.Consumer, e.Type), e.MsgID()))
 		if err != nil {
 			t.Fatal(err)
@@ -266,20 +267,20 @@ func TestMetricsTellWhoseDuplicatesWere(t *testing.T) {
 	if err := stream.DeleteMsg(t.Context(), byHand("gone")); err != nil {
 		t.Fatal(err)
 	}
-	r, _ := other.Relay(outbox.RelayConfig{Grace: longGrace})
-	var h sink
-	env.Handle(h.on("orders"))
-	env.Handle(h.on("mails"))
-	first := env.Write(keyed("same"), keyed("again"))
+	r, _ := other.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
+	var h fixture.Sink
+	env.Handle(h.On("orders"))
+	env.Handle(h.On("mails"))
+	first := env.Write(fixture.Keyed("same"), fixture.Keyed("again"))
 	env.AwaitCount(outbox.StatusDispatched, len(first))
-	same := other.Write(keyed("same"))[0].Row.ID
-	e := keyed("again")
+	same := other.Write(fixture.Keyed("same"))[0].Row.ID
+	e := fixture.Keyed("again")
 	e.Consumer = "mails"
 	again := other.Write(e)[0].Row.ID
 	other.AwaitStatus(same, outbox.StatusSkipped)
 	other.AwaitStatus(again, outbox.StatusDispatched)
 	promtest.Await(t, r.Collector(), map[string]float64{
-		metric("published_total"):                       2,
+		fixture.Metric("published_total"):               2,
 		labelled("duplicates_total", "kind", "own"):     1,
 		labelled("duplicates_total", "kind", "foreign"): 1,
 		labelled("duplicates_total", "kind", "other"):   1,
@@ -292,10 +293,10 @@ func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 	pg := meshtest.NewPostgres(t)
 	_, nc := natstest.Start(t)
 	env := meshtest.On(t, pg.Pool, nc)
-	r, _ := env.Relay(outbox.RelayConfig{Grace: longGrace})
-	var h sink
-	env.Handle(h.on("orders"))
-	env.AwaitStatus(env.Write(keyed("a"))[0].Row.ID, outbox.StatusDispatched)
+	r, _ := env.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
+	var h fixture.Sink
+	env.Handle(h.On("orders"))
+	env.AwaitStatus(env.Write(fixture.Keyed("a"))[0].Row.ID, outbox.StatusDispatched)
 	meshtest.Await(t, "the relay to know", func() bool { s := r.Stats(); return s.Published == 1 && s.Settled == 1 })
 	if err := pg.Kill(); err != nil {
 		t.Fatal(err)
@@ -304,8 +305,8 @@ func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 	go func() { done <- promtest.Gather(t, r.Collector()) }()
 	select {
 	case got := <-done:
-		promtest.Check(t, got, map[string]float64{metric("up"): 0, metric("published_total"): 1, metric("settled_rows_total"): 1})
-		if _, told := got[metric("pending_events")]; told {
+		promtest.Check(t, got, map[string]float64{fixture.Metric("up"): 0, fixture.Metric("published_total"): 1, fixture.Metric("settled_rows_total"): 1})
+		if _, told := got[fixture.Metric("pending_events")]; told {
 			t.Error("a backlog that nobody told")
 		}
 	case <-time.After(meshtest.Patience):
@@ -315,7 +316,7 @@ func TestScrapeGoesWithoutAPostgresThatIsAway(t *testing.T) {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the table to be told of", func() bool {
-		return promtest.Gather(t, r.Collector())[metric("up")] == 1
+		return promtest.Gather(t, r.Collector())[fixture.Metric("up")] == 1
 	})
 }
 
@@ -327,11 +328,11 @@ func TestScrapesShareOneLook(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env.Write(events("orders", 5)...)
+	env.Write(fixture.Events("orders", 5)...)
 	c := r.Collector()
 	meshtest.Await(t, "the table to be told of", func() bool {
 		got := promtest.Gather(t, c)
-		return got[metric("pending_events")] == 5 && got[metric("lease_held")] == 0
+		return got[fixture.Metric("pending_events")] == 5 && got[fixture.Metric("lease_held")] == 0
 	})
 	before := env.Pool.Stat().AcquireCount()
 	var scrapes sync.WaitGroup

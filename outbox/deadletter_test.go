@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // A dead letter goes only after its replay is acked: where the server did not take the one, or does not let go of the other, the
@@ -50,9 +51,9 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 			}
 			env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), connect("all"))
 			env.Relay(outbox.RelayConfig{})
-			var h switchable
-			h.set(mesh.Permanent(errors.New("down")))
-			m, _ := env.Handle(h.on("orders"))
+			var h fixture.Switchable
+			h.Set(mesh.Permanent(errors.New("down")))
+			m, _ := env.Handle(h.On("orders"))
 			id := env.Write(meshtest.Event("orders"))[0].Row.ID
 			env.AwaitStatus(id, outbox.StatusFailed)
 			letters := func() []mesh.DeadLetter {
@@ -65,26 +66,26 @@ func TestDeadLetterStaysUntilItsReplayIsAcked(t *testing.T) {
 			}
 			meshtest.Await(t, "the dead letter", func() bool { return len(letters()) == 1 })
 			seq := letters()[0].Seq
-			h.set(nil)
+			h.Set(nil)
 			cut, err := mesh.New(connect("cut"), mesh.Config{Logger: env.Log.Level(5)})
 			if err != nil {
 				t.Fatal(err)
 			}
 			a := outbox.Action{By: "ada", ID: "job-1"}
-			if _, err := operator(env, cut).ReplayDead(t.Context(), seq, a); err == nil {
+			if _, err := fixture.Operator(env, cut).ReplayDead(t.Context(), seq, a); err == nil {
 				t.Fatal("replayed")
 			}
 			if list := letters(); len(list) != 1 || list[0].Seq != seq {
 				t.Fatalf("the dead letter is gone: %+v", list)
 			}
-			_, err = operator(env, m).ReplayDead(t.Context(), seq, a)
+			_, err = fixture.Operator(env, m).ReplayDead(t.Context(), seq, a)
 			late := (*outbox.StateError)(nil)
 			if err != nil && !errors.As(err, &late) {
 				t.Fatalf("again: %v", err)
 			}
 			row := env.AwaitStatus(id, outbox.StatusDispatched)
-			if row.Generation != 1 || h.deliveries(id) != 2 {
-				t.Errorf("generation %d, handled %d times", row.Generation, h.deliveries(id))
+			if row.Generation != 1 || h.Deliveries(id) != 2 {
+				t.Errorf("generation %d, handled %d times", row.Generation, h.Deliveries(id))
 			}
 			if list := letters(); err == nil && len(list) != 0 {
 				t.Errorf("the dead letter stays: %+v", list)
@@ -98,9 +99,9 @@ func TestDeadLetterOfAnErasedEventIsNotReplayed(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(mesh.Permanent(errors.New("down")))
-	m, _ := env.Handle(h.on("orders"))
+	var h fixture.Switchable
+	h.Set(mesh.Permanent(errors.New("down")))
+	m, _ := env.Handle(h.On("orders"))
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
 	var letters []mesh.DeadLetter
@@ -111,7 +112,7 @@ func TestDeadLetterOfAnErasedEventIsNotReplayed(t *testing.T) {
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set payload = '', content_type = $1`, mesh.ErasedContentType); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := operator(env, m).ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ada"}); !outbox.Refused(err) {
+	if _, err := fixture.Operator(env, m).ReplayDead(t.Context(), letters[0].Seq, outbox.Action{By: "ada"}); !outbox.Refused(err) {
 		t.Errorf("the replay was not refused: %v", err)
 	}
 	if row, _ := env.Row(id); row.Generation != 0 {

@@ -14,23 +14,11 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
-// sendWith writes events that have a consumer, and publishes others.
-func sendWith[Tx any](ctx context.Context, box outbox.Client[Tx], events ...mesh.Event) (written []outbox.Written, err error) {
-	send := box.Write
-	if events[0].Consumer == "" {
-		send = box.Publish
-	}
-	err = box.InTx(ctx, func(ctx context.Context, tx Tx) (err error) {
-		written, err = send(ctx, tx, events...)
-		return err
-	})
-	return written, err
-}
-
 func debounced(consumer, aggregate string, n int, d mesh.Debounce) mesh.Event {
-	e := tick.New(aggregate, n)
+	e := fixture.Tick.New(aggregate, n)
 	e.Consumer = consumer
 	e.Debounce = d
 	return e
@@ -42,11 +30,11 @@ func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
 		t.Run("for "+consumer, func(t *testing.T) {
 			t.Parallel()
 			env := meshtest.New(t)
-			sub, got := ticks(tick.Subscriber("orders", mesh.FromOldest))
+			sub, got := ticks(fixture.Tick.Subscriber("orders", mesh.FromOldest))
 			env.Handle(sub)
 			env.Relay(outbox.RelayConfig{})
 			hour, now := mesh.Debounce{Quiet: time.Hour}, mesh.Debounce{Quiet: time.Millisecond}
-			first, err := sendWith(t.Context(), outbox.New(env.Pool), debounced(consumer, "1", 1, hour), debounced(consumer, "2", 20, hour), debounced(consumer, "1", 2, hour))
+			first, err := fixture.SendWith(t.Context(), outbox.New(env.Pool), debounced(consumer, "1", 1, hour), debounced(consumer, "2", 20, hour), debounced(consumer, "1", 2, hour))
 			if err != nil || first[0].Replaced || first[1].Replaced || !first[2].Replaced || first[2].Row.ID != first[0].Row.ID {
 				t.Fatalf("%+v, %v", first, err)
 			}
@@ -56,16 +44,16 @@ func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
 			}
 			box := outbox.NewSQL(sqlOn(t, env))
 			for n := 4; n <= 5; n++ { // the key is free again at once
-				written, err := sendWith(t.Context(), box, debounced(consumer, "1", n, now))
+				written, err := fixture.SendWith(t.Context(), box, debounced(consumer, "1", n, now))
 				if err != nil {
 					t.Fatal(err)
 				}
-				if d := take(t, got); d.Data != n || written[0].Replaced != (n == 4) || (written[0].Row.ID == id) != (n == 4) {
+				if d := fixture.Take(t, got); d.Data != n || written[0].Replaced != (n == 4) || (written[0].Row.ID == id) != (n == 4) {
 					t.Errorf("write %d: got %d, %+v", n, d.Data, written)
 				}
 			}
-			mixed, err := sendWith(t.Context(), box, debounced(consumer, "2", 21, hour), debounced(consumer, "2", 22, mesh.Debounce{}))
-			if err != nil || !mixed[0].Replaced || take(t, got).Data != 22 || mixed[1].Row.Status != outbox.StatusPending {
+			mixed, err := fixture.SendWith(t.Context(), box, debounced(consumer, "2", 21, hour), debounced(consumer, "2", 22, mesh.Debounce{}))
+			if err != nil || !mixed[0].Replaced || fixture.Take(t, got).Data != 22 || mixed[1].Row.Status != outbox.StatusPending {
 				t.Errorf("%+v, %v", mixed, err)
 			}
 		})
@@ -76,7 +64,7 @@ func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
 func TestKeyThatIsAlwaysLockedStillFires(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	sub, got := ticks(tick.For("orders"))
+	sub, got := ticks(fixture.Tick.For("orders"))
 	env.Handle(sub)
 	write := func(n int) (tx pgx.Tx, done chan error) {
 		tx, err := env.Pool.Begin(t.Context())
@@ -91,23 +79,23 @@ func TestKeyThatIsAlwaysLockedStillFires(t *testing.T) {
 		}()
 		return tx, done
 	}
-	if _, err := sendWith(t.Context(), outbox.New(env.Pool), debounced("orders", "1", 1, mesh.Debounce{Quiet: time.Hour})); err != nil {
+	if _, err := fixture.SendWith(t.Context(), outbox.New(env.Pool), debounced("orders", "1", 1, mesh.Debounce{Quiet: time.Hour})); err != nil {
 		t.Fatal(err)
 	}
 	exec(t, env, `update mesh.scheduled set not_before = now(), debounce_until = now()`)
 	second, secondDone := write(2)
-	if err := take(t, secondDone); err != nil {
+	if err := fixture.Take(t, secondDone); err != nil {
 		t.Fatal(err)
 	}
 	_, thirdDone := write(3)
 	meshtest.Await(t, "the third writer to wait", func() bool {
 		return scan[bool](t, env, `select exists (select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock')`)
 	})
-	if err := second.Commit(t.Context()); err != nil || take(t, thirdDone) != nil {
+	if err := second.Commit(t.Context()); err != nil || fixture.Take(t, thirdDone) != nil {
 		t.Fatal(err)
 	}
 	env.Relay(outbox.RelayConfig{})
-	if d := take(t, got); d.Data != 2 {
+	if d := fixture.Take(t, got); d.Data != 2 {
 		t.Errorf("got %d while the third writer is open, want 2", d.Data)
 	}
 }

@@ -7,45 +7,9 @@ import (
 	"io/fs"
 	"testing"
 	"testing/fstest"
-	"time"
 
 	"jetmesh/mesh"
-	"jetmesh/outbox/internal/relay"
-	"jetmesh/outbox/internal/store"
 )
-
-type Purger = relay.Purger
-
-func SetPollInterval(r *Relay, d time.Duration)             { relay.SetPollInterval(r.engine, d) }
-func SetClockBack(r *Relay, by time.Duration, at time.Time) { relay.SetClockBack(r.engine, by, at) }
-func PublishByBatches(r *Relay)                             { relay.PublishByBatches(r.engine) }
-
-func NewPurger(r *Relay, source string, retention, inbox time.Duration) *Purger {
-	return relay.NewPurger(r.engine, source, retention, inbox)
-}
-
-func PlannedOnce() (settings, next, due string) {
-	return relay.PlannedOnce(store.Schema(DefaultSchema))
-}
-
-func LeaseBefore(ctx context.Context, r *Relay) (*time.Time, error) {
-	return relay.LeaseBefore(ctx, r.engine)
-}
-
-func OpenReadConn(ctx context.Context, leasing, reading *Relay) error {
-	return relay.OpenReadConn(ctx, leasing.engine, reading.engine)
-}
-
-func Succeed(ctx context.Context, r *Relay, events, inFlight []Written, processes ...string) error {
-	eventsOf := func(written []Written) (events []mesh.Event) {
-		for _, w := range written {
-			w.Row.Sequence = w.Row.Seq
-			events = append(events, w.Row.Event)
-		}
-		return events
-	}
-	return relay.Succeed(ctx, r.engine, eventsOf(events), eventsOf(inFlight), processes...)
-}
 
 // StateQueries are the statements of Failed and WaitingConsumers; each takes a bound.
 func StateQueries() []string {

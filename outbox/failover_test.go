@@ -6,17 +6,18 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // A dump that was made while the relay worked has taken the place of its original, which had gone on.
 func TestEffectsThatARestoredDumpLacksAreHadAgain(t *testing.T) {
 	t.Parallel()
-	original := effects(t)
+	original := fixture.WithEffects(t)
 	once := func(env *meshtest.Env) mesh.Subscription {
-		return outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, effect)
+		return outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect)
 	}
 	_, stopHandler := original.Handle(once(original))
-	stop := began(t, original)
+	stop := fixture.StartRelay(t, original)
 	original.AwaitStatus(original.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	stopHandler()
 	id := original.Write(meshtest.Event("orders"))[0].Row.ID
@@ -25,17 +26,17 @@ func TestEffectsThatARestoredDumpLacksAreHadAgain(t *testing.T) {
 	restored := original.Copy()
 	exec(t, restored, `update mesh.meta set lease_holder = 'relay'`) // as it stands while one works
 
-	stop = began(t, original)
+	stop = fixture.StartRelay(t, original)
 	var m *mesh.Mesh
 	m, stopHandler = original.Handle(once(original))
 	original.AwaitStatus(id, outbox.StatusDispatched)
 	stop()
 	stopHandler()
-	adopt(t, operator(restored, m))
+	fixture.Adopt(t, fixture.Operator(restored, m))
 	restored.Handle(once(restored))
 	restored.Relay(outbox.RelayConfig{})
 	restored.AwaitStatus(id, outbox.StatusDispatched)
-	if n := effectsOf(t, restored, id); n != 1 {
+	if n := fixture.EffectsOf(t, restored, id); n != 1 {
 		t.Errorf("the event has %d effects", n)
 	}
 }

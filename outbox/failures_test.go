@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // Rows are grouped by Postgres, records by Go.
@@ -138,7 +139,7 @@ func TestMigrateTakesOverFailures(t *testing.T) {
 	if err := outbox.DefaultSchema.MigrateDown(t.Context(), conn, 3, false); err != nil {
 		t.Fatal(err)
 	}
-	env.Write(events("orders", 6)...)
+	env.Write(fixture.Events("orders", 6)...)
 	fail := func(seqs string) {
 		t.Helper()
 		if _, err := conn.Exec(t.Context(), `update mesh.outbox set status = 'failed', tracked_status = 'failed', attempt = 1, error_code = 'error', error_message = 'order ' || seq || ' is lost' where seq in (`+seqs+`)`); err != nil {
@@ -146,7 +147,7 @@ func TestMigrateTakesOverFailures(t *testing.T) {
 		}
 	}
 	fail("1, 2, 3")
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	fail("4, 5")
 	groups := groupsOf(t, env)
 	if len(groups) != 1 || groups[0].Total != 5 || groups[0].Exhausted != 5 || groups[0].Error != "order * is lost" {
@@ -159,7 +160,7 @@ func TestSuccessesTouchNoIndex(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	// No relay runs: it would track the rows that take long on a busy machine, which touches one.
-	if err := outbox.Succeed(t.Context(), relayOn(t, env, env.Pool), env.Write(events("orders", 300)...), nil); err != nil {
+	if err := fixture.Succeed(t.Context(), fixture.RelayOn(t, env, env.Pool), env.Write(fixture.Events("orders", 300)...), nil); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitCount(outbox.StatusDispatched, 300)
@@ -248,12 +249,12 @@ func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
 func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	env.Write(events("orders", 9)...)
+	env.Write(fixture.Events("orders", 9)...)
 	if _, err := env.Pool.Exec(t.Context(), `update mesh.outbox set status = 'failed', tracked_status = 'failed', error_code = 'e' where seq > 4`); err != nil {
 		t.Fatal(err)
 	}
 	fingerprint, yes, past := groupsOf(t, env)[0].Fingerprint, true, time.Unix(7, 0)
-	for _, mode := range bouncerModes {
+	for _, mode := range fixture.BouncerModes {
 		cfg := env.Pool.Config()
 		cfg.ConnConfig.DefaultQueryExecMode = mode
 		pool, err := pgxpool.NewWithConfig(t.Context(), cfg)
@@ -290,7 +291,7 @@ func TestFailuresAreFoundInEveryQueryMode(t *testing.T) {
 func TestFindRefusesBadInputByName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	env.Write(events("orders", 3)...)
+	env.Write(fixture.Events("orders", 3)...)
 	page, err := outbox.Find(t.Context(), env.Pool, outbox.Query{Consumers: []string{"orders", "bills"}}, 1, "")
 	if err != nil || page.NextCursor == "" {
 		t.Fatalf("page %+v, error %v; want a next cursor", page, err)
@@ -326,7 +327,7 @@ func TestMigrateBuildsIndexesAnewThatWereInterrupted(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	var valid int
 	if err := conn.QueryRow(t.Context(), `select count(*) from pg_index where indexrelid in ('mesh.outbox_kind'::regclass, 'mesh.outbox_created'::regclass) and indisvalid`).Scan(&valid); err != nil {
 		t.Fatal(err)

@@ -17,13 +17,14 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // Callers go away at random moments around COMMIT, whose answer takes 5 ms.
 func TestCallerThatGoesAwayIsToldWhetherItCommitted(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	proxy, pool := farPool(t, env)
+	proxy, pool := fixture.FarPool(t, env)
 	if _, err := proxy.Toxics.AddToxicJson(strings.NewReader(`{"type": "latency", "stream": "downstream", "attributes": {"latency": 5}}`)); err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func TestListFiltersByEveryField(t *testing.T) {
@@ -102,12 +103,12 @@ func TestListFiltersByEveryField(t *testing.T) {
 func TestPagesDoNotShiftWhenRowsAreWritten(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	old := env.Write(events("orders", 4)...)
+	old := env.Write(fixture.Events("orders", 4)...)
 	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 2, "")
 	if err != nil {
 		t.Fatal(err)
 	}
-	env.Write(events("bills", 5)...)
+	env.Write(fixture.Events("bills", 5)...)
 	next, err := outbox.List(t.Context(), env.Pool, outbox.Filter{}, 2, page.NextCursor)
 	if err != nil || len(next.Items) != 2 || next.Items[0].ID != old[1].Row.ID || next.NextCursor != "" {
 		t.Errorf("next page %+v, %v; want the last page, with 2 events, starting at the second old one", next, err)
@@ -117,7 +118,7 @@ func TestPagesDoNotShiftWhenRowsAreWritten(t *testing.T) {
 func TestListRefusesBadInputByName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
-	env.Write(events("orders", 3)...)
+	env.Write(fixture.Events("orders", 3)...)
 	page, err := outbox.List(t.Context(), env.Pool, outbox.Filter{Consumer: "orders"}, 1, "")
 	if err != nil {
 		t.Fatal(err)

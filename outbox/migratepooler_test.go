@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // migrators run a migration on a new connection to a plain URL.
@@ -51,7 +52,7 @@ const sessionState = `select concat_ws(' ', current_setting('transaction_isolati
 // pooledSessions returns the state of each session of a pooler with bouncerSessions sessions.
 func pooledSessions(t *testing.T, url string) (states []string) {
 	t.Helper()
-	for range bouncerSessions { // each open transaction holds another one
+	for range fixture.BouncerSessions { // each open transaction holds another one
 		conn := connect(t, url+"&default_query_exec_mode=exec")
 		defer conn.Close(t.Context())
 		tx, err := conn.Begin(t.Context())
@@ -79,7 +80,7 @@ func TestMigrationsThroughATransactionPoolerLeaveNothingBehind(t *testing.T) {
 	t.Parallel()
 	direct := pgtest.Pool(t, nil)
 	pgtest.Alter(t, direct, "default_transaction_isolation = serializable", "statement_timeout = '50s'")
-	url := pgtest.Bouncer(t, direct.Config().ConnString(), bouncerSessions)
+	url := pgtest.Bouncer(t, direct.Config().ConnString(), fixture.BouncerSessions)
 	pooledSessions(t, url)
 	ctx, cancel := context.WithTimeout(t.Context(), meshtest.Patience)
 	defer cancel()
@@ -117,7 +118,7 @@ func TestOnlyTheIndexOfALargeOutboxNeedsASession(t *testing.T) {
 	exec(t, env, `alter table mesh.outbox set (fillfactor = 10)`) // one row for each page of 8 kB
 	exec(t, env, `select count(mesh.write('orders', 'order.placed', 'order', i::text, jsonb_build_object('text', repeat('x', 600)))) from generate_series(1, 1100) i`)
 	direct := env.Pool.Config().ConnString()
-	transactions, sessions := pgtest.Bouncer(t, direct, bouncerSessions), pgtest.BouncerInMode(t, direct, "session", bouncerSessions)
+	transactions, sessions := pgtest.Bouncer(t, direct, fixture.BouncerSessions), pgtest.BouncerInMode(t, direct, "session", fixture.BouncerSessions)
 	for name, migrate := range migrators {
 		if err := migrate(t.Context(), transactions); err != nil {
 			t.Errorf("%s, a current schema: %v", name, err)

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // An upgrade is a database whose schema a test moves from version to version.
@@ -262,7 +263,7 @@ func spareWaiter(t *testing.T, indirect bool) {
 // It replaces the package's migrations, so it runs beside no other test.
 func TestLockThatAMigrationDoesNotNameIsGivenUpToo(t *testing.T) {
 	u := newUpgrade(t, 0)
-	migrated(t, connect(t, u.url))
+	fixture.Migrate(t, connect(t, u.url))
 	base := fmt.Sprintf("migrations/%04d_hidden", len(u.migrations)+1)
 	outbox.AddMigrations(t, map[string]string{base + ".down.sql": "select", base + ".up.sql": `
 		alter table {{schema}}.outbox add column later int;

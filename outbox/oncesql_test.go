@@ -1,101 +1,18 @@
 package outbox_test
 
 import (
-	"bytes"
-	"context"
 	"database/sql"
 	"errors"
-	"io"
-	"net"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/stdlib"
-	"github.com/lib/pq"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-// A sqlDriver opens pools of database/sql whose connections can lose the answer to a COMMIT.
-type sqlDriver struct {
-	name       string
-	loseCommit atomic.Bool // the next COMMIT takes effect, and its connection breaks
-}
-
-func eachSQLDriver(t *testing.T, test func(*testing.T, *sqlDriver)) {
-	t.Parallel()
-	for _, name := range []string{"pgx", "pq"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			test(t, &sqlDriver{name: name})
-		})
-	}
-}
-
-func (d *sqlDriver) open(t *testing.T, url string) (db *sql.DB) {
-	t.Helper()
-	if d.name == "pq" {
-		connector, err := pq.NewConnector(url)
-		if err != nil {
-			t.Fatal(err)
-		}
-		connector.Dialer(d)
-		db = sql.OpenDB(connector)
-	} else {
-		cfg, err := pgx.ParseConfig(url)
-		if err != nil {
-			t.Fatal(err)
-		}
-		cfg.DialFunc = func(_ context.Context, network, address string) (net.Conn, error) { return d.Dial(network, address) }
-		db = stdlib.OpenDB(*cfg)
-	}
-	t.Cleanup(func() { db.Close() })
-	return db
-}
-
-func (d *sqlDriver) on(t *testing.T, env *meshtest.Env) *sql.DB {
-	return d.open(t, env.Pool.Config().ConnString())
-}
-
-func (d *sqlDriver) Dial(network, address string) (net.Conn, error) {
-	return d.DialTimeout(network, address, 0)
-}
-
-func (d *sqlDriver) DialTimeout(network, address string, timeout time.Duration) (net.Conn, error) {
-	conn, err := net.DialTimeout(network, address, timeout)
-	return commitLosingConn{conn, d}, err
-}
-
-type commitLosingConn struct {
-	net.Conn
-	d *sqlDriver
-}
-
-func (c commitLosingConn) Read(p []byte) (int, error) {
-	n, err := c.Conn.Read(p)
-	if bytes.Contains(p[:n], []byte("COMMIT\x00")) && c.d.loseCommit.CompareAndSwap(true, false) {
-		c.Close()
-		return 0, io.ErrUnexpectedEOF
-	}
-	return n, err
-}
-
-func inSQLTx(ctx context.Context, db *sql.DB, fn func(*sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer tx.Rollback()
-	if err := fn(tx); err != nil {
-		return err
-	}
-	return tx.Commit()
-}
 
 // entLikeTx has a transaction's methods, and no *sql.Tx to embed.
 type entLikeTx struct{ outbox.SQLTx }
@@ -104,19 +21,12 @@ func (entLikeTx) Commit() error { return nil }
 
 func (entLikeTx) Rollback() error { return nil }
 
-// bunLikeTx drops the arguments of a query.
-type bunLikeTx struct{ *sql.Tx }
-
-func (b bunLikeTx) QueryContext(ctx context.Context, query string, _ ...any) (*sql.Rows, error) {
-	return b.Tx.QueryContext(ctx, query)
-}
-
 func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
-	eachSQLDriver(t, func(t *testing.T, driver *sqlDriver) {
+	fixture.EachSQLDriver(t, func(t *testing.T, driver *fixture.SQLDriver) {
 		ctx, env := t.Context(), meshtest.New(t)
-		db := driver.on(t, env)
+		db := driver.On(t, env)
 		calls := func(tx outbox.SQLTx) []error {
-			written, published := keyed(uuid.NewString()), keyed(uuid.NewString())
+			written, published := fixture.Keyed(uuid.NewString()), fixture.Keyed(uuid.NewString())
 			later := time.Now().Add(time.Hour)
 			written.NotBefore = later
 			published.NotBefore = later
@@ -133,18 +43,18 @@ func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		for _, tx := range []outbox.SQLTx{db, conn, struct{ *sql.DB }{db}, nil, (*sql.Tx)(nil), bunLikeTx{}} {
+		for _, tx := range []outbox.SQLTx{db, conn, struct{ *sql.DB }{db}, nil, (*sql.Tx)(nil), fixture.BunLikeTx{}} {
 			for i, err := range calls(tx) {
 				if field, ok := errors.AsType[*mesh.FieldError](err); !ok || field.Field != "tx" {
 					t.Errorf("call %d with a %T returned %v, want a FieldError for tx", i, tx, err)
 				}
 			}
 		}
-		err = inSQLTx(ctx, db, func(tx *sql.Tx) error {
+		err = fixture.InSQLTx(ctx, db, func(tx *sql.Tx) error {
 			if err := outbox.CancelSQL(ctx, tx, uuid.NewString()); !errors.Is(err, outbox.ErrNotScheduled) {
 				t.Errorf("CancelSQL of an unknown event returned %v, want ErrNotScheduled", err)
 			}
-			return errors.Join(append(append(calls(tx), calls(entLikeTx{tx})...), calls(bunLikeTx{tx})...)...)
+			return errors.Join(append(append(calls(tx), calls(entLikeTx{tx})...), calls(fixture.BunLikeTx{Tx: tx})...)...)
 		})
 		const state = `select concat_ws(' ', (select count(*) from mesh.inbox), (select count(*) from mesh.topic_scheduled),
 			(select count(*) from mesh.scheduled where not_before = '2100-01-02 03:04:05Z'))`
@@ -155,9 +65,9 @@ func TestSQLFormsTakeOnlyTransactions(t *testing.T) {
 }
 
 func TestMigrateSQLMakesTheSchemaOfMigrate(t *testing.T) {
-	eachSQLDriver(t, func(t *testing.T, driver *sqlDriver) {
+	fixture.EachSQLDriver(t, func(t *testing.T, driver *fixture.SQLDriver) {
 		ctx, env := t.Context(), meshtest.New(t)
-		db, s := driver.on(t, env), outbox.Schema("other")
+		db, s := driver.On(t, env), outbox.Schema("other")
 		results := make(chan error, 2)
 		for range 2 {
 			go func() { results <- s.MigrateSQL(ctx, db) }()

@@ -12,13 +12,8 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-func (h *switchable) deliveries(id string) int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.got[id]
-}
 
 // The drill: a handler fails, its event is failed; an operator replays it, the handler has recovered, it is
 // dispatched, and the trail is kept.
@@ -26,22 +21,22 @@ func TestFailedEventIsReplayedAndItsTrailIsKept(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(errors.New("down"))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
-	id := env.Write(keyed("drill"))[0].Row.ID
+	var h fixture.Switchable
+	h.Set(errors.New("down"))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
+	id := env.Write(fixture.Keyed("drill"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
 
-	h.set(nil)
+	h.Set(nil)
 	row, err := op.Replay(t.Context(), id, outbox.Action{By: "ada", Reason: "it is back"})
 	if err != nil || row.Status != outbox.StatusPending || row.RetryCount != 1 || row.Generation != 1 {
 		t.Fatalf("replay: %+v, %v; want pending, RetryCount 1, generation 1", row, err)
 	}
 	row = env.AwaitStatus(id, outbox.StatusDispatched)
 	_, attempts := env.Row(id)
-	if row.RetryCount != 1 || row.Generation != 1 || row.ErrorCode != "" || len(attempts) != 1 || h.deliveries(id) != 2 {
-		t.Errorf("row %+v, attempts %+v, %d deliveries; want RetryCount 1, generation 1, no error, 1 attempt, 2 deliveries", row, attempts, h.deliveries(id))
+	if row.RetryCount != 1 || row.Generation != 1 || row.ErrorCode != "" || len(attempts) != 1 || h.Deliveries(id) != 2 {
+		t.Errorf("row %+v, attempts %+v, %d deliveries; want RetryCount 1, generation 1, no error, 1 attempt, 2 deliveries", row, attempts, h.Deliveries(id))
 	}
 	rec, _, err := m.Record(t.Context(), "orders", id)
 	if err != nil || rec == nil || rec.Status != mesh.RecordDispatched || rec.RetryCount != 1 || rec.DecidedBy != "ada" || len(rec.Attempts) != 2 {
@@ -53,10 +48,10 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(errors.New("down"))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	h.Set(errors.New("down"))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	e := meshtest.Event("orders")
 	e.MaxRetries = 1
 	id := env.Write(e)[0].Row.ID
@@ -92,8 +87,8 @@ func TestExhaustedEventGetsOneMoreAttemptOrAFreshBudget(t *testing.T) {
 func TestSkippedEventIsNotHandled(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	var h switchable
-	sub := h.on("orders")
+	var h fixture.Switchable
+	sub := h.On("orders")
 	// The durable exists, the handler is down: events are published and wait in the stream.
 	m, stop := env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
@@ -104,7 +99,7 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 	for _, id := range ids {
 		env.AwaitStatus(id, outbox.StatusDispatching)
 	}
-	op := operator(env, m)
+	op := fixture.Operator(env, m)
 	if row, err := op.Skip(t.Context(), ids[0], outbox.Action{By: "ada"}); err != nil || row.Status != outbox.StatusSkipped || row.SettledAt == nil {
 		t.Fatalf("skip: %+v, %v; want skipped and settled", row, err)
 	}
@@ -114,7 +109,7 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 	last := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.Handle(sub)
 	env.AwaitStatus(last, outbox.StatusDispatched)
-	if h.has(ids[0]) || h.has(ids[1]) {
+	if h.Has(ids[0]) || h.Has(ids[1]) {
 		t.Error("the handler was run for an event that an operator had settled")
 	}
 	// Skipped is not the end: replay brings it back.
@@ -122,8 +117,8 @@ func TestSkippedEventIsNotHandled(t *testing.T) {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(ids[0], outbox.StatusDispatched)
-	if h.deliveries(ids[0]) != 1 {
-		t.Errorf("%d deliveries", h.deliveries(ids[0]))
+	if h.Deliveries(ids[0]) != 1 {
+		t.Errorf("%d deliveries", h.Deliveries(ids[0]))
 	}
 }
 
@@ -131,21 +126,21 @@ func TestEventFailedByHandIsTriedAgainWhenItIsDue(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	_, stopRelay := env.Relay(outbox.RelayConfig{})
-	var h switchable
+	var h fixture.Switchable
 	started, release := make(chan struct{}, 1), make(chan struct{})
 	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
 		if d.Generation == 0 {
 			started <- struct{}{}
 			<-release // still at it when the operator gives up on it
 		}
-		return h.handle(ctx, d)
+		return h.Handle(ctx, d)
 	})
 	m, _ := env.Handle(sub)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusDispatching)
 	<-started   // else the operator's word keeps it from running
 	stopRelay() // which may find it due at once
-	row, err := operator(env, m).Fail(t.Context(), id, outbox.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
+	row, err := fixture.Operator(env, m).Fail(t.Context(), id, outbox.Action{ErrorCode: "stuck", ErrorMessage: "it hangs"})
 	if err != nil || row.Status != outbox.StatusFailed || row.RetryCount != 1 || row.NextRetryAt == nil || row.ErrorCode != "stuck" {
 		t.Fatalf("fail: %+v, %v; want failed with code stuck, RetryCount 1, and a retry planned", row, err)
 	}
@@ -178,12 +173,12 @@ func TestFailureOfAnEventThatNobodyTakesCounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
-	if row, err := operator(env, m).Fail(t.Context(), id, outbox.Action{}); err != nil || row.RetryCount != 1 {
+	if row, err := fixture.Operator(env, m).Fail(t.Context(), id, outbox.Action{}); err != nil || row.RetryCount != 1 {
 		t.Fatalf("fail: %+v, %v; want RetryCount 1", row, err)
 	}
-	var h switchable
-	h.set(mesh.Permanent(errors.New("no")))
-	env.Handle(h.on("orders"))
+	var h fixture.Switchable
+	h.Set(mesh.Permanent(errors.New("no")))
+	env.Handle(h.On("orders"))
 	meshtest.Await(t, "the second failure", func() bool {
 		row, _ := env.Row(id)
 		return row.RetryCount == 2
@@ -195,7 +190,7 @@ func TestEventDecidedBeforeItWasMarkedIsPublishedAgain(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
+	var h fixture.Switchable
 	started, release := make(chan struct{}, 2), make(chan struct{})
 	defer close(release)
 	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
@@ -203,9 +198,9 @@ func TestEventDecidedBeforeItWasMarkedIsPublishedAgain(t *testing.T) {
 			started <- struct{}{}
 			<-release
 		}
-		return h.handle(ctx, d)
+		return h.Handle(ctx, d)
 	}))
-	op := operator(env, m)
+	op := fixture.Operator(env, m)
 	replayed := env.Write(meshtest.Event("orders"))[0].Row.ID
 	failed := env.Write(meshtest.Event("orders"))[0].Row.ID
 	<-started
@@ -232,19 +227,19 @@ func TestUnpublishedEventIsSkippedAndReplayed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := operator(env, m)
-	id := env.Write(keyed("nobody"))[0].Row.ID
+	op := fixture.Operator(env, m)
+	id := env.Write(fixture.Keyed("nobody"))[0].Row.ID
 	if row, err := op.Skip(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusSkipped {
 		t.Fatalf("skip: %+v, %v; want skipped", row, err)
 	}
 	if row, err := op.Replay(t.Context(), id, outbox.Action{}); err != nil || row.Status != outbox.StatusPending {
 		t.Fatalf("replay: %+v, %v; want pending", row, err)
 	}
-	var h switchable
-	env.Handle(h.on("orders"))
+	var h fixture.Switchable
+	env.Handle(h.On("orders"))
 	row := env.AwaitStatus(id, outbox.StatusDispatched)
-	if row.Generation != 2 || h.deliveries(id) != 1 {
-		t.Errorf("row %+v, %d deliveries; want generation 2 and 1 delivery", row, h.deliveries(id))
+	if row.Generation != 2 || h.Deliveries(id) != 1 {
+		t.Errorf("row %+v, %d deliveries; want generation 2 and 1 delivery", row, h.Deliveries(id))
 	}
 }
 
@@ -252,9 +247,9 @@ func TestOperationsRefuseWhatTheStateTableDoes(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	ops := map[string]func(context.Context, string, outbox.Action) (outbox.Row, error){
 		"replay": op.Replay, "skip": op.Skip, "fail": op.Fail, "dispatch": op.Dispatch,
 	}
@@ -288,9 +283,9 @@ func TestOperationsRefuseWhatTheStateTableDoes(t *testing.T) {
 func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	var h switchable
-	h.set(mesh.Permanent(errors.New("down")))
-	m, _ := env.Handle(h.on("orders"))
+	var h fixture.Switchable
+	h.Set(mesh.Permanent(errors.New("down")))
+	m, _ := env.Handle(h.On("orders"))
 	env.Relay(outbox.RelayConfig{})
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(id, outbox.StatusFailed)
@@ -298,7 +293,7 @@ func TestRowFollowsTheRecordOfAnOperatorThatCrashed(t *testing.T) {
 	if err != nil || rec == nil {
 		t.Fatalf("record %+v, error %v; want a record", rec, err)
 	}
-	h.set(nil)
+	h.Set(nil)
 	rec.Generation++
 	rec.Status = mesh.RecordReplaying
 	rec.Exhausted = false

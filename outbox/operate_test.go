@@ -4,49 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-// switchable is a handler whose result a test changes.
-type switchable struct {
-	sink
-	fail atomic.Pointer[error]
-}
-
-func (h *switchable) set(err error) { h.fail.Store(&err) }
-
-func (h *switchable) on(consumer string) mesh.Subscription {
-	sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
-		h.handle(ctx, d)
-		if err := h.fail.Load(); err != nil {
-			return *err
-		}
-		return nil
-	})
-	sub.Backoff = mesh.Backoff{Base: 1000 * time.Hour, Cap: 1000 * time.Hour}
-	return sub
-}
-
-func operator(env *meshtest.Env, m *mesh.Mesh) outbox.Operator {
-	return outbox.Operator{DB: env.Pool, Mesh: m}
-}
 
 func TestOfOperatorsThatMeetOneWins(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(mesh.Permanent(errors.New("down")))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	h.Set(mesh.Permanent(errors.New("down")))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	for round := range 10 {
-		id := env.Write(keyed(fmt.Sprintf("meet:%d", round)))[0].Row.ID
+		id := env.Write(fixture.Keyed(fmt.Sprintf("meet:%d", round)))[0].Row.ID
 		env.AwaitStatus(id, outbox.StatusFailed)
 		results := make(chan error, 4)
 		for range 2 {

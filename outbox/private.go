@@ -7,12 +7,16 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
+	"jetmesh/outbox/internal/relay"
 )
 
 // private serves the other packages of this module. Package internal/private/outboxaccess describes its methods.
 type private struct{}
 
 func init() { sibling.Outbox = private{} }
+
+// RelayEngine is for the tests' package fixture.
+func (private) RelayEngine(r *Relay) *relay.Relay { return r.engine }
 
 func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrationSource() }
 

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 type placedOrder struct{ N int }
@@ -29,13 +30,6 @@ func placedEvent(key string, n int) mesh.Event {
 	e := placedTopic.New("O-1", placedOrder{n})
 	e.IdempotencyKey = key
 	return e
-}
-
-func requireNoError(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // requireText fails the test unless the query's one value, or its error, contains want.
@@ -62,7 +56,7 @@ func TestPublishInsertsOneRowAndKnowsItsKeys(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *way) {
 		ctx, later := t.Context(), placedEvent("later", 4)
 		later.NotBefore = time.Now().Add(time.Hour)
-		w.write(keyed("a")) // the outbox has keys of its own
+		w.write(fixture.Keyed("a")) // the outbox has keys of its own
 		tx := w.begin()
 		var ids []string
 		for _, events := range [][]mesh.Event{{placedEvent("a", 1)}, {placedEvent("b", 2), placedEvent("", 3)}, {later, placedEvent("c", 5)}} {
@@ -120,7 +114,7 @@ func TestTopicPublishesOrWritesItsJSON(t *testing.T) {
 	meshtest.WithPool(t, pool).Write(e)
 	requireText(t, pool, `select consumer || convert_from(payload, 'UTF8') from mesh.outbox`, `billing{"N":2}`)
 
-	open := begin(t, pool)
+	open := fixture.Begin(t, pool)
 	if _, err := outbox.PublishEvents(ctx, open, e); err == nil || !strings.Contains(err.Error(), "use Write") {
 		t.Errorf("an event with a consumer: got %v, want a refusal", err)
 	}
@@ -277,7 +271,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 		e.ID = uuid.NewString()
 		c.change(&e)
 		outcome := func(publish func(context.Context, pgx.Tx, event) (writeResult, error)) string {
-			tx := begin(t, pool)
+			tx := fixture.Begin(t, pool)
 			defer tx.Rollback(ctx)
 			r, err := publish(ctx, tx, e)
 			if err != nil {
@@ -294,7 +288,7 @@ func TestPublishFunctionFollowsTheRulesOfPublish(t *testing.T) {
 	}
 	base.ID = uuid.NewString()
 	base.Headers = map[string]string{"Jetmesh-Event-Id": "x"} // Go leaves it out, so that a handler can pass on its headers
-	tx := begin(t, pool)
+	tx := fixture.Begin(t, pool)
 	defer tx.Rollback(ctx)
 	if _, err := publishByFunction(ctx, tx, base); err == nil || !strings.Contains(err.Error(), "of the mesh itself") {
 		t.Errorf("with the header of a copy, the function returns %v", err)
@@ -346,7 +340,7 @@ func TestServiceWithReleasedGrantsPublishesAfterTheUpgrade(t *testing.T) {
 func TestScheduledPublishesAreListedMovedAndCancelled(t *testing.T) {
 	t.Parallel()
 	ctx, pool, now := t.Context(), pgtest.Pool(t, meshtest.Migrate), time.Now()
-	first, second, third := placedEvent("first", 1), keyed("second"), placedEvent("third", 3)
+	first, second, third := placedEvent("first", 1), fixture.Keyed("second"), placedEvent("third", 3)
 	first.NotBefore = now.Add(time.Hour)
 	second.NotBefore = now.Add(2 * time.Hour)
 	third.NotBefore = now.Add(3 * time.Hour)

@@ -17,21 +17,14 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 	"jetmesh/outbox/internal/relay"
 )
-
-var tick = mesh.Topic[int]{Type: "clock.ticked", AggregateType: "clock"}
 
 // ticks returns a handler's route, and what it has received.
 func ticks(route mesh.Route[int]) (mesh.Subscription, chan mesh.Delivery[int]) {
 	got := make(chan mesh.Delivery[int], 1000)
 	return mesh.Handle(route, func(_ context.Context, d mesh.Delivery[int]) error { got <- d; return nil }), got
-}
-
-func take[T any](t *testing.T, from chan T) T {
-	t.Helper()
-	meshtest.Await(t, "a delivery", func() bool { return len(from) > 0 })
-	return <-from
 }
 
 func troubles(t *testing.T, env *meshtest.Env) (found string) {
@@ -52,11 +45,11 @@ func troubles(t *testing.T, env *meshtest.Env) (found string) {
 func TestEachOccurrenceMakesOneEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	written, gotWritten := ticks(tick.For("orders"))
-	published, gotPublished := ticks(tick.Subscriber("mail", mesh.FromOldest))
+	written, gotWritten := ticks(fixture.Tick.For("orders"))
+	published, gotPublished := ticks(fixture.Tick.Subscriber("mail", mesh.FromOldest))
 	env.Handle(written, published)
 	schedules := []outbox.Recurring{
-		{Name: "written", Every: time.Second, Event: tick.For("orders").New("1", 7)}, {Name: "published", Every: time.Second, Event: tick.New("1", 7)},
+		{Name: "written", Every: time.Second, Event: fixture.Tick.For("orders").New("1", 7)}, {Name: "published", Every: time.Second, Event: fixture.Tick.New("1", 7)},
 	}
 	env.Handle(outbox.New(env.Pool).Recur(schedules...))
 	env.Handle(outbox.NewSQL(sqlOn(t, env)).Recur(schedules...))
@@ -67,7 +60,7 @@ func TestEachOccurrenceMakesOneEvent(t *testing.T) {
 	for name, got := range map[string]chan mesh.Delivery[int]{"written": gotWritten, "published": gotPublished} {
 		var seconds []int64
 		for range 3 {
-			d := take(t, got)
+			d := fixture.Take(t, got)
 			seconds = append(seconds, d.Time.Unix())
 			if d.Data != 7 || d.Headers[outbox.RecurringHeader] != name || d.Time.Nanosecond() != 0 {
 				t.Errorf("%s: %+v", name, d.Event)
@@ -144,7 +137,7 @@ func TestRollingDeployChangesAScheduleOnce(t *testing.T) {
 func TestWrongScheduleIsRefusedAtStartWithItsName(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	good := outbox.Recurring{Name: "good", Cron: "@daily", Event: tick.New("1", 1)}
+	good := outbox.Recurring{Name: "good", Cron: "@daily", Event: fixture.Tick.New("1", 1)}
 	for want, change := range map[string]func(*outbox.Recurring){
 		`"job": mesh: cron "0 25 * * *"`: func(r *outbox.Recurring) { r.Cron = "0 25 * * *" },
 		`"job": mesh: zone "Mars"`:       func(r *outbox.Recurring) { r.Zone = "Mars" },
@@ -195,8 +188,8 @@ func TestScheduleThatStallsIsNamed(t *testing.T) {
 	exec(t, env, `update mesh.recurring set last_at = now() - interval '11 min'`)
 	is("job skipping")
 	env.AwaitCount(outbox.StatusPending, 1)
-	var absent sink
-	env.Handle(absent.on("absent"))
+	var absent fixture.Sink
+	env.Handle(absent.On("absent"))
 	is("")
 }
 
@@ -226,18 +219,18 @@ func TestIdleRelayReadsNoScheduleOrWaitingKey(t *testing.T) {
 }
 
 func TestRecurDebounceAndWaitWithEachDriver(t *testing.T) {
-	eachSQLDriver(t, func(t *testing.T, d *sqlDriver) {
+	fixture.EachSQLDriver(t, func(t *testing.T, d *fixture.SQLDriver) {
 		env := meshtest.New(t)
-		box := outbox.NewSQL(d.on(t, env))
-		sub, got := ticks(tick.Subscriber("orders", mesh.FromOldest))
-		env.Handle(sub, box.Recur(outbox.Recurring{Name: "monthly", Every: 720 * time.Hour, Event: tick.New("1", 7)}))
+		box := outbox.NewSQL(d.On(t, env))
+		sub, got := ticks(fixture.Tick.Subscriber("orders", mesh.FromOldest))
+		env.Handle(sub, box.Recur(outbox.Recurring{Name: "monthly", Every: 720 * time.Hour, Event: fixture.Tick.New("1", 7)}))
 		env.Relay(outbox.RelayConfig{})
 		for _, consumer := range []string{"orders", ""} {
-			written, err := sendWith(t.Context(), box, debounced(consumer, "1", 1, mesh.Debounce{Quiet: time.Millisecond}))
+			written, err := fixture.SendWith(t.Context(), box, debounced(consumer, "1", 1, mesh.Debounce{Quiet: time.Millisecond}))
 			if err != nil {
 				t.Fatal(err)
 			}
-			if r, err := box.Wait(patience(t), written[0].Row.ID, "orders"); err != nil || r.State != outbox.Handled || take(t, got).Data != 1 {
+			if r, err := box.Wait(patience(t), written[0].Row.ID, "orders"); err != nil || r.State != outbox.Handled || fixture.Take(t, got).Data != 1 {
 				t.Errorf("for %q: %+v, %v", consumer, r, err)
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 	"jetmesh/outbox/topics"
 )
 
@@ -29,7 +30,7 @@ func TestRestartSkipsNoTimeAfterARunThatSucceeded(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	running, finish := make(chan struct{}, 10), make(chan struct{})
-	_, stopHandler := env.Handle(mesh.Handle(tick.For("orders"), func(context.Context, mesh.Delivery[int]) error {
+	_, stopHandler := env.Handle(mesh.Handle(fixture.Tick.For("orders"), func(context.Context, mesh.Delivery[int]) error {
 		running <- struct{}{}
 		<-finish
 		return nil
@@ -38,7 +39,7 @@ func TestRestartSkipsNoTimeAfterARunThatSucceeded(t *testing.T) {
 	const makeDue = `update mesh.recurring set next_at = now(), check_at = now()`
 	exec(t, env, makeDue)
 	_, stop := env.Relay(outbox.RelayConfig{})
-	take(t, running)
+	fixture.Take(t, running)
 	stop()
 	close(finish)
 	stopHandler()
@@ -131,14 +132,14 @@ func TestHandlerGetsTheTimeInTheZoneOfAStoredSchedule(t *testing.T) {
 	if err := outbox.Migrate(t.Context(), conn.Conn()); err != nil {
 		t.Fatal(err)
 	}
-	written, gotWritten := ticks(tick.For("orders"))
-	published, gotPublished := ticks(tick.Subscriber("mail", mesh.FromOldest))
-	env.Handle(written, published, outbox.New(env.Pool).Recur(outbox.Recurring{Name: "new", Cron: "@monthly", Zone: "Europe/Berlin", Event: tick.New("1", 7)}))
+	written, gotWritten := ticks(fixture.Tick.For("orders"))
+	published, gotPublished := ticks(fixture.Tick.Subscriber("mail", mesh.FromOldest))
+	env.Handle(written, published, outbox.New(env.Pool).Recur(outbox.Recurring{Name: "new", Cron: "@monthly", Zone: "Europe/Berlin", Event: fixture.Tick.New("1", 7)}))
 	meshtest.Await(t, "the declaration", func() bool { return scan[int](t, env, `select count(*) from mesh.recurring`) == 2 })
 	exec(t, env, `update mesh.recurring set since = now() - interval '40 days'`)
 	env.Relay(outbox.RelayConfig{})
 	for _, got := range []chan mesh.Delivery[int]{gotWritten, gotPublished} {
-		if d := take(t, got); d.Time.Day() != 1 || d.Time.Location().String() != "Europe/Berlin" {
+		if d := fixture.Take(t, got); d.Time.Day() != 1 || d.Time.Location().String() != "Europe/Berlin" {
 			t.Errorf("%s: the month begins at %s", d.Headers[outbox.RecurringHeader], d.Time)
 		}
 	}
@@ -156,7 +157,7 @@ func TestGoAndSQLStoreTheSameSpellings(t *testing.T) {
 	var schedules []outbox.Recurring
 	for i, expression := range expressions {
 		zone := []string{"GMT", "Etc/GMT+1", "UTC"}[i%3]
-		schedules = append(schedules, outbox.Recurring{Name: fmt.Sprint("go", i), Cron: expression, Zone: zone, Event: tick.New("1", 7)})
+		schedules = append(schedules, outbox.Recurring{Name: fmt.Sprint("go", i), Cron: expression, Zone: zone, Event: fixture.Tick.New("1", 7)})
 		exec(t, env, `select mesh.recur($1, null, 'a', 'a', '1', '7', cron => $2, zone => $3)`, fmt.Sprint("sql", i), expression, zone)
 	}
 	exec(t, env, `alter table mesh.recurring disable trigger recurring_respelled`) // it would hide what Go sends
@@ -230,12 +231,12 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
 		version := func(every time.Duration) mesh.Subscription {
-			return outbox.New(env.Pool).Recur(outbox.Recurring{Name: "job", Every: every, Missed: outbox.MissedAll, Event: tick.For("orders").New("1", 1)})
+			return outbox.New(env.Pool).Recur(outbox.Recurring{Name: "job", Every: every, Missed: outbox.MissedAll, Event: fixture.Tick.For("orders").New("1", 1)})
 		}
-		sub, got := ticks(tick.For("orders"))
+		sub, got := ticks(fixture.Tick.For("orders"))
 		env.Relay(outbox.RelayConfig{})
 		env.Handle(sub, version(20*time.Second))
-		last := take(t, got).Time
+		last := fixture.Take(t, got).Time
 
 		refused := env.NewMesh()
 		sub.Ordered = true
@@ -258,7 +259,7 @@ func TestRollbackAndFailedStartDropNoTime(t *testing.T) {
 func TestCopyOfARetiredSubscriberKeepsItsScheduleFlagged(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	sub, _ := ticks(tick.Subscriber("audit", mesh.FromOldest))
+	sub, _ := ticks(fixture.Tick.Subscriber("audit", mesh.FromOldest))
 	m, stop := env.Handle(sub)
 	requireNoError(t, m.WaitStarted(t.Context()))
 	stop()
@@ -267,7 +268,7 @@ func TestCopyOfARetiredSubscriberKeepsItsScheduleFlagged(t *testing.T) {
 	meshtest.Await(t, "a skipped time", func() bool {
 		return scan[bool](t, env, `select skipped > 0 and exists (select from mesh.outbox) from mesh.recurring`)
 	})
-	_, err := topics.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Unsubscribe(t.Context(), "audit", tick.Type)
+	_, err := topics.Operator{DB: env.Pool, Mesh: env.NewMesh()}.Unsubscribe(t.Context(), "audit", fixture.Tick.Type)
 	requireNoError(t, err)
 	meshtest.Await(t, "the relay to know", func() bool { return scan[bool](t, env, `select removed from mesh.topic_subscriber`) })
 	exec(t, env, `update mesh.recurring set last_at = now() - interval '11 min'`)

@@ -7,13 +7,14 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func TestOperationWaitsForALockedRowAndSeesItsChange(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	var h switchable
-	m, _ := env.Handle(h.on("orders"))
+	var h fixture.Switchable
+	m, _ := env.Handle(h.On("orders"))
 	for meanwhile, want := range map[string]string{
 		outbox.StatusDispatching: outbox.StatusSkipped,
 		outbox.StatusDispatched:  outbox.StatusDispatched,
@@ -29,7 +30,7 @@ func TestOperationWaitsForALockedRowAndSeesItsChange(t *testing.T) {
 		}
 		skipped := make(chan error, 1)
 		go func() {
-			_, err := operator(env, m).Skip(t.Context(), id, outbox.Action{})
+			_, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{})
 			skipped <- err
 		}()
 		meshtest.Await(t, "the skip to wait for the row", func() (waits bool) {

@@ -21,6 +21,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // failMany writes events whose handler fails for good, and waits until they have.
@@ -65,13 +66,13 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(errors.New("down"))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	h.Set(errors.New("down"))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	targets := failMany(t, env, "orders", 1200)
 	skipped, moved := targets[7].ID, targets[8].ID
-	h.set(nil)
+	h.Set(nil)
 	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
@@ -107,8 +108,8 @@ func TestManyAreReplayedAtOnce(t *testing.T) {
 		env.AwaitCount(outbox.StatusDispatched, 1199)
 	}
 	for _, target := range targets {
-		if target.ID != skipped && h.deliveries(target.ID) != 2 {
-			t.Fatalf("event %s was handled %d times", target.ID, h.deliveries(target.ID))
+		if target.ID != skipped && h.Deliveries(target.ID) != 2 {
+			t.Fatalf("event %s was handled %d times", target.ID, h.Deliveries(target.ID))
 		}
 	}
 	rec, _, err := m.Record(t.Context(), "orders", targets[0].ID)
@@ -132,12 +133,12 @@ func TestOfReplaysAndSkipsThatMeetOneWins(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(errors.New("down"))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	h.Set(errors.New("down"))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	targets := failMany(t, env, "orders", 300)
-	h.set(nil)
+	h.Set(nil)
 	wins := make([][]bool, 4)
 	var wg sync.WaitGroup
 	for i := range wins {
@@ -177,8 +178,8 @@ func TestOfReplaysAndSkipsThatMeetOneWins(t *testing.T) {
 			continue
 		}
 		env.AwaitStatus(target.ID, outbox.StatusDispatched)
-		if h.deliveries(target.ID) != 2 {
-			t.Errorf("event %s was handled %d times", target.ID, h.deliveries(target.ID))
+		if h.Deliveries(target.ID) != 2 {
+			t.Errorf("event %s was handled %d times", target.ID, h.Deliveries(target.ID))
 		}
 	}
 	if n := env.Count(outbox.StatusSkipped); n != skips {
@@ -193,12 +194,12 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 		t.Run(fmt.Sprint("repeated ", repeated), func(t *testing.T) {
 			env := meshtest.New(t)
 			_, stopRelay := env.Relay(outbox.RelayConfig{})
-			var h switchable
-			h.set(errors.New("down"))
-			m, _ := env.Handle(h.on("orders"))
-			op := operator(env, m)
+			var h fixture.Switchable
+			h.Set(errors.New("down"))
+			m, _ := env.Handle(h.On("orders"))
+			op := fixture.Operator(env, m)
 			targets := failMany(t, env, "orders", 20)
-			h.set(nil)
+			h.Set(nil)
 			stopRelay()
 			var list []ledger.Recorded
 			for _, target := range targets {
@@ -226,8 +227,8 @@ func TestReplaysOfADeadOperatorGoOn(t *testing.T) {
 			env.Relay(outbox.RelayConfig{})
 			env.AwaitCount(outbox.StatusDispatched, 20)
 			for _, target := range targets {
-				if h.deliveries(target.ID) != 2 {
-					t.Errorf("event %s was handled %d times", target.ID, h.deliveries(target.ID))
+				if h.Deliveries(target.ID) != 2 {
+					t.Errorf("event %s was handled %d times", target.ID, h.Deliveries(target.ID))
 				}
 			}
 			meshtest.Await(t, "the decisions to be closed", func() bool {
@@ -248,7 +249,7 @@ func TestReplaysThatNobodyOwnsAreToldOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := operator(env, m)
+	op := fixture.Operator(env, m)
 	id := env.Write(meshtest.Event("orders"))[0].Row.ID
 	if _, err := op.Skip(t.Context(), id, outbox.Action{}); err != nil {
 		t.Fatal(err)
@@ -290,18 +291,18 @@ func BenchmarkReplayMany(b *testing.B) {
 				b.StopTimer()
 				env := meshtest.New(b)
 				_, stopRelay := env.Relay(outbox.RelayConfig{})
-				var h switchable
-				h.set(errors.New("down"))
-				m, stopHandler := env.Handle(h.on("orders"))
+				var h fixture.Switchable
+				h.Set(errors.New("down"))
+				m, stopHandler := env.Handle(h.On("orders"))
 				targets := failMany(b, env, "orders", n)
-				h.set(nil)
+				h.Set(nil)
 				if alone {
 					stopHandler()
 					stopRelay()
 				}
 				b.StartTimer()
 				began := time.Now()
-				if got := replayed(operator(env, m).ReplayMany(b.Context(), targets, outbox.Action{ID: "bench"})); got != n {
+				if got := replayed(fixture.Operator(env, m).ReplayMany(b.Context(), targets, outbox.Action{ID: "bench"})); got != n {
 					b.Fatalf("%d replayed", got)
 				}
 				b.ReportMetric(n/time.Since(began).Seconds(), "replays/s")
@@ -319,12 +320,12 @@ func TestUnreadableRecordFailsItsEventAlone(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var h switchable
-	h.set(errors.New("down"))
-	m, _ := env.Handle(h.on("orders"))
-	op := operator(env, m)
+	var h fixture.Switchable
+	h.Set(errors.New("down"))
+	m, _ := env.Handle(h.On("orders"))
+	op := fixture.Operator(env, m)
 	targets := failMany(t, env, "orders", 6)
-	h.set(nil)
+	h.Set(nil)
 	broken := map[string]bool{targets[0].ID: true, targets[3].ID: true} // the first one of a part is read in another way
 	for id := range broken {
 		if _, err := m.JetStream().Publish(t.Context(), "$KV.mesh-failures.orders."+id, []byte("{")); err != nil {

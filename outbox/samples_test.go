@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func TestMigrationDropsSamplesOfContent(t *testing.T) {
@@ -27,7 +28,7 @@ func TestMigrationDropsSamplesOfContent(t *testing.T) {
 		}
 		return columns
 	}
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	if err := outbox.DefaultSchema.MigrateDown(ctx, conn, 13, false); err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +47,7 @@ func TestMigrationDropsSamplesOfContent(t *testing.T) {
 	if err := conn.QueryRow(ctx, files).Scan(&before); err != nil {
 		t.Fatal(err)
 	}
-	migrated(t, conn)
+	fixture.Migrate(t, conn)
 	if err := conn.QueryRow(ctx, files).Scan(&after); err != nil || after != before {
 		t.Errorf("a table was rewritten: %s, then %s, %v", before, after, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func eventAt(key string, at time.Time) mesh.Event {
@@ -152,7 +153,7 @@ func TestScheduledEventsWaitForARelayWithOldGrants(t *testing.T) {
 	run(`create role ROLE; grant usage on schema mesh to ROLE; grant all on all sequences in schema mesh to ROLE;
 		grant select, insert, update, delete on all tables in schema mesh to ROLE; revoke insert on mesh.outbox from ROLE`)
 	t.Cleanup(func() { run(`drop owned by ROLE; drop role ROLE`) })
-	migrated(t, owner)
+	fixture.Migrate(t, owner)
 
 	w := e.Write(eventAt("due", time.Now().Add(-time.Hour)), eventAt("works", time.Time{}), eventAt("fails", time.Time{}))
 	e.Handle(mesh.Handle(mesh.RawRoute("reminders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {

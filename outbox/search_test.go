@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // However few rows a page may look at, the pages together show every match once, newest first.
@@ -123,7 +124,7 @@ func TestOfOperatorsThatMeetWithoutAnOwnerOneWins(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	op := operator(env, m)
+	op := fixture.Operator(env, m)
 	for round := range 10 {
 		id := env.Write(meshtest.Event("nobody"))[0].Row.ID
 		results := make(chan error, 8)

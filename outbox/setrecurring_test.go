@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func setRecurring[Tx any](t *testing.T, box outbox.Client[Tx], r outbox.Recurring) {
@@ -57,14 +58,14 @@ func TestScheduleFollowsItsTransaction(t *testing.T) {
 		env := meshtest.New(t)
 		scheduleFollowsItsTransaction(t, env, outbox.New(env.Pool))
 	})
-	eachSQLDriver(t, func(t *testing.T, d *sqlDriver) {
+	fixture.EachSQLDriver(t, func(t *testing.T, d *fixture.SQLDriver) {
 		env := meshtest.New(t)
-		scheduleFollowsItsTransaction(t, env, outbox.NewSQL(d.on(t, env)))
+		scheduleFollowsItsTransaction(t, env, outbox.NewSQL(d.On(t, env)))
 	})
 }
 
 func scheduleFollowsItsTransaction[Tx any](t *testing.T, env *meshtest.Env, box outbox.Client[Tx]) {
-	r := outbox.Recurring{Name: "invoice:ada", Cron: farCron(), Event: tick.New("ada", 7)}
+	r := outbox.Recurring{Name: "invoice:ada", Cron: farCron(), Event: fixture.Tick.New("ada", 7)}
 	r.Event.Headers = map[string]string{"tenant": "ada", outbox.MissedHeader: "9"} // as from a handler's event
 	rollBack := func(want int, change func(context.Context, Tx) error) {
 		t.Helper()
@@ -90,14 +91,14 @@ func scheduleFollowsItsTransaction[Tx any](t *testing.T, env *meshtest.Env, box 
 		t.Error("only the first removal must find the schedule")
 	}
 
-	sub, got := ticks(tick.Subscriber("billing", mesh.FromOldest))
+	sub, got := ticks(fixture.Tick.Subscriber("billing", mesh.FromOldest))
 	env.Handle(sub)
 	env.Relay(outbox.RelayConfig{})
-	if d := take(t, got); d.Data != 7 || d.Headers["tenant"] != "ada" || d.Headers[outbox.MissedHeader] != "2" {
+	if d := fixture.Take(t, got); d.Data != 7 || d.Headers["tenant"] != "ada" || d.Headers[outbox.MissedHeader] != "2" {
 		t.Errorf("the event that was due at the removal: %+v", d.Event)
 	}
-	setRecurring(t, box, outbox.Recurring{Name: r.Name, Every: time.Second, Event: tick.New("ada", 8)})
-	if d := take(t, got); d.Data != 8 || d.Headers[outbox.RecurringHeader] != r.Name {
+	setRecurring(t, box, outbox.Recurring{Name: r.Name, Every: time.Second, Event: fixture.Tick.New("ada", 8)})
+	if d := fixture.Take(t, got); d.Data != 8 || d.Headers[outbox.RecurringHeader] != r.Name {
 		t.Errorf("the relay's event: %+v", d.Event)
 	}
 }
@@ -127,7 +128,7 @@ func TestRemovalMakesTheEventsThatARelayWould(t *testing.T) {
 	} {
 		c.r.Name = c.name
 		c.r.Cron = farCron()
-		c.r.Event = tick.For("orders").New(c.name, 1)
+		c.r.Event = fixture.Tick.For("orders").New(c.name, 1)
 		setRecurring(t, box, c.r)
 		exec(t, env, threeDaysPass)
 		if c.change != "" {
@@ -150,7 +151,7 @@ func TestRefusedScheduleLeavesItsTransactionUsable(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
-	good := outbox.Recurring{Name: "good", Cron: "@daily", Event: tick.New("1", 1)}
+	good := outbox.Recurring{Name: "good", Cron: "@daily", Event: fixture.Tick.New("1", 1)}
 	_, stop := env.Handle(box.Recur(outbox.Recurring{Name: "declared", Cron: "@weekly", Event: good.Event}))
 	meshtest.Await(t, "the declaration", func() bool { return scan[bool](t, env, `select exists (select from mesh.recurring)`) })
 	stop()
@@ -193,11 +194,11 @@ func TestDeployLeavesAScheduleThatIsBeingSet(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	box, tx := outbox.New(env.Pool), beginRecurringTx(t, env)
-	if err := box.SetRecurring(t.Context(), tx, outbox.Recurring{Name: "job", Cron: "@daily", Event: tick.New("1", 1)}); err != nil {
+	if err := box.SetRecurring(t.Context(), tx, outbox.Recurring{Name: "job", Cron: "@daily", Event: fixture.Tick.New("1", 1)}); err != nil {
 		t.Fatal(err)
 	}
 	m := env.NewMesh()
-	m.Handle(box.Recur(outbox.Recurring{Name: "job", Cron: "@weekly", Event: tick.New("1", 1)}))
+	m.Handle(box.Recur(outbox.Recurring{Name: "job", Cron: "@weekly", Event: fixture.Tick.New("1", 1)}))
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(t.Context()) }()
 	meshtest.Await(t, "the declaration to wait", func() bool {
@@ -219,7 +220,7 @@ func TestGoAndSQLSetTheSameRow(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
-	r := outbox.Recurring{Name: "job", Cron: "0 9 * * fri-sun", Zone: "Europe/Berlin", Missed: outbox.MissedAll, SkipUnsettled: true, Event: tick.For("orders").New("1", 7)}
+	r := outbox.Recurring{Name: "job", Cron: "0 9 * * fri-sun", Zone: "Europe/Berlin", Missed: outbox.MissedAll, SkipUnsettled: true, Event: fixture.Tick.For("orders").New("1", 7)}
 	r.Event.Headers = map[string]string{"tenant": "ada"}
 	const row = `select (to_jsonb(r) - 'changed_at')::text from mesh.recurring r`
 	setRecurring(t, box, r)
@@ -247,7 +248,7 @@ func TestScheduleCountsFromTheCall(t *testing.T) {
 	for _, cron := range []string{"@daily", "@weekly"} {
 		tx := beginRecurringTx(t, env)
 		before := scan[time.Time](t, env, `select clock_timestamp()`)
-		err := outbox.New(nil).SetRecurring(t.Context(), tx, outbox.Recurring{Name: "job", Cron: cron, Event: tick.New("1", 1)})
+		err := outbox.New(nil).SetRecurring(t.Context(), tx, outbox.Recurring{Name: "job", Cron: cron, Event: fixture.Tick.New("1", 1)})
 		if err := errors.Join(err, tx.Commit(t.Context())); err != nil {
 			t.Fatal(err)
 		}
@@ -265,7 +266,7 @@ func TestTenThousandSchedulesThatAreDueAtOnce(t *testing.T) {
 	err := box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) (err error) {
 		for i := 0; i < customers && err == nil; i++ {
 			id := fmt.Sprint(i)
-			err = box.SetRecurring(ctx, tx, outbox.Recurring{Name: "invoice:" + id, Cron: cron, Event: tick.For("billing").New(id, i)})
+			err = box.SetRecurring(ctx, tx, outbox.Recurring{Name: "invoice:" + id, Cron: cron, Event: fixture.Tick.For("billing").New(id, i)})
 		}
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // What a relay took and did not settle before it was killed comes to the next one after what followed, or never, since
@@ -41,7 +42,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	stop()
 	close(proceed)
 
-	js := relayJetStream(t, env.NC)
+	js := fixture.RelayJetStream(t, env.NC)
 	var told []wire.Outcome
 	var last *nats.RawStreamMsg
 	meshtest.Await(t, "the outcome of the success", func() bool {
@@ -80,7 +81,7 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	}
 
 	// They come late after all: nothing is there twice.
-	settle(t, env, "late", wire.Outcome{EventID: id, Attempt: 2, RetryCount: 2, Code: mesh.CodeError, Message: "late", StreamSeq: uint64(row.StreamSeq)})
+	fixture.Settle(t, env, "late", wire.Outcome{EventID: id, Attempt: 2, RetryCount: 2, Code: mesh.CodeError, Message: "late", StreamSeq: uint64(row.StreamSeq)})
 	next := env.Write(meshtest.Event("orders"))[0].Row.ID
 	env.AwaitStatus(next, outbox.StatusDispatched)
 	if _, attempts := env.Row(id); len(attempts) != 2 || attempts[1].ErrorMessage != "still down" {

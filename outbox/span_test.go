@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // From the write over the relay to each attempt, a replay's among them, all spans are of one trace and name the write.
@@ -29,13 +30,13 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 	t.Cleanup(func() { provider.Shutdown(context.Background()) })
 	env := meshtest.New(t)
 	env.Mesh.TracerProvider = provider
-	env.Relay(outbox.RelayConfig{Grace: longGrace})
-	var h switchable
-	h.set(mesh.Permanent(errors.New("down")))
-	m, _ := env.Handle(h.on("orders"))
+	env.Relay(outbox.RelayConfig{Grace: fixture.LongGrace})
+	var h fixture.Switchable
+	h.Set(mesh.Permanent(errors.New("down")))
+	m, _ := env.Handle(h.On("orders"))
 
 	ctx, request := provider.Tracer("test").Start(t.Context(), "request")
-	e := keyed("traced")
+	e := fixture.Keyed("traced")
 	e.Payload = []byte(`{"card":"secret"}`)
 	var id string
 	err := pgx.BeginFunc(ctx, env.Pool, func(tx pgx.Tx) error {
@@ -51,8 +52,8 @@ func TestOneTraceFromTheWriteToTheReplay(t *testing.T) {
 	if row.TraceID != request.SpanContext().TraceID().String() {
 		t.Errorf("trace id %s", row.TraceID)
 	}
-	h.set(nil)
-	if _, err := operator(env, m).Replay(t.Context(), id, outbox.Action{}); err != nil {
+	h.Set(nil)
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}
 	env.AwaitStatus(id, outbox.StatusDispatched)
@@ -121,8 +122,8 @@ func TestSpansOfRefusedAndUnsampledEvents(t *testing.T) {
 	env := meshtest.New(t)
 	env.Mesh.TracerProvider = provider
 	env.Relay(outbox.RelayConfig{})
-	var h sink
-	env.Handle(h.on("orders"))
+	var h fixture.Sink
+	env.Handle(h.On("orders"))
 	ctx, request := provider.Tracer("test").Start(t.Context(), "request")
 	e := meshtest.Event("orders")
 	e.Consumer = "no such name"

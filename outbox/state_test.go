@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 var manyRemoved = regexp.MustCompile(`Rows Removed by Filter: \d\d`)
@@ -104,7 +105,7 @@ func TestStateShowsWhoHoldsTheLease(t *testing.T) {
 			t.Errorf("at work: %+v; want a valid lease of the relay's epoch, and a source id", st)
 		}
 		stop()
-		return gaveBack(t, env)
+		return fixture.GaveBack(t, env)
 	})
 	if st := read(env.Pool); st.Lease.Held() || st.Lease.Holder != "" || st.Lease.Epoch != epoch {
 		t.Errorf("ended: %+v; want a released lease of the same epoch", st)

@@ -23,6 +23,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func ignorePlaced(context.Context, mesh.Delivery[placedOrder]) error { return nil }
@@ -124,7 +125,7 @@ func TestSubscriberFromNowGetsATransactionThatWasOpen(t *testing.T) {
 	})
 	stop()
 	env.Relay(outbox.RelayConfig{})
-	open := begin(t, env.Pool)
+	open := fixture.Begin(t, env.Pool)
 	requireNoError(t, outbox.Publish(ctx, open, placedTopic, "A", placedOrder{2}))
 	_, err := open.Exec(ctx, `update mesh.topic_event set created_at = created_at - interval '1 hour' where position is null`)
 	requireNoError(t, err)
@@ -181,7 +182,7 @@ func TestInvalidSubscribersAreRefusedAtStart(t *testing.T) {
 		"stats cannot subscribe":           {mesh.Tap("stats", from(mesh.FromNow))},
 		"set twice, to oldest and to now":  {from(mesh.FromOldest), from(mesh.FromNow)},
 		"subscribe to each type by name":   {mesh.Handle(mesh.Topic[[]byte]{Type: mesh.AnyType, Codec: mesh.Raw}.Subscriber("mail", mesh.FromNow), func(context.Context, mesh.Delivery[[]byte]) error { return nil })},
-		"is nil: give it a pool":           {outbox.SubscribeRaw(nil, "mail", "t", mesh.FromNow, effect)},
+		"is nil: give it a pool":           {outbox.SubscribeRaw(nil, "mail", "t", mesh.FromNow, fixture.Effect)},
 		"handler for mail order.placed is": {outbox.Subscribe(nil, "mail", placedTopic, mesh.FromNow, nil)},
 	} {
 		m, err := mesh.New(nc, mesh.Config{})

@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 func patience(t *testing.T) context.Context {
@@ -30,9 +31,9 @@ func TestWaitTellsWhatHasBecomeOfAnEvent(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	box := outbox.New(env.Pool)
-	good, _ := ticks(tick.Subscriber("good", mesh.FromOldest))
-	tap, _ := ticks(tick.For("tapped"))
-	env.Handle(good, mesh.Tap("audit", tap), mesh.Handle(tick.Subscriber("bad", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error {
+	good, _ := ticks(fixture.Tick.Subscriber("good", mesh.FromOldest))
+	tap, _ := ticks(fixture.Tick.For("tapped"))
+	env.Handle(good, mesh.Tap("audit", tap), mesh.Handle(fixture.Tick.Subscriber("bad", mesh.FromOldest), func(context.Context, mesh.Delivery[int]) error {
 		return mesh.Permanent(errors.New("no"))
 	}))
 	env.Relay(outbox.RelayConfig{})
@@ -41,7 +42,7 @@ func TestWaitTellsWhatHasBecomeOfAnEvent(t *testing.T) {
 		if change != nil {
 			change(&e)
 		}
-		written, err := sendWith(t.Context(), box, e)
+		written, err := fixture.SendWith(t.Context(), box, e)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -108,7 +109,7 @@ func (*queryCounter) TraceQueryEnd(context.Context, *pgx.Conn, pgx.TraceQueryEnd
 func TestAThousandWaitersShareTheirQueriesAndOneConnection(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	written := env.Write(events("absent", 1000)...)
+	written := env.Write(fixture.Events("absent", 1000)...)
 	var queries queryCounter
 	cfg := env.Pool.Config()
 	cfg.ConnConfig.Tracer = &queries
@@ -147,7 +148,7 @@ func TestAThousandWaitersShareTheirQueriesAndOneConnection(t *testing.T) {
 func TestWaitForASubscriberWithOnlyTaps(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	tap, _ := ticks(tick.For("tapped"))
+	tap, _ := ticks(fixture.Tick.For("tapped"))
 	env.Handle(mesh.Tap("audit", tap))
 	exec(t, env, `insert into mesh.topic_subscriber (consumer, event_type) values ('tapped', 'clock.ticked')`)
 	id := scan[string](t, env, `select mesh.publish('clock.ticked', 'clock', '1', '1') ->> 'id'`)
@@ -155,7 +156,7 @@ func TestWaitForASubscriberWithOnlyTaps(t *testing.T) {
 	if r, err := outbox.New(env.Pool).Wait(patience(t), id, ""); err != nil || r.State != outbox.TapsOnly {
 		t.Errorf("%+v, %v", r, err)
 	}
-	owner, _ := ticks(tick.Subscriber("tapped", mesh.FromOldest))
+	owner, _ := ticks(fixture.Tick.Subscriber("tapped", mesh.FromOldest))
 	env.Handle(owner)
 	meshtest.Await(t, "the owner to count", func() bool {
 		r, _ := outbox.New(env.Pool).Wait(patience(t), id, "")

@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
 
 // waysToWrite returns each way to commit one event, by name.
@@ -166,18 +167,18 @@ func TestWritersDoNotReadMeta(t *testing.T) {
 
 func TestRelayBehindATransactionPoolerNeitherListensNorAsksForWakeUps(t *testing.T) {
 	t.Parallel()
-	direct, through, _ := bounced(t, bouncerModes[0])
+	direct, through, _ := fixture.Bounced(t, fixture.BouncerModes[0])
 	exec(t, direct, `create table asked (); create function note() returns trigger language plpgsql as 'begin insert into public.asked default values; return null; end';
 		create trigger note after update on mesh.meta for each row when (new.relay_asleep) execute function note()`)
-	var s sink
-	through.Handle(s.on("orders"))
+	var s fixture.Sink
+	through.Handle(s.On("orders"))
 	_, stop := through.Relay(outbox.RelayConfig{PollInterval: 100 * time.Millisecond})
 	through.AwaitStatus(through.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
 	stop()
 	if scan[bool](t, direct, `select exists (select from asked)`) {
 		t.Error("the relay asked writers to notify, although it cannot listen")
 	}
-	for range bouncerSessions { // each open transaction holds another session
+	for range fixture.BouncerSessions { // each open transaction holds another session
 		tx, err := through.Pool.Begin(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -220,16 +221,16 @@ func TestRelayPollsAfterALateRenewal(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
 		env := meshtest.New(t)
-		var s sink
-		env.Handle(s.on("orders"))
+		var s fixture.Sink
+		env.Handle(s.On("orders"))
 		env.Relay(outbox.RelayConfig{PollInterval: 10 * time.Minute})
-		time.Sleep(10*leaseTime/4 + 50*time.Millisecond) // the pauses between polls have grown, and the lease was just renewed
+		time.Sleep(10*fixture.LeaseTime/4 + 50*time.Millisecond) // the pauses between polls have grown, and the lease was just renewed
 		var id string
 		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
 			if _, err := tx.Exec(t.Context(), `select from mesh.meta for update`); err != nil {
 				return err
 			}
-			time.Sleep(leaseTime - 2900*time.Millisecond) // the lease has not quite ended
+			time.Sleep(fixture.LeaseTime - 2900*time.Millisecond) // the lease has not quite ended
 			if n := countWakeUps(t, env.Pool, func() error { id = env.Write(meshtest.Event("orders"))[0].Row.ID; return nil }); n != 0 {
 				t.Errorf("the writer sent %d notifications, want none", n)
 			}

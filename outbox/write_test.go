@@ -13,24 +13,14 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
 )
-
-func begin(t *testing.T, pool *pgxpool.Pool) pgx.Tx {
-	t.Helper()
-	tx, err := pool.Begin(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { tx.Rollback(context.Background()) })
-	return tx
-}
 
 func TestRefusedEventWritesNothingAndLeavesTheTransactionUsable(t *testing.T) {
 	change := func(f func(*mesh.Event)) mesh.Event { e := meshtest.Event("orders"); f(&e); return e }
@@ -46,7 +36,7 @@ func TestRefusedEventWritesNothingAndLeavesTheTransactionUsable(t *testing.T) {
 		"no aggregate":          {change(func(e *mesh.Event) { e.AggregateID = "" }), "aggregateId"},
 		"NUL":                   {change(func(e *mesh.Event) { e.AggregateID = "a\x00b" }), "aggregateId"},
 		"broken UTF-8":          {change(func(e *mesh.Event) { e.AggregateType = "a\xffb" }), "aggregateType"},
-		"key out of alphabet":   {keyed("a b"), "key"},
+		"key out of alphabet":   {fixture.Keyed("a b"), "key"},
 		"header line break":     {change(func(e *mesh.Event) { e.Headers = map[string]string{"x": "a\r\nNats-Rollup: all"} }), "headers.x"},
 		"illegal header key":    {change(func(e *mesh.Event) { e.Headers = map[string]string{"x y": "a"} }), "headers"},
 		"header of the server":  {change(func(e *mesh.Event) { e.Headers = map[string]string{"NATS-Rollup": "all"} }), "headers.NATS-Rollup"},
@@ -106,14 +96,14 @@ func TestEventIsMeasuredByTheLimitOfTheServerThatTheRelayMet(t *testing.T) {
 
 func TestKnownKeyGivesBackTheExistingEvent(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *way) {
-		first := w.write(keyed("order:1"))[0]
+		first := w.write(fixture.Keyed("order:1"))[0]
 		if first.Existed || first.Differs || first.Row.Status != outbox.StatusPending || first.Row.Seq == 0 {
 			t.Fatalf("first %+v; want a new pending event with a seq", first)
 		}
-		changed := keyed("order:1")
+		changed := fixture.Keyed("order:1")
 		changed.Payload = []byte(`{"total":13}`)
-		same := keyed("order:1")
-		again := w.write(keyed("order:2"), same, changed, keyed("order:2"))
+		same := fixture.Keyed("order:1")
+		again := w.write(fixture.Keyed("order:2"), same, changed, fixture.Keyed("order:2"))
 		if again[0].Existed || !again[1].Existed || again[1].Differs || !again[2].Existed || !again[2].Differs {
 			t.Errorf("again %+v; want a new event, an identical duplicate, and a differing duplicate", again)
 		}
@@ -134,12 +124,12 @@ func TestKnownKeyGivesBackTheExistingEvent(t *testing.T) {
 // An event for a second consumer that brings the key of the first one's would reach nobody.
 func TestKeyOfAnotherConsumersEventIsAnError(t *testing.T) {
 	eachWay(t, func(t *testing.T, w *way) {
-		first := w.write(keyed("order:1"))[0]
-		bill, renamed := keyed("order:1"), keyed("order:1")
+		first := w.write(fixture.Keyed("order:1"))[0]
+		bill, renamed := fixture.Keyed("order:1"), fixture.Keyed("order:1")
 		bill.Consumer = "billing"
 		renamed.Type = "order.placed"
 		tx := w.begin()
-		written, err := tx.Write(t.Context(), outbox.DefaultSchema, bill, keyed("order:2"), renamed, keyed("order:1"))
+		written, err := tx.Write(t.Context(), outbox.DefaultSchema, bill, fixture.Keyed("order:2"), renamed, fixture.Keyed("order:1"))
 		if taken := (*outbox.TakenError)(nil); !errors.As(err, &taken) || taken.Event.Consumer != "billing" || taken.Row.ID != first.Row.ID {
 			t.Fatalf("error %v", err)
 		}
@@ -180,7 +170,7 @@ func TestTwoOpenTransactionsRaceForAKey(t *testing.T) {
 		} {
 			key := strings.ReplaceAll(name, " ", "-")
 			first, second := w.begin(), w.begin()
-			one, err := first.Write(t.Context(), outbox.DefaultSchema, keyed(key))
+			one, err := first.Write(t.Context(), outbox.DefaultSchema, fixture.Keyed(key))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -188,7 +178,7 @@ func TestTwoOpenTransactionsRaceForAKey(t *testing.T) {
 			done := make(chan error, 1)
 			go func() {
 				var err error
-				two, err = second.Write(context.Background(), outbox.DefaultSchema, keyed(key))
+				two, err = second.Write(context.Background(), outbox.DefaultSchema, fixture.Keyed(key))
 				done <- err
 			}()
 			meshtest.Await(t, "the second writer to wait for the first", func() bool {
@@ -221,8 +211,8 @@ func TestRepeatableReadReportsASerializationFailure(t *testing.T) {
 		if err := tx.Exec(t.Context(), `select count(*) from mesh.outbox`); err != nil { // takes the snapshot
 			t.Fatal(err)
 		}
-		w.write(keyed("late"))
-		_, err := tx.Write(t.Context(), outbox.DefaultSchema, keyed("late"))
+		w.write(fixture.Keyed("late"))
+		_, err := tx.Write(t.Context(), outbox.DefaultSchema, fixture.Keyed("late"))
 		var pg interface{ SQLState() string }
 		if !errors.As(err, &pg) || pg.SQLState() != "40001" {
 			t.Errorf("error %v", err)
@@ -235,7 +225,7 @@ func TestManyEventsAreOneStatementInTheOrderGiven(t *testing.T) {
 		tx := w.begin()
 		var events []mesh.Event
 		for i := range 300 {
-			events = append(events, keyed(fmt.Sprintf("k-%d", i)))
+			events = append(events, fixture.Keyed(fmt.Sprintf("k-%d", i)))
 		}
 		var before int64
 		if w.statements != nil {
@@ -262,7 +252,7 @@ func TestTraceIDIsTheExplicitOneElseTheContextsElseNew(t *testing.T) {
 	span := trace.NewSpanContext(trace.SpanContextConfig{TraceID: trace.TraceID{1}, SpanID: trace.SpanID{2}, TraceFlags: trace.FlagsSampled})
 	inSpan := trace.ContextWithSpanContext(t.Context(), span)
 	write := func(ctx context.Context, traceID string) outbox.Row {
-		tx := begin(t, pool)
+		tx := fixture.Begin(t, pool)
 		e := meshtest.Event("orders")
 		e.TraceID = traceID
 		w, err := outbox.Write(ctx, tx, e)

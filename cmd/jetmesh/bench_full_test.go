@@ -17,6 +17,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 )
@@ -39,8 +40,8 @@ func newBenchChild(t *testing.T, args ...string) *benchChild {
 	if err := os.Chmod(folder, 0o711); err != nil { // for the user of Postgres
 		t.Fatal(err)
 	}
-	c := &benchChild{cmd: exec.Command(program(t), append([]string{"bench"}, args...)...), folder: folder}
-	c.cmd.Env = append(cleanEnv(), "TMPDIR="+folder)
+	c := &benchChild{cmd: exec.Command(clitest.Program(t), append([]string{"bench"}, args...)...), folder: folder}
+	c.cmd.Env = append(clitest.CleanEnv(), "TMPDIR="+folder)
 	c.cmd.Stdout, c.cmd.Stderr = &c.stdout, &c.stderr
 	t.Cleanup(func() {
 		if c.cmd.Process != nil {

@@ -13,17 +13,16 @@ import (
 
 	"jetmesh/examples/orders"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
 )
 
 func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 	t.Parallel()
-	admin, data := "127.0.0.1:"+strconv.Itoa(freeport.Take()), preparedDir(t)
-	dev := startDev(t, nil, "--databases", "ordering,shop", "--rate", "0", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
-	if lines := strings.Split(strings.TrimSpace(dev.stdout.String()), "\n\n"); !strings.Contains(dev.stdout.String(), "The console is at http://"+admin+", for everybody on this machine.\nNext: ") {
+	admin, data := "127.0.0.1:"+strconv.Itoa(freeport.Take()), clitest.PreparedDir(t)
+	dev := clitest.StartDev(t, nil, "--databases", "ordering,shop", "--rate", "0", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
+	if lines := strings.Split(strings.TrimSpace(dev.Stdout.String()), "\n\n"); !strings.Contains(dev.Stdout.String(), "The console is at http://"+admin+", for everybody on this machine.\nNext: ") {
 		t.Errorf("the greeting ends with %q", lines[len(lines)-1])
 	}
 	for _, name := range []string{"ordering", "shop"} {
@@ -47,20 +46,10 @@ func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 			return strings.Contains(out, e.AggregateID)
 		})
 	}
-	dev.interrupt()
+	dev.Interrupt()
 	for _, names := range []string{"a,a", "Shop", "postgres", "../x"} {
 		if code, _, errs := runCommand(t, "dev", "--databases", names); code != exitUsage || !strings.Contains(errs, "--databases: ") {
 			t.Errorf("--databases %s: exit code %d: %s", names, code, errs)
 		}
 	}
-}
-
-func TestAdminServerWithoutAPortAnswersItsPeers(t *testing.T) {
-	t.Parallel()
-	server, nc := natstest.Start(t)
-	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
-	other := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), o.NC)
-	id := other.Write(meshtest.Event("mail"))[0].Row.ID
-	serveHere(t, other, "--roles", "admin", "--admin-listen", "none", "--outbox-name", "depot", "--nats-url", server.URL(), "--database-url", other.Pool.Config().ConnString())
-	o.await(id, "events ls --outbox depot")
 }

@@ -16,6 +16,7 @@ import (
 
 	"jetmesh/examples/platform/demo"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 )
 
@@ -23,7 +24,7 @@ import (
 func TestDemoShowsEveryState(t *testing.T) {
 	t.Parallel()
 	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())
-	dev := startDev(t, nil, "--demo", "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
+	dev := clitest.StartDev(t, nil, "--demo", "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
 
 	// Each state has its own watcher: on a busy machine, one pass over all commands takes longer than a short state lasts.
 	ctx, stop := context.WithCancel(t.Context())
@@ -43,19 +44,19 @@ func TestDemoShowsEveryState(t *testing.T) {
 	}
 
 	// The limit is two whole rounds of the script, which a busy machine stretches.
-	for scenes, round := 0, 1; missing.Load() > 0 && round <= 2 && !dev.hasEnded(); {
+	for scenes, round := 0, 1; missing.Load() > 0 && round <= 2 && !dev.HasEnded(); {
 		before := scenes
 		meshtest.Await(t, "the demo's next scene", func() bool {
-			scenes, round = demoProgress(dev.stdout.String())
-			return scenes > before || missing.Load() == 0 || dev.hasEnded()
+			scenes, round = demoProgress(dev.Stdout.String())
+			return scenes > before || missing.Load() == 0 || dev.HasEnded()
 		})
 	}
 	if missing.Load() > 0 {
-		t.Fatal(dev.stdout.String(), dev.stderr.String())
+		t.Fatal(dev.Stdout.String(), dev.Stderr.String())
 	}
-	dev.interrupt()
-	if !regexp.MustCompile(`(?m)^The books balance`).MatchString(dev.stdout.String()) {
-		t.Errorf("it ended with %s", dev.stdout.String())
+	dev.Interrupt()
+	if !regexp.MustCompile(`(?m)^The books balance`).MatchString(dev.Stdout.String()) {
+		t.Errorf("it ended with %s", dev.Stdout.String())
 	}
 }
 

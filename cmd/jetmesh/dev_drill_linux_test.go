@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 )
 
@@ -201,11 +202,11 @@ func (d *drilledAPI) checkBatch(k drilledKind, ids []string, job string) {
 // against handlers and against each other, and over a kill in mid-batch.
 func TestDrillOverHTTPAgainstDev(t *testing.T) {
 	t.Parallel()
-	data, nats, api := preparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
+	data, nats, api := clitest.PreparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
 	args := []string{"--data", data, "--nats-port", nats, "--rate", "0", "--admin-listen", "127.0.0.1:" + api}
-	dev := startDev(t, nil, args...)
+	dev := clitest.StartDev(t, nil, args...)
 	d := &drilledAPI{t: t, url: "http://127.0.0.1:" + api, http: http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}},
-		natsURL: dev.natsURL, operatorURL: dev.operatorURL, calls: map[string]int{}, gates: map[string]chan struct{}{}}
+		natsURL: dev.NATSURL, operatorURL: dev.OperatorURL, calls: map[string]int{}, gates: map[string]chan struct{}{}}
 	d.serve()
 	t.Cleanup(func() { d.stop() })
 	kinds := []drilledKind{drilledEvents, drilledCommands}
@@ -234,14 +235,14 @@ func TestDrillOverHTTPAgainstDev(t *testing.T) {
 			return done >= 5
 		})
 	}
-	dev.kill()
+	dev.Kill()
 	meshtest.Await(t, "Postgres to leave", func() bool { return len(processesIn(t, data)) == 0 })
-	dev = startDev(t, nil, args...)
+	dev = clitest.StartDev(t, nil, args...)
 	for _, k := range kinds {
 		d.checkBatch(k, ids[k.path], jobs[k.path])
 		for id, state := range must[k.path] {
 			d.awaitState(k, id, state)
 		}
 	}
-	dev.interrupt()
+	dev.Interrupt()
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 )
 
@@ -60,12 +61,12 @@ func postmaster(t *testing.T, data string) int {
 
 func TestInterruptedDevLeavesNoProcess(t *testing.T) {
 	t.Parallel()
-	data := preparedDir(t)
-	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
+	data := clitest.PreparedDir(t)
+	dev := clitest.StartDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
 	if len(processesIn(t, data)) == 0 {
 		t.Fatal("no Postgres at work: the test would see nothing")
 	}
-	dev.interrupt()
+	dev.Interrupt()
 	if left := processesIn(t, data); len(left) != 0 {
 		t.Errorf("left processes %v", left)
 	}
@@ -73,24 +74,24 @@ func TestInterruptedDevLeavesNoProcess(t *testing.T) {
 
 func TestKilledDevLeavesNoPostgresAndStartsAgain(t *testing.T) {
 	t.Parallel()
-	data, port := preparedDir(t), strconv.Itoa(freeport.Take())
-	dev := startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "50")
-	meshtest.Await(t, "orders to be booked", func() bool { return dev.ask(`select count(*) from orders.bookings`) >= 10 })
+	data, port := clitest.PreparedDir(t), strconv.Itoa(freeport.Take())
+	dev := clitest.StartDev(t, nil, "--data", data, "--nats-port", port, "--rate", "50")
+	meshtest.Await(t, "orders to be booked", func() bool { return dev.Ask(`select count(*) from orders.bookings`) >= 10 })
 	if len(processesIn(t, data)) == 0 {
 		t.Fatal("no Postgres at work: the test would see nothing")
 	}
-	booked := dev.ask(`select count(*) from orders.bookings`)
-	dev.kill()
+	booked := dev.Ask(`select count(*) from orders.bookings`)
+	dev.Kill()
 	meshtest.Await(t, "Postgres to leave", func() bool { return len(processesIn(t, data)) == 0 })
 
-	dev = startDev(t, nil, "--data", data, "--nats-port", port, "--rate", "0")
-	if n := dev.ask(`select count(*) from orders.orders`); n < booked {
+	dev = clitest.StartDev(t, nil, "--data", data, "--nats-port", port, "--rate", "0")
+	if n := dev.Ask(`select count(*) from orders.orders`); n < booked {
 		t.Errorf("%d orders after the kill, %d were booked before", n, booked)
 	}
 	meshtest.Await(t, "every order to be booked", func() bool {
-		return dev.ask(`select count(*) from orders.orders o where not exists (select from orders.bookings b where b.order_id = o.id)`) == 0
+		return dev.Ask(`select count(*) from orders.orders o where not exists (select from orders.bookings b where b.order_id = o.id)`) == 0
 	})
-	dev.interrupt()
+	dev.Interrupt()
 }
 
 func TestSecondInterruptKillsDev(t *testing.T) {
@@ -99,17 +100,17 @@ func TestSecondInterruptKillsDev(t *testing.T) {
 	if signal.Ignored(os.Interrupt) {
 		signal.Notify(make(chan os.Signal, 1), os.Interrupt)
 	}
-	data := preparedDir(t)
-	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "0")
+	data := clitest.PreparedDir(t)
+	dev := clitest.StartDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "0")
 	// A Postgres that does not listen holds the shutdown up.
 	server := postmaster(t, data)
 	if err := syscall.Kill(server, syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "the second interrupt to kill", func() bool {
-		return dev.cmd.Process.Signal(os.Interrupt) != nil || dev.hasEnded()
+		return dev.Cmd.Process.Signal(os.Interrupt) != nil || dev.HasEnded()
 	})
-	dev.wait(-1) // by the signal
+	dev.Wait(-1) // by the signal
 	// The kernel may have let it go on already: its process group is an orphan now.
 	if err := syscall.Kill(server, syscall.SIGCONT); err != nil && err != syscall.ESRCH {
 		t.Fatal(err)
@@ -119,13 +120,13 @@ func TestSecondInterruptKillsDev(t *testing.T) {
 
 func TestDevEndsWhenItsPostgresDies(t *testing.T) {
 	t.Parallel()
-	data := preparedDir(t)
-	dev := startDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50")
+	data := clitest.PreparedDir(t)
+	dev := clitest.StartDev(t, nil, "--data", data, "--nats-port", strconv.Itoa(freeport.Take()), "--rate", "50")
 	if err := syscall.Kill(postmaster(t, data), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
-	dev.wait(exitFailure)
-	if got := dev.stderr.String(); !strings.Contains(got, "\njetmesh: postgres: the server ended (signal: killed)") {
+	dev.Wait(exitFailure)
+	if got := dev.Stderr.String(); !strings.Contains(got, "\njetmesh: postgres: the server ended (signal: killed)") {
 		t.Errorf("it says %s", got)
 	}
 	if left := processesIn(t, data); len(left) != 0 {
@@ -136,14 +137,14 @@ func TestDevEndsWhenItsPostgresDies(t *testing.T) {
 // The distribution's folders are hidden in a mount namespace of the child's own.
 func TestDevWithoutPostgresSaysTheFix(t *testing.T) {
 	t.Parallel()
-	data := dataDir(t)
+	data := clitest.DataDir(t)
 	const hide = `for dir in /usr/lib/postgresql/*/bin /usr/pgsql-*/bin /usr/local/pgsql/bin; do
 		if [ -d "$dir" ]; then mount -t tmpfs none "$dir" || exit 99; fi
 	done
 	PATH= exec "$@"`
 	cmd := exec.Command("unshare", "--mount", "--map-root-user", "sh", "-c", hide, "sh",
-		program(t), "dev", "--log-level", "warn", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
-	cmd.Env = cleanEnv()
+		clitest.Program(t), "dev", "--log-level", "warn", "--data", data, "--nats-port", strconv.Itoa(freeport.Take()))
+	cmd.Env = clitest.CleanEnv()
 	var stdout, stderr output
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr
 	err := cmd.Run()

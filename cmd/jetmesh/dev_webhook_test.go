@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -20,23 +21,23 @@ import (
 // line, and to one of its settings; this machine must be let through by name.
 func TestDevDeliversWebhooks(t *testing.T) {
 	t.Parallel()
-	r, configured := newHookReceiver(t), newHookReceiver(t)
-	configured.knows("a secret of the test")
-	data, natsPort, adminPort := preparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
+	r, configured := clitest.NewHookReceiver(t), clitest.NewHookReceiver(t)
+	configured.Knows("a secret of the test")
+	data, natsPort, adminPort := clitest.PreparedDir(t), strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
 	args := []string{"--data", data, "--nats-port", natsPort, "--rate", "0", "--admin-listen", "127.0.0.1:" + adminPort}
-	o := operator{t, program(t), []string{"JETMESH_ADMIN_URL=http://127.0.0.1:" + adminPort}}
-	closed := startDev(t, nil, args...)
+	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_ADMIN_URL=http://127.0.0.1:" + adminPort}}
+	closed := clitest.StartDev(t, nil, args...)
 	create := []string{"webhooks", "create", "--name", "shop", "--url", r.URL + "/hooks?shop=1", "--type", "order.*"}
-	o.expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", create...) // nothing on this machine is let through by default
-	closed.interrupt()
+	o.Expect(exitUsage, "", "--webhook-ssrf-allowed-hosts exempts a host", create...) // nothing on this machine is let through by default
+	closed.Interrupt()
 
-	dev := startDev(t, []string{"JETMESH_WEBHOOK_SECRET=a secret of the test"}, append(args, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
+	dev := clitest.StartDev(t, []string{"JETMESH_WEBHOOK_SECRET=a secret of the test"}, append(args, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
 		"--webhook-enabled", "--webhook-consumer", "partners", "--webhook-endpoint", configured.URL)...)
-	out := o.expect(exitOK, "was created", "", create...)
-	r.knows(secretIn(t, out))
+	out := o.Expect(exitOK, "was created", "", create...)
+	r.Knows(clitest.SecretIn(t, out))
 	id := strings.Fields(out)[1] // endpoint ID is made
-	o.expect(exitOK, "answered 200", "", "webhooks", "ping", id)
-	conn, err := pgx.Connect(t.Context(), dev.databaseURL)
+	o.Expect(exitOK, "answered 200", "", "webhooks", "ping", id)
+	conn, err := pgx.Connect(t.Context(), dev.DatabaseURL)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,12 +56,12 @@ func TestDevDeliversWebhooks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "both receivers to be sent theirs", func() bool { return r.count(ids["webhook"]) > 0 && configured.count(ids["partners"]) > 0 })
-	r.mu.Lock()
-	if body := r.bodies[len(r.bodies)-1]; body != `{"total": 490}` {
+	meshtest.Await(t, "both receivers to be sent theirs", func() bool { return r.Count(ids["webhook"]) > 0 && configured.Count(ids["partners"]) > 0 })
+	r.Mu.Lock()
+	if body := r.Bodies[len(r.Bodies)-1]; body != `{"total": 490}` {
 		t.Errorf("it was sent %s", body)
 	}
-	r.mu.Unlock()
-	dev.interrupt()
+	r.Mu.Unlock()
+	dev.Interrupt()
 	checkSecrets(t, dev)
 }

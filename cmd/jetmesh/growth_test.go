@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/mesh"
 )
 
@@ -26,8 +27,8 @@ func checkGrowth(t *testing.T, within time.Duration, periods int) {
 		t.Run("rate="+rate, func(t *testing.T) {
 			t.Parallel()
 			// With frequent collections, resident memory shows what is kept, not the garbage since the last one.
-			d := startDev(t, []string{"GOGC=20"}, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", rate, "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0")
-			printed := d.stdout.String()
+			d := clitest.StartDev(t, []string{"GOGC=20"}, "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--rate", rate, "--listen", "127.0.0.1:0", "--admin-listen", "127.0.0.1:0")
+			printed := d.Stdout.String()
 			metrics := regexp.MustCompile(`http://[^ ]+/metrics`).FindString(printed)
 			handler := regexp.MustCompile(`nats://handler[^']+`).FindString(printed)
 			if metrics == "" || handler == "" {
@@ -42,8 +43,8 @@ func checkGrowth(t *testing.T, within time.Duration, periods int) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			of := &monitored{t: t, base: strings.TrimSuffix(metrics, "/metrics")}
-			of.await("/readyz", 200, "ready")
+			of := &clitest.Monitored{T: t, Base: strings.TrimSuffix(metrics, "/metrics")}
+			of.Await("/readyz", 200, "ready")
 			least(t, of, m, 3) // in which everything was done once
 			before := least(t, of, m, 3)
 			// On a busy machine, something may start late, or be at work during each look. A leak shows in every period.
@@ -86,7 +87,7 @@ func growth(before, after map[string]float64) (grown []string) {
 }
 
 // least looks some times, a second apart, and returns the least number of each thing: what is there all the time.
-func least(t *testing.T, of *monitored, m *mesh.Mesh, times int) map[string]float64 {
+func least(t *testing.T, of *clitest.Monitored, m *mesh.Mesh, times int) map[string]float64 {
 	t.Helper()
 	found := map[string]float64{}
 	note := func(what string, n float64) {
@@ -96,7 +97,7 @@ func least(t *testing.T, of *monitored, m *mesh.Mesh, times int) map[string]floa
 	}
 	for range times {
 		time.Sleep(time.Second)
-		_, body := of.get("/metrics")
+		_, body := of.Get("/metrics")
 		series := 0
 		for line := range strings.Lines(body) {
 			name, value, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/tooltest"
@@ -43,17 +44,17 @@ func testExampleShop(t *testing.T, interpreter, script string) {
 	roles, pool := prepare(t)
 	env, database := meshtest.WithPool(t, pool), pool.Config().ConnString()
 	adminAddress, port := "127.0.0.1:"+strconv.Itoa(freeport.Take()), strconv.Itoa(freeport.Take())
-	o := operator{t, program(t), []string{"JETMESH_ADMIN_URL=http://" + adminAddress, "JETMESH_NATS_URL=" + roles.URL(mesh.RoleAdmin)}}
-	o.env = append(o.env, "JETMESH_TOKEN="+strings.TrimSpace(o.expect(exitOK, "", "", "token", "create", "--name", "test", "--permission", "*")))
-	startServe(t, database, roles.URL(mesh.RoleRelay), "--roles", "relay,webhook,admin", "--admin-listen", adminAddress,
+	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_ADMIN_URL=http://" + adminAddress, "JETMESH_NATS_URL=" + roles.URL(mesh.RoleAdmin)}}
+	o.Env = append(o.Env, "JETMESH_TOKEN="+strings.TrimSpace(o.Expect(exitOK, "", "", "token", "create", "--name", "test", "--permission", "*")))
+	clitest.StartServe(t, database, roles.URL(mesh.RoleRelay), "--roles", "relay,webhook,admin", "--admin-listen", adminAddress,
 		"--admin-nats-url", roles.URL(mesh.RoleAdmin), "--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--webhook-ssrf-allowed-hosts", "127.0.0.1")
-	meshtest.Await(t, "the admin API", func() bool { code, _, _ := o.run("", "webhooks", "ls"); return code == exitOK })
+	meshtest.Await(t, "the admin API", func() bool { code, _, _ := o.Run("", "webhooks", "ls"); return code == exitOK })
 	url := "http://127.0.0.1:" + port
-	secret := secretIn(t, o.expect(exitOK, "", "", "webhooks", "create", "--owner", "billing", "--url", url))
+	secret := clitest.SecretIn(t, o.Expect(exitOK, "", "", "webhooks", "create", "--owner", "billing", "--url", url))
 
-	shop := operator{t, interpreter, []string{"JETMESH_DATABASE_URL=" + database, "WEBHOOK_SECRET=" + secret}}
+	shop := clitest.Operator{T: t, Path: interpreter, Env: []string{"JETMESH_DATABASE_URL=" + database, "WEBHOOK_SECRET=" + secret}}
 	server := exec.CommandContext(t.Context(), interpreter, script, "serve", port)
-	server.Env = append(os.Environ(), shop.env...)
+	server.Env = append(os.Environ(), shop.Env...)
 	server.Stderr = logtest.Tail(t)
 	out, err := server.StdoutPipe()
 	if err == nil {
@@ -67,7 +68,7 @@ func testExampleShop(t *testing.T, interpreter, script string) {
 		t.Fatalf("the example did not start; has scripts/examples.sh run? %v", err)
 	}
 	order := func(id, cents string) string {
-		return strings.TrimSpace(shop.expect(0, "", "", script, "order", id, cents))
+		return strings.TrimSpace(shop.Expect(0, "", "", script, "order", id, cents))
 	}
 	alter := func(change string) {
 		if _, err := pool.Exec(t.Context(), `alter table shop_invoice `+change); err != nil {
@@ -86,7 +87,7 @@ func testExampleShop(t *testing.T, interpreter, script string) {
 	if row := env.AwaitStatus(order("A-2", "0"), outbox.StatusFailed); row.NextRetryAt != nil || !strings.Contains(row.ErrorMessage, "cents must be positive") {
 		t.Errorf("want a dead letter: %+v", row)
 	}
-	shop.expect(1, "", "holds U+0020", script, "order", "A 3", "5")
+	shop.Expect(1, "", "holds U+0020", script, "order", "A 3", "5")
 
 	request, err := http.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(`{"order":"A-4","cents":1}`))
 	if err != nil {

@@ -1,36 +1,31 @@
+//go:build full
+
 package main
 
 import (
-	"os"
-	"strings"
-	"sync"
 	"testing"
 
-	"jetmesh/internal/devserver/natsd"
-	"jetmesh/internal/testkit/leaktest"
-	"jetmesh/internal/testkit/pgtest"
-	"jetmesh/internal/testkit/tier"
+	"jetmesh/cmd/jetmesh/internal/cli"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/testkit/logtest"
 )
 
-// programs is the folder of the programs that tests build; TestMain removes it.
-var programs = sync.OnceValues(func() (string, error) { return os.MkdirTemp("", "jetmesh-programs-") })
+func TestMain(m *testing.M) { clitest.Main(m, cli.Run) }
 
-func TestMain(m *testing.M) {
-	natsd.MaybeChildMain()
-	tier.MaybeChildMain()
-	for _, variable := range os.Environ() {
-		if name, _, _ := strings.Cut(variable, "="); strings.HasPrefix(name, "OTEL_") {
-			os.Unsetenv(name) // the tests' spans must not reach the user's collector
-		}
-	}
-	dir, err := programs()
-	if err == nil {
-		err = os.Setenv("XDG_STATE_HOME", dir) // child processes must not find the user's own jetmesh dev
-	}
-	if err != nil {
-		panic(err)
-	}
-	code := leaktest.Run(func() int { return pgtest.Run(m) })
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
-}
+const (
+	exitOK      = operate.ExitOK
+	exitFailure = operate.ExitFailed
+	exitUsage   = operate.ExitUsage
+)
+
+// Short names for the helpers that most tests use.
+var (
+	runCommand = clitest.RunCommand
+	runHere    = clitest.RunHere
+)
+
+func must[T any](value T, err error) func(*testing.T) T { return clitest.Must(value, err) }
+
+// output is what a process wrote so far.
+type output = logtest.Log

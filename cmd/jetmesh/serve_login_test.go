@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -22,9 +23,9 @@ func TestServeStartsWithoutItsLoginProviderAndNamesIt(t *testing.T) {
 	}))
 	defer provider.Close()
 	roles := meshtest.StartRoles(t)
-	_, out := startServe(t, pgtest.Pool(t, meshtest.Migrate).Config().ConnString(), roles.URL(mesh.RoleAdmin),
+	_, out := clitest.StartServe(t, pgtest.Pool(t, meshtest.Migrate).Config().ConnString(), roles.URL(mesh.RoleAdmin),
 		"--roles", "admin", "--admin-listen", "127.0.0.1:0", "--console-url", "https://mesh.example.com",
-		"--admin-oidc-issuer", provider.URL, "--admin-oidc-client-id", "jetmesh", "--admin-oidc-client-secret-file", settingsFile(t, secret),
+		"--admin-oidc-issuer", provider.URL, "--admin-oidc-client-id", "jetmesh", "--admin-oidc-client-secret-file", clitest.SettingsFile(t, secret),
 		"--admin-groups", "dev=viewer,cn=sre=operator", "--admin-proxy-groups-header", "X-Groups",
 		"--admin-proxy-user-header", "X-User", "--admin-trusted-proxies", "127.0.0.0/8")
 	line, err := out.ReadString('\n')

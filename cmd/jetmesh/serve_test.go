@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
@@ -29,7 +30,7 @@ func TestServeRelaysAndIsTakenOverAfterAKill(t *testing.T) {
 	server := natstest.Child(t)
 	serve := func() *exec.Cmd {
 		t.Helper()
-		cmd, out := startServe(t, url, server.URL(), "--log-level", "error")
+		cmd, out := clitest.StartServe(t, url, server.URL(), "--log-level", "error")
 		lines := bufio.NewScanner(out)
 		for lines.Scan() {
 			if strings.Contains(lines.Text(), "ready") {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -23,9 +24,9 @@ func TestServeDeliversWebhooks(t *testing.T) {
 	t.Parallel()
 	roles, pool := prepare(t)
 	const secret = "a secret of the test"
-	byDefault, named, made := newHookReceiver(t), newHookReceiver(t), newHookReceiver(t)
-	for _, r := range []*hookReceiver{byDefault, named, made} {
-		r.knows(secret)
+	byDefault, named, made := clitest.NewHookReceiver(t), clitest.NewHookReceiver(t), clitest.NewHookReceiver(t)
+	for _, r := range []*clitest.HookReceiver{byDefault, named, made} {
+		r.Knows(secret)
 	}
 	m, err := mesh.New(roles.Connect(mesh.RoleAdmin), mesh.Config{Logger: meshtest.Logger(t)})
 	if err != nil {
@@ -43,7 +44,7 @@ func TestServeDeliversWebhooks(t *testing.T) {
 		ended <- runHere(ctx, t, []string{"serve", "--roles", "relay,commands,webhook", "--nats-url", roles.URL(mesh.RoleRelay), "--commands-nats-url", roles.URL(mesh.RoleHandler),
 			"--webhook-nats-url", roles.URL(mesh.RoleWebhook), "--database-url", pool.Config().ConnString(), "--log-level", "error", "--listen", metrics,
 			"--webhook-enabled", "--webhook-endpoint", byDefault.URL, "--webhook-secret", secret, "--webhook-ssrf-allowed-hosts", "127.0.0.1",
-			"--webhook-endpoints-file", settingsFile(t, "order.paid: {endpoint: "+named.URL+"}")}, &stdout, &stderr)
+			"--webhook-endpoints-file", clitest.SettingsFile(t, "order.paid: {endpoint: "+named.URL+"}")}, &stdout, &stderr)
 	}()
 	env := meshtest.WithPool(t, pool)
 	created, paid := meshtest.Event("webhook"), meshtest.Event("webhook")
@@ -54,17 +55,17 @@ func TestServeDeliversWebhooks(t *testing.T) {
 		if len(ended) > 0 {
 			t.Fatalf("serve ended with %d: %s", <-ended, stderr.String())
 		}
-		return byDefault.count(first) > 0 && named.count(second) > 0 && made.count(first) > 0 && made.count(second) > 0
+		return byDefault.Count(first) > 0 && named.Count(second) > 0 && made.Count(first) > 0 && made.Count(second) > 0
 	})
 	env.AwaitStatus(first, outbox.StatusDispatched)
 	env.AwaitStatus(second, outbox.StatusDispatched)
-	if byDefault.count(second) > 0 || named.count(first) > 0 {
+	if byDefault.Count(second) > 0 || named.Count(first) > 0 {
 		t.Error("an endpoint of the settings was sent another's event")
 	}
 	// The role commands starts beside the role webhook, and may be the later one.
 	meshtest.Await(t, "all roles to have started", func() bool { return strings.Contains(stdout.String(), "ready") })
 	for _, subscription := range []string{"webhook", endpoints.SubscriptionOf(e.ID), command.BridgeConsumer} {
-		(&monitored{t: t, base: "http://" + metrics}).await("/metrics", 200, `jetmesh_handler_slots{subscription="`+subscription+`"}`)
+		(&clitest.Monitored{T: t, Base: "http://" + metrics}).Await("/metrics", 200, `jetmesh_handler_slots{subscription="`+subscription+`"}`)
 	}
 	end()
 	if code := <-ended; code != exitOK || len(roles.Denied()) != 0 {

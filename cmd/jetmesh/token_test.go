@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
@@ -26,7 +27,7 @@ func TestTokenOpensTheAdminAPIUntilRevoked(t *testing.T) {
 		t.Fatal(stderr)
 	}
 	database := pgtest.Pool(t, meshtest.Migrate).Config().ConnString()
-	_, out := startServe(t, database, roles.URL(mesh.RoleAdmin), "--roles", "admin", "--admin-listen", "127.0.0.1:0", "--log-level", "warn")
+	_, out := clitest.StartServe(t, database, roles.URL(mesh.RoleAdmin), "--roles", "admin", "--admin-listen", "127.0.0.1:0", "--log-level", "warn")
 	line, err := out.ReadString('\n')
 	url, ok := strings.CutPrefix(strings.TrimSpace(line), "jetmesh serve: admin API at ")
 	if err != nil || !ok {

@@ -1,30 +1,85 @@
+//go:build full
+
 package main
 
 import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strconv"
+	"strings"
 	"testing"
 
-	"github.com/rs/zerolog"
-
-	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/logtest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
 )
 
-func TestWrongTracingVariablesAreNamed(t *testing.T) {
-	for _, c := range []struct{ name, value, want string }{
-		{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "no url", "must be a URL"},
-		{"OTEL_EXPORTER_OTLP_PROTOCOL", "thrift", "must be http/protobuf"},
-		{"OTEL_TRACES_EXPORTER", "zipkin", "must be otlp or none"},
-		{"OTEL_TRACES_EXPORTER", "none", ""},
-		{"OTEL_SDK_DISABLED", "true", ""},
-	} {
-		t.Run(c.value, func(t *testing.T) {
-			t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", nobody(t))
-			t.Setenv(c.name, c.value)
-			var log logtest.Log
-			settings.StartTracing(t.Context(), zerolog.New(&log))()
-			if log.Has("exporting spans") || log.Has(c.name, c.want) != (c.want != "") {
-				t.Errorf("the log is %s; want tracing off, and the error %q", &log, c.want)
-			}
-		})
+// spanCollector receives OTLP by HTTP and gRPC. await waits for texts in the requests; protobuf leaves strings readable.
+func spanCollector(t *testing.T) (url string, await func(texts ...string)) {
+	var got logtest.Log
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		fmt.Fprintf(&got, "%s %s %s\n", r.URL.Path, r.Header.Get("X-Team"), body)
+		if r.ProtoMajor == 2 {
+			w.Header().Set("Content-Type", "application/grpc")
+			w.Header().Set(http.TrailerPrefix+"Grpc-Status", "0")
+			w.Write(make([]byte, 5)) // an empty message
+		}
+	}))
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	t.Cleanup(server.Close)
+	return server.URL, func(texts ...string) {
+		t.Helper()
+		for _, text := range texts {
+			meshtest.Await(t, "the collector to receive "+text, func() bool { return got.Has(text) })
+		}
 	}
+}
+
+func TestDevTakesPortsPrintsAddressesAndExportsSpans(t *testing.T) {
+	t.Parallel()
+	url, await := spanCollector(t)
+	pg, admin := strconv.Itoa(freeport.Take()), fmt.Sprint("127.0.0.1:", freeport.Take())
+	dev := clitest.StartDev(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + url, "OTEL_EXPORTER_OTLP_HEADERS=x-team=blue", "OTEL_BSP_SCHEDULE_DELAY=50"},
+		"--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--postgres-port", pg, "--admin-listen", admin, "--prefix", "shop")
+	out := dev.Stdout.String()
+	if !strings.Contains(dev.DatabaseURL, ":"+pg+"/") || clitest.Exported(out, "JETMESH_ADMIN_URL") != "http://"+admin || clitest.Exported(out, "JETMESH_PREFIX") != "shop" {
+		t.Errorf("it prints %s", out)
+	}
+	for _, role := range mesh.Roles() {
+		if !strings.Contains(out, "nats://shop-"+string(role)+":") {
+			t.Errorf("no URL of the role %s in %s", role, out)
+		}
+	}
+	await("/v1/traces blue", "create order-booking", "send order-booking", "process order-booking")
+
+	second := clitest.LaunchDev(t, nil, "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--postgres-port", pg, "--admin-listen", "none")
+	second.Wait(exitFailure)
+	if !second.Stderr.Has("--postgres-port") {
+		t.Errorf("of a port in use it says %s", second.Stderr.String())
+	}
+	dev.Interrupt()
+}
+
+func TestServeExportsSpansByGRPC(t *testing.T) {
+	url, await := spanCollector(t)
+	server, nc := natstest.Start(t)
+	env := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
+	t.Setenv("OTEL_EXPORTER_OTLP_ENDPOINT", url)
+	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "grpc")
+	t.Setenv("OTEL_SERVICE_NAME", "shop-relay")
+	t.Setenv("OTEL_BSP_SCHEDULE_DELAY", "50")
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	clitest.StartServe(t, env.Pool.Config().ConnString(), server.URL(), "--roles", "relay")
+	await("TraceService/Export", "shop-relay", "send orders", env.Write(meshtest.Event("orders"))[0].Row.ID)
 }

@@ -18,6 +18,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/devserver/freeport"
+	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/tooltest"
 )
@@ -42,13 +43,13 @@ func TestTutorial(t *testing.T) {
 	}
 	address := func() string { return fmt.Sprint("127.0.0.1:", freeport.Take()) }
 	console, dir := address(), t.TempDir()
-	dev := startDev(t, nil, "--data", preparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", console, "--rate", "0")
+	dev := clitest.StartDev(t, nil, "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", console, "--rate", "0")
 	api, err := client.New(client.Config{URL: "http://" + console})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer api.Close()
-	sh := openShell(t, dir, "JETMESH_DATABASE_URL="+dev.databaseURL, "JETMESH_NATS_URL="+dev.natsURL, "CHECKOUT="+root)
+	sh := openShell(t, dir, "JETMESH_DATABASE_URL="+dev.DatabaseURL, "JETMESH_NATS_URL="+dev.NATSURL, "CHECKOUT="+root)
 
 	here := strings.NewReplacer("/path/to/jetmesh", `"$CHECKOUT"`, "127.0.0.1:3000", address())
 	for _, step := range tutorialStep.FindAllStringSubmatch(here.Replace(string(page)), -1) {
@@ -82,7 +83,7 @@ func TestTutorial(t *testing.T) {
 	if got := sh.screen.String(); strings.Count(got, "mail: sent") != 4 || strings.Count(got, "loyalty: ") != 4 {
 		t.Error("want four mails and four rewards, one for each ticket")
 	}
-	dev.interrupt()
+	dev.Interrupt()
 }
 
 // replayAsTheConsoleDoes replays one event and then the rest, like the buttons that the page names.
@@ -124,7 +125,7 @@ func openShell(t *testing.T, dir string, env ...string) *shell {
 	cmd.Stdout = &sh.screen
 	cmd.Stderr = &sh.screen
 	// In the page's workspace and with this run's flags, jetmesh's packages come from the build cache.
-	cmd.Env = append(append(cleanEnv(), env...), "GOWORK=", "GOPROXY=off", "no_proxy=127.0.0.1",
+	cmd.Env = append(append(clitest.CleanEnv(), env...), "GOWORK=", "GOPROXY=off", "no_proxy=127.0.0.1",
 		"GOFLAGS="+strings.TrimSpace(string(flags))+" '-ldflags=-s -w' -vet=off -count=1")
 	if sh.keys, err = cmd.StdinPipe(); err != nil {
 		t.Fatal(err)

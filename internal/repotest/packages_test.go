@@ -172,6 +172,8 @@ var packages = []string{
 	"internal/testkit/promtest",
 	"internal/testkit/exampletest",
 	"internal/testkit/meshtest",
+	"internal/testkit/clitest",
+	"outbox/internal/fixture",
 	"mesh/contracttest",
 	"outbox/outboxtest",
 	"internal/testkit/flowshop",
@@ -202,5 +204,13 @@ var packages = []string{
 	"cmd/jetmesh/internal/direct",
 	"cmd/jetmesh/internal/dev",
 	"cmd/jetmesh/internal/bench",
+	"cmd/jetmesh/internal/cli",
 	"cmd/jetmesh",
+
+	// Scenarios, which have only tests
+	"outbox/scenarios/delivery",
+	"outbox/scenarios/handlers",
+	"outbox/scenarios/recovery",
+	"cmd/jetmesh/scenarios/changes",
+	"cmd/jetmesh/scenarios/deployments",
 }

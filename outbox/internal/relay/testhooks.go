@@ -10,7 +10,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// The end-to-end tests of the relay are in package outbox, where an export_test.go of this package is not visible. So
+// The end-to-end tests of the relay are in other packages, where an export_test.go of this package is not visible. So
 // their hooks are in this ordinary file. Only tests may call them.
 
 // SetPollInterval sets a relay's poll interval, bypassing the range check.

@@ -21,7 +21,7 @@ var quickChecks = []string{
 	"go vet -C examples/recipes ./...",
 	"go test ./internal/repotest ./internal/testkit/leaktest ./internal/obs/version",
 	"go test -C tools/dev -short ./publish",
-	"go test -run Version ./cmd/jetmesh",
+	"go test -run Version ./cmd/jetmesh/internal/cli",
 }
 
 func main() {

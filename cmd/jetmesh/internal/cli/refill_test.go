@@ -1,0 +1,35 @@
+//go:build full
+
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"testing"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestRefillCountsPublishedEventsWhoseCopiesArePurged(t *testing.T) {
+	t.Parallel()
+	in, ctx := newInstallation(t), t.Context()
+	in.relay()
+	route := mesh.Topic[int]{Type: "visited"}.Subscriber("wallet", mesh.FromOldest)
+	in.roles.As(in.Env, mesh.RoleHandler).Handle(mesh.Handle(route, func(context.Context, mesh.Delivery[int]) error { return nil }))
+	must(in.Pool.Exec(ctx, `select mesh.publish('visited', 'member', n::text, '1') from generate_series(1, 3) n`))(t)
+	in.AwaitCount(outbox.StatusDispatched, 3)
+	must(in.Pool.Exec(ctx, `delete from mesh.outbox where aggregate_id < '3'`))(t)
+
+	refill := []string{"subs", "refill", "wallet", "--owner", "--consumer", "wallet", "--from", "1h"}
+	in.expect(exitOK, "warning: 2 published events were not sent", refill...)
+	in.expect(exitOK, "jetmesh topics rebuild wallet", refill...)
+	servers := []string{"--nats-url", in.roles.URL(mesh.RoleAdmin), "--database-url", in.Pool.Config().ConnString()}
+	for _, filter := range []string{"--aggregate-id=3", "--aggregate-type=other", "--type=other", "--to=30m"} {
+		code, _, errs := runCommand(t, slices.Concat(refill, servers, []string{filter})...)
+		if code != exitOK || strings.Contains(errs, "not sent") {
+			t.Errorf("%s: exit code %d, want no such warning:\n%s", filter, code, errs)
+		}
+	}
+}

@@ -1,0 +1,34 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestSubsShowNamesBlockedAggregates(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
+	o.Relay(outbox.RelayConfig{})
+	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.RetryAfter(time.Hour, errors.New("closed"))
+	})
+	ledger.Ordered = true
+	o.Handle(ledger)
+	e := meshtest.Event("ledger")
+	e.AggregateType = "account"
+	e.AggregateID = "7"
+	head := o.Write(e, e, e)[0].Row.ID
+	for _, flag := range []string{"", " --nats-url " + server.URL()} {
+		o.await("account/7: 2 behind event "+head, "subs show ledger"+flag)
+		o.expect(exitOK, `"account/7"`, "", "subs show ledger -o json"+flag)
+	}
+}

@@ -1,0 +1,179 @@
+//go:build full
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/google/uuid"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+func TestSubsCommands(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	env := meshtest.On(t, nil, nc)
+	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_NATS_URL=" + server.URL()}}
+	o.Expect(exitOK, "NAME", "", "subs", "ls")
+	o.Expect(exitOK, "[]", "", "subs", "ls", "-o", "json")
+
+	m, stop := env.Handle(
+		mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return errors.New("no") })),
+	)
+	publish := func(consumer string) {
+		t.Helper()
+		ev := meshtest.Event(consumer)
+		ev.ID = uuid.NewString()
+		ev.Source = uuid.NewString()
+		if _, err := m.JetStream().PublishMsg(t.Context(), ev.Message(m.Names.EventSubject(consumer, ev.Type), "")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	meshtest.Await(t, "the durables", func() bool {
+		list, err := m.Subscriptions(t.Context())
+		return err == nil && len(list) == 2 && list[0].Durable != nil && list[1].Durable != nil
+	})
+	publish("orders")
+	meshtest.Await(t, "the owner to settle and the tap to fail", func() bool {
+		s, err := m.Subscription(t.Context(), "orders")
+		tap, tapErr := m.Subscription(t.Context(), "hooks")
+		return errors.Join(err, tapErr) == nil && s.Durable.AckFloor == 1 && s.Durable.Waiting > 0 && tap.Durable.AckPending == 1
+	})
+
+	table := strings.Join(strings.Fields(o.Expect(exitOK, "", "", "subs", "ls")), " ")
+	for _, line := range []string{"NAME KIND CONSUMERS LAG ACK PENDING FLOOR OLDEST GAP STATE", "hooks tap orders 1 1 0 - ", "orders owner orders 0 0 1 - consumed"} {
+		if !strings.Contains(table, line) {
+			t.Errorf("table %q lacks %q", table, line)
+		}
+	}
+	if s := o.State("hooks"); s.Kind != mesh.KindTap || s.Durable == nil || s.Durable.Name != "tap_hooks" || s.Durable.AckPending != 1 || s.Floor == nil {
+		t.Errorf("want a tap with the durable tap_hooks, 1 unacked message and a checkpoint, got %+v", s)
+	}
+	o.Expect(exitOK, "answered    up to message 1", "", "subs", "show", "orders")
+	if _, err := m.PauseSubscription(t.Context(), "hooks", time.Now().Add(time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	o.Expect(exitOK, "paused until ", "", "subs", "ls")
+	if _, err := m.ResumeSubscription(t.Context(), "hooks"); err != nil {
+		t.Fatal(err)
+	}
+	o.Expect(operate.ExitNotFound, "", "no such subscription: \"nobody\" (not_found)", "subs", "show", "nobody")
+	o.Expect(exitUsage, "", "-o must be table or json", "subs", "ls", "-o", "xml")
+	o.Expect(exitUsage, "", "accepts 1 arg", "subs", "show")
+
+	inUse := "being consumed: stop its processes, or force it (orders)"
+	o.Expect(operate.ExitConflict, "", inUse, "subs", "rename", "orders", "sales")
+	o.Expect(operate.ExitConflict, "", inUse, "subs", "filter", "orders", "--consumers", "stock")
+	o.Expect(operate.ExitConflict, "", inUse, "subs", "rm", "orders", "--yes")
+	stop()
+
+	// Stock's first event is older than all that orders took since.
+	publish("stock")
+	o.Expect(exitUsage, "", "Give --consumers", "subs", "filter", "orders")
+	o.Expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--consumers", "a.b")
+	o.Expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
+	if s := o.State("orders"); strings.Join(s.Consumers, " ") != "orders stock" || s.Durable.Pending != 1 {
+		t.Errorf("want the consumers orders and stock with 1 pending message, got %+v", s)
+	}
+	o.Expect(exitOK, "subscription orders is now sales", "", "subs", "rename", "orders", "sales")
+	o.Expect(exitFailure, "", "there is a subscription sales already", "subs", "rename", "hooks", "sales")
+	o.Expect(exitOK, "renamed to sales", "", "subs", "ls")
+	o.Expect(exitOK, "former name  orders", "", "subs", "show", "sales")
+	if s := o.State("sales"); s.Floor.Seq != 1 || s.Durable == nil || s.Durable.Name != "own_sales" {
+		t.Errorf("want the durable own_sales with its checkpoint at 1, got %+v", s)
+	}
+
+	o.Expect(exitUsage, "", "give --yes", "subs", "rm", "sales")
+	if code, _, errs := o.Run("n\n", "subs", "rm", "sales"); code != exitFailure || !strings.Contains(errs, "which has 1 waiting messages? [y/N]") {
+		t.Errorf("code %d, stderr %q", code, errs)
+	}
+	if o.State("sales").Durable == nil {
+		t.Error("removed without a yes")
+	}
+	if code, out, errs := o.Run("y\n", "subs", "rm", "sales"); code != exitOK || !strings.Contains(out, "sales was removed") {
+		t.Errorf("code %d, stdout %q, stderr %q", code, out, errs)
+	}
+	if s := o.State("sales"); s.Durable != nil || s.Floor.Seq != 1 {
+		t.Errorf("want no durable, and the checkpoint still at 1, got %+v", s)
+	}
+	o.Expect(exitOK, "subscription sales was removed, and with it 0 failure records and 0 dead letters", "also handled and skipped ones", "subs", "rm", "sales", "--yes", "--forget")
+	o.Expect(operate.ExitNotFound, "", "no such subscription", "subs", "rm", "sales", "--yes")
+	o.Expect(exitOK, "removed", "", "subs", "rm", "orders", "--yes") // the old name
+
+	o.Env = []string{"JETMESH_NATS_URL="}
+	o.Expect(exitUsage, "", "JETMESH_NATS_URL", "subs", "rm", "orders")
+}
+
+// What was trimmed before a tap had it comes back from the outbox, to the tap alone.
+func TestSubsRefillFillsAGap(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	pool := pgtest.Pool(t, meshtest.Migrate)
+	env := meshtest.On(t, pool, nc)
+	o := clitest.Operator{T: t, Path: clitest.Program(t), Env: []string{"JETMESH_NATS_URL=" + server.URL(), "JETMESH_DATABASE_URL=" + pool.Config().ConnString()}}
+	env.Relay(outbox.RelayConfig{})
+	var owner, tap atomic.Int64
+	count := func(n *atomic.Int64) mesh.Handler {
+		return func(context.Context, mesh.Delivery[[]byte]) error { n.Add(1); return nil }
+	}
+	hooks := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&tap)))
+	m, stop := env.Handle(hooks)
+	meshtest.Await(t, "the tap", func() bool { _, err := m.Subscription(t.Context(), "hooks"); return err == nil })
+	stop()
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), count(&owner)))
+	for range 3 {
+		env.Write(meshtest.Event("orders"))
+	}
+	env.AwaitCount(outbox.StatusDispatched, 3)
+	if err := meshaccess.Engine(m).Registry.NoteTrim(t.Context(), 4, "orders"); err != nil {
+		t.Fatal(err)
+	}
+	stream, err := m.JetStream().Stream(t.Context(), m.Names.EventsStream())
+	if err == nil {
+		err = stream.Purge(t.Context(), jetstream.WithPurgeSubject(m.Names.ConsumerFilter("orders")))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Handle(hooks)
+
+	o.Expect(exitOK, "3 messages of orders", "", "subs", "show", "hooks")
+	gap := o.State("hooks").Floor.Gaps[0]
+	if list := o.Expect(exitOK, "hooks", "", "subs", "ls"); !strings.Contains(list, gap.Since.UTC().Format(time.RFC3339)) {
+		t.Errorf("the list %q does not show the gap", list)
+	}
+	from, to := gap.Since.Format(time.RFC3339), gap.Until.Add(time.Second).Format(time.RFC3339)
+	o.Expect(exitUsage, "", "Give --consumer and --from", "subs", "refill", "hooks")
+	o.Expect(exitUsage, "", "RFC 3339", "subs", "refill", "hooks", "--consumer", "orders", "--from", "yesterday")
+	o.Expect(exitFailure, "", "takes the events of orders, not of stock", "subs", "refill", "hooks", "--consumer", "stock", "--from", from)
+	if out := o.Expect(exitFailure, "", "add --owner", "subs", "refill", "orders", "--consumer", "orders", "--from", from); out != "" {
+		t.Errorf("of what was refused it tells %q", out)
+	}
+	o.Expect(exitFailure, "", "the span is empty", "subs", "refill", "hooks", "--consumer", "orders", "--from", to, "--to", from)
+	o.Expect(exitOK, "3 events sent to hooks, 0 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from, "--to", to)
+	o.Expect(exitOK, "0 events sent to hooks, 3 were already there, 0 no longer have", "", "subs", "refill", "hooks", "--consumer", "orders", "--from", from)
+	meshtest.Await(t, "the tap to have them all", func() bool { return tap.Load() == 3 })
+	if n := owner.Load(); n != 3 {
+		t.Errorf("the owner handled %d events, want 3", n)
+	}
+	o.Expect(exitOK, "3 events sent to orders, 0 were already there, 0 no longer have", "", "subs", "refill", "orders", "--consumer", "orders", "--from", from, "--owner")
+	meshtest.Await(t, "the owner to have them again", func() bool { return owner.Load() == 6 })
+	if g := o.State("hooks").Floor.Gaps[0]; g.RefilledAt.IsZero() || len(g.Open) > 0 {
+		t.Errorf("want a refilled gap, got %+v", g)
+	}
+}

@@ -1,0 +1,31 @@
+//go:build full
+
+// Package changes tests the changes that a team makes to a running mesh: to its events and owners, to its servers, and
+// from one release to the next.
+package changes
+
+import (
+	"testing"
+
+	"jetmesh/cmd/jetmesh/internal/cli"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/testkit/clitest"
+	"jetmesh/internal/testkit/logtest"
+)
+
+func TestMain(m *testing.M) { clitest.Main(m, cli.Run) }
+
+const (
+	exitOK      = operate.ExitOK
+	exitFailure = operate.ExitFailed
+	exitUsage   = operate.ExitUsage
+)
+
+// Short names for the helpers that most tests use.
+var (
+	runCommand = clitest.RunCommand
+	runHere    = clitest.RunHere
+)
+
+// output is what a process wrote so far.
+type output = logtest.Log

@@ -1,0 +1,82 @@
+//go:build full
+
+package delivery
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Postgres knows that next to no row is pending and that most statements concern few rows; what it guesses wrong makes it read
+// the whole table, again and again, and every event wait for that.
+func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, settled_at, published_at)
+		select lpad(to_hex(i), 32, '0')::uuid, 'orders', 'order.created', 'order', 'O-' || i, convert_to(repeat('x', 300), 'UTF8'), 'application/json', '', 'dispatched', now(), now()
+		from generate_series(1, 100000) i`)
+	exec(t, env, `insert into mesh.outbox_attempt select id, 0, 1, 'here', now(), 1, 'handler_error', 'no' from mesh.outbox`)
+	exec(t, env, `insert into mesh.inbox select 'orders', 'orders', 'order.created', '#' || id, id, now() from mesh.outbox`)
+	exec(t, env, `update mesh.meta set relay_low = 100001`) // as after a sweep
+	exec(t, env, `vacuum analyze mesh.outbox, mesh.outbox_attempt, mesh.inbox`)
+	scans := func() int { return env.TableScans("outbox", "outbox_attempt", "inbox") }
+	before := scans()
+
+	_, stopRelay := env.Relay(outbox.RelayConfig{PollInterval: 50 * time.Millisecond, ClaimTimeout: time.Second})
+	no := errors.New("no")
+	sub := mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		if d.AggregateID == "bad" {
+			return no
+		}
+		return nil
+	})
+	sub.MaxRetries = 1
+	sub.Backoff = mesh.Backoff{Base: 10 * time.Millisecond, Cap: 10 * time.Millisecond}
+	m, stopHandlers := env.Handle(sub)
+	bad, nobodys := meshtest.Event("orders"), meshtest.Event("absent")
+	bad.AggregateID = "bad"
+	written := env.Write(bad, nobodys)
+	held, err := env.Pool.Begin(t.Context()) // while it is open, nobody knows what becomes of the numbers left out
+	if err != nil {
+		t.Fatal(err)
+	}
+	late, err := outbox.Write(t.Context(), held, meshtest.Event("orders"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range 20 {
+		err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+			if _, err := outbox.Write(t.Context(), tx, meshtest.Event("orders")); err != nil {
+				return err
+			}
+			return no
+		})
+		if !errors.Is(err, no) {
+			t.Fatal(err)
+		}
+		env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+	}
+	if err := held.Commit(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(late.Row.ID, outbox.StatusDispatched)
+	env.AwaitStatus(written[0].Row.ID, outbox.StatusFailed)
+	operator := outbox.Operator{DB: env.Pool, Mesh: m}
+	meshtest.Await(t, "the event to fail again after a replay", func() bool {
+		_, err := operator.Replay(t.Context(), written[0].Row.ID, outbox.Action{By: "test"})
+		return err == nil
+	})
+	stopHandlers()
+	stopRelay()
+	if n := scans() - before; n != 0 {
+		t.Errorf("a whole table was read %d times", n)
+	}
+}

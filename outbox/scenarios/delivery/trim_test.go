@@ -1,0 +1,372 @@
+//go:build full
+
+package delivery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+// What one consumer has not answered for keeps what lies behind it, as long as there is room.
+//
+//test:race
+func TestStreamLosesItsBeginningUpToWhatSomebodyNeeds(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	js := fixture.RelayJetStream(t, env.NC)
+	env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
+	tap(t, js, "archive", "audit")
+	var s fixture.Sink
+	env.Handle(s.On("orders"))
+	env.Write(fixture.Events("orders", 50)...)
+	env.Write(fixture.Events("audit", 10)...)
+	env.AwaitCount(outbox.StatusDispatched, 60)
+	fixture.LeaveInStream(t, env, "waiting", 10) // nobody has handled these
+	env.Write(fixture.Events("orders", 100)[50:]...)
+	env.AwaitCount(outbox.StatusDispatched, 110)
+	left := func() [3]uint64 {
+		return [3]uint64{fixture.StreamCount(t, js, "mesh.events.orders.>"), fixture.StreamCount(t, js, "mesh.events.audit.>"), fixture.StreamCount(t, js, "mesh.events.waiting.>")}
+	}
+	meshtest.Await(t, "the stream's beginning to go", func() bool { return left() == [3]uint64{50, 0, 10} })
+}
+
+// An hour's worth of handled messages stays for taps that come late, unless they leave no room.
+func TestHandledMessagesStayForAWhileUnlessTheStreamIsFull(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	js := fixture.RelayJetStream(t, env.NC)
+	_, stop := env.Relay(outbox.RelayConfig{})
+	var s fixture.Sink
+	env.Handle(s.On("orders"))
+	big := fixture.Events("orders", 20)
+	for i := range big {
+		big[i].Payload = fmt.Appendf(nil, "%q", strings.Repeat("x", 50_000))
+	}
+	env.Write(big...)
+	env.AwaitCount(outbox.StatusDispatched, 20)
+	info, err := js.StreamInfo("MESH_EVENTS")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.State.Msgs != 20 {
+		t.Errorf("%d messages left", info.State.Msgs)
+	}
+	// A relay that has not seen the new size fills the stream for a slow handler, and then cuts and repeats what that holds.
+	stop()
+	limitEvents(t, env.NC, int64(info.State.Bytes)+100) // no room for another
+	relay, _ := env.Relay(outbox.RelayConfig{})
+	more := fixture.Events("orders", 40)[20:]
+	for i := range more {
+		more[i].Payload = big[0].Payload
+	}
+	env.Write(more...)
+	env.AwaitCount(outbox.StatusDispatched, 40)
+	if stats := relay.Stats(); stats.Parked > 0 || s.Count() != 40 || len(s.Twice()) > 0 {
+		t.Errorf("stats %+v, handled %d, twice %v; want none parked, 40 handled, none twice", stats, s.Count(), s.Twice())
+	}
+}
+
+// A purge of much at once would block publishers.
+func TestTrimmingGoesInSlices(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		js := fixture.RelayJetStream(t, env.NC)
+		var s fixture.Sink
+		_, stop := env.Handle(s.On("orders"))
+		_, stopRelay := env.Relay(outbox.RelayConfig{})
+		fixture.InsertBulk(t, env, "orders", 10, 1_200)
+		env.AwaitCount(outbox.StatusDispatched, 1_200)
+		stop()
+		stopRelay()
+		purges, err := env.NC.SubscribeSync("$JS.EVENT.ADVISORY.API")
+		if err != nil {
+			t.Fatal(err)
+		}
+		env.Relay(outbox.RelayConfig{StreamRetention: time.Second})
+		meshtest.Await(t, "the stream to be trimmed", func() bool { return fixture.StreamCount(t, js, "mesh.events.orders.>") == 0 })
+		for n := 0; n < 3; {
+			msg, err := purges.NextMsg(meshtest.Patience)
+			if err != nil {
+				t.Fatalf("%d purges for 1,200 messages: %v", n, err)
+			}
+			if strings.Contains(string(msg.Data), "STREAM.PURGE") {
+				n++
+			}
+		}
+	})
+}
+
+// One message at the stream's beginning that nobody answers for keeps no other event out, and arrives all the same.
+func TestUnansweredMessageLeavesRoomForOthers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		flow string // the consumer of the others
+		// wait leaves a message at the beginning, and returns what sees it arrive.
+		wait func(*testing.T, *meshtest.Env) (arrive func())
+	}{
+		"a retry":                                  {"orders", waitForRetry},
+		"an owner that is away":                    {"orders", waitForOwner},
+		"an owner that is away, among tapped":      {"audit", waitForOwner},
+		"an ordered owner that is away":            {"orders", waitForOrdered},
+		"an ordered one, among tapped events":      {"audit", waitForOrdered},
+		"an ordered one, among others in order":    {"ordered", waitForOrdered},
+		"a replay to a tap that is away":           {"orders", waitForTap},
+		"a replay to a tap, among tapped events":   {"audit", waitForTap},
+		"an owner that is away, of another outbox": {"orders", waitForOther},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			limitEvents(t, env.NC, 3<<20)
+			env.Relay(outbox.RelayConfig{})
+			tap(t, fixture.RelayJetStream(t, env.NC), "listener", "audit")
+			arrive := c.wait(t, env)
+			if c.flow != "audit" {
+				sub := new(fixture.Sink).On(c.flow)
+				sub.Ordered = c.flow == "ordered"
+				env.Handle(sub)
+			}
+			more := make([]mesh.Event, 20)
+			for range 10 {
+				for i := range more {
+					more[i] = meshtest.Event(c.flow)
+					more[i].Payload = fmt.Appendf(nil, "%q", strings.Repeat("x", 50_000))
+				}
+				env.Write(more...)
+			}
+			meshtest.Await(t, "the others to be dispatched", func() bool {
+				return scan[int](t, env, `select count(*) from mesh.outbox where consumer = $1 and status = 'dispatched'`, c.flow) == 200
+			})
+			arrive()
+		})
+	}
+}
+
+// An ordered owner that is away makes the relay purge by subject. A durable has a filter for each consumer and one for replays.
+func TestTrimmingBySubjectLeavesTheOtherEventsOfADurable(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	limitEvents(t, env.NC, 3<<20)
+	env.Relay(outbox.RelayConfig{})
+	waitForOrdered(t, env)
+	var orders, heard fixture.Sink
+	taps := []mesh.Subscription{mesh.Tap("both", heard.On("mail")), mesh.Tap("both", heard.On("orders"))}
+	_, stop := env.Handle(taps...)
+	js := fixture.RelayJetStream(t, env.NC)
+	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_both"); return err == nil })
+	stop()
+	kept := fixture.EventsInfo(t, env.NC).State.LastSeq + 1
+	env.Write(meshtest.Event("mail"))
+	meshtest.Await(t, "the tap's event", func() bool { return fixture.EventsInfo(t, env.NC).State.LastSeq >= kept })
+
+	env.Handle(orders.On("orders"))
+	for range 4 { // more than the stream holds
+		env.Write(large("orders", 20)...)
+	}
+	env.AwaitCount(outbox.StatusDispatched, 1+80)
+	info, err := js.ConsumerInfo("MESH_EVENTS", "tap_both")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if info.AckFloor.Stream >= kept {
+		t.Errorf("the tap has moved to message %d, past message %d, which it has not handled", info.AckFloor.Stream, kept)
+	}
+}
+
+func waitForRetry(t *testing.T, env *meshtest.Env) (arrive func()) {
+	var mended atomic.Bool
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		if mended.Load() {
+			return nil
+		}
+		return errors.New("not yet")
+	})
+	sub.MaxRetries = 1000
+	sub.Backoff = mesh.Backoff{Base: time.Second, Cap: time.Second}
+	env.Handle(sub)
+	id := env.Write(meshtest.Event("mail"))[0].Row.ID
+	env.AwaitStatus(id, outbox.StatusFailed)
+	return func() {
+		mended.Store(true)
+		env.AwaitStatus(id, outbox.StatusDispatched)
+	}
+}
+
+func waitForOwner(t *testing.T, env *meshtest.Env) (arrive func()) { return waitFor(t, env, false) }
+
+func waitForOrdered(t *testing.T, env *meshtest.Env) (arrive func()) { return waitFor(t, env, true) }
+
+func waitFor(t *testing.T, env *meshtest.Env, ordered bool) (arrive func()) {
+	var s fixture.Sink
+	sub := s.On("mail")
+	sub.Ordered = ordered
+	_, stop := env.Handle(sub)
+	env.AwaitStatus(env.Write(meshtest.Event("mail"))[0].Row.ID, outbox.StatusDispatched)
+	stop()
+	id := env.Write(meshtest.Event("mail"))[0].Row.ID
+	env.AwaitStatus(id, outbox.StatusDispatching)
+	return func() {
+		env.Handle(sub)
+		env.AwaitStatus(id, outbox.StatusDispatched)
+	}
+}
+
+// The other outbox has no relay while the stream loses its beginning; the one that comes later does not wait for its claim timeout.
+func waitForOther(t *testing.T, env *meshtest.Env) (arrive func()) {
+	other := *env
+	other.Pool = pgtest.Pool(t, meshtest.Migrate)
+	_, stop := other.Relay(outbox.RelayConfig{})
+	wait := waitForOwner(t, &other)
+	stop()
+	return func() {
+		other.Relay(outbox.RelayConfig{})
+		wait()
+	}
+}
+
+// Of two taps the one whose name comes first has the later replay.
+func waitForTap(t *testing.T, env *meshtest.Env) (arrive func()) {
+	js := fixture.RelayJetStream(t, env.NC)
+	names := []string{"backup", "archive"}
+	got, taps := map[string]*fixture.Sink{}, make([]mesh.Subscription, len(names))
+	for i, name := range names {
+		got[name] = new(fixture.Sink)
+		taps[i] = mesh.Tap(name, got[name].On("mail"))
+	}
+	_, stop := env.Handle(taps...)
+	for _, name := range names {
+		meshtest.Await(t, "tap "+name, func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_"+name); return err == nil })
+	}
+	stop()
+	for _, name := range names {
+		ev := meshtest.Event("mail")
+		ev.ID = "01890000-0000-7000-8000-000000000002"
+		ev.Source = "other"
+		if _, err := js.PublishMsg(ev.Message("mesh.replay."+name+".mail."+ev.Type, "replay-"+name)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return func() {
+		env.Handle(taps...)
+		for name, s := range got {
+			meshtest.Await(t, name+" to get its replay", func() bool { return s.Count() == 1 })
+		}
+	}
+}
+
+// large are events of 50 KB.
+func large(consumer string, n int) []mesh.Event {
+	all := make([]mesh.Event, n)
+	for i := range all {
+		all[i] = meshtest.Event(consumer)
+		all[i].Payload = fmt.Appendf(nil, "%q", strings.Repeat("x", 50_000))
+	}
+	return all
+}
+
+// A replay to a tap goes to the stream's end when that loses its beginning, for which there must be room.
+func TestReplayWithoutRoomToMoveKeepsNobodyOut(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	js := fixture.RelayJetStream(t, env.NC)
+	var s, got fixture.Sink
+	archive := mesh.Tap("archive", got.On("mail"))
+	_, stop := env.Handle(archive)
+	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_archive"); return err == nil })
+	stop()
+	ev := large("mail", 1)[0]
+	ev.ID = "01890000-0000-7000-8000-000000000002"
+	ev.Source = "other"
+	if _, err := js.PublishMsg(ev.Message("mesh.replay.archive.mail."+ev.Type, "replay")); err != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	env.Handle(s.On("orders"))
+	env.Write(large("orders", 20)...)
+	env.AwaitCount(outbox.StatusDispatched, 20)
+	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
+	env.Write(large("orders", 20)...)
+	env.AwaitCount(outbox.StatusDispatched, 40)
+	env.Handle(archive)
+	meshtest.Await(t, "the replay", func() bool { return got.Has(ev.ID) })
+}
+
+// What an ordered owner needs stays at the beginning of a stream that is full. A tap does not lose its latest events for that.
+func TestFullStreamKeepsItsLatestEventsForTaps(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	js := fixture.RelayJetStream(t, env.NC)
+	env.Relay(outbox.RelayConfig{})
+	waitForOrdered(t, env)
+	var s fixture.Sink
+	listener := mesh.Tap("listener", s.On("audit"))
+	m, stop := env.Handle(listener)
+	meshtest.Await(t, "the tap", func() bool { _, err := js.ConsumerInfo("MESH_EVENTS", "tap_listener"); return err == nil })
+	env.Write(large("audit", 30)...)
+	meshtest.Await(t, "the first ones", func() bool { return s.Count() == 30 })
+	stop()
+	env.Write(large("audit", 10)...)
+	meshtest.Await(t, "the next ones to be published", func() bool { return fixture.StreamCount(t, js, "mesh.events.audit.>") == 40 })
+	limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
+	meshtest.Await(t, "older ones to go", func() bool { return fixture.StreamCount(t, js, "mesh.events.audit.>") < 40 })
+	env.Handle(listener)
+	meshtest.Await(t, "the latest ones", func() bool { return s.Count() == 40 })
+	if gaps, err := m.Gaps(t.Context(), "listener"); err != nil || len(gaps) > 0 {
+		t.Errorf("gaps %+v, %v; want none", gaps, err)
+	}
+}
+
+// A subscription that nobody serves takes a part of the stream, however large its events are; the others wait in their rows. So it is also
+// when it has filled the stream before that was made smaller.
+func TestAbandonedSubscriptionLeavesRoomForOthers(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ ordered, filled bool }{
+		"from the beginning": {}, "in order": {ordered: true}, "after it had filled the stream": {filled: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			_, stopRelay := env.Relay(outbox.RelayConfig{})
+			var s, lazy fixture.Sink
+			late := lazy.On("lazy")
+			late.Ordered = c.ordered
+			_, stop := env.Handle(late)
+			env.AwaitStatus(env.Write(meshtest.Event("lazy"))[0].Row.ID, outbox.StatusDispatched)
+			stop()
+			const n = 80
+			if !c.filled { // a relay shares the size that it has seen
+				stopRelay()
+				limitEvents(t, env.NC, 3<<20)
+				env.Relay(outbox.RelayConfig{})
+			}
+			env.Write(large("lazy", n)...)
+			if c.filled {
+				env.AwaitCount(outbox.StatusDispatching, n)
+				limitEvents(t, env.NC, int64(fixture.EventsInfo(t, env.NC).State.Bytes)+100)
+			}
+			env.Handle(s.On("orders"))
+			for range 4 {
+				env.Write(large("orders", n/4)...)
+			}
+			env.AwaitCount(outbox.StatusDispatched, 1+n)
+			env.Handle(late)
+			env.AwaitCount(outbox.StatusDispatched, 1+2*n)
+			if n := len(lazy.Twice()) + len(s.Twice()); n > 0 {
+				t.Errorf("%d events came twice", n)
+			}
+		})
+	}
+}

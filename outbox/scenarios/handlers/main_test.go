@@ -1,0 +1,25 @@
+//go:build full
+
+// Package handlers tests what handlers are promised: one effect for each event, batches, limits, and retries.
+package handlers
+
+import (
+	"testing"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/outbox/internal/fixture"
+)
+
+func TestMain(m *testing.M) { fixture.Main(m) }
+
+// Short names for the helpers that most tests use.
+var (
+	connect        = fixture.Connect
+	exec           = fixture.Exec
+	requireNoError = fixture.RequireNoError
+)
+
+func scan[T any](t *testing.T, env *meshtest.Env, sql string, args ...any) T {
+	t.Helper()
+	return fixture.Scan[T](t, env, sql, args...)
+}

@@ -1,0 +1,103 @@
+//go:build full
+
+package handlers
+
+import (
+	"context"
+	"database/sql"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+// The handlers' database stops while each batch is running, and before the single event is written.
+func TestOutageOfTheHandlersDatabaseCostsNoAttempt(t *testing.T) {
+	t.Parallel()
+	env, server := meshtest.New(t), meshtest.NewPostgres(t)
+	theirs := meshtest.WithPool(t, server.Pool)
+	fixture.EffectTable(t, theirs)
+	var running atomic.Int64
+	stopped := make(chan struct{})
+	release := sync.OnceFunc(func() { close(stopped) })
+	defer release()
+	handle := func(ctx context.Context, tx anydriver.Conn, b mesh.Batch[int]) error {
+		running.Add(1)
+		<-stopped
+		for i, d := range b {
+			d.Fail(insertEffects(ctx, tx, b[i:i+1]))
+		}
+		return nil
+	}
+	subs := []mesh.Subscription{fixture.InFullBatches(3, outbox.OnceBatch(server.Pool, "native", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, b mesh.Batch[int]) error {
+		return handle(ctx, anydriver.Pgx{DB: tx}, b)
+	}))}
+	for _, driver := range []string{"pgx", "pq"} {
+		db := (&fixture.SQLDriver{Name: driver}).Open(t, server.URL("postgres"))
+		subs = append(subs, fixture.InFullBatches(3, outbox.OnceBatchSQL(db, driver, mesh.AnyType, func(ctx context.Context, tx *sql.Tx, b mesh.Batch[int]) error {
+			return handle(ctx, anydriver.SQL{DB: tx}, b)
+		})))
+	}
+	single := outbox.OnceRaw(server.Pool, "single", mesh.AnyType, fixture.Effect)
+	single.MaxRetries = 1
+	log, _, _ := handleLogged(env, append(subs, single)...)
+	env.Relay(outbox.RelayConfig{})
+	for _, consumer := range []string{"native", "pgx", "pq"} {
+		events := fixture.CountedEvents(3)
+		for i := range events {
+			events[i].Consumer = consumer
+		}
+		env.Write(events...)
+	}
+	meshtest.Await(t, "the batches to run", func() bool { return running.Load() == 3 })
+	if err := server.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	env.Write(meshtest.Event("single"))
+	spent := func() int { return scan[int](t, env, `select sum(retry_count) from mesh.outbox`) }
+	meshtest.Await(t, "a warning from each subscription", func() bool {
+		return strings.Count(log.String(), "transactional handlers cannot use their database") >= 4 || spent() > 0
+	})
+	if err := server.Restart(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "the events to be handled", func() bool { return env.Count(outbox.StatusDispatched) == 10 || spent() > 0 })
+	if n, effects := spent(), scan[int](t, theirs, `select count(*) from effect`); n != 0 || effects != 10 {
+		t.Errorf("%d attempts were spent and %d events had an effect, want 0 and 10", n, effects)
+	}
+}
+
+// A pool does not check a connection that was used a moment ago, so the note is the first to find it broken.
+func TestConnectionThatBreaksBeforeTheHandlerCostsNoAttempt(t *testing.T) {
+	t.Parallel()
+	eachBatchWay(t, func(t *testing.T, env *meshtest.Env, once batchWay) {
+		exec(t, env, `
+			create sequence notes;
+			create function break_first() returns trigger language plpgsql as $$ begin
+				if nextval('notes') = 1 then perform pg_terminate_backend(pg_backend_pid()), pg_sleep(10); end if;
+				return new;
+			end $$;
+			create trigger break_first before insert on mesh.inbox for each row execute function break_first()`)
+		env.Handle(fixture.InFullBatches(1, once(insertEffects)))
+		env.Relay(outbox.RelayConfig{})
+		id := env.Write(fixture.CountedEvents(1)...)[0].Row.ID
+		var row outbox.Row
+		meshtest.Await(t, "the event to end", func() bool {
+			row, _ = env.Row(id)
+			return row.Status == outbox.StatusDispatched || row.RetryCount > 0
+		})
+		requireEffects(t, env, "0")
+		if row.RetryCount != 0 || row.Attempt != 1 {
+			t.Errorf("attempt %d ended the event after %d failures (%s), want 1 after 0", row.Attempt, row.RetryCount, row.ErrorMessage)
+		}
+	})
+}

@@ -1,0 +1,146 @@
+//go:build full
+
+package recovery
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/natstest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+// The backup has the rows as unowned. NATS remembers that their owner succeeded with them afterwards.
+func TestRestoreThatLosesAHandoverLosesNoEffect(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ noticed, recorded bool }{
+		"outcomes wait":                {noticed: true},
+		"outcomes wait, unnoticed":     {},
+		"only failure records survive": {noticed: true, recorded: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := fixture.NewRestorable(t)
+			l := withTapFirst(t, r.Env)
+			owner := outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect)
+			if c.recorded { // a plain handler, whose success no inbox can verify
+				var ran fixture.Runs
+				owner = fixture.QuickRetries(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+					if ran.Add(d.ID) == 1 {
+						return errors.New("not yet")
+					}
+					return pgx.BeginFunc(ctx, r.Pool, func(tx pgx.Tx) error { return fixture.Effect(ctx, tx, d) })
+				}))
+			}
+			settle := func() {
+				_, stopHandlers := r.Handle(owner)
+				defer stopHandlers()
+				_, stop := r.Relay(outbox.RelayConfig{})
+				defer stop()
+				meshtest.Await(t, "the owner to settle the events", func() bool {
+					return scan[bool](t, r.Env, `select bool_and(status = 'dispatched' and unowned is not true) from mesh.outbox`)
+				})
+			}
+			_, stop := r.Relay(outbox.RelayConfig{})
+			ids := l.writeUnowned(3)
+			stop()
+			l.trim()
+			r.BackUp()
+
+			if err := l.Admin.Place(t.Context(), owner); err != nil {
+				t.Fatal(err)
+			}
+			if c.recorded {
+				settle()
+				l.trim()
+			} else {
+				_, stop = r.Relay(outbox.RelayConfig{})
+				r.AwaitCount(outbox.StatusDispatching, len(ids))
+				stop()
+				r.HandleAll(owner)
+			}
+			if !c.noticed {
+				forgetPosition(r, l.Admin)
+			}
+			r.Restore()
+			settle()
+			r.RequireEffects(ids)
+		})
+	}
+}
+
+// forgetPosition removes the WAL position that relays have noted in NATS.
+func forgetPosition(r *fixture.Restorable, m *mesh.Mesh) {
+	r.T.Helper()
+	js, name := fixture.PatientJetStream(r.T, r.NC), m.Names.OutcomesDurable(scan[string](r.T, r.Env, `select source_id::text from mesh.meta`))
+	durable, err := js.Consumer(r.T.Context(), m.Names.OutcomesStream(), name)
+	if err == nil {
+		config := durable.CachedInfo().Config
+		delete(config.Metadata, "mesh.database")
+		_, err = js.UpdateConsumer(r.T.Context(), m.Names.OutcomesStream(), config)
+	}
+	if err != nil {
+		r.T.Fatal(err)
+	}
+}
+
+func TestDetachedCloneHandsOverNoEventOfItsOriginal(t *testing.T) {
+	t.Parallel()
+	l := withTapFirst(t, meshtest.New(t))
+	_, stop := l.Relay(outbox.RelayConfig{})
+	l.writeUnowned(3)
+	stop()
+	l.exec(`update mesh.meta set lease_until = null`)
+	if _, err := outbox.DefaultSchema.Detach(t.Context(), l.Pool); err != nil {
+		t.Fatal(err)
+	}
+	l.Relay(outbox.RelayConfig{})
+	l.Handle(l.owner(true))
+	l.requireHandled(true, l.write(1)...)
+}
+
+func TestRestoredMetaKnowsTheUnownedEvents(t *testing.T) {
+	t.Parallel()
+	l := withTapFirst(t, meshtest.New(t))
+	_, stop := l.Relay(outbox.RelayConfig{})
+	ids := l.writeUnowned(3)
+	stop()
+	source := scan[string](t, l.Env, `delete from mesh.meta returning source_id::text`)
+	if err := outbox.DefaultSchema.RestoreMeta(t.Context(), connect(t, l.Pool.Config().ConnString()), source); err != nil {
+		t.Fatal(err)
+	}
+	l.exec(`update mesh.meta set lease_until = null`) // no relay to wait for
+	l.Relay(outbox.RelayConfig{})
+	l.Handle(l.owner(true))
+	l.requireHandled(true, append(ids, l.write(1)...)...)
+}
+
+// The events were on their way to the owner when NATS lost its store, and the tap comes back first.
+func TestOwnerThatReturnsAfterATapGetsTheEventsOfALostStore(t *testing.T) {
+	t.Parallel()
+	before := withTapFirst(t, meshtest.New(t))
+	_, stop := before.Relay(outbox.RelayConfig{})
+	ids := before.writeUnowned(3)
+	before.trim()
+	if err := before.Admin.Place(t.Context(), before.owner(true)); err != nil {
+		t.Fatal(err)
+	}
+	before.AwaitCount(outbox.StatusDispatching, 3) // handed over
+	ids = append(ids, before.write(3)...)
+	before.AwaitCount(outbox.StatusDispatching, 6)
+	stop()
+
+	_, nc := natstest.Start(t)
+	l := withTapFirst(t, meshtest.On(t, before.Pool, nc))
+	l.Relay(outbox.RelayConfig{})
+	ids = append(ids, l.writeUnowned(3)...)
+	l.AwaitCount(outbox.StatusDispatched, 6)
+	l.Handle(l.owner(true))
+	l.requireHandled(true, append(ids, l.write(3)...)...)
+}

@@ -1,0 +1,215 @@
+//go:build full
+
+package recovery
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+// The events of the span, over several batches, go to the tap as they were written, and to nobody
+// else; neither their rows nor the owner's records are touched by it.
+func TestRefillPublishesTheEventsOfASpanToTheTapAlone(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	var mu sync.Mutex
+	got := map[string]mesh.Delivery[[]byte]{}
+	calls := 0
+	tap := mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		mu.Lock()
+		defer mu.Unlock()
+		got[d.ID] = d
+		calls++
+		return nil
+	}))
+	tap.Start.New = true
+	env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }),
+		mesh.Handle(mesh.RawRoute("stock", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	const n = 430
+	var ids []string
+	for range n / 10 {
+		var events []mesh.Event
+		for range 10 {
+			ev := meshtest.Event("orders")
+			ev.Headers = map[string]string{"x-shop": "é"}
+			ev.MaxRetries = 5
+			events = append(events, ev)
+		}
+		for _, w := range env.Write(events...) {
+			ids = append(ids, w.Row.ID)
+		}
+	}
+	env.Write(meshtest.Event("stock"))
+	env.AwaitCount(outbox.StatusDispatched, n+1)
+	m, _ := env.Handle(tap)
+	meshtest.Await(t, "the tap", func() bool {
+		s, err := m.Subscription(t.Context(), "hooks")
+		return err == nil && s.Durable != nil
+	})
+	from, to := time.Now().Add(-time.Hour), time.Now().Add(time.Hour)
+	early, late, purged := ids[0], ids[1], ids[2]
+	for statement, id := range map[string]string{
+		`update mesh.outbox set published_at = now() - interval '2 hours', created_at = now() - interval '2 hours' where id = $1`: early,
+		`update mesh.outbox set created_at = now() + interval '2 hours', published_at = now() + interval '2 hours' where id = $1`: late,
+		`update mesh.outbox set payload = '' where id = $1`:                                                                       purged,
+	} {
+		if _, err := env.Pool.Exec(t.Context(), statement, id); err != nil {
+			t.Fatal(err)
+		}
+	}
+	skipped := ids[3] // at the tap
+	rec := mesh.Record{EventID: skipped, Subscription: "hooks", Generation: 1, Status: mesh.RecordSkipped}
+	if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), &rec, 0); err != nil {
+		t.Fatal(err)
+	}
+	before, _ := env.Row(ids[4])
+
+	op := fixture.Operator(env, m)
+	done, err := op.Refill(t.Context(), "hooks", "orders", from, to)
+	if want := (outbox.Refilled{Published: n - 3, Missing: 1}); err != nil || done != want {
+		t.Errorf("%+v, want %+v: %v", done, want, err)
+	}
+	meshtest.Await(t, "the tap to handle them", func() bool { mu.Lock(); defer mu.Unlock(); return len(got) == n-4 })
+	done, err = op.Refill(t.Context(), "hooks", "orders", from, to)
+	if want := (outbox.Refilled{Duplicate: n - 3, Missing: 1}); err != nil || done != want {
+		t.Errorf("again: %+v, want %+v: %v", done, want, err)
+	}
+	meshtest.Await(t, "the tap to be done", func() bool {
+		s, err := m.Subscription(t.Context(), "hooks")
+		return err == nil && s.Lag() == 0
+	})
+	mu.Lock()
+	defer mu.Unlock()
+	for _, id := range []string{early, late, purged, skipped} {
+		if _, ok := got[id]; ok {
+			t.Errorf("event %s was handled", id)
+		}
+	}
+	d := got[ids[4]]
+	if calls != n-4 || d.Headers["x-shop"] != "é" || string(d.Payload) != string(before.Payload) || d.IdempotencyKey != before.IdempotencyKey || !d.Time.Equal(before.Time) || d.Source == "" {
+		t.Errorf("%d calls, one with %+v; want all but 4 events, each as written and with a source", calls, d.Event)
+	}
+	after, attempts := env.Row(ids[4])
+	if diff := cmp.Diff(before, after); diff != "" || len(attempts) > 0 {
+		t.Errorf("the row was changed: %s%v", diff, attempts)
+	}
+}
+
+// The database of an owner was restored from a backup: it gets again what it had handled, and nothing else.
+func TestRefillGivesAnOwnerWhatItHadHandled(t *testing.T) {
+	t.Parallel()
+	env := fixture.WithEffects(t)
+	env.Relay(outbox.RelayConfig{})
+	var ran fixture.Runs
+	m, _ := env.Handle(fixture.QuickRetries(outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		switch n := ran.Add(d.ID); {
+		case d.AggregateID == "late" && n == 1:
+			return errors.New("not yet")
+		case d.AggregateID == "never", d.AggregateID == "once" && n == 2:
+			return mesh.Permanent(errors.New("sold out"))
+		}
+		return fixture.Effect(ctx, tx, d)
+	})))
+	write := func(aggregate string) string {
+		e := meshtest.Event("orders")
+		e.AggregateID = aggregate
+		return env.Write(e)[0].Row.ID
+	}
+	first, late, never, marked, once := write("O-1"), write("late"), write("never"), write("never"), write("once")
+	env.AwaitStatus(first, outbox.StatusDispatched)
+	env.AwaitStatus(late, outbox.StatusDispatched)
+	env.AwaitStatus(once, outbox.StatusDispatched)
+	env.AwaitStatus(never, outbox.StatusFailed)
+	env.AwaitStatus(marked, outbox.StatusFailed)
+	if _, err := fixture.Operator(env, m).Dispatch(t.Context(), marked, outbox.Action{By: "ann"}); err != nil {
+		t.Fatal(err)
+	}
+	kept := write("O-2")
+	env.AwaitStatus(kept, outbox.StatusDispatched)
+	before, _ := env.Row(late)
+	exec(t, env, `delete from effect where event <> $1`, kept)
+	exec(t, env, `delete from mesh.inbox where event_id <> $1`, kept)
+
+	done, err := fixture.Operator(env, m).Refill(t.Context(), "orders", "orders", time.Now().Add(-time.Hour), time.Now().Add(time.Hour))
+	if want := (outbox.Refilled{Published: 4}); err != nil || done != want {
+		t.Errorf("%+v, want %+v: %v", done, want, err)
+	}
+	fixture.AwaitAcked(t, env, "orders", fixture.EventsInfo(t, env.NC).State.LastSeq) // its lag is counted a moment after a message is stored
+	for id, want := range map[string][2]int{first: {1, 2}, late: {1, 3}, kept: {1, 1}, never: {0, 1}, marked: {0, 1}} {
+		if got := [2]int{fixture.EffectsOf(t, env, id), ran.Count(id)}; got != want {
+			t.Errorf("event %s has effects and runs %v, want %v", id, got, want)
+		}
+	}
+	if after, _ := env.Row(late); cmp.Diff(before, after) != "" {
+		t.Errorf("the row was changed: %s", cmp.Diff(before, after))
+	}
+
+	// One that fails this time is failed, and can be replayed.
+	if row := env.AwaitStatus(once, outbox.StatusFailed); row.ErrorMessage != "sold out" || row.Generation != 1 || row.NextRetryAt != nil {
+		t.Errorf("row %+v; want it exhausted in generation 1 with the error 'sold out'", row)
+	}
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), once, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(once, outbox.StatusDispatched)
+	if got := [2]int{fixture.EffectsOf(t, env, once), ran.Count(once)}; got != [2]int{1, 3} {
+		t.Errorf("after the replay it has effects and runs %v", got)
+	}
+}
+
+// The row follows what was decided at its owner, and not what was decided at a tap.
+func TestRowDoesNotFollowATapsDecision(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Relay(outbox.RelayConfig{})
+	fail := func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.RetryAfter(time.Hour, errors.New("down"))
+	}
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail), mesh.Tap("hooks", mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), fail)))
+	written := env.Write(meshtest.Event("orders"), meshtest.Event("orders"), meshtest.Event("orders"))
+	for _, w := range written {
+		env.AwaitStatus(w.Row.ID, outbox.StatusFailed)
+	}
+	// As an operator does who ends between record and row.
+	skip := func(subscription, id string) {
+		t.Helper()
+		var rec *mesh.Record
+		var revision uint64
+		meshtest.Await(t, "the record", func() (ok bool) {
+			var err error
+			rec, revision, err = m.Record(t.Context(), subscription, id)
+			return err == nil && rec != nil && rec.RetryCount > 0
+		})
+		rec.Generation = 1
+		rec.Status = mesh.RecordSkipped
+		rec.UpdatedAt = time.Now().Add(-time.Minute)
+		if err := meshaccess.Engine(m).Ledger.Decide(t.Context(), rec, revision); err != nil {
+			t.Fatal(err)
+		}
+	}
+	tapped := written[0].Row.ID
+	skip("hooks", tapped)
+	for _, w := range written[1:] { // the second is looked at after the first one, and that after the tap's
+		skip("orders", w.Row.ID)
+		env.AwaitStatus(w.Row.ID, outbox.StatusSkipped)
+	}
+	if row, _ := env.Row(tapped); row.Status != outbox.StatusFailed || row.Generation != 0 {
+		t.Errorf("the row is %s, generation %d", row.Status, row.Generation)
+	}
+	if rec, _, err := m.Record(t.Context(), "hooks", tapped); err != nil || rec.Status != mesh.RecordSkipped {
+		t.Errorf("the tap's record %+v: %v", rec, err)
+	}
+}

@@ -1,0 +1,82 @@
+//go:build full
+
+package recovery
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+func TestSkipsOutlastARestoreOfNATS(t *testing.T) {
+	t.Parallel()
+	st := newStore(t)
+	env := st.env
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	_, stopHandler := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.RetryAfter(time.Hour, errors.New("not yet"))
+	}))
+	replaced := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
+	stopHandler()
+	skipped := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatching).ID
+	stopRelay()
+	backup := filepath.Join(t.TempDir(), "backup")
+	st.spoil(t, func() error { return os.CopyFS(backup, os.DirFS(st.dir)) })
+
+	m := env.NewMesh()
+	op := fixture.Operator(env, m)
+	meshtest.Await(t, "NATS to be back", func() bool { _, _, err := m.Record(t.Context(), "orders", skipped); return err == nil })
+	if _, err := op.Skip(t.Context(), skipped, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	replacement, err := op.Replace(t.Context(), replaced, outbox.Edit{Payload: []byte("10")}, outbox.Action{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	st.spoil(t, func() error { return errors.Join(st.wipe(), os.CopyFS(st.dir, os.DirFS(backup))) })
+
+	env.Relay(outbox.RelayConfig{})
+	for _, id := range []string{skipped, replaced} {
+		meshtest.Await(t, "the record of the skip", func() bool {
+			rec, _, err := m.Record(t.Context(), "orders", id)
+			return err == nil && rec != nil && rec.Status == mesh.RecordSkipped && rec.Generation == 1
+		})
+	}
+	var s fixture.Sink
+	env.Handle(s.On("orders"))
+	env.AwaitStatus(replacement.ID, outbox.StatusDispatched)
+	if s.Count() != 1 {
+		t.Errorf("%d events were handled, want only the replacement", s.Count())
+	}
+	if row, _ := env.Row(replaced); row.Status != outbox.StatusSkipped || row.ReplacedBy() != replacement.ID {
+		t.Errorf("the original is %s and replaced by %q", row.Status, row.ReplacedBy())
+	}
+}
+
+// A restored NATS gives out an attempt's number again.
+func TestSuccessOfASkippedEventIsLoggedBesideAFailureWithItsNumber(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	fixture.StartRelay(t, env)
+	m, _ := env.Handle(mesh.Handle(mesh.RawRoute("orders", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return mesh.Permanent(errors.New("no"))
+	}))
+	id := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusFailed).ID
+	if _, err := fixture.Operator(env, m).Skip(t.Context(), id, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	fixture.Settle(t, env, "late", wire.Outcome{EventID: id, Attempt: 1, StreamSeq: 1, StartedAt: time.Now(), PublishedAt: time.Now()})
+	meshtest.Await(t, "both attempts in the log", func() bool {
+		_, attempts := env.Row(id)
+		return len(attempts) == 2
+	})
+}

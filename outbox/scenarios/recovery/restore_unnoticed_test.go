@@ -1,0 +1,155 @@
+//go:build full
+
+package recovery
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/fixture"
+)
+
+// No relay runs between the backup and its restore, so the WAL position gives no sign.
+func TestOnceEffectsAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
+	t.Parallel()
+	r := fixture.NewRestorable(t)
+	var ran fixture.Runs
+	ordered := outbox.OnceRaw(r.Pool, "ledger", mesh.AnyType, fixture.Effect)
+	ordered.Ordered = true
+	local := []mesh.Subscription{
+		ordered,
+		outbox.OnceRaw(fixture.WrappedPool{Pool: r.Pool}, "orders", mesh.AnyType, fixture.Effect),
+		outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect),
+		fixture.QuickRetries(outbox.OnceRaw(r.Pool, "retried", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+			if ran.Add(d.ID) == 1 {
+				return errors.New("not yet")
+			}
+			return fixture.Effect(ctx, tx, d)
+		})),
+	}
+	elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+	fixture.EffectTable(t, elsewhere)
+	all := append(local, fixture.PlainHandler("mail"), outbox.OnceRaw(elsewhere.Pool, "stock", mesh.AnyType, fixture.Effect))
+	ids := r.PublishAndStop(all...)
+	r.BackUp()
+	r.HandleAll(all...)
+	r.Restore()
+	r.SettleAll(all...)
+	r.RequireEffects(ids[:3*len(local)])
+	r.RequireNoRepeats("mail", "stock")
+}
+
+// Their outcomes name no inbox. Earlier notes show that they use this one.
+func TestOnceEffectsOfReleasedHandlersAfterAnUnnoticedRestoreAreHadAgain(t *testing.T) {
+	t.Parallel()
+	r := fixture.NewRestorable(t)
+	subs := []mesh.Subscription{outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect), fixture.PlainHandler("mail")}
+	r.Write(meshtest.Event("orders"), meshtest.Event("mail"))
+	r.SettleAll(subs...)
+	ids := r.PublishAndStop(subs...)
+	r.BackUp()
+	r.HandleAll(subs...)
+	r.AsReleased()
+	r.Restore()
+	r.SettleAll(subs...)
+	r.RequireEffects(ids[:3])
+	r.RequireNoRepeats("mail")
+}
+
+// The relay may not read that inbox, so the handler gets its events again and finds its notes.
+func TestUnreadableInboxOfAnotherSchemaDoesNotStopTheRelay(t *testing.T) {
+	t.Parallel()
+	r := fixture.NewRestorable(t)
+	bills := outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect)
+	ids := r.PublishAndStop(bills)
+	r.HandleAll(bills)
+	exec(t, r.Env, `create role relay; grant usage on schema mesh to relay; grant all on all tables in schema mesh to relay; grant all on all sequences in schema mesh to relay`)
+	r.Server.StopAndStart(t)
+	r.Pool.Reset()
+	r.Handle(bills)
+	restricted := *r.Env
+	restricted.Pool = pgtest.Reopen(t, r.Pool, func(c *pgx.ConnConfig) { c.RuntimeParams["role"] = "relay" })
+	restricted.Relay(outbox.RelayConfig{})
+	for _, id := range ids {
+		if row := r.AwaitStatus(id, outbox.StatusDispatched); row.Generation != 1 {
+			t.Errorf("the event is in generation %d, want 1", row.Generation)
+		}
+	}
+	r.RequireEffects(ids)
+}
+
+func TestRestartOfPostgresRepeatsNoHandler(t *testing.T) {
+	t.Parallel()
+	for name, released := range map[string]bool{"restart": false, "crash with released handlers": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := fixture.NewRestorable(t)
+			elsewhere := meshtest.WithPool(t, pgtest.Pool(t, meshtest.Migrate))
+			fixture.EffectTable(t, elsewhere)
+			subs := []mesh.Subscription{
+				outbox.OnceRaw(r.Pool, "orders", mesh.AnyType, fixture.Effect), outbox.Schema("billing").OnceRaw(r.Pool, "bills", mesh.AnyType, fixture.Effect),
+				fixture.PlainHandler("mail"), outbox.OnceRaw(elsewhere.Pool, "stock", mesh.AnyType, fixture.Effect),
+			}
+			// Mail and stock have notes here from an earlier version of their handlers.
+			r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
+			r.SettleAll(outbox.OnceRaw(r.Pool, "mail", mesh.AnyType, fixture.Effect), outbox.OnceRaw(r.Pool, "stock", mesh.AnyType, fixture.Effect))
+			if released {
+				r.Write(meshtest.Event("mail"), meshtest.Event("stock"))
+				r.SettleAll(subs...)
+			}
+			r.PublishAndStop(subs...)
+			r.HandleAll(subs...)
+			if released {
+				r.AsReleased()
+				r.Server.KillAndStart(t)
+			} else {
+				r.Server.StopAndStart(t)
+			}
+			r.Pool.Reset()
+			r.SettleAll(subs...)
+			r.RequireNoRepeats("orders", "bills", "mail", "stock")
+		})
+	}
+}
+
+// A plain handler leaves no note. Only the relay's last position shows that its effect is gone.
+func TestRelayThatStopsAfterABackupNotesItsPosition(t *testing.T) {
+	t.Parallel()
+	r := fixture.NewRestorable(t)
+	gate := make(chan struct{})
+	open := sync.OnceFunc(func() { close(gate) })
+	defer open()
+	mail := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(ctx context.Context, d mesh.Delivery[[]byte]) error {
+		<-gate
+		_, err := r.Pool.Exec(ctx, `insert into effect values ($1, 'sent')`, d.ID)
+		return err
+	})
+	r.Handle(mail)
+	_, stop := r.Relay(outbox.RelayConfig{})
+	id := r.Write(meshtest.Event("mail"))[0].Row.ID
+	r.AwaitStatus(id, outbox.StatusDispatching)
+	backup := pgtest.Standby(t, r.Server.Server) // a base backup, once it follows no more
+	var backupData string
+	if err := connect(t, backup.URL("postgres")).QueryRow(t.Context(), `show data_directory`).Scan(&backupData); err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(backup.Stop(), os.Remove(backupData+"/standby.signal")); err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	open()
+	fixture.AwaitAcked(t, r.Env, "mail", 1)
+	r.WhileDown(r.Server.Kill, backupData, r.Data)
+	r.Relay(outbox.RelayConfig{})
+	r.AwaitStatus(id, outbox.StatusDispatched)
+	r.RequireEffects([]string{id})
+}
