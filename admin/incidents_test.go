@@ -64,16 +64,14 @@ func TestHandlersWithoutTheirDatabaseAreAnOutage(t *testing.T) {
 func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		o.Relay(outbox.RelayConfig{})
-		locked, unlock := context.WithCancel(t.Context())
-		defer unlock()
-		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { <-locked.Done(); return nil })
+		sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
 		sub.Concurrency = 2
-		sub.Timeout = time.Hour
+		sub.Limit = mesh.Limit{Rate: 1, Per: time.Hour}
 		o.Handle(sub, mesh.Handle(mesh.RawRoute("billing", "renamed"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 		o.write("mail", 2)
 		o.write("billing", 1)
 		time.Sleep(110 * time.Second)
-		o.expectHealth("mail", "stalled notice") // they may just be slow
+		o.expectHealth("mail", "stalled notice")
 		o.expectFirst("no handler", "Deploy a handler")
 		o.expectHealth("billing", "retrying attention")
 		o.expectFinding("warning", "subscription.lag", "no process has a handler")
@@ -81,6 +79,30 @@ func TestHandlersThatFinishNothingAndTypesWithoutAHandlerNeedAPerson(t *testing.
 		time.Sleep(5 * time.Second)
 		o.expectFirst("mail has finished no event", "lock")
 		o.expectHealth("mail", "stalled attention")
+	})
+}
+
+func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { <-ctx.Done(); return ctx.Err() })
+		sub.Concurrency = 1
+		sub.Timeout = 4 * time.Minute
+		o.Handle(sub)
+		o.write("export", 4)
+		for range 7 {
+			time.Sleep(31 * time.Second)
+			if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
+				t.Fatalf("the overview says: %s", verdict)
+			}
+			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
+				if f.Subject == "export" && f.Level != "ok" {
+					t.Fatalf("doctor says: %s", f.Found)
+				}
+			}
+		}
+		time.Sleep(90 * time.Second)
+		o.expectHealth("export", "stalled attention")
 	})
 }
 

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 )
 
 // A Batch is the events of one call of a handler made with [HandleBatch]. It is never empty. In an Ordered subscription it
@@ -32,12 +32,12 @@ type BatchDelivery[T any] struct {
 // If outbox.FirstDelivery has noted the event in a transaction that is still open, Fail rolls that transaction back. The
 // batch's other events then run again without spending an attempt, and later calls of Fail do not count.
 func (d BatchDelivery[T]) Fail(err error) {
-	if earlier := d.state.seat.Failure(); err == nil && earlier != nil && logging.IsNew("Fail(nil)", d.Subscription) {
-		d.state.log.Warn().Str("event_id", d.ID).AnErr("removed", earlier).
+	if earlier := d.state.seat.Failure(); err == nil && earlier != nil && advice.BatchFailNil.IsNew(d.ctx, d.Subscription) {
+		advice.BatchFailNil.Warn(d.state.log).Str("event_id", d.ID).AnErr("removed", earlier).
 			Msg("Fail(nil) has removed a failure, so the event counts as handled: call Fail only with an error")
 	}
 	if err != nil && d.state.seat.HasResult() {
-		d.state.log.Error().Str("event_id", d.ID).Err(err).Msg("Fail came after the batch's handler had returned, and does not count: wait for your goroutines")
+		advice.BatchFailLate.Warn(d.state.log).Str("event_id", d.ID).Err(err).Msg("Fail came after the batch's handler had returned, and does not count: wait for your goroutines")
 	}
 	d.state.seat.Fail(err)
 }

@@ -29,6 +29,7 @@ import (
 	"jetmesh/internal/engine/startup"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
 )
 
@@ -178,6 +179,8 @@ func (m *Mesh) Handle(subs ...Subscription) {
 // neither ack events nor store their outcomes, and [nats.ErrConnectionClosed] if the connection is closed permanently
 // (see [KeepConnected]). It retries after other network and server failures.
 func (m *Mesh) Run(ctx context.Context) (err error) {
+	ctx, stopAdvice := advice.Receive(ctx, m.bus.Log)
+	defer stopAdvice()
 	m.mu.Lock()
 	if m.running {
 		m.mu.Unlock()
@@ -198,11 +201,13 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return err
 	}
 	addShapes(subs, m.subs)
+	if advice.InTest(ctx) {
+		warnOfUnexported(ctx, m.subs)
+	}
 	watching, stopWatching := context.WithCancel(ctx)
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	defer stopWatching()
-	watchers.Go(func() { m.warnOfMisspeltTopics(watching, subs) })
 	watchers.Go(func() { m.reportMissingRelays(watching) })
 	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
 }

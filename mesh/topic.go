@@ -1,15 +1,10 @@
 package mesh
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"math"
-	"reflect"
 	"time"
-
-	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/internal/obs/logging"
 )
 
 // A Topic declares an event type and its payload once, for the service that publishes it and for all that subscribe:
@@ -41,7 +36,6 @@ func (t Topic[T]) New(aggregateID string, data T) Event {
 		return e
 	case t.Codec == nil:
 		e.Payload, err = json.Marshal(&data) // by address, so that a MarshalJSON with a pointer receiver applies
-		warnOfUnexported[T](t.Type)
 	default:
 		e.ContentType = t.Codec.contentType
 		e.Payload, err = t.Codec.encode(&data)
@@ -96,11 +90,4 @@ func (t Topic[T]) decode(rules *Payloads, e *Event, into *T) error {
 		return err
 	}
 	return t.Codec.decode(payload, into)
-}
-
-func warnOfUnexported[T any](eventType string) {
-	if name := jsonfields.Unexported(reflect.TypeFor[T]()); name != "" && logging.IsNew("unexported", eventType) {
-		logging.From(context.Background()).Warn().Str("type", eventType).Str("struct", name).
-			Msg("a struct in the payload is written as {}: export its fields")
-	}
 }

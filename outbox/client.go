@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/sqltx"
 	"jetmesh/mesh"
@@ -130,3 +131,6 @@ func (c Client[Tx]) database() any {
 	}
 	return c.self
 }
+
+// advised lets a test kit that owns the database get the advice of a call.
+func (c Client[Tx]) advised(ctx context.Context) context.Context { return advice.On(ctx, c.database()) }

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -73,11 +73,11 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 		written[i].Row = *r
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader]
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
-		if r.ID == lineage.FromContext(ctx).ID && logging.IsNew("own event", e.Type) {
-			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
+		if r.ID == lineage.FromContext(ctx).ID {
+			advice.OwnEvent.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")
 		}
-		if otherAggregate && !tenantsDiffer(e, r) && logging.IsNew("shared key", e.Type) {
-			logging.From(ctx).Warn().Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
+		if otherAggregate && !tenantsDiffer(e, r) {
+			advice.KeyReused.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("an event was dropped, because another aggregate or tenant has used its key: put both into the key")
 		}
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
@@ -60,8 +60,8 @@ func (c Client[Tx]) run(ctx context.Context, fn func(Tx) error) error {
 	if c.begin == nil {
 		return fmt.Errorf("outbox: %w", &mesh.FieldError{Field: "db", Reason: "of the client is nil: give it a pool"})
 	}
-	if subscription := inbox.HandlerOn(ctx, c.database()); subscription != "" && logging.IsNew("InTx", subscription) {
-		logging.From(ctx).Warn().Str("subscription", subscription).
+	if subscription := inbox.HandlerOn(ctx, c.database()); subscription != "" && advice.InTest(ctx) {
+		advice.HandlerTransaction.WarnOnce(ctx, subscription).Str("subscription", subscription).
 			Msg("InTx in a transactional handler commits apart from it, so a retry repeats its work: use the handler's tx")
 	}
 	tx, err := c.begin(ctx)

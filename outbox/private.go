@@ -29,6 +29,7 @@ type anyClient interface {
 	contextHeaders() travel.List
 	anyBefore(ctx context.Context, tx any) error
 	plain() any
+	advised(context.Context) context.Context
 }
 
 func (c Client[Tx]) anyConn(tx any) (txConn, error) {
@@ -62,3 +63,7 @@ func (private) Open(client, tx any) (anydriver.Conn, func(context.Context) conte
 }
 
 func (private) Shared(client any) bool { return client.(anyClient).shared() }
+
+func (private) Advised(ctx context.Context, client any) context.Context {
+	return client.(anyClient).advised(ctx)
+}

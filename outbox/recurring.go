@@ -12,7 +12,9 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/retry"
@@ -142,7 +144,7 @@ func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, defi
 		})
 		cancel()
 		if replaced != "" {
-			log.Warn().Str("name", replaced).Msg("another process has replaced the event of a schedule: finish the deploy, or give each schedule its own name")
+			advice.ReplacedSchedule.Warn(log).Str("name", replaced).Msg("another process has replaced the event of a schedule: finish the deploy, or give each schedule its own name")
 		}
 		if late != "" {
 			log.Warn().Str("name", late).Msg("a recurring event is late: run a relay for its database")
@@ -161,7 +163,7 @@ func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, defi
 			failures++
 			pause = retry.Delay(failures, 100*time.Millisecond, 10*time.Second)
 			if failures > 2 {
-				log.Warn().Err(err).Msg("cannot declare recurring events, retrying")
+				pgoutage.Retry(*log, c.database(), err).Msg("cannot declare recurring events, retrying")
 			}
 		}
 		if retry.Sleep(ctx, pause) != nil {

@@ -84,7 +84,7 @@ func TestSchedulesGoOnWithoutNATS(t *testing.T) {
 	}
 }
 
-func TestRelayLogsMissedTimesAndMisleadingExpressions(t *testing.T) {
+func TestRelayLogsMissedTimes(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	var log logtest.Log
@@ -93,7 +93,7 @@ func TestRelayLogsMissedTimesAndMisleadingExpressions(t *testing.T) {
 	exec(t, env, `update mesh.recurring set since = now() - interval '5 h'`)
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the warnings", func() bool {
-		return log.Has("job", "has missed some of its times") && log.Has("job", "every 90 minutes")
+		return log.Has("job", "has missed some of its times")
 	})
 }
 

@@ -65,6 +65,7 @@ func (c Client[Tx]) writeTo(ctx context.Context, tx Tx, to *insertTarget, events
 	if err != nil {
 		return nil, err
 	}
+	ctx = c.advised(ctx)
 	in, err := prepare(ctx, conn.identity, to, c.headers, events)
 	if err != nil {
 		return nil, err

@@ -9,12 +9,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/rs/zerolog"
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
-	"jetmesh/internal/obs/logging"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -54,7 +52,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, fromContext travel.L
 		if !to.keepsOwnHeaders {
 			e.Headers = store.WithoutOwnHeaders(e.Headers)
 		}
-		store.WarnOfTenantHeader(e, func() *zerolog.Logger { return logging.From(ctx) })
+		store.WarnOfTenantHeader(ctx, e)
 		if e.ID == "" {
 			id, err := uuid.NewV7()
 			if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/retry"
 )
 
@@ -93,7 +94,7 @@ func (x *Executor) warnWithoutRelay(ctx context.Context, result error) {
 	if waits {
 		left.noRelay = true
 	}
-	if due {
-		x.cfg.Logger.Warn().Err(err).Msg("no saga relay is running; sagas will not be undone after a crash")
+	if due && !advice.InTest(ctx) { // a test kit runs the relay only while it settles
+		advice.MissingSagaRelay.Warn(&x.cfg.Logger).Err(err).Msg("no saga relay is running; sagas will not be undone after a crash")
 	}
 }

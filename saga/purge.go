@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 )
@@ -18,7 +19,7 @@ const (
 func (r *Relay) purgeLoop(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := r.Purge(ctx); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Warn().Err(err).Msg("old sagas could not be purged")
+			pgoutage.Retry(r.cfg.Logger, r.cfg.Pool, err).Msg("old sagas could not be purged")
 		}
 		retry.Sleep(ctx, purgeInterval)
 	}

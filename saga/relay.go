@@ -15,7 +15,9 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/outbox"
@@ -184,12 +186,14 @@ func (s *Stats) add(one Stats) {
 // nil. An interrupted pass does not count toward [MaxPasses]. A slow or failing saga blocks only its own worker. Run
 // retries through Postgres outages; it returns an error only if the saga tables are missing, or [outbox.ErrCopy].
 func (r *Relay) Run(ctx context.Context) error {
+	ctx, stopAdvice := advice.Receive(ctx, r.cfg.Logger)
+	defer stopAdvice()
 	r.running.Add(1)
 	defer r.running.Add(-1)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var wg sync.WaitGroup
-	var away atomic.Bool // true during a Postgres outage, so that the outage is logged once
+	var away, failing atomic.Bool // an outage of Postgres, or another failure, has been logged
 	due := retry.NewSignal()
 	// work runs passes until no saga is due. Each claim wakes another worker for the next saga.
 	work := func() {
@@ -201,9 +205,13 @@ func (r *Relay) Run(ctx context.Context) error {
 				cancel(err)
 			case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
 				cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
-			case err != nil && ctx.Err() == nil && !away.Swap(true):
+			case ctx.Err() == nil && pgoutage.Note(r.cfg.Logger, r.cfg.Pool, err):
+				away.Store(true)
+			case err != nil && ctx.Err() == nil && !failing.Swap(true):
 				r.cfg.Logger.Warn().Err(err).Msg("the saga relay failed, retrying")
 			case err == nil && away.Swap(false):
+				pgoutage.End(r.cfg.Logger, r.cfg.Pool)
+			case err == nil && failing.Swap(false):
 				r.cfg.Logger.Info().Msg("the saga relay works again")
 			}
 			if err != nil {

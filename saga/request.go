@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 )
 
 // A request holds a [Work]'s idempotency key (ID), its Name and its Result pointer.
@@ -130,8 +130,8 @@ func (r *run) warnOfUnlistedTenant(ctx context.Context) {
 	if travel.Header(ctx, travel.Tenant) == "" || slices.Contains(r.x.cfg.ContextHeaders, travel.Tenant) {
 		return
 	}
-	if logging.IsNew("unlisted tenant", r.x.cfg.Service+"/"+r.name()) {
-		r.x.cfg.Logger.Warn().Ctx(ctx).Str("name", r.name()).
+	if advice.UnlistedTenant.IsNew(ctx, r.x.cfg.Service+"/"+r.name()) {
+		advice.UnlistedTenant.Warn(advice.TestLoggerOr(ctx, &r.x.cfg.Logger)).Ctx(ctx).Str("name", r.name()).
 			Msg("tenants share their Work.IDs, so one may get another's result: list tenant in saga.Config.ContextHeaders")
 	}
 }
@@ -274,19 +274,19 @@ func (r *run) storeResult(ctx context.Context, tx pgx.Tx) (err error) {
 	if err != nil {
 		return fmt.Errorf("saga: store Work.Result: %w", err)
 	}
-	r.warnOfLostResult()
+	r.warnOfLostResult(ctx)
 	return nil
 }
 
-// warnOfLostResult only warns, because the caller may not need the value.
-func (r *run) warnOfLostResult() {
-	field, remedy := jsonfields.Lost(r.request.result)
-	if remedy == "" {
+// warnOfLostResult runs only in tests, because the caller may not need the value.
+func (r *run) warnOfLostResult(ctx context.Context) {
+	if !advice.InTest(ctx) {
 		return
 	}
-	field = fmt.Sprintf("%T%s", r.request.result, field)
-	if logging.IsNew("lost result "+field, r.name()) {
-		r.logger.Warn().Str("field", field).Str("remedy", remedy).Msg("a value of Work.Result does not survive JSON, so a repeat will not get it")
+	if field, remedy := jsonfields.Lost(r.request.result); remedy != "" {
+		field = fmt.Sprintf("%T%s", r.request.result, field)
+		advice.LostValue.WarnOnce(ctx, r.name()+" "+field).Str("name", r.name()).Str("field", field).Str("remedy", remedy).
+			Msg("a value of Work.Result does not survive JSON, so a repeat will not get it")
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/saga"
 )
@@ -21,10 +22,11 @@ func TestResultThatDoesNotSurviveJSONIsWarnedOf(t *testing.T) {
 	}
 	s := newShop(t)
 	var log logtest.Log
-	x := s.executor(func(c *saga.Config) { c.Logger = zerolog.New(&log) })
+	x := s.executor()
+	inKit := (&advice.Test{Log: zerolog.New(&log)}).Context(t.Context())
 	for field, result := range map[string]any{".Total.cents": &bill{"R-1", money{100}}, ".*": &map[string]any{"id": int64(1<<53 + 1)}} {
 		name := rand.Text() // a process warns once for each name
-		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Name: name, ID: "a", Aggregate: new(order), Result: result, Save: saveNothing[*order]}); err != nil {
+		if err := saga.Execute(inKit, x, saga.Work[*order]{Name: name, ID: "a", Aggregate: new(order), Result: result, Save: saveNothing[*order]}); err != nil {
 			t.Fatal(err)
 		}
 		if !log.Has(`"warn"`, "Work.Result", name, field) {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"slices"
+
+	"jetmesh/internal/obs/advice"
 )
 
 // A failed work drops its aggregate's changes, but the aggregate's fields still reflect them. So the aggregate
@@ -85,7 +87,7 @@ func (r *run) checkRetries(ctx context.Context) error {
 		if len(t.changes) == 0 && t.name != "" && t.name == root.dropped.name {
 			return fmt.Errorf("saga: the %T lost its requirements and events in an earlier try of this work: load it again, and repeat Require and Raise", e.aggregate())
 		}
-		r.x.cfg.Logger.Warn().Ctx(ctx).Str("name", r.name()).Type("aggregate", e.aggregate()).Strs("lacks", lacking).
+		advice.ReusedAggregate.Warn(advice.TestLoggerOr(ctx, &r.x.cfg.Logger)).Ctx(ctx).Str("name", r.name()).Type("aggregate", e.aggregate()).Strs("lacks", lacking).
 			Msg("an aggregate lacks the calls or events of its failed work: load it again")
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -260,7 +260,7 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 
 // call runs the step's Forward and keeps the outcome in r.lastCall.
 func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
-	r.warnOfLoss(s.Code, q.value)
+	warnOfLoss(ctx, s.Code, q.value)
 	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
@@ -277,19 +277,19 @@ func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequi
 	if err != nil {
 		return nil, fmt.Errorf("saga: encode the result of action %q: %w", act.code, err)
 	}
-	r.warnOfLoss(s.Code, reply.answer)
+	warnOfLoss(ctx, s.Code, reply.answer)
 	r.lastCall = &callOutcome{Seq: s.Seq, State: StepExecuted, Result: result}
 	return reply.answer, nil
 }
 
-// warnOfLoss only warns, because Compensate may need nothing but the key.
-func (r *run) warnOfLoss(code string, stored any) {
-	field, remedy := jsonfields.Lost(stored)
-	if remedy == "" {
+// warnOfLoss runs only in tests, because Compensate may need nothing but the key.
+func warnOfLoss(ctx context.Context, code string, stored any) {
+	if !advice.InTest(ctx) {
 		return
 	}
-	field = fmt.Sprintf("%T%s", stored, field)
-	if logging.IsNew("lost "+field, code) {
-		r.logger.Warn().Str("code", code).Str("field", field).Str("remedy", remedy).Msg("a value of a saga's step does not survive JSON, so Compensate will not get it")
+	if field, remedy := jsonfields.Lost(stored); remedy != "" {
+		field = fmt.Sprintf("%T%s", stored, field)
+		advice.LostValue.WarnOnce(ctx, code+" "+field).Str("code", code).Str("field", field).Str("remedy", remedy).
+			Msg("a value of a saga's step does not survive JSON, so Compensate will not get it")
 	}
 }

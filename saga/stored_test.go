@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )
@@ -74,10 +75,14 @@ func TestValueThatAnUndoWouldLackIsNamed(t *testing.T) {
 	}
 	var log strings.Builder
 	x := s.executor(inMemory, only(act), func(c *saga.Config) { c.Logger = zerolog.New(&log) })
-	for _, c := range []struct{ cents, warnings int }{{0, 0}, {900, 1}, {900, 1}} {
+	inKit := (&advice.Test{Log: zerolog.New(&log)}).Context(t.Context())
+	for _, c := range []struct {
+		ctx             context.Context
+		cents, warnings int
+	}{{t.Context(), 900, 0}, {inKit, 0, 0}, {inKit, 900, 1}, {inKit, 900, 1}} {
 		o := new(order)
 		o.Require(debit{"ann", c.cents, "secret"})
-		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Aggregate: o, Save: saveNothing[*order]}); err != nil {
+		if err := saga.Execute(c.ctx, x, saga.Work[*order]{Aggregate: o, Save: saveNothing[*order]}); err != nil {
 			t.Fatal(err)
 		}
 		for _, field := range []string{"debit.cents", "receipt.number"} {

@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"sync/atomic"
+
+	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/obs/logging"
 )
 
 // A Unit is a unit of work: several [Work] values that succeed or fail together. It holds no resources before Commit,
@@ -49,6 +52,7 @@ func (u *Unit) Commit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	ctx = advice.On(logging.With(ctx, &u.x.cfg.Logger), u.x.cfg.Pool)
 	r := &run{x: u.x, works: u.works, request: request, scope: u.x.scopeOf(ctx), tries: tries}
 	if err := r.run(ctx); err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
@@ -31,7 +32,7 @@ func (cfg Config) CheckConsumer(ctx context.Context, m *mesh.Mesh) error {
 	case err != nil:
 		return err
 	case !found:
-		m.Logger().Warn().Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
+		advice.SeveralServices.Warn(m.Logger()).Str("consumer", consumer).Msg("webhooks join an existing subscription: if a service runs it, the two split its events")
 	case string(retries) != strconv.Itoa(cmp.Or(cfg.MaxAttempts, cfg.MaxRetries, defaultMaxRetries)):
 		return &mesh.FieldError{Field: "consumer", Reason: fmt.Sprintf("%[1]s is handled by a service, which would lose events to the webhook. "+
 			"To send copies, run `jetmesh webhooks create --consumer %[1]s`; if the service is gone, run `jetmesh subs rm %[2]s` first", consumer, owner)}

@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/streamread"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -192,7 +192,7 @@ func (b *Backup) syncAll(ctx context.Context) (lost int, err error) {
 		return lost, err
 	}
 	if was := b.dbFailing.Swap(bad); bad && !was {
-		logging.Retry(b.cfg.Logger, err).Msg("cannot copy tokens, rules and webhook endpoints to Postgres; retrying")
+		pgoutage.Retry(b.cfg.Logger, b.cfg.DB, err).Msg("cannot copy tokens, rules and webhook endpoints to Postgres; retrying")
 	} else if err != nil {
 		b.cfg.Logger.Debug().Err(err).Msg("compare the copies in Postgres with NATS")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -96,6 +97,8 @@ func (s *Server) WaitStarted(ctx context.Context) error { return s.startup.Wait(
 // through outages of Postgres. If the database is an unadopted copy, or a subscription does not fit its durable, Run
 // logs the error, is not ready, and keeps NATS up until an operator has acted. It may be called once.
 func (s *Server) Run(ctx context.Context) (err error) {
+	ctx, stopAdvice := advice.Receive(ctx, s.cfg.Logger)
+	defer stopAdvice()
 	if s.started.Swap(true) {
 		return errors.New("embedded: Run called twice")
 	}

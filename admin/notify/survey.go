@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
 	failureview "jetmesh/internal/engine/view"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/consoleurl"
 	"jetmesh/internal/upkeep"
@@ -53,7 +53,7 @@ func (n *Notifier) runSurveys(ctx context.Context) {
 		} else {
 			failures++
 			if failures%40 == 2 && ctx.Err() == nil { // one failure is normal while the views are loading
-				logging.Retry(n.log, err).Msg("cannot check the mesh for problems; alerts may be late")
+				pgoutage.Retry(n.log, n.cfg.DB, err).Msg("cannot check the mesh for problems; alerts may be late")
 			}
 		}
 		if retry.Sleep(ctx, n.surveyInterval) != nil {

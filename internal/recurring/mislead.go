@@ -7,6 +7,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/obs/advice"
 )
 
 // Misleads says how a valid expression differs from what it seems to say, and what to write instead. It returns "" for
@@ -56,13 +58,11 @@ func seemsToMeanBoth(days, weekdays string) bool {
 	return d.star || w.star || d.high-d.low == 6
 }
 
-// WarnIfMisleading logs an expression that [Misleads], and reports whether it did.
-func WarnIfMisleading(log *zerolog.Logger, name, expression string) bool {
-	why := Misleads(expression)
-	if why != "" {
-		log.Warn().Str("name", name).Str("cron", expression).Str("problem", why).Msg("a recurring event's expression does not mean what it seems to")
+// WarnIfMisleading logs an expression that [Misleads].
+func WarnIfMisleading(log *zerolog.Logger, name, expression string) {
+	if why := Misleads(expression); why != "" {
+		advice.CronExpression.Warn(log).Str("name", name).Str("cron", expression).Str("problem", why).Msg("a recurring event's expression does not mean what it seems to")
 	}
-	return why != ""
 }
 
 // A Misleading is a schedule whose expression [Misleads].

@@ -65,7 +65,7 @@ func logged(n ast.Node) (message string, warns bool) {
 	ast.Inspect(end.X, func(n ast.Node) bool {
 		if id, ok := n.(*ast.Ident); ok {
 			switch id.Name {
-			case "Warn", "Error", "WarnLevel", "ErrorLevel", "logFault", "Retry":
+			case "Warn", "WarnOnce", "Error", "WarnLevel", "ErrorLevel", "logFault", "Retry":
 				warns = true
 			case "DebugLevel":
 				debug = true

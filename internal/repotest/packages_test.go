@@ -16,6 +16,7 @@ var packages = []string{
 	"internal/jsonx/shape",
 	"internal/obs/errorgroup",
 	"internal/obs/logging",
+	"internal/obs/advice",
 	"internal/obs/measure",
 	"internal/obs/spans",
 	"internal/obs/version",
@@ -24,6 +25,7 @@ var packages = []string{
 
 	// Postgres and JetStream
 	"internal/pg/anydriver",
+	"internal/pg/pgoutage",
 	"internal/pg/lazytx",
 	"internal/pg/sqltx",
 	"internal/pg/tablelock",

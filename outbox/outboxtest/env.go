@@ -17,8 +17,8 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
-	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -30,6 +30,9 @@ type Config struct {
 	// RealDelays keeps the subscriptions' Backoff, AwaitHandler and BatchWait. By default a failed event is retried at
 	// once, an event without a handler fails at once, unless a tap passes it over, and a batch waits at most 100 ms.
 	RealDelays bool
+	// FailOnAdvice fails the test at a warning about a possible mistake, such as a value that does not survive JSON. By
+	// default such advice is only logged. JETMESH_IGNORE_ADVICE exempts codes; see docs/reference/advice.md.
+	FailOnAdvice bool
 }
 
 // An Env is one test's database, NATS server, relay and handlers. All of it ends with the test.
@@ -49,6 +52,7 @@ type Env struct {
 	tb         testing.TB
 	cfg        Config
 	db         *sql.DB
+	advice     *advice.Test
 	unstarted  []mesh.Subscription
 	middleware []mesh.Middleware
 	started    bool // a subscription runs
@@ -72,8 +76,11 @@ func New(tb testing.TB, cfg Config) *Env {
 	tb.Helper()
 	e := &Env{Schema: cmp.Or(cfg.Schema, outbox.DefaultSchema), Timeout: time.Minute, tb: tb, cfg: cfg, failed: make(chan error, 1)}
 	e.seenUntil = map[flowStep]bool{}
-	e.Logger = zerolog.New(logtest.Tail(tb)).Level(zerolog.WarnLevel)
+	e.Logger = zerolog.New(newAdviceWriter(tb, cfg.FailOnAdvice)).Level(zerolog.WarnLevel)
+	e.advice = &advice.Test{Log: e.Logger}
 	e.openDatabase()
+	tb.Cleanup(e.advice.Watch(e.Pool))
+	tb.Cleanup(e.advice.Watch(e.db))
 	server, nc := natstest.Start(tb)
 	e.NATSURL = server.URL()
 	e.Mesh = e.newMesh(nc)
@@ -147,7 +154,7 @@ func (e *Env) Use(middleware ...mesh.Middleware) {
 
 // Go runs a part of the service, such as a command executor, until the test ends. An error fails the test.
 func (e *Env) Go(run func(context.Context) error) {
-	ctx, cancel := context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(e.advice.Context(context.Background()))
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/ownpool"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -122,6 +123,8 @@ func (s *Service) notReady() []string {
 // as for a wrong setting or a schema that is not migrated, Run stops in the same order and returns the error. It may
 // be called once.
 func (s *Service) Run(ctx context.Context) (err error) {
+	ctx, stopAdvice := advice.Receive(ctx, s.cfg.Logger)
+	defer stopAdvice()
 	if s.started.Swap(true) {
 		return errors.New("service: Run called twice")
 	}

@@ -8,11 +8,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/google/uuid"
-	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/mesh"
@@ -195,31 +193,6 @@ func (c *Command) differs(from *Command) bool {
 		return c.digest() != from.Digest
 	}
 	return c.IdempotencyKey != from.IdempotencyKey || c.ContentType != from.ContentType || !bytes.Equal(c.Payload, from.Payload)
-}
-
-// droppedSettings names the settings in which c differs from the stored command. They are no part of differs, since a
-// plain retry may compute another NotBefore.
-func (c *Command) droppedSettings(stored *Command, now time.Time) (fields []string) {
-	if stored.Digest != "" { // a trimmed command has no settings
-		return nil
-	}
-	if !c.NotBefore.Equal(stored.NotBefore) && (c.NotBefore.After(now) || stored.NotBefore.After(now)) {
-		fields = append(fields, "NotBefore")
-	}
-	if !maps.Equal(c.Headers, stored.Headers) {
-		fields = append(fields, "Headers")
-	}
-	if c.MaxRetries != stored.MaxRetries {
-		fields = append(fields, "MaxAttempts")
-	}
-	return fields
-}
-
-func (c *Command) warnOfDroppedSettings(log *zerolog.Logger, stored *Command, now time.Time) {
-	if fields := c.droppedSettings(stored, now); len(fields) > 0 && !c.differs(stored) {
-		log.Warn().Str("command_id", c.ID).Str("consumer", c.Consumer).Str("type", c.Type).Strs("fields", fields).
-			Msg("a repeated command has other settings, which are ignored")
-	}
 }
 
 func (c *Command) sameAggregate(other *Command) bool {

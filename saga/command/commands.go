@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -31,7 +32,7 @@ type Enqueued struct {
 	// command, and nothing was written. From Write it has no Status, which only [Commands.Get] knows.
 	Existed bool
 	// Differs is true if the existing command has a different payload, content type, consumer, type, aggregate or tenant.
-	// Another NotBefore, Headers or MaxAttempts is ignored with a warning.
+	// Another NotBefore, Headers or MaxAttempts is ignored.
 	Differs bool
 }
 
@@ -41,7 +42,7 @@ type Enqueued struct {
 func (c Commands) Enqueue(ctx context.Context, cmd Command) (Enqueued, error) {
 	e, err := c.enqueue(ctx, cmd, "")
 	if e.Differs {
-		c.Mesh.Logger().Warn().Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).
+		advice.KeyReused.Warn(c.Mesh.Logger()).Str("command_id", e.Command.ID).Str("consumer", cmd.Consumer).Str("type", cmd.Type).
 			Msg("a command was not enqueued: its key belongs to a different command")
 	}
 	return e, err
@@ -77,7 +78,6 @@ func (c Commands) enqueue(ctx context.Context, cmd Command, outbox string) (Enqu
 			if stored.Status == StatusPending && !stored.NotBefore.After(now(c.Mesh)) {
 				err = operatorErrorOnly(s.publishHint(ctx, stored.Consumer, stored.Type, stored.ID))
 			}
-			cmd.warnOfDroppedSettings(c.Mesh.Logger(), &stored, now(c.Mesh))
 			return Enqueued{Command: stored, Revision: revision, Existed: true, Differs: cmd.differs(&stored)}, err
 		}
 		if !errors.Is(err, ErrNotFound) {

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -95,6 +96,8 @@ func (x *Executor) Handle(handlers ...Handler) {
 // start. It returns [nats.ErrConnectionClosed] if the connection was closed permanently: see [mesh.KeepConnected]. It
 // retries after other network and server errors.
 func (x *Executor) Run(ctx context.Context) error {
+	ctx, stopAdvice := advice.Receive(ctx, x.log)
+	defer stopAdvice()
 	x.mu.Lock()
 	if x.running {
 		x.mu.Unlock()

@@ -17,7 +17,7 @@ func (e *execution) logFailure(cmd *Command) {
 		return
 	}
 	level := zerolog.DebugLevel
-	if e.runner.executor.flood.First(logging.Failure{Consumer: cmd.Consumer, Type: cmd.Type, ID: cmd.ID, Code: cmd.ErrorCode, Text: cmd.ErrorMessage}) {
+	if e.runner.executor.flood.First(logging.Failure{Consumer: cmd.Consumer, Type: cmd.Type, ID: cmd.ID, Attempt: cmd.lastAttempt(), Code: cmd.ErrorCode, Text: cmd.ErrorMessage}) {
 		level = zerolog.WarnLevel
 	}
 	e.log.WithLevel(level).Func(cause).Time("next_try", cmd.NextRetryAt).Msg("handler failed, the command will be retried")

@@ -10,7 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/jsonx/jsonfields"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -52,8 +52,8 @@ func On[T any](consumer, commandType string, fn func(context.Context, Delivery[T
 		if unread {
 			return mesh.Undecodable(d.Data, errors.New("none of its fields would be read: match the names, or tag the type's fields omitempty"))
 		}
-		if lacking != "" && logging.IsNew("renamed field of a command", consumer+" "+commandType) {
-			log.Warn().Str("field", lacking).Msg("a field of a command may have been renamed: the handler gets its zero value")
+		if lacking != "" && advice.RenamedField.IsNew(ctx, consumer+" "+commandType) {
+			advice.RenamedField.Warn(log).Str("field", lacking).Msg("a field of a command may have been renamed: the handler gets its zero value")
 		}
 		return fn(ctx, d)
 	}

@@ -171,45 +171,22 @@ func TestDroppedCommandThatDiffersIsWarnedOf(t *testing.T) {
 	}
 }
 
-func TestDroppedSettingIsWarnedOf(t *testing.T) {
+func TestRepeatWithARelativeDelayNeitherDiffersNorWarns(t *testing.T) {
 	t.Parallel()
 	e, db := withDatabase(t)
-	first := keyed("order-9")
-	first.NotBefore = time.Now().Add(24 * time.Hour)
-	e.enqueueTx(db, first)
-	e.enqueue(first)
-	for _, c := range []struct {
-		field  string
-		change func(*command.Command)
-	}{
-		{"", func(*command.Command) {}},
-		{"NotBefore", func(c *command.Command) { c.NotBefore = time.Time{} }},
-		{"NotBefore", func(c *command.Command) { c.NotBefore = c.NotBefore.Add(time.Hour) }},
-		{"Headers", func(c *command.Command) { c.Headers = map[string]string{"region": "north"} }},
-		{"MaxAttempts", func(c *command.Command) { c.MaxAttempts = 3 }},
-	} {
-		again := first
-		c.change(&again)
-		var writeLog, enqueueLog logtest.Log
-		ctx := zerolog.New(&writeLog).WithContext(t.Context())
-		err := pgx.BeginFunc(ctx, db.Pool, func(tx pgx.Tx) error {
-			written, err := command.Write(ctx, outbox.New(db.Pool), tx, again)
-			if written.Differs {
-				t.Errorf("%s: got Differs, which a retry with a relative delay must not get", c.field)
-			}
-			return err
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		e.log = zerolog.New(&enqueueLog)
-		_, e.Mesh = e.mesh(mesh.Config{})
-		e.enqueue(again)
-		for _, log := range []*logtest.Log{&writeLog, &enqueueLog} {
-			if log.Has(`"warn"`, "other settings", c.field) != (c.field != "") {
-				t.Errorf("with another %q: got the log %s", c.field, log.String())
-			}
-		}
+	c := keyed("order-9")
+	c.NotBefore = time.Now().Add(24 * time.Hour)
+	e.enqueueTx(db, c)
+	c.NotBefore = c.NotBefore.Add(time.Second)
+	var log logtest.Log
+	ctx := zerolog.New(&log).WithContext(t.Context())
+	var written command.Enqueued
+	err := pgx.BeginFunc(ctx, db.Pool, func(tx pgx.Tx) (err error) {
+		written, err = command.Write(ctx, outbox.New(db.Pool), tx, c)
+		return err
+	})
+	if err != nil || !written.Existed || written.Differs || log.String() != "" {
+		t.Errorf("got %+v, %v and the log %q, want a quiet repeat", written, err, &log)
 	}
 }
 

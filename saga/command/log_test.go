@@ -56,7 +56,7 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	meshtest.Await(t, "the end of the outage", func() bool { return log.Has(`"warn"`, "NATS is back") })
+	meshtest.Await(t, "the end of the outage", func() bool { return log.Has(`"info"`, "NATS is back") })
 	if text := log.String(); strings.Count(text, "NATS is away") != 1 || strings.Count(text, "NATS is back") != 1 || log.Has(`"warn"`, "outbound buffer limit") {
 		t.Errorf("want one entry each for the outage and its end, and no warning about the buffer; got:\n%s", text)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
@@ -36,16 +36,17 @@ const bridgeRetries = 1000
 //
 // A known key is not an error, unless it belongs to a command of another consumer, type or tenant. Write then returns a
 // [mesh.FieldError], and the transaction stays usable. With another aggregate or payload, Write keeps the existing
-// command, sets [Enqueued].Differs and logs a warning. Another NotBefore, Headers or MaxAttempts gets only the warning.
+// command, sets [Enqueued].Differs and logs a warning. Another NotBefore, Headers or MaxAttempts is ignored.
 //
 // Write sees only its own outbox. If the key was used in another way, or its row was purged, only the bridge notices.
 // The bridge keeps the existing command. It exhausts the event of another consumer, type, tenant or aggregate, and logs
-// a warning for any other difference.
+// a warning for another payload.
 func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Command) (Enqueued, error) {
 	_, traced, err := outboxaccess.Private.Open(box, tx)
 	if err != nil {
 		return Enqueued{}, fmt.Errorf("command: write: %w", err)
 	}
+	ctx = outboxaccess.Private.Advised(ctx, box)
 	if cmd.TraceID == "" {
 		ctx = traced(ctx)
 	}
@@ -84,10 +85,9 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 		}
 		e.Command = before
 		e.Differs = cmd.differs(&before)
-		cmd.warnOfDroppedSettings(logging.From(ctx), &before, time.Now())
 	}
 	if e.Differs { // not an error, because the caller may act on Differs
-		warnOfReusedKey(logging.From(ctx), &cmd)
+		warnOfReusedKey(advice.Logger(ctx), &cmd)
 	}
 	if !e.Existed {
 		e.Command.Status = StatusPending
@@ -96,7 +96,7 @@ func Write[Tx any](ctx context.Context, box outbox.Client[Tx], tx Tx, cmd Comman
 }
 
 func warnOfReusedKey(log *zerolog.Logger, dropped *Command) {
-	log.Warn().Str("command_id", dropped.ID).Str("consumer", dropped.Consumer).Str("type", dropped.Type).Str("trace_id", dropped.TraceID).
+	advice.KeyReused.Warn(log).Str("command_id", dropped.ID).Str("consumer", dropped.Consumer).Str("type", dropped.Type).Str("trace_id", dropped.TraceID).
 		Msg("a command written in a transaction reuses another command's key; the existing command is kept")
 }
 

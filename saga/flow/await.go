@@ -50,7 +50,6 @@ func (s AwaitStep[S, T]) Until(fn func(data S) time.Time) AwaitStep[S, T] {
 
 // If makes the step optional; see [AskStep.If].
 func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
-	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
 	s.def.If = ofData(fn)
 	return s
 }
@@ -64,7 +63,6 @@ func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true;
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.
 // With Apply or Check, a JSON event that is null, or has none of the fields of T, flags the flow.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
-	warnOfReplacement(s.event.Apply != nil && fn != nil, s.def.Name, "Apply")
 	s.event.Apply = applier(s.def.Name, fn, s.decode)
 	return s
 }
@@ -74,7 +72,6 @@ func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
 // is flagged instead if the event is late and an Apply lies between its step and the flow's end, and so is a flow that
 // refuses an event after [NoReturn].
 func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
-	warnOfReplacement(s.event.Refuses != nil && fn != nil, s.def.Name, "Check")
 	s.event.Refuses = nil
 	if fn == nil {
 		return s

@@ -25,7 +25,12 @@ func dataShape[S any]() shape.Shape {
 }
 
 // read implements flowstate.Definition.Read.
-func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMessage, _ []string, err error) {
+func (d Definition[S]) read(data json.RawMessage, blank []string) (json.RawMessage, []string, error) {
+	return d.readIn(context.Background(), data, blank)
+}
+
+// readIn is read with a context for its advice.
+func (d Definition[S]) readIn(ctx context.Context, data json.RawMessage, blank []string) (_ json.RawMessage, _ []string, err error) {
 	defer catch(&err)
 	drift := shape.DriftOf(dataShape[S](), data)
 	renamed := drift.Renamed(blank)
@@ -34,7 +39,7 @@ func (d Definition[S]) read(data json.RawMessage, blank []string) (_ json.RawMes
 	case d.Convert != nil && (renamed != "" || unreadable != nil):
 		data, err = d.convert(data, s)
 		if err == nil {
-			warnOfForgottenField[S](d.Name, drift, blank, data)
+			warnOfForgottenField[S](ctx, d.Name, drift, blank, data)
 		}
 	case renamed != "":
 		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
@@ -98,7 +103,9 @@ func applier[S, A any](step string, fn func(*S, A), decode func(flowstate.Answer
 		if err != nil {
 			return nil, err
 		}
-		warnOfLoss(context.Background(), step, &s)
+		if a.Inspect != nil {
+			a.Inspect(step, &s)
+		}
 		return keepUnknown(data, known, changed), nil
 	}
 }

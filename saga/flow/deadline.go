@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"jetmesh/internal/flows/flowstate"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 )
 
 // warnOfDistantDeadline extends the definition's check of BarrierRetention to the deadlines that come from a flow's data.
@@ -14,8 +14,8 @@ func warnOfDistantDeadline(ctx context.Context, f *flowstate.Flow) {
 		return
 	}
 	step := f.TooOldToUndo(f.DueAt)
-	if step != "" && logging.IsNew("distant deadline", f.Definition+" "+f.Step()) {
-		logging.From(ctx).Warn().Str("definition", f.Definition).Str("step", f.Step()).Str("undo_of", step).Time("deadline", f.DueAt).
+	if step != "" {
+		advice.TooOldToUndo.WarnOnce(ctx, f.Definition+" "+f.Step()).Str("definition", f.Definition).Str("step", f.Step()).Str("undo_of", step).Time("deadline", f.DueAt).
 			Msg("a flow will get too old to undo: raise BarrierRetention, or put NoReturn before its wait")
 	}
 }

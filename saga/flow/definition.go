@@ -94,9 +94,6 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 			s.Within = cmp.Or(s.Within, DefaultWithin)
 			err = errors.Join(err, checkDuration("Within", s.Within))
 			require(!lacksUnit(s.Within), "step %d: Within is only %s: multiply it by a unit, such as time.Minute", i+1, s.Within)
-			warnOfMissingUnit(d.Name, "UndoWithin", s.Undo.Within)
-		} else {
-			warnOfMissingUnit(d.Name, "Sleep", s.Within)
 		}
 		require(err == nil, "step %d: %w", i+1, err)
 		require(s.Name != "" && len(s.Name) <= 128 && !bounds.HasControl(s.Name), "step %d: its name must be a line of 1 to 128 bytes", i+1)

@@ -89,7 +89,8 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 // next applies a message to a flow. Any message may leave it undone, so only the result tells whether to look for a gap in
 // its events.
 func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (flowstate.Result, error) {
-	result := flowstate.Next(h.def, f, m)
+	def := h.Definition.advised(ctx, *h.def)
+	result := flowstate.Next(def, f, m)
 	if result.Call != flowstate.Undone || m.Unwatched {
 		return result, nil
 	}
@@ -98,7 +99,7 @@ func (h *handler[S, Tx]) next(ctx context.Context, tx flowstore.Tx, f flowstate.
 		return result, err
 	}
 	m.Unwatched = true
-	return flowstate.Next(h.def, f, m), nil
+	return flowstate.Next(def, f, m), nil
 }
 
 // call runs the runner's functions that a result asks for.

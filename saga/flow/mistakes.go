@@ -8,37 +8,33 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/jsonx/shape"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 )
-
-// warnOfReplacement only warns, because a program may replace a shared step's function on purpose.
-func warnOfReplacement(replaces bool, step, method string) {
-	if replaces && logging.IsNew("second "+method, step) {
-		logging.From(context.Background()).Warn().Str("step", step).Str("method", method).Msg("a step's second function replaces its first: combine them into one")
-	}
-}
 
 // lacksUnit recognizes a plain number. Tests use a nanosecond or a microsecond to force a timeout.
 func lacksUnit(d time.Duration) bool {
 	return d > time.Nanosecond && d < time.Millisecond && d != time.Microsecond
 }
 
-// warnOfMissingUnit is for the durations with which a flow can still get done.
-func warnOfMissingUnit(definition, setting string, d time.Duration) {
-	if lacksUnit(d) && logging.IsNew("unit of "+setting, definition) {
-		logging.From(context.Background()).Warn().Str("definition", definition).Str("setting", setting).
-			Msg("a flow's duration is under a millisecond: multiply it by a unit, such as time.Minute")
+// warnOfMissingUnits is for the durations with which a flow can still get done: those of Sleep and UndoWithin.
+func warnOfMissingUnits(ctx context.Context, def *flowstate.Definition) {
+	for _, s := range def.Steps {
+		if lacksUnit(s.Within) || lacksUnit(s.Undo.Within) {
+			advice.DurationUnit.WarnOnce(ctx, def.Name+" "+s.Name).Str("definition", def.Name).Str("step", s.Name).
+				Msg("a flow's duration is under a millisecond: multiply it by a unit, such as time.Minute")
+		}
 	}
 }
 
 // warnOfForgottenField only warns, because one field may have been removed and another added.
-func warnOfForgottenField[S any](definition string, stored shape.Drift, blank []string, converted json.RawMessage) {
+func warnOfForgottenField[S any](ctx context.Context, definition string, stored shape.Drift, blank []string, converted json.RawMessage) {
 	added, filled := stored.Added(blank), shape.DriftOf(dataShape[S](), converted).Filled
 	empty := slices.DeleteFunc(slices.Clone(added), func(field string) bool { return slices.Contains(filled, field) })
-	if len(empty) > 0 && len(added)-len(empty) < len(stored.Unknown) && logging.IsNew("forgotten field", definition) {
-		logging.From(context.Background()).Warn().Str("definition", definition).Strs("stored", stored.Unknown).Strs("empty", empty).
+	if len(empty) > 0 && len(added)-len(empty) < len(stored.Unknown) {
+		advice.ConvertedField.WarnOnce(ctx, definition).Str("definition", definition).Strs("stored", stored.Unknown).Strs("empty", empty).
 			Msg("a flow's Convert leaves a new field empty: if it was renamed, copy its value")
 	}
 }
@@ -62,10 +58,23 @@ func renamedField[Q any](stored, current json.RawMessage) string {
 	return shape.DriftOf(dataShape[Q](), stored).Renamed(blank)
 }
 
-// warnOfLoss only warns, because the flow may never need the value. data must have been encoded, which rules out a cycle.
+// warnOfLoss runs only in tests, because the flow may never need the value. data must have been encoded, which rules out a
+// cycle.
 func warnOfLoss(ctx context.Context, place string, data any) {
-	field, remedy := jsonfields.Lost(data)
-	if remedy != "" && logging.IsNew("lost "+field, place) {
-		logging.From(ctx).Warn().Str("in", place).Str("field", strings.TrimPrefix(field, ".")).Str("remedy", remedy).Msg("a value in a flow's data does not survive JSON")
+	if !advice.InTest(ctx) {
+		return
 	}
+	if field, remedy := jsonfields.Lost(data); remedy != "" {
+		advice.LostValue.WarnOnce(ctx, place+field).Str("in", place).Str("field", strings.TrimPrefix(field, ".")).Str("remedy", remedy).
+			Msg("a value in a flow's data does not survive JSON")
+	}
+}
+
+// advised returns a copy of the compiled definition whose advice goes to the logger of ctx.
+func (d Definition[S]) advised(ctx context.Context, def flowstate.Definition) *flowstate.Definition {
+	def.Read = func(data json.RawMessage, blank []string) (json.RawMessage, []string, error) {
+		return d.readIn(ctx, data, blank)
+	}
+	def.Inspect = func(step string, data any) { warnOfLoss(ctx, step, data) }
+	return &def
 }

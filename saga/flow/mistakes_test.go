@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +27,7 @@ func logOf(do func()) string {
 	return log.String()
 }
 
-func TestValueThatJSONLosesIsLogged(t *testing.T) {
+func TestValueThatJSONLosesIsLoggedOnlyInATestKit(t *testing.T) {
 	type line struct {
 		Name  string
 		cents int
@@ -50,7 +51,14 @@ func TestValueThatJSONLosesIsLogged(t *testing.T) {
 		"":              {Lines: []line{{Name: "a"}}, At: new(time.Now()), Extra: map[string]any{"n": 7}, Exact: *big.NewInt(1), ID: 1<<53 + 1, Cache: line{cents: 1}},
 	} {
 		step, _ := Await[data](mesh.Topic[None]{Type: rand.Text()}).Apply(func(d *data, _ None) { *d = value }).define(nil)
-		log := logOf(func() { _, err = step.Events[0].Apply([]byte(`{}`), flowstate.Answer{Payload: []byte(`{}`)}) })
+		var out bytes.Buffer
+		inKit := (&advice.Test{Log: zerolog.New(&out)}).Context(t.Context())
+		inspect := Definition[data]{}.advised(inKit, flowstate.Definition{}).Inspect
+		_, err = step.Events[0].Apply([]byte(`{}`), flowstate.Answer{Payload: []byte(`{}`), Inspect: inspect})
+		if log := logOf(func() { warnOfLoss(t.Context(), rand.Text(), &value) }); log != "" {
+			t.Errorf("outside a test kit, the log has %q", log)
+		}
+		log := out.String()
 		if err != nil || (log == "") != (field == "") || log != "" && !strings.Contains(log, `"`+field+`"`) {
 			t.Errorf("got %v and the log %q, want the field %q", err, log, field)
 		}
@@ -80,11 +88,5 @@ func TestDurationWithoutAUnitIsNamed(t *testing.T) {
 	_, err := Definition[None]{Name: "order", Retention: 30, BarrierRetention: 28, Steps: []Step[None]{await}}.compile()
 	if err == nil || !strings.Contains(err.Error(), " Retention is only 30ns") || !strings.Contains(err.Error(), "BarrierRetention is only 28ns") {
 		t.Errorf("got %v, want both retentions refused", err)
-	}
-	log := logOf(func() {
-		_, err = Definition[None]{Name: rand.Text(), Steps: []Step[None]{Sleep[None](30)}}.compile()
-	})
-	if err != nil || !strings.Contains(log, "Sleep") {
-		t.Errorf("got %v and the log %q, want a warning", err, log)
 	}
 }

@@ -86,6 +86,8 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return failed(err)
 	}
+	ctx = outboxaccess.Private.Advised(ctx, r.Outbox)
+	warnOfMissingUnits(ctx, def)
 	warnOfLoss(ctx, def.Name, &data)
 	// This event is never written. It validates the aggregate, and finds the trace id and the headers that the flow's
 	// events share.
@@ -178,7 +180,7 @@ func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema,
 	if err != nil {
 		return f, err
 	}
-	if row.Data, _, err = def.read(row.Data, row.Blank); err == nil {
+	if row.Data, _, err = def.readIn(ctx, row.Data, row.Blank); err == nil {
 		f, err = view[S](&row.Flow)
 	}
 	if err != nil {

@@ -68,7 +68,6 @@ func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 
 // If makes the step optional. The flow calls fn when it reaches the step, and skips the step if fn returns false.
 func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] {
-	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
 	s.def.If = ofData(fn)
 	return s
 }
@@ -93,7 +92,6 @@ func (s AskStep[S, Q, R]) UndoWithin(d time.Duration) AskStep[S, Q, R] {
 // Apply sets a function that updates the flow's data from the reply. It may run more than once, and must have no side
 // effects. A reply that is null, or has none of the fields of R, flags the flow.
 func (s AskStep[S, Q, R]) Apply(fn func(data *S, reply R)) AskStep[S, Q, R] {
-	warnOfReplacement(s.def.Apply != nil && fn != nil, s.def.Name, "Apply")
 	s.def.Apply = applier(s.def.Name, fn, func(a flowstate.Answer) (reply R, err error) {
 		err = json.Unmarshal(a.Payload, &reply)
 		return reply, err
@@ -148,7 +146,6 @@ func (s SleepStep[S]) Until(fn func(data S) time.Time) SleepStep[S] {
 
 // If makes the step optional; see [AskStep.If].
 func (s SleepStep[S]) If(fn func(data S) bool) SleepStep[S] {
-	warnOfReplacement(s.def.If != nil && fn != nil, s.def.Name, "If")
 	s.def.If = ofData(fn)
 	return s
 }

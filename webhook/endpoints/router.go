@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 )
@@ -69,7 +70,7 @@ func (r *Runner) postponeRouting(err error) error {
 		return nil
 	}
 	if r.cfg.Conn.IsConnected() {
-		r.logLimiter.Do(func() { r.log.Warn().Err(err).Msg("events cannot be copied to webhook queues, trying again") })
+		r.logLimiter.Do(func() { logging.Retry(r.log, err).Msg("events cannot be copied to webhook queues, trying again") })
 	}
 	return mesh.Postpone(time.Second, err)
 }

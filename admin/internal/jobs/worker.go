@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/slowlock"
 	"jetmesh/mesh"
@@ -138,7 +138,7 @@ func (w *worker) retryUntilDone(ctx context.Context, what string, try func() err
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
-		logging.Retry(w.log, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot continue; retrying")
+		pgoutage.Retry(w.log, w.operator.DB, err).Str("job", w.doc.ID).Str("step", what).Msg("job cannot continue; retrying")
 	}
 }
 

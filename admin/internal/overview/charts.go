@@ -15,7 +15,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 )
 
@@ -97,7 +97,7 @@ func (c *chartRecorder) run(ctx context.Context) error {
 			}
 			err := c.record(ctx, &snap)
 			if err != nil && !failing && ctx.Err() == nil {
-				logging.Retry(c.log, err).Msg("cannot record the console's charts; retrying")
+				pgoutage.Retry(c.log, c.s.DB, err).Msg("cannot record the console's charts; retrying")
 			}
 			failing = err != nil
 		}

@@ -16,7 +16,7 @@ import (
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/flows/flowstore"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -61,7 +61,7 @@ func (d *Watcher) Run(ctx context.Context, snapshots *snapshot.Cache) error {
 		switch err := d.Poll(ctx); {
 		case err != nil && ctx.Err() == nil && !failing:
 			failing = true
-			logging.Retry(d.log, err).Msg("cannot send notifications of dead sagas; retrying")
+			pgoutage.Retry(d.log, d.sagas.DB, err).Msg("cannot send notifications of dead sagas; retrying")
 		case err == nil && failing:
 			failing = false
 			d.log.Info().Msg("notifications of dead sagas have resumed")

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 )
@@ -20,13 +21,13 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 	for _, c := range roster.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
 			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
-				level(Warning, "give each service its own consumer, and write an event for each").fact("programs", c.Programs).stopsWork()
+				level(Warning, "give each service its own consumer, and write an event for each").fact("programs", c.Programs).advises(advice.SeveralServices).stopsWork()
 			f.Subject = c.Subscription
 			findings = append(findings, f)
 		}
 		if c.MaxRetries != nil {
 			f := ok("its processes differ in MaxRetries: %s", strings.Trim(fmt.Sprint(c.MaxRetries), "[]")).
-				level(Warning, "deploy them all with the same setting").fact("maxRetries", c.MaxRetries)
+				level(Warning, "deploy them all with the same setting").fact("maxRetries", c.MaxRetries).advises(advice.RetriesDiffer)
 			f.Check = "subscription.settings"
 			f.Subject = c.Subscription
 			findings = append(findings, f)

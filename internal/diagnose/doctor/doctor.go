@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -86,6 +87,7 @@ type examination struct {
 	waitedForRelay   time.Duration            // the age of the oldest event that waits for the relay; set by checkBacklog
 	waitedForOutcome time.Duration            // the same for events that were sent
 	subscriptions    []mesh.SubscriptionState // set by checkSubscriptions
+	health           *subhealth.Facts         // likewise
 
 	onlyOutages bool // see Outages
 	tableLocked bool // a lock blocks reads of an outbox table
@@ -108,6 +110,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkSubscriptions)...)
 		e.excuseDeadSagaEvents(findings)
 		e.excuseTurns(findings)
+		e.excuseLongRuns(findings)
 		e.nameEndpoints(ctx, findings)
 		findings = append(findings, e.run(ctx, checkSkippedTypes)...)
 		findings = append(findings, e.run(ctx, checkSubscribers)...)
@@ -205,6 +208,7 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
 	findings, err := c.run(ctx, e)
+	findings = slices.DeleteFunc(findings, func(f Finding) bool { return f.code.Ignored() })
 	for i := range findings {
 		if findings[i].Check == "" {
 			findings[i].Check = c.name

@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -38,15 +39,15 @@ var checkEndpointFilters = check{"topics.misspelt", func(ctx context.Context, e 
 				continue
 			}
 			meant := slices.Min(spellings)
-			advice := "case matters: if that is meant, correct it with `jetmesh webhooks update " + endpoint.ID + " --match`"
+			remedy := "case matters: if that is meant, correct it with `jetmesh webhooks update " + endpoint.ID + " --match`"
 			if name == endpoints.TenantHeader && endpoint.Tenant != "" {
-				advice = "case matters: if that is meant, create the endpoint again with that --tenant"
+				remedy = "case matters: if that is meant, create the endpoint again with that --tenant"
 			}
 			if !strings.EqualFold(meant, filter) {
-				advice = "a comma separates nothing: with `jetmesh webhooks update " + endpoint.ID + "`, give each header its own --match. Each value needs its own endpoint"
+				remedy = "a comma separates nothing: with `jetmesh webhooks update " + endpoint.ID + "`, give each header its own --match. Each value needs its own endpoint"
 			}
 			f := ok("endpoint %s: it takes only events with %s, but recent events have %s", endpoint.Name, filter, meant).
-				fact(EndpointFact, endpoint.Name).fact("filter", filter).fact("resembles", meant).level(Warning, "%s", advice)
+				fact(EndpointFact, endpoint.Name).fact("filter", filter).fact("resembles", meant).level(Warning, "%s", remedy).advises(advice.EndpointFilter)
 			f.Subject = endpoint.ID
 			findings = append(findings, f)
 		}

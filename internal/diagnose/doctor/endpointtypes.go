@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -33,7 +34,7 @@ var checkEndpointTypes = check{"topics.unsubscribed", func(ctx context.Context, 
 			continue
 		}
 		f := ok("endpoint %s: it gets no published events of %s, because it takes only written ones", endpoint.Name, joinFirstFew(types, ", ")).
-			fact(EndpointFact, endpoint.Name).fact("types", types).
+			fact(EndpointFact, endpoint.Name).fact("types", types).advises(advice.WrittenOnly).
 			level(Warning, "create it again with --topic in place of --type; a tenant's token needs --consumer %s for that", endpoints.TopicsConsumer)
 		f.Subject = endpoint.ID
 		findings = append(findings, f)

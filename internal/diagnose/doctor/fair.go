@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -55,7 +56,7 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true
 	case q != nil && d.FairBy != "" && len(q.Tenants) == 1 && q.Tenants[0].Tenant == "":
 		return ok("none of the %d waiting events has the header %s, so they wait in plain order", q.Events, d.FairBy).fact("events", q.Events).
-			level(Warning, "correct FairBy, or give the events that header"), true
+			level(Warning, "correct FairBy, or give the events that header").advises(advice.FairHeader), true
 	case q != nil && d.FairBy != "":
 		return ok("%d events wait for their tenant's turn", q.Events).fact("events", q.Events), true
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/upkeep"
 )
 
@@ -24,7 +25,7 @@ var checkLeafNodes = check{"nats.leaf_node", func(ctx context.Context, e *examin
 			fact("server", name).fact("maxPayload", limit).fact("hubMaxPayload", hub)
 		if problem, remedy := (natsconn.Link{Across: true, Leaf: limit, Hub: hub}).Problem(); problem != "" {
 			f.Found = name + ": " + problem
-			f = f.level(Warning, "%s", remedy)
+			f = f.level(Warning, "%s", remedy).advises(advice.LeafPayload)
 		}
 		findings = append(findings, f)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
 )
@@ -35,8 +36,9 @@ type Finding struct {
 
 	Runbook string `json:"runbook,omitempty"` // link to the manual; empty if Level is OK
 
-	outage    bool // work has stopped, although the level may be only a warning
-	unchecked bool // the check could not be carried out
+	code      advice.Code // set if the finding is about a possible mistake
+	outage    bool        // work has stopped, although the level may be only a warning
+	unchecked bool        // the check could not be carried out
 }
 
 // A Report holds the findings, in the order of the checks. Errors that may explain others come first.
@@ -75,6 +77,9 @@ func (r Report) Write(w io.Writer) error {
 		if f.Advice != "" {
 			fmt.Fprintf(t, "\t\t-> %s\n", oneLine(f.Advice))
 		}
+		if f.code != "" {
+			fmt.Fprintf(t, "\t\t-> if this is intended, add %s to %s\n", f.code, advice.Variable)
+		}
 		if f.Runbook != "" {
 			fmt.Fprintf(t, "\t\t-> %s\n", f.Runbook)
 		}
@@ -111,10 +116,16 @@ func ok(format string, args ...any) Finding {
 	return Finding{Level: OK, Found: fmt.Sprintf(format, args...)}
 }
 
-func (f Finding) level(l, advice string, args ...any) Finding {
+func (f Finding) level(l, remedy string, args ...any) Finding {
 	f.Level = l
-	f.Advice = fmt.Sprintf(advice, args...)
+	f.Advice = fmt.Sprintf(remedy, args...)
 	return f
+}
+
+// advises gives a warning about a possible mistake the code by which a user turns it off.
+func (f Finding) advises(code advice.Code) Finding {
+	f.code = code
+	return f.fact("adviceCode", string(code))
 }
 
 // excuse takes back a warning or an error that a later check has explained.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
 )
 
@@ -60,7 +61,7 @@ var checkRecurring = check{"outbox.recurring", func(ctx context.Context, e *exam
 	}
 	for _, m := range misleading[:min(len(misleading), maxMisleading)] {
 		findings = append(findings, ok("recurring event %s has the misleading expression %q", m.Name, m.Cron).
-			fact("trouble", "misleading").fact("name", m.Name).fact("count", len(misleading)).level(Warning, "%s", m.Why))
+			fact("trouble", "misleading").fact("name", m.Name).fact("count", len(misleading)).level(Warning, "%s", m.Why).advises(advice.CronExpression))
 	}
 	return findings, err
 }}

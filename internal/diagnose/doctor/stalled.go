@@ -3,9 +3,12 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
 )
 
 // stalledAfter is how long an event may make no progress before doctor reports it.
@@ -70,4 +73,20 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
 	}
 	return f.level(Warning, "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace %s` and `jetmesh subs ls`", id), nil
+}
+
+// excuseLongRuns takes back the warnings about consumers whose handlers are still at work, within their Timeout.
+func (e *examination) excuseLongRuns(findings []Finding) {
+	for _, s := range e.subscriptions {
+		run := e.health.LongRun(s.Name)
+		if run == "" || s.Kind != mesh.KindOwner {
+			continue
+		}
+		for i := range findings {
+			if f := &findings[i]; f.Check == checkStalledEvents.name && slices.Contains(s.Consumers, f.Subject) {
+				f.Found = run + ", which is within its Timeout"
+				f.excuse()
+			}
+		}
+	}
 }

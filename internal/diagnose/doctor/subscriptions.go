@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/setting"
@@ -42,6 +43,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	}
 	facts := subhealth.Read(ctx, from, list)
 	facts.BehindAfter = e.Behind
+	e.health = facts
 	if err := e.findUnlistedProcesses(ctx, list, facts.Running); err != nil {
 		return nil, err
 	}
@@ -109,6 +111,9 @@ func (e *examination) subscriptionFindings(s *mesh.SubscriptionState, h subhealt
 
 func conditionFinding(check, subject string, c subhealth.Condition) Finding {
 	f := Finding{Check: check, Subject: subject, Level: Warning, Found: c.Evidence, Advice: c.Remedy, Facts: c.Facts}
+	if c.State == subhealth.Divided {
+		f = f.advises(advice.SeveralDatabases)
+	}
 	if c.Outage {
 		f.Level = Error
 	}

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/obs/advice"
 )
 
 // misspeltTenantSQL finds the latest of the newest events that spells the header tenant in another case.
@@ -27,5 +29,5 @@ var checkTenantHeader = check{"outbox.tenant_header", func(ctx context.Context, 
 		return nil, err
 	}
 	return []Finding{ok("a recent event of type %s has the header %s, so it has no tenant: it reaches no tenant's webhook, and another tenant's event with its key is dropped", eventType, name).
-		level(Warning, "write the header as tenant, in lower case; this finding ends a day later").fact("type", eventType).fact("header", name).stopsWork()}, nil
+		level(Warning, "write the header as tenant, in lower case; this finding ends a day later").fact("type", eventType).fact("header", name).advises(advice.TenantHeader).stopsWork()}, nil
 }}

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -67,6 +68,9 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		if p.Reason == topicwatch.Exhausted || p.Reason == topicwatch.Corrupt {
 			f.Level = Error
 		}
+		if p.Reason == topicwatch.NotSubscribed {
+			f = f.advises(advice.WrittenOnly)
+		}
 		f.Check = checkNameByReason[p.Reason]
 		f.Subject = p.Consumer
 		listed[f.Check]++
@@ -82,34 +86,25 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 	return findings, err
 }}
 
-// unpublishedFindings names the subscribed types that have had no event. That is a warning only if a type looks misspelt.
-func unpublishedFindings(m *topicwatch.Mesh) (findings []Finding) {
+// unpublishedFindings lists the subscribed types that have had no event. That is no warning, since a type may be new or rare.
+func unpublishedFindings(m *topicwatch.Mesh) []Finding {
 	published := subscribers.Published(m.Reports)
 	var awaited []string
 	for _, s := range m.Subscribers {
-		for _, u := range subscribers.FindUnpublished(s.Consumer, s.Active(), published) {
-			if u.Meant == "" || len(findings) == maxListedSubscribers {
-				awaited = append(awaited, u.Type)
-				continue
+		for _, eventType := range s.Active() {
+			if published != nil && !published[eventType] {
+				awaited = append(awaited, eventType)
 			}
-			f := ok("it subscribes to %s, which no outbox has published; did you mean %s?", u.Type, u.Meant).fact("type", u.Type).fact("resembles", u.Meant).
-				level(Warning, "if so, correct the handler's topic, and run `jetmesh topics unsubscribe %s %s`", s.Consumer, u.Type)
-			if s.Consumer == subscribers.WebhookConsumer {
-				f = f.level(Warning, "if so, find the endpoint in `jetmesh webhooks ls`, and correct it with `jetmesh webhooks update NAME --topic %s`", u.Meant)
-			}
-			f.Check = "topics.misspelt"
-			f.Subject = s.Consumer
-			findings = append(findings, f)
 		}
 	}
-	if len(awaited) > 0 {
-		slices.Sort(awaited)
-		awaited = slices.Compact(awaited)
-		f := ok("subscribers wait for the first event of %s", joinFirstFew(awaited, ", ")).fact("types", awaited)
-		f.Check = "topics.no_events"
-		findings = append(findings, f)
+	if len(awaited) == 0 {
+		return nil
 	}
-	return findings
+	slices.Sort(awaited)
+	awaited = slices.Compact(awaited)
+	f := ok("subscribers wait for the first event of %s", joinFirstFew(awaited, ", ")).fact("types", awaited)
+	f.Check = "topics.no_events"
+	return []Finding{f}
 }
 
 // checkTopicLog reports published events that wait for the relay. A relay before 0.3 ignores them without logging anything.

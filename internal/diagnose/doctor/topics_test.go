@@ -179,7 +179,7 @@ func TestRebuildIsNamedUntilItIsResumed(t *testing.T) {
 	expectTopicFindings(t, by, 1)
 }
 
-func TestSubscriberOfAMisspeltTypeIsNamed(t *testing.T) {
+func TestTypeWithoutEventsIsListedButNotCalledMisspelt(t *testing.T) {
 	t.Parallel()
 	p := newPatient(t)
 	p.serve()()
@@ -193,28 +193,12 @@ func TestSubscriberOfAMisspeltTypeIsNamed(t *testing.T) {
 		_, by := examine(t, p.cfg)
 		return by
 	}
-	expect(t, publish("shop", "orders.placed"), "topics.misspelt mail", doctor.Warning, "did you mean orders.placed?")
+	by := publish("shop", "orders.placed")
+	expect(t, by, "topics.no_events", doctor.OK, "order.placed")
+	if f, found := by["topics.misspelt mail"]; found {
+		t.Errorf("got the guess %+v", f)
+	}
 	expectTopicFindings(t, publish("billing", "order.placed"), 0)
-}
-
-func TestEndpointsMisspeltTypeIsNamedThoughAnotherEndpointTakesTheRightOne(t *testing.T) {
-	t.Parallel()
-	p := newPatient(t)
-	p.serve()()
-	_, store := p.subscribers()
-	_, err := store.Update(t.Context(), []string{subscribers.WebhookConsumer}, func(s *subscribers.Subscriber) bool {
-		s.Set("parcel.stored", subscribers.Topic{})
-		s.Set("Parcel.Stored", subscribers.Topic{})
-		return true
-	})
-	if err == nil {
-		err = store.PutReport(t.Context(), subscribers.Report{Source: "shop", Name: "shop/mesh", Types: map[string]subscribers.TypeReport{"parcel.stored": {Published: 1}}})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, by := examine(t, p.cfg)
-	expect(t, by, "topics.misspelt webhook-topics", doctor.Warning, "did you mean parcel.stored?")
 }
 
 func TestCorruptRegistrationAndOmittedTypesAreNamed(t *testing.T) {

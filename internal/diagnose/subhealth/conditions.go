@@ -55,7 +55,7 @@ func (f *Facts) subject(sub *mesh.SubscriptionState) *subject {
 
 // conditions runs every check, causes first. A check may take its remedy from the earlier conditions, but never its level.
 func (s *subject) conditions() []Condition {
-	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.busyHandlers, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
+	for _, check := range []func(){s.endpoints, s.subscribers, s.filters, s.division, s.pause, s.process, s.crashLoop, s.starvation, s.hungHandlers, s.stall, s.timeouts, s.exhaustion, s.gaps, s.relay, s.retries, s.backlog, s.pace, s.doubt} {
 		check()
 	}
 	return s.found
@@ -130,9 +130,14 @@ func (s *subject) pause() {
 	}
 }
 
-// stall needs a person only if events queue up: a few may just have slow handlers. Requests to endpoints time out soon,
-// so their stalls show as failures.
+// stall needs a person only if events queue up. Requests to endpoints time out soon, so their stalls show as failures.
 func (s *subject) stall() {
+	if s.LongRun(s.sub.Name) != "" {
+		return // the Timeout says how long a handler may take
+	}
+	if s.Now.Sub(s.servedSince[s.sub.Name]) < stalledAfter {
+		return // after a deploy, long runs are not reported yet
+	}
 	d, since := s.sub.Durable, s.backlogSince()
 	if d == nil || since.IsZero() || IsWebhooks(s.sub) || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
 		return
@@ -270,6 +275,9 @@ func (s *subject) backlog() {
 	}
 	if id, isEndpoint := endpoints.IDOf(s.sub.Name); isEndpoint {
 		c.Remedy = fmt.Sprintf("`jetmesh webhooks deliveries %s` shows whether requests fail or are slow; if they are slow, raise its concurrency or rate", id)
+	}
+	if run := s.LongRun(s.sub.Name); run != "" {
+		c.Evidence += "; " + run
 	}
 	c.Remedy = s.remedyOfCause(c.Remedy)
 	s.add(c)

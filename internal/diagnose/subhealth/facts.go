@@ -30,6 +30,7 @@ type Facts struct {
 
 	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers
 	handlers       map[string]int               // how many events its processes can handle at once
+	servedSince    map[string]time.Time         // the start of its oldest running process
 	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -61,6 +62,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.troubled = map[string][]*roster.Process{}
 	f.webhooksListed = false
 	f.handlers = map[string]int{}
+	f.servedSince = map[string]time.Time{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
 	for i := range processes {
@@ -70,11 +72,14 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 			f.Running[sub.Name] = f.Running[sub.Name] || silent <= roster.GoneAfter
 			if silent <= roster.GoneAfter {
 				f.handlers[sub.Name] += sub.Concurrency
+				if since, known := f.servedSince[sub.Name]; !known || p.StartedAt.Before(since) {
+					f.servedSince[sub.Name] = p.StartedAt
+				}
 				f.webhooksListed = f.webhooksListed || strings.HasPrefix(sub.Name, hookstream.QueuePrefix) || strings.HasPrefix(sub.Name, hookstream.RouterPrefix)
 			} else if p.SeenAt.Sub(p.StartedAt) < roster.HeartbeatInterval && !p.Stopping {
 				f.crashes[sub.Name] = append(f.crashes[sub.Name], p.StartedAt)
 			}
-			if len(p.Hung)+len(p.Starved)+len(p.Busy) > 0 && silent <= roster.HungReportTTL {
+			if len(p.Hung)+len(p.Starved)+len(p.Busy)+len(p.FormerBusy) > 0 && silent <= roster.HungReportTTL {
 				f.troubled[sub.Name] = append(f.troubled[sub.Name], p)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
 )
@@ -66,7 +67,7 @@ func (s *subject) noProcess() Condition {
 }
 
 func (s *subject) division() {
-	if division, found := s.divisions[s.sub.Name]; found {
+	if division, found := s.divisions[s.sub.Name]; found && !advice.SeveralDatabases.Ignored() {
 		s.add(Condition{
 			State: Divided, Level: Attention, Since: division.Since, Facts: map[string]any{"databases": division.Databases},
 			Evidence: "runs on several databases, and each gets only some of its events: " + s.ErrorText(strings.Join(division.Databases, ", ")),
@@ -133,21 +134,15 @@ func (s *subject) hungHandlers() {
 	}
 }
 
-// busyHandlers finds the handlers that stand still while others work. They need a person if events queue up behind them.
-func (s *subject) busyHandlers() {
-	if IsWebhooks(s.sub) {
-		return
-	}
-	for _, p := range s.troubled[s.sub.Name] {
-		for _, b := range p.Busy {
-			if b.Subscription != s.sub.Name {
-				continue
+// LongRun describes a handler of the subscription that has run for long, but is within its Timeout. It returns "" if there
+// is none.
+func (f *Facts) LongRun(subscription string) string {
+	for _, p := range f.troubled[subscription] {
+		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
+			if b.Subscription == subscription {
+				return fmt.Sprintf("process %s has been handling event %s for %s", p.Instance, b.EventID, minutes(f.Now.Sub(b.Since)))
 			}
-			s.add(Condition{
-				State: Stalled, Level: attentionIf(b.Full && s.waiting-s.retryingInNATS() > p.Subscription(s.sub.Name).Concurrency), Since: b.Since,
-				Evidence: fmt.Sprintf("has been handling event %s in process %s for %s", b.EventID, p.Instance, minutes(s.Now.Sub(b.Since))),
-				Remedy:   slowRemedy + "; or restart that process",
-			})
 		}
 	}
+	return ""
 }

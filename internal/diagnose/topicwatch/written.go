@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -127,6 +128,9 @@ func (m *Mesh) publishesInstead(source, eventType string, written time.Time) boo
 // WrittenOnly returns a problem for each consumer that handles a published type without subscribing to it, unless some
 // service may write the type for it. None does if the route is unwritten, or its subscription has never had an event.
 func (m *Mesh) WrittenOnly(durables []mesh.Durable, processes []roster.Process, unwritten map[Route]bool) (problems []Problem) {
+	if advice.WrittenOnly.Ignored() {
+		return nil
+	}
 	unused := map[string]bool{}
 	for _, d := range durables {
 		unused[d.Subscription] = d.Deliveries == 0 && d.Pending == 0 && d.AckFloor == 0

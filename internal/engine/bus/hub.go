@@ -5,6 +5,7 @@ import (
 
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -19,7 +20,7 @@ func (b *Bus) recordedHubLimit(ctx context.Context) (limit int, err error) {
 // Only a JetStream with a domain can be a hub.
 func (b *Bus) CompareLimits(ctx context.Context) {
 	if problem, remedy := b.JS.Link(ctx).Problem(); problem != "" && !b.warnedOfLink.Swap(true) {
-		b.Log.Warn().Str("problem", problem).Str("remedy", remedy).Msg("large events may not pass the leaf node's link")
+		advice.LeafPayload.Warn(&b.Log).Str("problem", problem).Str("remedy", remedy).Msg("large events may not pass the leaf node's link")
 	}
 	if !b.JS.AtJetStream() || b.Conn.ConnectedDomain() == "" || b.Role == meshtype.RoleRelay || !b.JS.MayPublish(ctx, b.floors().Subject(floors.HubMaxPayload)) {
 		return

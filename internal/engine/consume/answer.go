@@ -67,7 +67,6 @@ func (d *delivery) retry(ctx context.Context) {
 func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Duration) {
 	if f.Outage {
 		d.r.pool.failures.Note(invoke.Cause(f), d.r.sub.Name)
-		d.r.warnOfOutage(f.Text)
 		d.finish(ctx, settlement{answer: nakAfter(f.Delay)})
 		return
 	}

@@ -6,8 +6,7 @@ import (
 	"jetmesh/internal/natsx/roster"
 )
 
-// busyHandlers describes the long runs of each subscription that has any. NATS cannot show them while other handlers
-// finish their events.
+// busyHandlers describes the long runs of each subscription that has any. In NATS they look like a stall.
 func (pool *Pool) busyHandlers() (list []roster.Busy) {
 	pool.mu.Lock()
 	defer pool.mu.Unlock()
@@ -22,19 +21,14 @@ func (pool *Pool) busyHandlers() (list []roster.Busy) {
 // noteBusy finds the long runs among the deliveries.
 func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 	var busy *roster.Busy
-	n := 0
 	for _, d := range deliveries {
 		id, began, running := d.longRun(now)
 		if !running {
 			continue
 		}
-		n++
 		if busy == nil || began.Before(busy.Since) {
 			busy = &roster.Busy{Subscription: r.sub.Name, EventID: id, Since: began.UTC()}
 		}
-	}
-	if busy != nil {
-		busy.Full = n >= r.sub.Concurrency
 	}
 	r.busy.Store(busy)
 }

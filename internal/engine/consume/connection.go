@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/obs/advice"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 func (r *runner) warnOfSharedConnection() {
 	for _, db := range r.sub.Databases {
 		if db.Shared() {
-			r.log.Warn().Msg("transactional handlers share a single connection and take turns: give their client a pool")
+			advice.SingleConnection.Warn(&r.log).Msg("transactional handlers share a single connection and take turns: give their client a pool")
 			return
 		}
 	}

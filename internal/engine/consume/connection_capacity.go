@@ -1,6 +1,10 @@
 package consume
 
-import "slices"
+import (
+	"slices"
+
+	"jetmesh/internal/obs/advice"
+)
 
 // A sizedDatabase is a [sibling.Database] that can report the size of its connection pool.
 type sizedDatabase interface {
@@ -35,7 +39,7 @@ func (pool *Pool) warnOfSmallPools(subs []*Subscription) {
 	}
 	for _, d := range demands {
 		if d.handlers >= d.connections {
-			pool.bus.Log.Warn().Strs("subscriptions", d.subscriptions[:min(len(d.subscriptions), 10)]).Int("concurrency", d.handlers).Int("connections", d.connections).
+			advice.SmallPool.Warn(&pool.bus.Log).Strs("subscriptions", d.subscriptions[:min(len(d.subscriptions), 10)]).Int("concurrency", d.handlers).Int("connections", d.connections).
 				Msg("transactional handlers can take every connection of their pool: raise pool_max_conns above their Concurrency, or lower that")
 		}
 	}

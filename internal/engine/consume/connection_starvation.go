@@ -2,7 +2,6 @@ package consume
 
 import (
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"jetmesh/internal/engine/bounds"
@@ -19,8 +18,7 @@ const (
 type starvation struct {
 	mu                  sync.Mutex
 	since, seen, warned time.Time
-
-	warnOfOutageAt atomic.Int64 // earliest time of the next outage warning, in nanoseconds since the runner began
+	outageSeen          time.Time
 }
 
 // noteStarvation records that a delivery has been waiting for a connection since began.
@@ -33,21 +31,14 @@ func (r *runner) noteStarvation(began time.Time) {
 		s.since = began
 	}
 	s.seen = now
-	if outage := r.outage(); outage != "" {
-		r.warnOfOutage(outage)
-	} else if waited := now.Sub(began); waited >= reportStarvationAfter && now.Sub(s.warned) >= starvedWarnInterval {
+	if r.outage() != "" {
+		s.outageSeen = now
+	}
+	waited := min(now.Sub(began), now.Sub(s.outageSeen)) // a wait during an outage says nothing about the pool
+	if waited >= reportStarvationAfter && now.Sub(s.warned) >= starvedWarnInterval {
 		s.warned = now
 		r.log.Warn().Dur("waited", waited).Int("concurrency", r.sub.Concurrency).
 			Msg("transactional handlers are waiting for a database connection: enlarge the pool, or find what holds its connections")
-	}
-}
-
-// warnOfOutage logs an outage at most once in starvedWarnInterval.
-func (r *runner) warnOfOutage(text string) {
-	now := int64(time.Since(r.began))
-	next := r.starvation.warnOfOutageAt.Load()
-	if now >= next && r.starvation.warnOfOutageAt.CompareAndSwap(next, now+int64(starvedWarnInterval)) {
-		r.log.Warn().Str("error", text).Msg("transactional handlers cannot use their database; their events wait")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -87,7 +88,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	switch {
 	case abandoned:
 		d.r.hung.remove(d)
-		d.r.log.Warn().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
+		d.r.log.Info().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		reachFaultPoint("handled")
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
@@ -217,7 +218,7 @@ func (d *delivery) doubtSuccess(handlers context.Context) {
 	}
 	if time.Since(d.startedAt) >= d.r.sub.Timeout && len(d.r.sub.Databases) == 0 {
 		d.r.lateSuccesses.Do(func() {
-			d.r.log.Warn().Str("event_id", d.event.ID).Msg("handler returned nil after its Timeout, so the event counts as handled: if it stopped early, return ctx.Err()")
+			advice.LateSuccess.Warn(&d.r.log).Str("event_id", d.event.ID).Msg("handler returned nil after its Timeout, so the event counts as handled: if it stopped early, return ctx.Err()")
 		})
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/obs/advice"
 )
 
 const (
@@ -58,7 +59,7 @@ func (w *divisionWatch) check(ctx context.Context, own *roster.Process) {
 	for name, division := range roster.Divisions(processes, w.pool.bus.Now()) {
 		if own.Subscription(name) != nil && time.Since(w.warnedAt[name]) > divisionWarnInterval {
 			w.warnedAt[name] = time.Now()
-			w.pool.bus.Log.Warn().Str("subscription", name).Strs("databases", division.Databases).
+			advice.SeveralDatabases.Warn(&w.pool.bus.Log).Str("subscription", name).Strs("databases", division.Databases).
 				Msg("one subscription runs on several databases, and each gets only some of its events: give each service a name of its own")
 		}
 	}

@@ -17,7 +17,8 @@ import (
 func (d *delivery) logFailure(ctx context.Context, rec *meshtype.Record) {
 	level := zerolog.DebugLevel
 	if d.r.pool.flood.First(logging.Failure{
-		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID, Code: rec.ErrorCode, Text: rec.ErrorMessage,
+		Subscription: d.r.sub.Name, Consumer: d.event.Consumer, Type: d.event.Type, ID: d.event.ID,
+		Attempt: ledger.LastAttempt(rec), Code: rec.ErrorCode, Text: rec.ErrorMessage,
 	}) {
 		level = zerolog.WarnLevel
 	}

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/meshtype"
 )
 
@@ -87,7 +88,7 @@ func (pool *Pool) missingPermission(ctx context.Context, subs []*Subscription) (
 func (r *runner) warnOfMissingUnits() {
 	for name, d := range map[string]time.Duration{"Timeout": r.sub.Timeout, "Limit.Per": r.sub.Limit.Per, "Backoff.Cap": r.sub.Backoff.Cap, "DrainTimeout": r.pool.cfg.DrainTimeout} {
 		if d > 0 && d < time.Millisecond {
-			r.log.Warn().Str("setting", name).Stringer("value", d).Msg("a duration is under a millisecond: multiply it by a unit, such as time.Second")
+			advice.DurationUnit.Warn(&r.log).Str("setting", name).Stringer("value", d).Msg("a duration is under a millisecond: multiply it by a unit, such as time.Second")
 		}
 	}
 }

@@ -2,6 +2,7 @@ package consume
 
 import (
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/event"
 )
 
@@ -15,7 +16,7 @@ func (o *order) watchSourcesLocked(e *event.Event) {
 	case first == e.Source, known && first == "", e.Headers[subscribers.IDHeader] == "":
 	case known:
 		o.sources[e.AggregateType] = ""
-		o.r.log.Warn().Str("aggregate_type", e.AggregateType).Strs("sources", []string{first, e.Source}).
+		advice.SeveralOutboxes.Warn(&o.r.log).Str("aggregate_type", e.AggregateType).Strs("sources", []string{first, e.Source}).
 			Msg("an ordered subscriber gets one aggregate type from several outboxes, which have no common order")
 	case len(o.sources) < maxWatchedTypes:
 		o.sources[e.AggregateType] = e.Source

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/version"
 	"jetmesh/mesh/event"
 )
@@ -132,11 +133,11 @@ func (pool *Pool) warnOfClashes(ctx context.Context, own roster.Process) {
 			continue
 		}
 		if c.Programs != nil {
-			pool.bus.Log.Warn().Str("subscription", c.Subscription).Strs("programs", c.Programs).
+			advice.SeveralServices.Warn(&pool.bus.Log).Str("subscription", c.Subscription).Strs("programs", c.Programs).
 				Msg("different services run one subscription and take each other's events: give each a consumer of its own")
 		}
 		if c.MaxRetries != nil {
-			pool.bus.Log.Warn().Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
+			advice.RetriesDiffer.Warn(&pool.bus.Log).Str("subscription", c.Subscription).Ints("max_retries", c.MaxRetries).
 				Msg("processes of one subscription differ in MaxRetries: deploy them all with the same setting")
 		}
 	}

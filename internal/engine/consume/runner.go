@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh/meshtype"
 )
@@ -116,7 +117,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 
 // run pulls messages until ctx ends. It returns when all handlers have returned, or after DrainTimeout.
 func (r *runner) run(ctx context.Context) {
-	handlers, cutOff := context.WithCancel(context.WithoutCancel(ctx))
+	handlers, cutOff := context.WithCancel(logging.With(context.WithoutCancel(ctx), &r.log))
 	defer cutOff()
 	r.stopping = ctx.Done()
 	defer r.budget.join()()

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/lineage"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/event"
 )
 
@@ -83,11 +83,13 @@ func (l List) Fill(ctx context.Context, e *event.Event) {
 		}
 		switch {
 		case name == Baggage && len(value) > maxBaggage:
-			warnOfBaggage(ctx, e, len(value))
+			advice.LargeBaggage.WarnOnce(ctx, e.Type).Str("type", e.Type).Int("bytes", len(value)).
+				Msg("baggage of more than 2 KiB does not travel: remove members before you write")
 		case value != "":
 			headers[name] = value
 		case batch != nil && ofCause == nil && batch.AnyHas(name):
-			warnOfBatch(ctx, e, name)
+			advice.BatchHeader.WarnOnce(ctx, e.Type+" "+name).Str("type", e.Type).Str("header", name).
+				Msg("a header does not travel with the context of a whole batch: write with the Context of one event")
 		}
 	}
 	if len(headers) > len(e.Headers) {
@@ -103,17 +105,4 @@ func hasOwn(e *event.Event, name string) bool {
 		}
 	}
 	return false
-}
-
-func warnOfBaggage(ctx context.Context, e *event.Event, size int) {
-	if logging.IsNew(Baggage, e.Type) {
-		logging.From(ctx).Warn().Str("type", e.Type).Int("bytes", size).Msg("baggage of more than 2 KiB does not travel: remove members before you write")
-	}
-}
-
-func warnOfBatch(ctx context.Context, e *event.Event, name string) {
-	if logging.IsNew("header of a batch: "+name, e.Type) {
-		logging.From(ctx).Warn().Str("type", e.Type).Str("header", name).
-			Msg("a header does not travel with the context of a whole batch: write with the Context of one event")
-	}
 }

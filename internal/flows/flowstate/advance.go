@@ -131,7 +131,9 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	}
 	data := t.Data
 	if err == nil && apply != nil {
-		data, err = apply(data, *s.Answer)
+		answer := *s.Answer
+		answer.Inspect = t.def.Inspect
+		data, err = apply(data, answer)
 	}
 	if err != nil {
 		return false, err

@@ -168,6 +168,8 @@ type Answer struct {
 	AggregateType string `json:"aggregateType,omitempty"` // empty if release 0.4 stored it
 	ContentType   string `json:"contentType,omitempty"`
 	Payload       []byte `json:"payload,omitempty"`
+
+	Inspect func(step string, data any) `json:"-"` // that of the [Definition]; set only for Apply
 }
 
 // An Address names a participant's handler.

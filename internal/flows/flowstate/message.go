@@ -61,6 +61,8 @@ type Definition struct {
 	Steps                       []StepDefinition
 	MaxAttempts                 int
 	Retention, BarrierRetention time.Duration
+	// Inspect sees the data that a step's Apply has made, as a Go value. It is optional.
+	Inspect func(step string, data any)
 	// Read converts stored data to the form of the definition's type, and returns it with the new value of
 	// [Flow.Blank]. It fails if a field may have been renamed. It is optional.
 	Read func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)

@@ -16,13 +16,13 @@ import (
 // logger.
 const connectGrace = time.Second
 
-// A connLog logs each outage of a connection once, however many meshes share the connection.
+// A connLog logs the outages of a connection. A process logs each once, however many meshes and connections it has.
 type connLog struct {
 	hookOnce sync.Once
 
 	mu     sync.Mutex
 	log    zerolog.Logger // the outage logger; unset until a mesh supplies one
-	lostAt time.Time
+	outage *outage        // nil unless the connection is lost
 }
 
 func (c *connLog) logger() *zerolog.Logger {
@@ -50,8 +50,7 @@ func (c *connLog) hook(nc *nats.Conn) {
 	server := serverFields(&nc.Opts)
 	next, nextOld := nc.DisconnectErrHandler(), nc.Opts.DisconnectedCB
 	nc.SetDisconnectErrHandler(func(nc *nats.Conn, err error) {
-		if err != nil { // err is nil when the program itself closes or reconnects
-			c.swapLostAt(time.Now())
+		if err != nil && c.noteLoss(server["address"].(string)) { // err is nil when the program itself closes or reconnects
 			c.logger().Warn().Fields(server).Err(err).Msg("NATS is away")
 		}
 		if next != nil {
@@ -61,18 +60,29 @@ func (c *connLog) hook(nc *nats.Conn) {
 		}
 	})
 	nc.SetReconnectHandler(runBefore(nc.ReconnectHandler(), func() {
-		if lostAt := c.swapLostAt(time.Time{}); !lostAt.IsZero() {
-			// Log at warning level, so that any log that shows the outage also shows its end.
-			c.logger().Warn().Fields(server).Dur("after", time.Since(lostAt).Round(time.Millisecond)).Msg("NATS is back")
+		if o := c.takeOutage(); o.leave() {
+			c.logger().Info().Fields(server).Dur("after", time.Since(o.began).Round(time.Millisecond)).Msg("NATS is back")
 		}
 	}))
+	nc.SetClosedHandler(runBefore(nc.ClosedHandler(), func() { c.takeOutage().leave() }))
 }
 
-func (c *connLog) swapLostAt(t time.Time) time.Time {
+// noteLoss reports whether the connection is the first to meet an outage. One that logs no warnings does not count.
+func (c *connLog) noteLoss(address string) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	t, c.lostAt = c.lostAt, t
-	return t
+	if c.outage == nil && c.log.GetLevel() <= zerolog.WarnLevel {
+		c.outage, first = joinOutage(address)
+	}
+	return first
+}
+
+func (c *connLog) takeOutage() *outage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	o := c.outage
+	c.outage = nil
+	return o
 }
 
 func runBefore(next nats.ConnHandler, first func()) nats.ConnHandler {
@@ -126,7 +136,7 @@ func (f *connectWatcher) watch(o *nats.Options) {
 	o.ClosedCB = runBefore(o.ClosedCB, func() { f.stop() })
 	o.ConnectedCB = runBefore(o.ConnectedCB, func() {
 		if f.stop() {
-			f.log.logger().Warn().Fields(f.server).Msg("NATS is connected now")
+			f.log.logger().Info().Fields(f.server).Msg("NATS is connected now")
 		}
 	})
 }

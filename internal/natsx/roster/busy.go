@@ -2,14 +2,14 @@ package roster
 
 import "time"
 
-// BusyAfter is how long a handler may run before its process reports it.
-const BusyAfter = 90 * time.Second
+// BusyAfter is how long a handler may run before its process reports it. The report must arrive before anybody takes the
+// run for a stall.
+const BusyAfter = 45 * time.Second
 
 // Busy describes a subscription's handlers that have run for [BusyAfter] in a [Process], within their Timeout. It is
 // reported and expires in the same way as [Hung].
 type Busy struct {
 	Subscription string    `json:"subscription"`
-	Full         bool      `json:"full,omitempty"` // they take all of the process's slots
-	EventID      string    `json:"eventId"`        // the event of the oldest handler
-	Since        time.Time `json:"since"`          // when that handler started, by the process's clock
+	EventID      string    `json:"eventId"` // the event of the oldest handler
+	Since        time.Time `json:"since"`   // when that handler started, by the process's clock
 }

@@ -31,7 +31,8 @@ type Process struct {
 	CanRecall     bool               `json:"canRecall,omitempty"`    // answers calls for the messages that it holds; false before 0.3
 	Hung          []Hung             `json:"hung,omitempty"`
 	Starved       []Starved          `json:"starved,omitempty"`
-	Busy          []Busy             `json:"busy,omitempty"`
+	Busy          []Busy             `json:"working,omitempty"`
+	FormerBusy    []Busy             `json:"busy,omitempty"` // from release 0.5, whose servers call each entry a stall
 
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`

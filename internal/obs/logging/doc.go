@@ -1,3 +1,3 @@
-// Package logging holds the logging rules that all jetmesh packages share: the default logger, the level of retry
-// warnings, the limit on repeated handler failures ([FailureLimiter]), and a bridge from zerolog to log/slog.
+// Package logging holds the logging rules that all jetmesh packages share: which logger a call gets ([From]), the level of
+// retry warnings, the limit on repeated handler failures ([FailureLimiter]), and a bridge from zerolog to log/slog.
 package logging

@@ -12,6 +12,7 @@ import (
 
 const (
 	summaryInterval = 30 * time.Second
+	manyRepeats     = 5   // fewer between two summaries may be chance
 	maxKinds        = 100 // bounds memory and log volume when every error text differs
 )
 
@@ -21,12 +22,14 @@ type Failure struct {
 	Consumer     string
 	Type         string
 	ID           string // event id or command id
+	Attempt      int
 	Code, Text   string
 }
 
 // kind returns the failure without the parts that differ from event to event.
 func (f Failure) kind() Failure {
 	f.ID = ""
+	f.Attempt = 0
 	f.Text = errorgroup.Pattern(f.Text)
 	return f
 }
@@ -43,8 +46,9 @@ type FailureLimiter struct {
 }
 
 type repeats struct {
-	count int
-	last  Failure
+	count   int
+	retried bool // a retry is among them
+	last    Failure
 }
 
 // First reports whether the caller should log the failure. If not, the next summary counts it.
@@ -66,6 +70,7 @@ func (fl *FailureLimiter) First(f Failure) bool {
 		seen = &fl.overflow
 	}
 	seen.count++
+	seen.retried = seen.retried || f.Attempt > 1
 	seen.last = f
 	return false
 }
@@ -98,8 +103,12 @@ func (fl *FailureLimiter) summarise() {
 			delete(fl.kinds, kind)
 			continue
 		}
-		fl.Log.Warn().EmbedObject(seen).Msg("handler keeps failing")
-		seen.count = 0
+		if seen.retried || seen.count >= manyRepeats {
+			fl.Log.Warn().EmbedObject(seen).Msg("handler keeps failing")
+		} else {
+			fl.Log.Info().EmbedObject(seen).Msg("handler failed a few more first attempts")
+		}
+		*seen = repeats{}
 	}
 	if fl.overflow.count > 0 {
 		fl.Log.Warn().EmbedObject(&fl.overflow).Msg("handlers fail with too many different errors to log each")

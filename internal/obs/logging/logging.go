@@ -1,14 +1,11 @@
 package logging
 
 import (
-	"errors"
 	"io"
 	"os"
 	"reflect"
 	"time"
 
-	"github.com/nats-io/nats.go"
-	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 )
 
@@ -30,15 +27,4 @@ func Default() zerolog.Logger {
 		out = zerolog.ConsoleWriter{Out: out, TimeFormat: time.TimeOnly, NoColor: true}
 	}
 	return zerolog.New(out).Level(zerolog.WarnLevel).With().Timestamp().Logger()
-}
-
-// Retry starts a warning about work that failed and will be retried. If the cause is a lost NATS connection the
-// entry has debug level: the mesh logs the outage once, and every loop would repeat it each second.
-func Retry(log zerolog.Logger, err error) *zerolog.Event {
-	for _, away := range []error{nats.ErrReconnectBufExceeded, nats.ErrDisconnected, nats.ErrConnectionReconnecting, jetstream.ErrServerShutdown} {
-		if errors.Is(err, away) {
-			return log.Debug().Err(err)
-		}
-	}
-	return log.Warn().Err(err)
 }

@@ -25,6 +25,8 @@ var Private = sibling.Outbox.(interface {
 	ContextHeaders(client any) travel.List
 	// BeforeHandler calls the functions of [outbox.Client.WithBeforeHandler].
 	BeforeHandler(ctx context.Context, client, tx any) error
+	// Advised lets a test kit that owns the client's database get the advice of a call.
+	Advised(ctx context.Context, client any) context.Context
 	// Plain is the untyped form of [Plain].
 	Plain(client any) any
 })

@@ -47,7 +47,9 @@ type DB[Tx any] struct {
 	model  atomic.Pointer[readmodel.Model] // nil unless the consumer has outbox.OnReset
 	inbox  atomic.Pointer[string]
 	outage atomic.Pointer[string] // why Postgres is out of reach; nil if it is not
-	wrote  atomic.Bool
+
+	warnedAt atomic.Pointer[time.Time] // of a database that refuses the handlers
+	wrote    atomic.Bool
 }
 
 // Bind gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other

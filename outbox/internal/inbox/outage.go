@@ -10,7 +10,9 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 )
@@ -44,21 +46,32 @@ func (db *DB[Tx]) noteOutage(ctx context.Context, err error) bool {
 		return false
 	}
 	db.outage.Store(new(lasterror.Text(err)))
+	log := *logging.Configured(ctx)
+	if !pgoutage.Note(log, db.Home, err) && db.mayWarn() {
+		log.Warn().Str("error", lasterror.Text(err)).Msg("transactional handlers cannot use their database; their events wait")
+	}
 	return true
+}
+
+// mayWarn is true once a minute.
+func (db *DB[Tx]) mayWarn() bool {
+	last := db.warnedAt.Load()
+	return (last == nil || time.Since(*last) >= time.Minute) && db.warnedAt.CompareAndSwap(last, new(time.Now()))
 }
 
 // awaitBegin begins a transaction. While Postgres is out of reach it tries again, until ctx ends.
 func (db *DB[Tx]) awaitBegin(ctx context.Context) (Transaction[Tx], error) {
 	for try := 1; ; try++ {
 		t, err := db.Begin(ctx)
-		if err == nil && db.Outage() != "" { // a pooler accepts connections without Postgres, and BEGIN may be unsent
+		checked := err == nil && db.Outage() != ""
+		if checked { // a pooler accepts connections without Postgres, and BEGIN may be unsent
 			if _, err = t.AnyDriver().Exec(ctx, `select 1`); err != nil {
 				_ = t.Rollback(ctx)
 			}
 		}
 		if !db.noteOutage(ctx, err) {
-			if ctx.Err() == nil {
-				db.outage.Store(nil)
+			if ctx.Err() == nil && db.outage.Swap(nil) != nil && checked {
+				pgoutage.End(*logging.Configured(ctx), db.Home)
 			}
 			return t, err
 		}

@@ -173,11 +173,8 @@ func (r *Relay) reportSchedule(d *dueSchedule) {
 	if d.Skipped > 0 && !d.wasSkipping {
 		r.log.Info().Str("name", d.Name).Str("event_id", cmp.Or(d.LastID, d.previousID)).Msg("a recurring event skips its times while its latest event is unsettled")
 	}
-	key := [2]string{d.Name, d.timing.Cron}
 	if d.Problem != "" {
 		r.log.Warn().Str("name", d.Name).Str("problem", d.Problem).Msg("a recurring event is wrong, and makes no events")
-	} else if !r.misleading[key] && recurring.WarnIfMisleading(&r.log, d.Name, d.timing.Cron) {
-		r.misleading[key] = true
 	}
 }
 

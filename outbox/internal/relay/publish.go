@@ -9,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/natsx/natsconn"
@@ -109,7 +108,7 @@ func (p *publisher) earlierInFlight(it *item) bool {
 func (p *publisher) publish(ctx context.Context, it *item) error {
 	it.ordered = p.routes.inOrder(it.event.Consumer)
 	p.flagUnowned(it)
-	store.WarnOfTenantHeader(&it.event, func() *zerolog.Logger { return &p.s.log }) // for writers in SQL
+	store.WarnOfTenantHeader(ctx, &it.event) // for writers in SQL
 	switch {
 	case it.isReplay() && it.event.Generation > 0:
 		it.msgID = p.replayID(it)

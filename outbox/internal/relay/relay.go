@@ -15,8 +15,9 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/ownpool"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
@@ -72,10 +73,9 @@ type Relay struct {
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
-	schemaValid atomic.Bool        // a session has checked the schema's version
-	scheduling  atomic.Bool        // a session's scheduleLoop is running
-	recurring   sync.Mutex         // held while recurring events are made, so that a recovery overlooks none
-	misleading  map[[2]string]bool // the names and expressions that were logged; guarded by recurring
+	schemaValid atomic.Bool // a session has checked the schema's version
+	scheduling  atomic.Bool // a session's scheduleLoop is running
+	recurring   sync.Mutex  // held while recurring events are made, so that a recovery overlooks none
 
 	publishFailures failureStreak
 	restarts, sends lasterror.Streak                   // failed sessions, and failed publishes of any kind
@@ -97,7 +97,6 @@ type relayStats struct {
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
 	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
-	r.misleading = map[[2]string]bool{}
 	r.usePool(db)
 	return r
 }
@@ -139,6 +138,8 @@ func (r *Relay) Logger() *zerolog.Logger { return &r.log }
 
 // Run starts a new session after each failure, with backoff, until ctx ends or an error needs an operator.
 func (r *Relay) Run(ctx context.Context) error {
+	ctx, stopAdvice := advice.Receive(ctx, r.log)
+	defer stopAdvice()
 	own, release, err := ownpool.OpenAtMost(r.appPool, r.tuning.MaxConns)
 	if err != nil {
 		return fmt.Errorf("outbox: start the relay: %w", err)
@@ -169,7 +170,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			b.Pause = 2 * time.Second
 			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
 		} else {
-			logging.Retry(r.log, err).Dur("pause", b.Pause).Msg("relay restarting")
+			pgoutage.Retry(r.log, r.appPool, err).Dur("pause", b.Pause).Msg("relay restarting")
 		}
 	}
 	return nil
@@ -185,6 +186,7 @@ func (r *Relay) validate(ctx context.Context) error {
 	if err := conn.Ping(ctx); err != nil {
 		return fmt.Errorf("connect to Postgres: %w", err)
 	}
+	pgoutage.End(r.log, r.appPool)
 	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/mesh"
 )
@@ -23,7 +23,7 @@ func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
 		return r.log.Error().Err(err).Str("subject", denied.Subject)
 	}
 	if level == zerolog.WarnLevel {
-		return logging.Retry(r.log, err)
+		return pgoutage.Retry(r.log, r.appPool, err)
 	}
 	return r.log.WithLevel(level).Err(err)
 }

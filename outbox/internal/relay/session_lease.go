@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/engine/traffic"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -128,7 +129,7 @@ func (l *lease) renewLoop(ctx context.Context) error {
 		case errors.Is(err, errLeaseLost) || !l.valid():
 			return errLeaseLost
 		default:
-			l.relay.log.Warn().Err(err).Msg("cannot renew the relay's lease, retrying")
+			pgoutage.Retry(l.relay.log, l.relay.appPool, err).Msg("cannot renew the relay's lease, retrying")
 		}
 	}
 	return nil

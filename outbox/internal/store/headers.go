@@ -1,15 +1,14 @@
 package store
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/rs/zerolog"
-
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/subscribers"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
 	"jetmesh/mesh"
 )
@@ -42,10 +41,10 @@ const SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, 
 
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.
-func WarnOfTenantHeader(e *mesh.Event, log func() *zerolog.Logger) {
+func WarnOfTenantHeader(ctx context.Context, e *mesh.Event) {
 	for name := range e.Headers {
-		if strings.EqualFold(name, TenantHeader) && name != TenantHeader && e.Headers[TenantHeader] == "" && logging.IsNew(TenantHeader, e.Type) {
-			log().Warn().Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
+		if strings.EqualFold(name, TenantHeader) && name != TenantHeader && e.Headers[TenantHeader] == "" {
+			advice.TenantHeader.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
 		}
 	}
 }

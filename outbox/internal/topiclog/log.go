@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/tuning"
-	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/pgrights"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
@@ -275,7 +275,7 @@ func (l *Log) logFailure(ctx context.Context, task string, err error) bool {
 	if _, denied := errors.AsType[*mesh.PermissionError](err); denied || pgrights.DescribeDenial(err) != "" {
 		l.Logger.Error().Err(err).Str("task", task).Msg("published events wait: the relay's user lacks a permission")
 	} else {
-		logging.Retry(l.Logger, err).Str("task", task).Msg("work on topics failed, retrying")
+		pgoutage.Retry(l.Logger, l.DB.Pool, err).Str("task", task).Msg("work on topics failed, retrying")
 	}
 	return true
 }

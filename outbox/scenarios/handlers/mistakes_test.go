@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
@@ -170,13 +171,14 @@ func TestWriterIsWarnedOfATenantHeaderInAnotherCase(t *testing.T) {
 	meshtest.Await(t, "the relay's warning", func() bool { return relay.Has("no tenant's webhook", "sql."+e.Type) })
 }
 
-func TestInTxInATransactionalHandlerWarnsOnlyOnItsDatabase(t *testing.T) {
+func TestInTxInATransactionalHandlerWarnsOnlyInATestKitAndOnItsDatabase(t *testing.T) {
 	t.Parallel()
 	env, consumer := meshtest.New(t), fmt.Sprint("c", time.Now().UnixNano()) // a process warns once of each subscription
 	own, foreign, elsewhere := new(logtest.Log), new(logtest.Log), pgtest.Pool(t, meshtest.Migrate)
 	env.Handle(outbox.OnceRaw(env.Pool, consumer, mesh.AnyType, func(ctx context.Context, _ pgx.Tx, _ mesh.Delivery[[]byte]) error {
 		nothing := func(pgx.Tx) error { return nil }
-		return errors.Join(outbox.InTx(zerolog.New(foreign).WithContext(ctx), elsewhere, nothing), outbox.InTx(zerolog.New(own).WithContext(ctx), env.Pool, nothing))
+		inKit := func(log *logtest.Log) context.Context { return (&advice.Test{Log: zerolog.New(log)}).Context(ctx) }
+		return errors.Join(outbox.InTx(zerolog.New(foreign).WithContext(ctx), env.Pool, nothing), outbox.InTx(inKit(foreign), elsewhere, nothing), outbox.InTx(inKit(own), env.Pool, nothing))
 	}))
 	env.Relay(outbox.RelayConfig{})
 	env.AwaitStatus(env.Write(meshtest.Event(consumer))[0].Row.ID, outbox.StatusDispatched)
@@ -381,7 +383,7 @@ func TestMistakesThatLoseWorkAreLogged(t *testing.T) {
 	env.Handle(slow,
 		mesh.HandleBatch(mesh.RawRoute("hasty", mesh.AnyType), func(_ context.Context, b mesh.Batch[[]byte]) error { returned <- b; return nil }),
 		outbox.Handle(box, mesh.RawRoute("orders", mesh.AnyType), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-			_, err := box.Write(env.Log.WithContext(ctx), tx, mesh.Event{
+			_, err := box.Write(ctx, tx, mesh.Event{
 				Consumer: d.Consumer, Type: d.Type, AggregateType: d.AggregateType, AggregateID: d.AggregateID, IdempotencyKey: d.IdempotencyKey, Payload: d.Data})
 			return err
 		}))

@@ -64,8 +64,8 @@ func TestOutageOfTheHandlersDatabaseCostsNoAttempt(t *testing.T) {
 	release()
 	env.Write(meshtest.Event("single"))
 	spent := func() int { return scan[int](t, env, `select sum(retry_count) from mesh.outbox`) }
-	meshtest.Await(t, "a warning from each subscription", func() bool {
-		return strings.Count(log.String(), "transactional handlers cannot use their database") >= 4 || spent() > 0
+	meshtest.Await(t, "a warning for each pool", func() bool {
+		return strings.Count(log.String(), "Postgres is away") >= 3 || spent() > 0
 	})
 	if err := server.Restart(t.Context()); err != nil {
 		t.Fatal(err)

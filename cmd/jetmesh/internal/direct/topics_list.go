@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
 )
@@ -60,43 +58,7 @@ func withHealth(list topics.Listing, health map[string]subhealth.Health) any {
 			items[i].Subscribers = append(items[i].Subscribers, subscriber{s, subhealth.OfSubscriber(&s, &t, list.Outboxes, health)})
 		}
 	}
-	result := map[string]any{"items": items, "outboxes": list.Outboxes}
-	if warnings := misspellingWarnings(unpublished(list)); len(warnings) > 0 {
-		result["warnings"] = warnings
-	}
-	return result
-}
-
-// unpublished returns, by consumer, the subscribed types that have had no event.
-func unpublished(list topics.Listing) map[string][]subscribers.Unpublished {
-	if slices.ContainsFunc(list.Outboxes, func(o topics.Outbox) bool { return o.OmittedTypes > 0 }) {
-		return nil
-	}
-	published, types := map[string]bool{}, map[string][]string{}
-	for _, t := range list.Topics {
-		if t.Published > 0 {
-			published[t.Type] = true
-		}
-		for _, s := range t.Subscribers {
-			types[s.Consumer] = append(types[s.Consumer], t.Type)
-		}
-	}
-	found := map[string][]subscribers.Unpublished{}
-	for consumer := range types {
-		found[consumer] = subscribers.FindUnpublished(consumer, types[consumer], published)
-	}
-	return found
-}
-
-func misspellingWarnings(found map[string][]subscribers.Unpublished) (lines []string) {
-	for _, consumer := range slices.Sorted(maps.Keys(found)) {
-		for _, u := range found[consumer] {
-			if u.Meant != "" {
-				lines = append(lines, fmt.Sprintf("Warning: %s subscribes to %s, which no outbox has published; did you mean %s?", consumer, u.Type, u.Meant))
-			}
-		}
-	}
-	return lines
+	return map[string]any{"items": items, "outboxes": list.Outboxes}
 }
 
 func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
@@ -108,9 +70,6 @@ func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.H
 	}
 	if slices.ContainsFunc(list.Topics, func(t topics.Topic) bool { return len(t.Subscribers) > 0 }) {
 		err = cmp.Or(err, printLines(w, ""), printSubscribers(w, list, health))
-	}
-	for _, warning := range misspellingWarnings(unpublished(list)) {
-		err = cmp.Or(err, printLines(w, "", operate.Printable(warning)))
 	}
 	for _, o := range list.Outboxes {
 		if o.Stale {
@@ -148,7 +107,6 @@ func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhea
 		header = append(header, "STATE")
 	}
 	table := operate.NewTable(w, append(header, "HEALTH")...)
-	awaited := unpublished(list)
 	for _, t := range list.Topics {
 		for _, s := range t.Subscribers {
 			var start any = s.Start
@@ -157,8 +115,7 @@ func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhea
 			}
 			row := []any{t.Type, s.Consumer, start, s.Lag, s.Waiting}
 			if piped {
-				misspelt := slices.ContainsFunc(awaited[s.Consumer], func(u subscribers.Unpublished) bool { return u.Type == t.Type && u.Meant != "" })
-				row = append(row, subscriberState(s, misspelt))
+				row = append(row, subscriberState(s))
 			}
 			table.Row(append(row, operate.Health(operate.APIHealth(subhealth.OfSubscriber(&s, &t, list.Outboxes, health))))...)
 		}
@@ -167,7 +124,7 @@ func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhea
 }
 
 // subscriberState describes a subscriber's state by the first problem that an operator would have to fix.
-func subscriberState(s topics.Subscriber, misspelt bool) string {
+func subscriberState(s topics.Subscriber) string {
 	switch {
 	case s.Stopped == topics.StoppedRebuilding:
 		return "rebuilding"
@@ -183,8 +140,6 @@ func subscriberState(s topics.Subscriber, misspelt bool) string {
 		return "stopped: copying fails"
 	case s.Lag > 0:
 		return "catching up"
-	case misspelt:
-		return "unknown type"
 	}
 	return "live"
 }

@@ -16,6 +16,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -81,7 +82,7 @@ func runAdmin(ctx context.Context, s *settings.Settings, r *roleSet, pool *pgxpo
 		return err
 	}
 	if r.admin.backupKey == "" {
-		log.Warn().Msg("secrets of webhook endpoints and rules are not copied to Postgres: there is no backup key")
+		advice.NoBackupKey.Warn(&log).Msg("secrets of webhook endpoints and rules are not copied to Postgres: there is no backup key")
 	}
 	var await func(context.Context) error
 	connect := func() (nc *nats.Conn, err error) {

@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -36,7 +37,7 @@ func NewWebhooks(s *settings.Settings, w *WebhookSettings, nc *nats.Conn, cfg me
 	senders := &Webhooks{runner: runner, config: config}
 	if !w.enabled {
 		if config.Endpoint.URL != "" || len(config.Endpoints) > 0 {
-			cfg.Logger.Warn().Msg("configured webhook endpoints get no events: --webhook-enabled is off")
+			advice.WebhooksOff.Warn(&cfg.Logger).Msg("configured webhook endpoints get no events: --webhook-enabled is off")
 		}
 		return senders, nil
 	}

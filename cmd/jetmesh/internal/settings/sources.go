@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/spelling"
 )
 
@@ -135,6 +136,8 @@ func configPath(root *cobra.Command, env map[string]string) string {
 func isForeignVariable(name, value string) bool {
 	switch rest := strings.TrimPrefix(name, VariablePrefix); {
 	case strings.HasPrefix(rest, "TEST_"), strings.HasSuffix(rest, "_PASSWORD"): // variables for tests, and passwords for nats.conf
+		return true
+	case name == advice.Variable: // the libraries read it
 		return true
 	case strings.HasSuffix(rest, "_PORT"): // Kubernetes sets NAME_PORT=tcp://… for each Service
 		return strings.HasPrefix(value, "tcp://") || strings.HasPrefix(value, "udp://")

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/text/input"
 )
 
@@ -15,7 +16,7 @@ import (
 // look like one. origin names the setting; the value is not logged.
 func WarnOfVariable(log zerolog.Logger, origin, value string) {
 	if input.HasVariable(value) {
-		log.Warn().Str("setting", origin).Msg("a setting seems to hold a variable, but is taken literally: give the value itself")
+		advice.LiteralVariable.Warn(&log).Str("setting", origin).Msg("a setting seems to hold a variable, but is taken literally: give the value itself")
 	}
 }
 

@@ -1,4 +1,4 @@
-package subscribers
+package spelling
 
 import "testing"
 
@@ -24,8 +24,7 @@ func TestOnlyALikelySlipResemblesAPublishedType(t *testing.T) {
 		{"order.placed.eu", "order.placed.us"}:   false,
 		{"invoice.created", "shipment.returned"}: false,
 	} {
-		found := FindUnpublished("mail", []string{pair[1]}, map[string]bool{pair[0]: true})
-		if got := found[0].Meant != ""; got != slip {
+		if got := ClosestType(pair[1], map[string]bool{pair[0]: true}) != ""; got != slip {
 			t.Errorf("%s resembles %s: got %t, want %t", pair[1], pair[0], got, slip)
 		}
 	}

@@ -1,0 +1,40 @@
+package advice
+
+// A Code names one kind of advice. Users keep codes in their settings, so never rename one.
+type Code string
+
+// The codes, which docs/reference/advice.md explains.
+const (
+	BatchFailLate      Code = "batch-fail-late"
+	BatchFailNil       Code = "batch-fail-nil"
+	BatchHeader        Code = "batch-header"
+	ConvertedField     Code = "converted-field"
+	CronExpression     Code = "cron-expression"
+	DurationUnit       Code = "duration-unit"
+	EndpointFilter     Code = "endpoint-filter"
+	FairHeader         Code = "fair-header"
+	HandlerTransaction Code = "handler-transaction"
+	KeyReused          Code = "key-reused"
+	LargeBaggage       Code = "large-baggage"
+	LateSuccess        Code = "late-success"
+	LeafPayload        Code = "leaf-payload"
+	LiteralVariable    Code = "literal-variable"
+	LostValue          Code = "lost-value"
+	MissingSagaRelay   Code = "missing-saga-relay"
+	NoBackupKey        Code = "no-backup-key"
+	OwnEvent           Code = "own-event"
+	RenamedField       Code = "renamed-field"
+	ReplacedSchedule   Code = "replaced-schedule"
+	RetriesDiffer      Code = "retries-differ"
+	ReusedAggregate    Code = "reused-aggregate"
+	SeveralDatabases   Code = "several-databases"
+	SeveralOutboxes    Code = "several-outboxes"
+	SeveralServices    Code = "several-services"
+	SingleConnection   Code = "single-connection"
+	SmallPool          Code = "small-pool"
+	TenantHeader       Code = "tenant-header"
+	TooOldToUndo       Code = "too-old-to-undo"
+	UnlistedTenant     Code = "unlisted-tenant"
+	WebhooksOff        Code = "webhooks-off"
+	WrittenOnly        Code = "written-only"
+)
