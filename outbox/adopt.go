@@ -8,8 +8,14 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/identity"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -25,7 +31,7 @@ type Adoption struct {
 	Source string
 	Kept   bool     // true if the outbox keeps the original's source id
 	Takes  []string // source ids whose outcomes, records and dead letters this outbox takes over; empty if there is nothing to adopt
-	was    outboxIdentity
+	was    identity.Outbox
 	former []string // value of the column meta.former_sources after the adoption
 }
 
@@ -53,35 +59,35 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	if err != nil {
 		return Adoption{}, err
 	}
-	was, err := o.schema().identity(ctx, o.db())
+	was, err := identity.Read(ctx, o.db(), o.schema())
 	if err != nil {
 		return Adoption{}, err
 	}
-	is := was.sources()
-	a := Adoption{Source: was.source, Kept: was.copied && len(is.Original) > 0, was: was}
+	is := Sources(was.Sources())
+	a := Adoption{Source: was.Source, Kept: was.Moved && len(is.Original) > 0, was: was}
 	for _, id := range slices.Concat(is.Original, further) {
 		if !is.Owns(id) && !slices.Contains(a.Takes, id) {
 			a.Takes = append(a.Takes, id)
 		}
 	}
-	lost, err := o.lostSources(ctx, was)
+	lost, err := was.Lost(ctx, o.Mesh)
 	if err != nil {
 		return Adoption{}, err
 	}
 	a.Takes = append(a.Takes, lost...)
-	a.Kept = a.Kept || slices.Contains(lost, was.source)
+	a.Kept = a.Kept || slices.Contains(lost, was.Source)
 	if !a.Needed() {
 		return a, nil
 	}
-	if was.copied && !a.Kept {
+	if was.Moved && !a.Kept {
 		return Adoption{}, &AdoptionError{a.Takes[0], "no relay has worked on this outbox yet: start one, then adopt"}
 	}
 	if err := o.requireInactive(ctx, a.Takes); err != nil {
 		return Adoption{}, err
 	}
-	a.former = slices.Clone(was.former)
+	a.former = slices.Clone(was.Former)
 	for _, id := range a.Takes {
-		if id == was.source || slices.Contains(was.former, id) {
+		if id == was.Source || slices.Contains(was.Former, id) {
 			continue
 		}
 		if !slices.Contains(is.Original, id) {
@@ -95,6 +101,60 @@ func (o Operator) Adoption(ctx context.Context, further ...string) (Adoption, er
 	return a, nil
 }
 
+// requireInactive returns an error if a relay is reading the outcomes of any of the source ids.
+func (o Operator) requireInactive(ctx context.Context, ids []string) error {
+	for _, id := range ids {
+		seen, err := natsconn.Of(o.Mesh.JetStream()).ObserveDurable(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
+		if err != nil {
+			return err
+		}
+		if seen.Pulled {
+			return &AdoptionError{id, "its relay is active, so the original is in use: stop that relay permanently, then try again in 5 s. " +
+				"If both databases stay in use there is nothing to adopt: run `jetmesh outbox detach` on a clone, or start it with `jetmesh serve --adopt-copy`"}
+		}
+	}
+	return nil
+}
+
+// requireSharedEvents checks a source id that the operator named. It returns an error if the mesh does not know the id,
+// or if no event in the id's oldest outcome message has a row here, which means that the id is another outbox's.
+func (o Operator) requireSharedEvents(ctx context.Context, id string) error {
+	names := o.Mesh.Names
+	stream, err := o.Mesh.JetStream().Stream(ctx, names.OutcomesStream())
+	if err != nil {
+		return fmt.Errorf("outbox: open stream %s: %w", names.OutcomesStream(), err)
+	}
+	_, err = stream.Consumer(ctx, names.OutcomesDurable(id))
+	if errors.Is(err, jetstream.ErrConsumerNotFound) {
+		return &AdoptionError{id, "no outbox of that id has had a relay on this mesh; `jetmesh doctor` lists the outboxes with unread outcomes"}
+	}
+	if err != nil {
+		return fmt.Errorf("outbox: look up durable %s: %w", names.OutcomesDurable(id), err)
+	}
+	oldest, err := streamread.First(ctx, stream, names.OutcomeSubject(id), 1)
+	if oldest == nil {
+		return err
+	}
+	batch, err := wire.ParseOutcomes(oldest.Data)
+	if err != nil {
+		return fmt.Errorf("outbox: read the outcomes of %s: %w", id, err)
+	}
+	var events []string
+	for i := range batch.Outcomes {
+		if id := batch.Outcomes[i].EventID; store.CheckUUID("id", id) == nil {
+			events = append(events, id)
+		}
+	}
+	var known bool
+	if err := o.db().QueryRow(ctx, o.schema().SQL(`select exists (select from {{schema}}.outbox where id = any($1::uuid[]))`), events).Scan(&known); err != nil {
+		return fmt.Errorf("outbox: look for the events of %s: %w", id, err)
+	}
+	if !known {
+		return &AdoptionError{id, "the id belongs to another outbox: its waiting outcomes match no event of this outbox"}
+	}
+	return nil
+}
+
 // Adopt carries out an [Adoption]. The active relay restarts within seconds to apply it, and relays refuse the original
 // from then on. Adopt fails if the outbox's ids have changed since [Operator.Adoption].
 func (o Operator) Adopt(ctx context.Context, a Adoption) error {
@@ -102,18 +162,13 @@ func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 		return nil
 	}
 	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Options, func(tx pgx.Tx) error {
-		// Raising the epoch ends the active relay's session. No relay can take the lease until it expires.
-		var home string
-		err := tx.QueryRow(ctx, o.schema().SQL(`
-			update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
-			where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[] returning home`),
-			a.former, a.was.source, a.was.home, a.was.former, a.was.original).Scan(&home)
+		home, err := a.was.Adopt(ctx, tx, o.schema(), a.former)
 		if err != nil {
 			return err
 		}
 		// Before the commit, because a repeated adoption would find nothing to do.
 		for _, id := range a.Takes {
-			if err := o.noteHome(ctx, id, a.was.home, home); err != nil {
+			if err := o.noteHome(ctx, id, a.was.Home, home); err != nil {
 				return err
 			}
 		}
@@ -126,4 +181,28 @@ func (o Operator) Adopt(ctx context.Context, a Adoption) error {
 		return fmt.Errorf("outbox: adopt: %w", err)
 	}
 	return nil
+}
+
+// noteHome notes that the database home has taken a source id from the database was, and from the one whose relay last
+// worked under the id.
+func (o Operator) noteHome(ctx context.Context, id, was, home string) error {
+	replaced := []string{was}
+	durable, err := o.Mesh.JetStream().Consumer(ctx, o.Mesh.Names.OutcomesStream(), o.Mesh.Names.OutcomesDurable(id))
+	if err == nil {
+		last, _ := relay.RecordedHome(durable.CachedInfo().Config.Metadata)
+		replaced = append(replaced, last)
+	} else if !errors.Is(err, jetstream.ErrConsumerNotFound) && !errors.Is(err, jetstream.ErrStreamNotFound) {
+		return fmt.Errorf("look up the durable of %s: %w", id, err)
+	}
+	return identity.NoteAdoption(ctx, o.Mesh, id, home, replaced)
+}
+
+// AdoptCopy lets the relays of a copy run beside the original, under a new source id. They then send the waiting
+// events and compensate the running sagas that were copied. It reports false and changes nothing if the database is not
+// a copy. See also [Operator.Adopt].
+func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {
+	if err := s.RefuseCopy(ctx, pool); !errors.Is(err, ErrCopy) {
+		return false, err
+	}
+	return identity.TakeNewSource(ctx, readcommitted.DB{Pool: pool}, s)
 }

@@ -135,10 +135,14 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 			return DeadReplay{}, err
 		}
 	}
+	checked, err := o.checkForDeadLetter(ctx, &s, interrupted)
+	if err != nil {
+		return DeadReplay{}, err
+	}
 	next := cmp.Or(rec, firstRecord(&letter.Event, s.Name, letter.RetryCount, retries, now))
 	if !interrupted {
 		next = nextRecord(OpReplay, *next, row.Generation, a, now)
-		switch err := o.decideAt(ctx, &s, next, revision); {
+		switch err := checked.decideAt(ctx, &s, next, revision); {
 		case errors.Is(err, mesh.ErrConflict):
 			return refuse(mesh.RecordReplaying, "")
 		case err != nil:
@@ -153,9 +157,9 @@ func (o Operator) ReplayDead(ctx context.Context, seq uint64, a Action) (DeadRep
 			return DeadReplay{}, err
 		}
 	}
-	publish := o.publishReplay
+	publish := checked.publishReplay
 	if rowLost {
-		publish = o.publishWithoutRow
+		publish = checked.publishWithoutRow
 	}
 	if err := publish(ctx, &s, letter.Event, next); err != nil {
 		return DeadReplay{}, fmt.Errorf("outbox: replay dead letter %d: %w", seq, err)
@@ -208,7 +212,7 @@ func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lo
 
 // publishWithoutRow sends a replay that an owner with HoldOnFailure runs at once. It has its own message id, because the
 // owner may have returned an earlier message of this generation.
-func (o Operator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+func (o checkedOperator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
 	e = replayOf(e, to, rec)
 	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)+"#lost")
 	msg.Header.Set(sibling.HeaderAfter, sibling.AfterNothing)

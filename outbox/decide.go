@@ -35,30 +35,27 @@ type targetState struct {
 	after  Row  // the updated row; set only if single
 }
 
-// lookUp reads each target's row, owning subscription and failure record.
-func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
+// lookUp checks the database, and reads each target's row, owning subscription and failure record.
+func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOperator, error) {
 	ids := make([]string, len(todo))
 	for i, r := range todo {
 		ids[i] = r.ID
 	}
 	rows, err := o.schema().rowsByID(ctx, o.db(), ids)
 	if err != nil {
-		return err
+		return checkedOperator{}, err
 	}
-	identity, err := o.schema().identity(ctx, o.DB)
+	checked, stored, err := o.check(ctx)
 	if err != nil {
-		return err
-	}
-	if err := o.refuseLostSources(ctx, identity); err != nil {
-		return err
+		return checkedOperator{}, err
 	}
 	owners := map[string]string{}
 	byOwner := map[string][]*targetState{}
 	for _, r := range todo {
 		row, ok := rows[r.ID]
 		r.row = row
-		r.source = identity.sources().Source
-		r.ofOriginal = identity.unadopted()
+		r.source = stored.Sources().Source
+		r.ofOriginal = stored.Unadopted()
 		r.record = nil
 		r.revision = 0
 		r.owner = ""
@@ -74,7 +71,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 		owner, known := owners[row.Consumer]
 		if !known {
 			if owner, err = o.ownerForDecision(ctx, r.op, row.Consumer); err != nil {
-				return err
+				return checkedOperator{}, err
 			}
 			owners[row.Consumer] = owner
 		}
@@ -84,12 +81,12 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 		}
 	}
 	if err := o.findSuperseded(ctx, todo); err != nil {
-		return err
+		return checkedOperator{}, err
 	}
 	for owner, all := range byOwner {
 		retries, err := o.retriesAt(ctx, owner, 0)
 		if err != nil {
-			return err
+			return checkedOperator{}, err
 		}
 		ids := make([]string, len(all))
 		for i, r := range all {
@@ -97,7 +94,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 		}
 		records, err := meshaccess.Engine(o.Mesh).Ledger.Records(ctx, owner, ids)
 		if err != nil {
-			return err
+			return checkedOperator{}, err
 		}
 		for i, r := range all {
 			r.record = records[i].Record
@@ -109,7 +106,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) error {
 			}
 		}
 	}
-	return nil
+	return checked, nil
 }
 
 func (o Operator) findSuperseded(ctx context.Context, todo []*targetState) error {
@@ -190,7 +187,7 @@ func (o Operator) admit(ctx context.Context, r *targetState, a Action, claims ma
 
 // decideOwned stores the records of events that have an owner. It returns the targets that were stored, the ones that
 // had a conflict, and the decisions to close once the rows are updated.
-func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided, again []*targetState, opened []ledger.Decision) {
+func (o checkedOperator) decideOwned(ctx context.Context, todo []*targetState) (decided, again []*targetState, opened []ledger.Decision) {
 	type group struct {
 		owner   string
 		passing bool
@@ -226,7 +223,7 @@ func (o Operator) decideOwned(ctx context.Context, todo []*targetState) (decided
 
 // storeRecords opens the decisions of one owner and stores their records. A single event's decision is stored under
 // the event's id, and the relay closes it.
-func (o Operator) storeRecords(ctx context.Context, todo []*targetState, passing bool) ([]ledger.Decision, []error) {
+func (o checkedOperator) storeRecords(ctx context.Context, todo []*targetState, passing bool) ([]ledger.Decision, []error) {
 	if r := todo[0]; r.single {
 		return nil, []error{meshaccess.Engine(o.Mesh).Ledger.Decide(ctx, r.next, r.revision)}
 	}
@@ -239,7 +236,7 @@ func (o Operator) storeRecords(ctx context.Context, todo []*targetState, passing
 
 // updateRows applies the records to their rows, in one statement where possible. all reports whether every row was
 // dealt with. again lists the targets without an owner that were changed concurrently.
-func (o Operator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
+func (o checkedOperator) updateRows(ctx context.Context, todo []*targetState) (again []*targetState, all bool) {
 	var moved []string
 	if len(todo) > 0 && !todo[0].single {
 		records := make([]*mesh.Record, len(todo))

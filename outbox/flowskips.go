@@ -34,7 +34,7 @@ from {{schema}}.outbox where id = any($1::uuid[]) and (event_type <> '` + flowst
 // tellFlows tells flows of the replies and awaited events that an operator is about to skip or mark as done. The flows
 // may be in another database, so it writes events. It runs before the decision, so that no crash can lose the report.
 // If the decision then fails, the flow gets the event itself, and forgets the report.
-func (o Operator) tellFlows(ctx context.Context, todo []*targetState) error {
+func (o checkedOperator) tellFlows(ctx context.Context, todo []*targetState) error {
 	if sibling.IsClearingAway(ctx) {
 		return nil
 	}

@@ -113,15 +113,12 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	identity, err := o.schema().identity(ctx, o.DB)
+	checked, stored, err := o.check(ctx)
 	if err != nil {
 		return done, err
 	}
-	if identity.unadopted() {
+	if stored.Unadopted() {
 		return done, fmt.Errorf("outbox: cannot give up %s: %s", u.Consumer, unadoptedReason)
-	}
-	if err := o.refuseLostSources(ctx, identity); err != nil {
-		return done, err
 	}
 	if err := o.checkNoOpenFlow(ctx, u); err != nil {
 		return done, err
@@ -131,7 +128,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		return done, err
 	}
 	if u.Before.IsZero() {
-		if done.Unsubscribed, err = o.unsubscribe(ctx, u); err != nil {
+		if done.Unsubscribed, err = checked.unsubscribe(ctx, u); err != nil {
 			return done, err
 		}
 	}
@@ -146,20 +143,20 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		return done, fmt.Errorf("outbox: skip events of %s: %w", u.Consumer, err)
 	}
 	// Failed events come last: skipping one lets the later events of its aggregate go to the handler.
-	sweep := skipSweep{Operator: o, unwanted: u, action: a, owned: owner != "", done: &done}
+	sweep := skipSweep{checkedOperator: checked, unwanted: u, action: a, owned: owner != "", done: &done}
 	firstFailed, lastFailed, err := sweep.run(ctx, 1, last, false)
 	if err == nil && firstFailed > 0 {
 		_, _, err = sweep.run(ctx, firstFailed, lastFailed, true)
 	}
 	if done.Published+done.Unpublished > 0 && check.Consumer(u.Consumer) == nil {
-		err = cmp.Or(err, o.markSkipped(ctx, u.Consumer))
+		err = cmp.Or(err, checked.markSkipped(ctx, u.Consumer))
 	}
 	return done, err
 }
 
 // A skipSweep skips the events of one call to [Operator.GiveUp].
 type skipSweep struct {
-	Operator
+	checkedOperator
 	unwanted Unwanted
 	action   Action
 	owned    bool
@@ -195,7 +192,7 @@ func (s skipSweep) run(ctx context.Context, first, last int64, withFailed bool) 
 
 // unsubscribe removes the consumer's subscriptions to published types. It gives this outbox's relay a moment to apply
 // that, because the relay would otherwise replace the skipped copies with new ones.
-func (o Operator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err error) {
+func (o checkedOperator) unsubscribe(ctx context.Context, u Unwanted) (types int64, err error) {
 	const relayWait, pollInterval = 3 * time.Second, 100 * time.Millisecond
 	if check.Consumer(u.Consumer) != nil {
 		return 0, nil // an invalid consumer name has no subscriptions, and may be an invalid bucket key

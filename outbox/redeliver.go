@@ -23,7 +23,8 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 	refuse := func(status, reason string) error {
 		return &StateError{Op: opRedeliver, EventID: id, Status: status, Reason: reason}
 	}
-	if err := o.refuseReplaced(ctx); err != nil {
+	checked, err := o.checkIfReadable(ctx)
+	if err != nil {
 		return err
 	}
 	row, _, err := o.schema().Get(ctx, o.db(), id)
@@ -69,11 +70,11 @@ func (o Operator) Redeliver(ctx context.Context, tap, id string, a Action) error
 			return refuse(next.Status, "")
 		}
 		next = nextRecord(OpReplay, *next, 0, a, now)
-		if err := o.decideAt(ctx, &s, next, revision); err != nil {
+		if err := checked.decideAt(ctx, &s, next, revision); err != nil {
 			return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 		}
 	}
-	if err := o.publishReplay(ctx, &s, row.Event, next); err != nil {
+	if err := checked.publishReplay(ctx, &s, row.Event, next); err != nil {
 		return fmt.Errorf("outbox: redeliver event %s: %w", id, err)
 	}
 	return nil

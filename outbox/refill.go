@@ -89,7 +89,8 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	if !from.Before(to) {
 		return done, fmt.Errorf("outbox: refill from %s to %s: the span is empty", from.Format(time.RFC3339), to.Format(time.RFC3339))
 	}
-	if err := o.refuseReplaced(ctx); err != nil {
+	checked, err := o.checkIfReadable(ctx)
+	if err != nil {
 		return done, err
 	}
 	s, err := meshaccess.Engine(o.Mesh).Registry.Destination(ctx, subscription)
@@ -140,7 +141,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		if len(batch) == 0 {
 			if tap {
-				err = o.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
+				err = checked.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
 			}
 			return done, err
 		}
@@ -187,7 +188,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 				return done, err
 			}
 		}
-		err = o.sendTo(ctx, &s, run, &done, events...)
+		err = checked.sendTo(ctx, &s, run, &done, events...)
 		done.OutOfOrder = done.Published > 0 && s.Durable != nil && s.Durable.Ordered
 		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)

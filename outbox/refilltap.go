@@ -30,7 +30,7 @@ func unhandledSpansWithin(t taptypes.Types, consumer string, from, to time.Time,
 // closeRefilled removes the records of a tap's missed events that a complete refill has covered: those trimmed from the
 // stream, and those skipped for lack of a handler. before is the tap's state when the refill began: types that had no
 // handler then were skipped again, so their records stay.
-func (o Operator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
+func (o checkedOperator) closeRefilled(ctx context.Context, tap, consumer string, from, to time.Time, opts RefillOptions, before taptypes.Types) error {
 	if opts.AggregateType+opts.AggregateID != "" {
 		return nil
 	}

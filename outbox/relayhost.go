@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/identity"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
 )
@@ -40,7 +41,7 @@ func (h relayHost) RefuseReplaced(ctx context.Context) error {
 }
 
 func (h relayHost) RequireMeta(ctx context.Context) error {
-	if _, err := h.op.Schema.identity(ctx, h.op.db()); errors.Is(err, pgx.ErrNoRows) {
+	if _, err := identity.Read(ctx, h.op.db(), h.op.Schema); errors.Is(err, pgx.ErrNoRows) {
 		return relay.Fatal(h.op.Schema.metaEmpty("run `jetmesh migrate up`"))
 	}
 	return nil
@@ -97,7 +98,8 @@ func (h relayHost) RecordSkips(ctx context.Context, ids []string) error {
 	for i, id := range ids {
 		todo[i] = &targetState{Replayed: &Replayed{ID: id}, op: OpSkip}
 	}
-	if err := h.op.lookUp(ctx, todo); err != nil {
+	checked, err := h.op.lookUp(ctx, todo)
+	if err != nil {
 		return err
 	}
 	now := h.op.Mesh.Now()
@@ -118,7 +120,7 @@ func (h relayHost) RecordSkips(ctx context.Context, ids []string) error {
 		byOwner[r.owner] = append(byOwner[r.owner], r)
 	}
 	for _, behind := range byOwner {
-		_, errs := h.op.storeRecords(ctx, behind, false)
+		_, errs := checked.storeRecords(ctx, behind, false)
 		if err := cmp.Or(errs...); err != nil {
 			return err
 		}

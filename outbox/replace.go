@@ -63,7 +63,8 @@ func (o Operator) Replace(ctx context.Context, id string, edit Edit, a Action) (
 
 func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action) (Row, error) {
 	r := &targetState{Replayed: &Replayed{ID: id}, op: OpReplace, wantGeneration: AnyGeneration, single: true}
-	if err := o.lookUp(ctx, []*targetState{r}); err != nil {
+	checked, err := o.lookUp(ctx, []*targetState{r})
+	if err != nil {
 		return Row{}, err
 	}
 	if isReplacement(r.record) && r.row.ReplacedBy() == "" {
@@ -100,7 +101,7 @@ func (o Operator) tryReplace(ctx context.Context, id string, edit Edit, a Action
 			return Row{}, err
 		}
 	}
-	return o.commitReplacement(ctx, r, edit.applyTo(&original), holds)
+	return checked.commitReplacement(ctx, r, edit.applyTo(&original), holds)
 }
 
 // The column duplicate_of links the original to its replacement, so programs before 0.3 show the link too.
@@ -114,7 +115,7 @@ const keepPosition = `update {{schema}}.outbox set log_position = $2, logged_at 
 // replaceTimeout bounds the transaction of a replacement.
 const replaceTimeout = time.Minute
 
-func (o Operator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event, holds bool) (Row, error) {
+func (o checkedOperator) commitReplacement(ctx context.Context, r *targetState, e mesh.Event, holds bool) (Row, error) {
 	// Once the skip is stored in NATS, the caller's cancellation must not abort the commit.
 	detached, cancel := context.WithTimeout(context.WithoutCancel(ctx), replaceTimeout)
 	defer cancel()

@@ -73,12 +73,7 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 
 // decideAt stores the record of a replay to a subscription. If the subscription is a webhook queue that is full, it
 // stores nothing and returns an error.
-func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
-	if to.Kind == mesh.KindOwner { // a tap's dead letter needs no database
-		if err := o.refuseReplaced(ctx); err != nil {
-			return err
-		}
-	}
+func (o checkedOperator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec *mesh.Record, revision uint64) error {
 	if to.Queue != nil {
 		if depths, err := hookqueue.Of(o.Mesh).Depths(ctx, to.Name); err != nil || depths.Room(to.Name) == 0 {
 			return cmp.Or(err, hookqueue.ErrFull)
@@ -88,7 +83,7 @@ func (o Operator) decideAt(ctx context.Context, to *mesh.SubscriptionState, rec 
 }
 
 // publishReplay sends an event to one subscription, in the generation of its record.
-func (o Operator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
+func (o checkedOperator) publishReplay(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
 	return o.sendTo(ctx, to, "", new(Refilled), replayOf(e, to, rec))
 }
 
@@ -104,7 +99,7 @@ func replayOf(e mesh.Event, to *mesh.SubscriptionState, rec *mesh.Record) mesh.E
 
 // sendTo publishes events to one subscription only, and counts them in done. A refill does not raise the records'
 // generation, so it passes a run name that replaces the generation in the message ids.
-func (o Operator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
+func (o checkedOperator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
 	msgs := make([]*nats.Msg, len(events))
 	for i, e := range events {
 		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)

@@ -104,7 +104,8 @@ func failAll(todo []*targetState, err error) {
 
 // tryMany makes one attempt, and returns the targets that were changed concurrently.
 func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (again []*targetState) {
-	if err := o.lookUp(ctx, todo); err != nil {
+	checked, err := o.lookUp(ctx, todo)
+	if err != nil {
 		failAll(todo, err)
 		return nil
 	}
@@ -136,12 +137,12 @@ func (o Operator) tryMany(ctx context.Context, todo []*targetState, a Action) (a
 		}
 	}
 	admitted := slices.Concat(owned, following)
-	if err := errors.Join(o.markSkippedCopies(ctx, admitted), o.tellFlows(ctx, admitted)); err != nil {
+	if err := errors.Join(checked.markSkippedCopies(ctx, admitted), checked.tellFlows(ctx, admitted)); err != nil {
 		failAll(admitted, err)
 		return nil
 	}
-	decided, again, opened := o.decideOwned(ctx, owned)
-	overtaken, all := o.updateRows(ctx, append(following, decided...))
+	decided, again, opened := checked.decideOwned(ctx, owned)
+	overtaken, all := checked.updateRows(ctx, append(following, decided...))
 	for _, d := range opened {
 		// If a decision stays open here, a relay applies and closes it later.
 		if !all || meshaccess.Engine(o.Mesh).Ledger.CloseDecision(ctx, d) != nil {

@@ -125,7 +125,7 @@ func (o Operator) RefusalsOf(ctx context.Context, op string, targets []Target) (
 	done, todo := prepareTargets(op, targets)
 	claims := map[string]error{}
 	for part := range slices.Chunk(todo, store.MaxDecisionBatch) {
-		if err := o.lookUp(ctx, part); err != nil {
+		if _, err := o.lookUp(ctx, part); err != nil {
 			return nil, err
 		}
 		for _, r := range part {

@@ -79,6 +79,7 @@ var packages = []string{
 	"internal/hookqueue",
 	"internal/flows/flowstate",
 	"internal/upkeep",
+	"internal/identity",
 	"internal/recurring",
 
 	// The outbox

@@ -60,7 +60,7 @@ func errSuperseded(op string, row Row) error {
 
 // markSkippedCopies notes the subscribers whose copies an operator is about to skip or mark as done, because a rebuild
 // would deliver those events again.
-func (o Operator) markSkippedCopies(ctx context.Context, todo []*targetState) error {
+func (o checkedOperator) markSkippedCopies(ctx context.Context, todo []*targetState) error {
 	if sibling.IsClearingAway(ctx) {
 		return nil
 	}
@@ -74,7 +74,7 @@ func (o Operator) markSkippedCopies(ctx context.Context, todo []*targetState) er
 	return o.markSkipped(ctx, consumers...)
 }
 
-func (o Operator) markSkipped(ctx context.Context, consumers ...string) error {
+func (o checkedOperator) markSkipped(ctx context.Context, consumers ...string) error {
 	if err := subscribers.Open(o.Mesh.JetStream(), o.Mesh.Names).MarkSkipped(ctx, consumers, o.Mesh.Now()); err != nil {
 		return fmt.Errorf("outbox: note the skip for later rebuilds: %w", err)
 	}

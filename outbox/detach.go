@@ -13,61 +13,6 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// ErrCopy is returned by an event relay or a saga relay that starts in a copy of a database.
-var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events, commands and sagas belong to its original:\n" +
-	"  - if it replaces the original, as after pg_upgrade or a restore, run `jetmesh outbox adopt`;\n" +
-	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +
-	"  - to do that work here as well, start once with `jetmesh serve --adopt-copy`")
-
-// unadoptedReason says why a copy may not decide about an event: both databases share its failure record.
-const unadoptedReason = "this database is a copy, and the decision would apply to its original too: " +
-	"run `jetmesh outbox adopt` if it replaces the original, or `jetmesh outbox detach` if it is a clone"
-
-// RefuseCopy returns [ErrCopy] for a restored dump, a database created from another one, or a database that went
-// through pg_upgrade or logical replication. It cannot recognise a physical copy, and recognises no copy if the user
-// may not read table meta. It accepts the copy of a database in which no relay has ever run, such as a template for
-// tests.
-func (s Schema) RefuseCopy(ctx context.Context, pool *pgxpool.Pool) error {
-	if err := s.Check(); err != nil {
-		return err
-	}
-	var moved, hadRelay bool
-	db := readcommitted.DB{Pool: pool}
-	err := db.QueryRow(ctx, s.SQL(`select home <> {{schema}}.home(), stream_created is not null from {{schema}}.meta`)).Scan(&moved, &hadRelay)
-	if moved && !hadRelay {
-		err = db.QueryRow(ctx, s.SQL(`select exists (select from {{schema}}.saga_relay where home <> {{schema}}.home())`)).Scan(&hadRelay)
-	}
-	switch {
-	case moved && hadRelay:
-		return ErrCopy
-	case err == nil, errors.Is(err, pgx.ErrNoRows): // an emptied table meta must not stop compensations
-		return nil
-	case store.SQLState(err) == "42501", store.SQLState(err) == "42P01":
-		// A missing privilege or table must not stop compensations either.
-		return nil
-	}
-	return fmt.Errorf("outbox: check whether the database is a copy: %w", err)
-}
-
-// AdoptCopy lets the relays of a copy run beside the original, under a new source id. They then send the waiting
-// events and compensate the running sagas that were copied. It reports false and changes nothing if the database is not
-// a copy. See also [Operator.Adopt].
-func (s Schema) AdoptCopy(ctx context.Context, pool *pgxpool.Pool) (adopted bool, err error) {
-	if err := s.RefuseCopy(ctx, pool); !errors.Is(err, ErrCopy) {
-		return false, err
-	}
-	const isCopy = `home <> {{schema}}.home()`
-	batch := readcommitted.NewBatch()
-	// The trigger that records the original's source id expects that a lease was taken first.
-	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where stream_created is not null and ` + isCopy))
-	batch.Queue(s.SQL(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + isCopy)).
-		Exec(func(tag pgconn.CommandTag) error { adopted = tag.RowsAffected() > 0; return nil })
-	if err := (readcommitted.DB{Pool: pool}).Send(ctx, batch); err != nil {
-		return false, fmt.Errorf("outbox: adopt the copy: %w", err)
-	}
-	return adopted, nil
-}
-
 // Detached counts the work that [Schema.Detach] has dropped.
 type Detached struct{ Events, Commands, Sagas int64 }
 
