@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"reflect"
 	"time"
+
+	"jetmesh/internal/jsonx/shape"
 )
 
 // Defaults for [Action] and [Retry].
@@ -68,7 +70,8 @@ type action struct {
 	lookup          func(ctx context.Context, k Key, r any) (answer any, err error) // nil if Action.Lookup is not set
 	compensate      func(ctx context.Context, k Key, r, answer any) error
 	decode          func(request, result []byte) (r, answer any, err error)
-	checkStored     func(request, result []byte) error
+	checkStored     func(loggedStep) error
+	requestShape    shape.Shape
 
 	forwardCall, lookupCall, compensateCall callback
 }
@@ -90,6 +93,7 @@ func (act Action[A, R, T]) erase(strict bool) (*action, error) {
 		},
 		decode:         decodeStep[R, T],
 		checkStored:    checkStoredStep[R, T],
+		requestShape:   shape.OfReader(reflect.TypeFor[R]()),
 		forwardCall:    callback{name: "Forward", timeout: timeout},
 		lookupCall:     callback{name: "Lookup", timeout: cmp.Or(act.LookupTimeout, timeout)},
 		compensateCall: callback{name: "Compensate", timeout: cmp.Or(act.CompensateTimeout, timeout)},
@@ -125,9 +129,9 @@ func decodeStep[R, T any](request, result []byte) (any, any, error) {
 }
 
 // checkStoredStep fails if a field of R or T seems to have been renamed since the step was stored.
-func checkStoredStep[R, T any](request, result []byte) error {
+func checkStoredStep[R, T any](s loggedStep) error {
 	// An answer's type often belongs to a library, and has many optional fields. Their absence is no sign of a rename.
-	return errors.Join(checkRenamed[R](request, []string{}), checkRenamed[T](result, nil))
+	return errors.Join(checkRenamed[R](s.Request, append([]string{}, s.blank...)), checkRenamed[T](s.Result, nil))
 }
 
 // check reports all mistakes in the action at once. With strict it also rejects a type R that does not survive JSON

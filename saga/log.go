@@ -33,6 +33,8 @@ type loggedStep struct {
 	State   string
 	Request json.RawMessage
 	Result  json.RawMessage // nil if the call's outcome is unknown
+
+	blank []string // the fields that Request omits because they were empty; nil before release 0.6
 }
 
 // A callOutcome is the outcome of a step's call. It is logged together with the next write, which saves a commit.

@@ -23,22 +23,20 @@ type postgresLog struct {
 const beginSaga = `
 with h as (
 	insert into {{schema}}.saga (id, name, owner, trace_id, due_at) values ($1::uuid, $2, $3, $4, now() + $5::interval) returning id
-)
-insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
+)`
 
 // The schema of release 0.1 lacks the column result, so only a saga with headers names it.
 const beginSagaWithHeaders = `
 with h as (
-	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, result) values ($1::uuid, $2, $3, $4, now() + $5::interval, $9::json) returning id
-)
-insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $6::int, $7::text, 'PENDING', $8::json from h`
+	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, result) values ($1::uuid, $2, $3, $4, now() + $5::interval, $6::json) returning id
+)`
 
 func (p *postgresLog) Begin(ctx context.Context, h sagaHeader, first loggedStep) error {
-	args := []any{h.ID, h.Name, h.Owner, h.TraceID, h.Lease, first.Seq, first.Code, nullableJSON(first.Request)}
+	args := []any{h.ID, h.Name, h.Owner, h.TraceID, h.Lease}
 	if h.undoState != "" {
-		return p.execFenced(ctx, "begin a saga", beginSagaWithHeaders, append(args, h.undoState)...)
+		return p.insertStep(ctx, "begin a saga", first, beginSagaWithHeaders, append(args, h.undoState)...)
 	}
-	return p.execFenced(ctx, "begin a saga", beginSaga, args...)
+	return p.insertStep(ctx, "begin a saga", first, beginSaga, args...)
 }
 
 // The share lock makes an append wait for a relay's uncommitted claim, so that it sees the new epoch.
@@ -47,12 +45,31 @@ with h as (
 	select id from {{schema}}.saga where id = $1::uuid and outcome = 'running' and epoch = $2 for share
 ), executed as (
 	update {{schema}}.saga_step s set state = $3, result = $4::json, error = $5, updated_at = now() from h where s.saga_id = h.id and s.seq = $6
-)
-insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, $7::int, $8::text, 'PENDING', $9::json from h`
+)`
 
 func (p *postgresLog) Append(ctx context.Context, ref sagaRef, before *callOutcome, next loggedStep) error {
-	return p.execFenced(ctx, "append a step", appendStep, ref.ID, ref.Epoch, before.State, nullableJSON(before.Result), nullIfEmpty(before.Error), before.Seq,
-		next.Seq, next.Code, nullableJSON(next.Request))
+	return p.insertStep(ctx, "append a step", next, appendStep, ref.ID, ref.Epoch, before.State, nullableJSON(before.Result), nullIfEmpty(before.Error), before.Seq)
+}
+
+const (
+	insertStep = `
+insert into {{schema}}.saga_step (saga_id, state, seq, code, request) select id, 'PENDING', $%d::int, $%d::text, $%d::json from h`
+	insertStepWithBlank = `
+insert into {{schema}}.saga_step (saga_id, state, seq, code, request, blank) select id, 'PENDING', $%d::int, $%d::text, $%d::json, $%d::text[] from h`
+)
+
+// insertStep adds a step to the saga that the clause with selects as h. Sagas also run on a schema that lacks the column
+// blank, so only a step with blank fields tries it.
+func (p *postgresLog) insertStep(ctx context.Context, what string, s loggedStep, with string, args ...any) error {
+	n := len(args)
+	args = append(args, s.Seq, s.Code, nullableJSON(s.Request))
+	if len(s.blank) > 0 {
+		err := p.execFenced(ctx, what, with+fmt.Sprintf(insertStepWithBlank, n+1, n+2, n+3, n+4), append(args, s.blank)...)
+		if !notMigrated(err) {
+			return err
+		}
+	}
+	return p.execFenced(ctx, what, with+fmt.Sprintf(insertStep, n+1, n+2, n+3), args...)
 }
 
 const commitSaga = `
@@ -110,15 +127,21 @@ func (p *postgresLog) Settle(ctx context.Context, h sagaHeader, last *callOutcom
 	return s, nil
 }
 
+// If the table lacks the column blank, that name means the outer null.
+const selectSteps = `
+select s.* from (select null::text[] as blank) absent, lateral (
+	select seq, code, state, request::text, result::text, blank from {{schema}}.saga_step where saga_id = $1::uuid
+) s order by seq`
+
 func (p *postgresLog) Steps(ctx context.Context, ref sagaRef) ([]loggedStep, error) {
-	rows, err := p.db.Query(ctx, p.schema.SQL(`select seq, code, state, request::text, result::text from {{schema}}.saga_step where saga_id = $1::uuid order by seq`), ref.ID)
+	rows, err := p.db.Query(ctx, p.schema.SQL(selectSteps), ref.ID)
 	if err != nil {
 		return nil, fmt.Errorf("saga: read the steps: %w", err)
 	}
 	steps, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (s loggedStep, err error) {
 		var request string
 		var result *string
-		err = row.Scan(&s.Seq, &s.Code, &s.State, &request, &result)
+		err = row.Scan(&s.Seq, &s.Code, &s.State, &request, &result, &s.blank)
 		s.Request = json.RawMessage(request)
 		if result != nil {
 			s.Result = json.RawMessage(*result)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/advice"
@@ -168,7 +169,7 @@ func (r *run) findRequest(ctx context.Context) (*storedRequest, error) {
 // repeat answers a request whose ID is taken. It may be another work's: works without a name share their IDs, and so do
 // units that begin with the same work.
 func (r *run) repeat(first *storedRequest) error {
-	if r.request.name != r.name() && r.isOtherWork(first.codes) {
+	if r.request.name != r.name() && r.isOtherWork(first.codes) && !compat.SagaRepeatedID.Old() {
 		return fmt.Errorf("saga: Work.ID was used by another work (saga %s, which called %q): give each work its own Work.Name, "+
 			"and add the one with the ID first to its Unit", first.id, first.codes[0])
 	}
@@ -228,15 +229,13 @@ func (s *storedRequest) fillResult(result any) error {
 const beginRequest = `
 with h as (
 	insert into {{schema}}.saga (id, name, owner, trace_id, due_at, request_id, service, result)
-	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $10::json) on conflict do nothing returning id
-)
-insert into {{schema}}.saga_step (saga_id, seq, code, state, request) select id, 1, $8::text, 'PENDING', $9::json from h`
+	values ($1::uuid, $2, $3, $4, now() + $5::interval, $6, $7, $8::json) on conflict do nothing returning id
+)`
 
 // beginRequest replaces sagaLog.Begin for a saga with a Work.ID. It returns ErrInProgress if the ID is taken.
 func (r *run) beginRequest(ctx context.Context, first loggedStep) error {
 	h := r.header
-	err := r.x.store.execFenced(ctx, "begin a saga", beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope,
-		first.Code, nullableJSON(first.Request), nullIfEmpty(h.undoState))
+	err := r.x.store.insertStep(ctx, "begin a saga", first, beginRequest, h.ID, h.Name, h.Owner, h.TraceID, h.Lease, r.request.id, r.scope, nullIfEmpty(h.undoState))
 	if errors.Is(err, ErrFenced) {
 		return ErrInProgress
 	}

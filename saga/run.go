@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
+	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
@@ -240,6 +241,9 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 		return nil, loggedStep{}, err
 	}
 	next := loggedStep{Seq: r.loggedSteps + 1, Code: r.x.actions.prefix + act.code, State: StepPending, Request: request}
+	if r.x.cfg.Log != nil {
+		next.blank = shape.DriftOf(act.requestShape, request).Missing
+	}
 	fault("append")
 	switch {
 	case r.loggedSteps > 0:

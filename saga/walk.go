@@ -110,7 +110,7 @@ var errNoHandler = errors.New("no handler: no action of this code is registered 
 
 func (w *compensator) compensate(ctx context.Context, c caller, s loggedStep) error {
 	if w.takenOver {
-		if err := c.act.checkStored(s.Request, s.Result); err != nil {
+		if err := c.act.checkStored(s); err != nil {
 			return err
 		}
 	}

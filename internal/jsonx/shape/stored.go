@@ -3,6 +3,7 @@ package shape
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -19,6 +20,9 @@ type Drift struct {
 	Surplus bool     // an empty field is stored, but not in the type
 	// optional lists the missing fields that are tagged omitempty or omitzero.
 	optional []string
+	// bools lists the missing fields of the type bool. unknownTrue means that an unknown field may hold the value of one.
+	bools       []string
+	unknownTrue bool
 }
 
 // DriftOf compares a stored value with a reader's shape.
@@ -71,6 +75,7 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 			}
 			d.value(s, value, n.Properties[name], join(path, name))
 		}
+		d.unknownTrue = d.unknownTrue || len(names) == 0 && holdsTrue(value)
 		switch {
 		case len(names) > 0:
 		case isEmpty(value):
@@ -81,9 +86,12 @@ func (d *Drift) object(s Shape, v map[string]any, n *node, path string) {
 			add(&d.Unknown, "*")
 		}
 	}
-	for name := range n.Properties {
+	for name, property := range n.Properties {
 		if !present[name] {
 			add(&d.Missing, name)
+			if field, _ := s.resolve(property); field.Type.name == boolean {
+				add(&d.bools, name)
+			}
 			if !n.requires(name) {
 				add(&d.optional, name)
 			}
@@ -110,6 +118,22 @@ func isEmpty(v any) bool {
 		return true
 	}
 	return v == nil || v == "" || v == false || v == "0001-01-01T00:00:00Z"
+}
+
+// holdsTrue reports whether a value, or a field within it, is a common spelling of true.
+func holdsTrue(v any) bool {
+	if fields, ok := v.(map[string]any); ok {
+		return slices.ContainsFunc(slices.Collect(maps.Values(fields)), holdsTrue)
+	}
+	return v == true || v == "true" || v == json.Number("1")
+}
+
+// WithoutNewBools leaves out the missing bools, unless an unknown field may hold the value of one.
+func (d Drift) WithoutNewBools() Drift {
+	if !d.unknownTrue {
+		d.Missing = slices.DeleteFunc(slices.Clone(d.Missing), func(path string) bool { return slices.Contains(d.bools, path) })
+	}
+	return d
 }
 
 // Added returns the missing fields that were added to the type after the value was stored. blank lists the fields that

@@ -172,6 +172,7 @@ create table {{schema}}.saga_step (
     error      text,
     created_at timestamptz not null default now(),
     updated_at timestamptz not null default now(),
+    blank      text[], -- the fields that request omits because they were empty
     primary key (saga_id, seq)
 );
 

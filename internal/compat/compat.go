@@ -1,0 +1,71 @@
+// Package compat lists the results in which two releases differ, and which a user can choose with JETMESH_COMPAT.
+//
+// The variable holds names of differences, or a release for all of them, separated by commas. Each gives up a
+// protection. Each use in the code is one condition, and docs/operating/upgrade.md has a row for each name.
+package compat
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Variable is the name of the environment variable.
+const Variable = "JETMESH_COMPAT"
+
+// release stands for all differences.
+const release = "0.4"
+
+// A Difference is a name in the variable. Users' deployments hold these names, so they never change.
+type Difference string
+
+// The differences between 0.4 and 0.5. Each comment gives the result of 0.4.
+const (
+	FlowSecondEvent  Difference = "flow-second-event"  // a step's second event of one type is dropped
+	FlowPassedStep   Difference = "flow-passed-step"   // an event for a step that If passed over is dropped
+	FlowStartTime    Difference = "flow-start-time"    // events count from Start, also in a handler
+	FlowEarlierEvent Difference = "flow-earlier-event" // an event from before the flow does not flag it
+	FlowEmptyReply   Difference = "flow-empty-reply"   // an answer without any expected field does not flag the flow
+	SagaRepeatedID   Difference = "saga-repeated-id"   // a known Work.ID is a repeat, whatever its actions
+	SagaFailedWork   Difference = "saga-failed-work"   // a failed work may run again without its requirements
+	SagaNotApplied   Difference = "saga-not-applied"   // NotApplied holds for a timeout, and beside other errors
+	CommandKey       Difference = "command-key"        // the key of another consumer's or type's command is a repeat
+	CommandFields    Difference = "command-fields"     // a handler gets a payload that has none of its fields
+	SharedKey        Difference = "shared-key"         // one key in two outboxes is one action, whatever the aggregates
+	ScheduledKey     Difference = "scheduled-key"      // a scheduled event is dropped if another aggregate has used its key
+	DebounceKey      Difference = "debounce-key"       // the default debounce key is the aggregate's id alone
+	TenantDiffers    Difference = "tenant-differs"     // Written.Differs ignores the tenant
+	RecurringZone    Difference = "recurring-zone"     // a recurring event's Time is in UTC
+	ResetWrites      Difference = "reset-writes"       // a reset needs no force if the handlers write events
+	ResetSkips       Difference = "reset-skips"        // a reset needs no force after a skip
+	RepeatedFlags    Difference = "repeated-flags"     // the last value of a repeated filter wins
+	DeadLetterOutbox Difference = "dead-letter-outbox" // naming an outbox does not limit dead letters
+	UnknownID        Difference = "unknown-id"         // an id is not found, even if another outbox did not answer
+	TestAdvance      Difference = "test-advance"       // the test kit's Advance only makes events due
+)
+
+var all = []Difference{
+	FlowSecondEvent, FlowPassedStep, FlowStartTime, FlowEarlierEvent, FlowEmptyReply, SagaRepeatedID, SagaFailedWork,
+	SagaNotApplied, CommandKey, CommandFields, SharedKey, ScheduledKey, DebounceKey, TenantDiffers, RecurringZone,
+	ResetWrites, ResetSkips, RepeatedFlags, DeadLetterOutbox, UnknownID, TestAdvance,
+}
+
+// Old reports whether the user wants the older result. It reads the variable each time, so a program may set it in main
+// or in a test.
+func (d Difference) Old() bool {
+	names := chosen()
+	return slices.Contains(names, release) || slices.Contains(names, string(d))
+}
+
+// Check refuses an unknown name, which would silently leave the newer result in place.
+func Check() error {
+	for _, name := range chosen() {
+		if name != release && !slices.Contains(all, Difference(name)) {
+			return fmt.Errorf("%s has the unknown name %.60q: give %s, or some of %v", Variable, name, release, all)
+		}
+	}
+	return nil
+}
+
+func chosen() []string { return strings.Fields(strings.ReplaceAll(os.Getenv(Variable), ",", " ")) }

@@ -1,0 +1,1 @@
+alter table if exists {{schema}}.saga_step drop column if exists blank;
