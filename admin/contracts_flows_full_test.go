@@ -146,6 +146,8 @@ func TestSecondStepOfATypeNeedsBothNamesWhileFlowsAreOpen(t *testing.T) {
 	paid := flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"})
 	startFlow(w, ordering(w, paid), inCents{1})
 	w.awaitCheck(checking(flowFile(ordering(w, paid.Named("deposit"), paid.Named("paid")))), "safe")
-	w.awaitCheck(checking(flowFile(ordering(w, paid, paid.Named("balance")))), "breaks",
+	w.awaitCheck(checking(flowFile(ordering(w, paid, paid.Named("balance")))), "cannot_tell",
+		`open flows: flow-order would lack Named("paid") on the older of two steps of that type, and they stall unless they recognize their own [1 in shop]`)
+	w.awaitCheck(checking(flowFile(ordering(w, paid.Named("deposit"), paid))), "breaks",
 		`open flows: flow-order would lack Named("paid") on the older of two steps of that type, at which they would stall [1 in shop]`)
 }

@@ -60,6 +60,11 @@ func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
 // flow is flagged if the step has ignored an event from the day before the flow, such as a first payment.
 func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
 
+// AllowMore declares that further events of the topic are normal, as with an order's second parcel. Once the step is
+// done, they neither reach [Runner].Late nor flag the flow. With [AwaitStep.UndoInLate], an undone flow still passes
+// them all to Late.
+func (s AwaitStep[S, T]) AllowMore() AwaitStep[S, T] { s.event.AllowMore = true; return s }
+
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.
 // With Apply or Check, a JSON event that is null, or has none of the fields of T, flags the flow.
 func (s AwaitStep[S, T]) Apply(fn func(data *S, event T)) AwaitStep[S, T] {
@@ -95,7 +100,7 @@ func (s AwaitStep[S, T]) Check(fn func(data S, event T) error) AwaitStep[S, T] {
 }
 
 // Or lets the event of another [Await] end the step too. The first event to arrive is used, even if the other
-// happened earlier. other may have its own Apply and Check:
+// happened earlier. other may have its own Apply, Check and AllowMore:
 //
 //	flow.Await[Order](Paid).Or(flow.Await[Order](Declined).Check(refuse)).Within(time.Hour)
 func (s AwaitStep[S, T]) Or(other Step[S]) AwaitStep[S, T] {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -18,7 +19,7 @@ type callingFlowKey struct{}
 // and neither do the events of a flow whose Done, Undone or Late starts the new one.
 func beginAtCause(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition, f *flowstate.Flow, now time.Time) error {
 	cause, inHandler := lineage.OriginOf(ctx, f.AggregateID)
-	if !inHandler || !awaitsEvents(def) {
+	if !inHandler || !awaitsEvents(def) || compat.FlowStartTime.Old() {
 		return nil
 	}
 	since := now.Add(-cause.Age)

@@ -11,17 +11,29 @@ import (
 // convert returns the result of Convert as JSON. decoded has those stored fields that S can read.
 //
 // A Convert outlives its deploy, so a later change of S runs it on data that it was not written for. It then copies an
-// absent old field over the new one. Restoring that field would be a guess, since the conversion may have moved its value.
+// absent old field over the new one. A Convert that clears a field on purpose leaves data of the current shape alone.
 func (d Definition[S]) convert(stored json.RawMessage, decoded S) (json.RawMessage, error) {
 	converted, err := d.Convert(stored)
 	if err != nil {
 		return nil, err
 	}
-	if field := emptiedField(reflect.ValueOf(&decoded), reflect.ValueOf(&converted), ""); field != "" {
+	if field := emptiedField(reflect.ValueOf(&decoded), reflect.ValueOf(&converted), ""); field != "" && d.emptiesCurrent(decoded) {
 		return nil, fmt.Errorf("the definition's Convert empties the stored field %q: let it keep that value, and copy an old field only if it is set",
 			strings.TrimPrefix(field, "."))
 	}
 	return json.Marshal(&converted)
+}
+
+// emptiesCurrent reports whether Convert empties a field of data that needs no conversion. A Convert that fails on such
+// data empties nothing.
+func (d Definition[S]) emptiesCurrent(data S) bool {
+	defer catch(new(error))
+	current, err := json.Marshal(&data)
+	if err != nil {
+		return true
+	}
+	converted, err := d.Convert(current)
+	return err == nil && emptiedField(reflect.ValueOf(&data), reflect.ValueOf(&converted), "") != ""
 }
 
 // emptiedField returns the path of a field that has a value before, and none after. It returns "" if there is none.

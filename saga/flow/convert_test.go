@@ -49,3 +49,22 @@ func TestConversionMayNotEmptyAStoredField(t *testing.T) {
 		}
 	}
 }
+
+func TestConversionMayClearAFieldOfOldData(t *testing.T) {
+	type address struct{ Street, Locker string }
+	def := Definition[address]{Convert: func(stored json.RawMessage) (address, error) {
+		var old struct {
+			address
+			IsLocker bool
+		}
+		err := json.Unmarshal(stored, &old)
+		if old.IsLocker {
+			return address{Locker: old.Street}, err
+		}
+		return old.address, err
+	}}
+	got, _, err := def.read([]byte(`{"Street":"L-7","IsLocker":true}`), []string{})
+	if want := `{"Street":"","Locker":"L-7"}`; err != nil || string(got) != want {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}

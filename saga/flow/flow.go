@@ -59,7 +59,26 @@ type Late struct {
 	// Event has the ID, Type, aggregate and Payload of an awaited event: pass it to its topic's Decode. For a request that
 	// succeeded, its Type is "flow.replied" and its Payload is the reply as JSON. The ID is empty if 0.4 stored the event.
 	Event mesh.Event
+	// Reason says why Late is called.
+	Reason LateReason
 }
+
+// A LateReason says why the flow's result does not account for a [Late].
+type LateReason string
+
+const (
+	// TooLate means that the step or the flow had ended without this event or reply. If a step with a Check has not
+	// succeeded, its further events are TooLate too, since the earlier ones may have been refusals.
+	TooLate = LateReason(flowstate.ReasonTooLate)
+	// SecondEvent means that the step has had an event of this type before, in time or not. See [AwaitStep.AllowMore].
+	SecondEvent = LateReason(flowstate.ReasonSecondEvent)
+	// StepPassedOver means that the step's If returned false.
+	StepPassedOver = LateReason(flowstate.ReasonPassedOver)
+	// StepUndone means that the event took or refused a step with [AwaitStep.UndoInLate], and the flow was then undone.
+	StepUndone = LateReason(flowstate.ReasonStepUndone)
+	// EventRefused means that a step with [AwaitStep.UndoInLate] refused the event after [NoReturn].
+	EventRefused = LateReason(flowstate.ReasonRefused)
+)
 
 func view[S any](f *flowstate.Flow) (Flow[S], error) {
 	data, err := decodeData[S](f.Data)

@@ -129,7 +129,7 @@ func (h *handler[S, Tx]) call(ctx context.Context, tx Tx, a *attempt, r flowstat
 	for i := 0; err == nil && i < len(r.Late); i++ {
 		a.appWork = "Late"
 		l := r.Late[i]
-		err = h.Late(ctx, tx, f, Late{Step: l.Step, Event: mesh.Event{
+		err = h.Late(ctx, tx, f, Late{Step: l.Step, Reason: LateReason(l.Reason), Event: mesh.Event{
 			ID: l.Answer.ID, Type: l.Answer.Type, AggregateType: r.Flow.AggregateTypeOf(l), AggregateID: f.ID, ContentType: l.Answer.ContentType, Payload: l.Answer.Payload,
 		}})
 	}

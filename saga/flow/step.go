@@ -46,9 +46,9 @@ func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R]
 	return AskStep[S, Q, R]{def: def}
 }
 
-// Named sets the name under which flows store the step, and by which they find it after a deploy. If you add a second
-// step of a type, name both, and give the deployed one the name that it has had: by default, its type. Otherwise open
-// flows cannot tell which is theirs, and stall; those that 0.4 has stored take the step without Named.
+// Named sets the name under which flows store the step, and by which they find it after a deploy. If you append a second
+// step of a type, name the new one. If you insert it, name both, and give the deployed one the name that it has had: by
+// default, its type. An open flow that cannot tell which step is its own stalls until both are named.
 func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 	s.def.Name = name
 	s.def.Named = true

@@ -88,7 +88,11 @@ func trySteps(steps []shape.Step, f *flowstate.Flow) (found shape.Result) {
 		}
 		def.Steps = append(def.Steps, step)
 	}
-	for _, what := range def.Lacks(f) {
+	lacks, mayLack := def.Lacks(f)
+	for _, what := range mayLack {
+		found = append(found, shape.Finding{Verdict: shape.CannotTell, Reason: "would lack " + what + ", and they stall unless they recognize their own"})
+	}
+	for _, what := range lacks {
 		found = append(found, shape.Finding{Verdict: shape.Breaks, Reason: "would lack " + what + ", at which they would stall"})
 	}
 	return found

@@ -108,6 +108,7 @@ func (t *transition) erase() {
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		s.Request, s.Answer, s.Taken = nil, nil, nil
+		s.Digest = 0
 	}
 	for i := range t.History {
 		t.History[i].Text = ""

@@ -67,7 +67,10 @@ func (t *transition) runStep(i int) (goOn bool) {
 		t.log(Entry{Kind: EntryNoReturn, Step: s.Name})
 		return true
 	}
-	def, lacks := t.def.match(&t.Flow, s)
+	def, lacks := t.def.match(s)
+	if lacks == "" && !t.mayRun(s, def) {
+		lacks = describeTwin(s)
+	}
 	if lacks != "" {
 		t.stall(UnknownStep, fmt.Sprintf("definition %s lacks %s: run a process that has it, or undo the flow", t.Definition, lacks))
 		return false
@@ -138,8 +141,8 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	if err != nil {
 		return false, err
 	}
-	t.Data = data
 	s.Status = StepDone
+	t.setData(data)
 	event := s.removeAnswer()
 	if def.UndoInLate && !t.pastNoReturn() {
 		s.Taken = event
@@ -161,6 +164,7 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	}
 	switch {
 	case !refuses:
+		t.dropExpectedEvents()
 	case t.pastNoReturn() && t.takeSpareEvent(s): // it would have revived the flow, had it come after the refusal
 		t.log(Entry{Kind: EntryRefused, Step: s.Name, Text: reason})
 	default:

@@ -13,6 +13,8 @@ import (
 type LooseEnd struct {
 	Step   string `json:"step,omitempty"`
 	Answer Answer `json:"answer,omitzero"` // the awaited event, or the reply
+	// Reason is provisional until the flow ends; see [transition.reasonFor].
+	Reason Reason `json:"reason,omitempty"`
 	// Refused means that the step has refused the event, so no step may take it again.
 	Refused bool `json:"refused,omitempty"`
 
@@ -36,7 +38,12 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 		return l.Key != "" && slices.ContainsFunc(t.LooseEnds, func(o LooseEnd) bool { return o.Key == l.Key })
 	}
 	if len(t.LooseEnds) >= maxLooseEnds && !known() {
+		allowed := !l.Refused && t.eventOf(t.stepNamed(l.Step), l.Answer.Type).AllowMore
 		l = LooseEnd{Key: "overflow", Mismatch: "more late answers have arrived than the flow keeps"}
+		if allowed {
+			l.Key = "overflow of allowed events"
+			l.IfUndone = true
+		}
 	}
 	if !known() {
 		t.LooseEnds = append(t.LooseEnds, l)
@@ -114,6 +121,7 @@ func (t *transition) end() {
 		t.flagMissedEvents()
 	}
 	t.dropReceivedSkips()
+	t.dropExpectedEvents()
 	t.settleRefusals()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
@@ -123,6 +131,7 @@ func (t *transition) end() {
 			s := t.stepWith(l.Key)
 			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step
 		case t.def.HasLate:
+			l.Reason = t.reasonFor(l)
 			t.late = append(t.late, l)
 			t.log(Entry{Kind: EntryLateCall, Step: l.Step})
 		}

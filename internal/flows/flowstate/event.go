@@ -72,11 +72,16 @@ func (t *transition) stepOfEvent() (found *Step, needed bool) {
 }
 
 // handleEvent gives an awaited event to a step, or else makes it a loose end. It ignores only an event that is not the
-// flow's, or that the flow has had.
+// flow's, that the flow has had, or that the application expects.
 func (t *transition) handleEvent() {
 	s, needed := t.stepOfEvent()
 	if t.ignoresEvent(s) {
 		t.noteNearMiss(s, needed)
+		return
+	}
+	spare := t.spareEvent(s)
+	if !needed && t.isExpected(spare) {
+		t.ignore(EntryDuplicate, s.Name)
 		return
 	}
 	if doubt := t.doubtAboutEvent(needed); doubt != "" {
@@ -102,7 +107,7 @@ func (t *transition) handleEvent() {
 		t.log(Entry{Kind: EntryKept, Step: s.Name, EventID: t.m.EventID})
 	default:
 		t.ignore(EntryLate, s.Name)
-		t.reportLooseEnd(LooseEnd{Step: s.Name, Answer: *t.answer()})
+		t.reportLooseEnd(spare)
 	}
 }
 
@@ -204,7 +209,7 @@ func (t *transition) giveBackEvents() {
 		switch {
 		case t.Cause == nil, def != nil && !def.UndoInLate:
 		case s.Taken != nil:
-			back = append(back, LooseEnd{Step: s.Name, Answer: *s.Taken})
+			back = append(back, LooseEnd{Step: s.Name, Answer: *s.Taken, Reason: ReasonStepUndone})
 		case def != nil && s.Status == StepDone && !s.NotNeeded:
 			back = append(back, LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s took its event before it had UndoInLate, so Late has not got it", s.Name)})
 		}
@@ -218,7 +223,7 @@ func (t *transition) abandonEvents() {
 	for i := range t.Steps {
 		s := &t.Steps[i]
 		if s.Taken != nil && t.Cause != nil {
-			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.Taken})
+			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.Taken, Reason: ReasonStepUndone})
 		}
 		s.Taken = nil
 		if s.Awaits != "" && s.Answer != nil {

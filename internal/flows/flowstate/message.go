@@ -100,6 +100,7 @@ type EventDefinition struct {
 	Refuses             func(data json.RawMessage, a Answer) (refuses bool, reason string, err error)
 	Apply               func(data json.RawMessage, a Answer) (json.RawMessage, error)
 	IsOther             func(payload []byte) bool // like IsOtherReply, for Refuses and Apply
+	AllowMore           bool                      // further events are normal once the step is done
 }
 
 // isOther reports whether an event has another type than the step reads. e may be nil.
@@ -150,8 +151,11 @@ func (d *Definition) Concerns(eventType, aggregateType string) bool {
 	return !known // no step awaits this type, but another version of the definition may
 }
 
-// find returns the definition of a stored step, or nil.
+// find returns the definition of a stored step, or nil. d may be nil.
 func (d *Definition) find(s *Step) *StepDefinition {
+	if d == nil {
+		return nil
+	}
 	for i := range d.Steps {
 		if found := &d.Steps[i]; found.Name == s.Name && found.Kind == s.Kind &&
 			(len(found.Events) == 0 && s.Awaits == "" || found.event(s.Awaits) != nil) {

@@ -2,7 +2,6 @@ package flowstate
 
 import (
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -22,20 +21,28 @@ func (f *Flow) TooOldToUndo(at time.Time) string {
 }
 
 // Lacks describes the steps and awaited events that a flow may still need, and at which it would stall with this
-// definition. It reads only the names, kinds and twins of the definition's steps, and the types of their events.
-func (d *Definition) Lacks(f *Flow) (lacks []string) {
+// definition. It reads only the names, kinds and twins of the definition's steps, and the types of their events. mayLack
+// has those that depend on the definition's functions.
+func (d *Definition) Lacks(f *Flow) (lacks, mayLack []string) {
 	if f.Cause != nil { // an undo needs no definition of its step
-		return nil
+		return nil, nil
 	}
 	for _, s := range f.Steps {
 		sleeps := s.Kind == KindSleep && s.Status == StepWaiting
 		if s.Status == StepDone || s.Kind == KindNoReturn || sleeps {
 			continue
 		}
-		def, what := d.match(f, &s)
+		def, what := d.match(&s)
 		if what != "" {
 			lacks = append(lacks, what)
 			continue
+		}
+		switch d.ownership(f, &s, def) {
+		case unclear:
+			lacks = append(lacks, describeTwin(&s))
+			continue
+		case ownIfDigestMatches:
+			mayLack = append(mayLack, describeTwin(&s))
 		}
 		for _, eventType := range s.Events() {
 			if s.Answer == nil && def.event(eventType) == nil {
@@ -43,20 +50,17 @@ func (d *Definition) Lacks(f *Flow) (lacks []string) {
 			}
 		}
 	}
-	return lacks
+	return lacks, mayLack
 }
 
 // match returns the definition with which a flow can run its step now, or else describes what d lacks for that.
-func (d *Definition) match(f *Flow, s *Step) (def *StepDefinition, lacks string) {
+func (d *Definition) match(s *Step) (def *StepDefinition, lacks string) {
 	def = d.find(s)
-	isNew := func(name string) bool { return f.stepNamed(name).Name == "" }
 	switch {
 	case def == nil:
 		return nil, fmt.Sprintf("the step %q", s.Name)
 	case s.Answer != nil && s.Awaits != "" && def.event(s.answerType()) == nil:
 		return nil, describeEvent(s.answerType(), s)
-	case f.GuardsNames && slices.ContainsFunc(def.Twins, isNew): // the added step may be the one that has the default name
-		return nil, fmt.Sprintf("Named(%q) on the older of two steps of that type", s.Name)
 	}
 	return def, ""
 }

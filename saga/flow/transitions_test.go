@@ -1,0 +1,166 @@
+package flow
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/internal/compat"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/mesh"
+)
+
+type booking struct{ Cents, Tip int }
+
+func await(eventType string) AwaitStep[booking, int] {
+	return Await[booking](mesh.Topic[int]{Type: eventType})
+}
+
+// A script moves one flow on without servers.
+type script struct {
+	t    *testing.T
+	def  *flowstate.Definition
+	flow flowstate.Flow
+	seen []string // each request, call of Late and problem
+}
+
+func startScript(t *testing.T, steps ...Step[booking]) *script {
+	s := &script{t: t}
+	s.deploy(steps...)
+	result, err := flowstate.Start(s.def, flowstate.Flow{ID: "f", Data: []byte(`{"Cents":100,"Tip":0}`)}, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.store(result)
+	return s
+}
+
+func (s *script) deploy(steps ...Step[booking]) {
+	def, err := Definition[booking]{Name: "booking", Steps: steps}.compile()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	def.HasLate = true
+	s.def = def
+}
+
+func (s *script) store(r flowstate.Result) {
+	progress, _ := json.Marshal(r.Flow)
+	s.flow = flowstate.Flow{ID: r.Flow.ID, Data: r.Flow.Data, History: r.Flow.History}
+	if err := json.Unmarshal(progress, &s.flow); err != nil {
+		s.t.Fatal(err)
+	}
+	for _, request := range r.Send {
+		s.seen = append(s.seen, request.To.Type+":"+string(request.Payload))
+	}
+	for _, l := range r.Late {
+		s.seen = append(s.seen, string(l.Reason)+":"+string(l.Answer.Payload))
+	}
+}
+
+// play takes words such as "paid:1" for an event with its payload, and "cancel". It returns what has happened.
+func (s *script) play(words string) string {
+	for word := range strings.FieldsSeq(words) {
+		m := flowstate.Message{Now: time.Now(), Action: word}
+		if eventType, payload, isEvent := strings.Cut(word, ":"); isEvent {
+			m = flowstate.Message{Now: m.Now, Type: eventType, PublishedID: fmt.Sprint(s.flow.Version), Answer: flowstate.Answer{Payload: []byte(payload)}}
+		}
+		s.store(flowstate.Next(s.def, s.flow, m))
+	}
+	return strings.TrimSpace(strings.Join(s.seen, " ") + " " + string(s.flow.State) + " " + s.flow.Problem)
+}
+
+type steps = []Step[booking]
+
+func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
+	paid, shipped := await("paid"), await("shipped")
+	passed := paid.If(func(booking) bool { return false })
+	checked := paid.Check(func(_ booking, cents int) error {
+		if cents == 0 {
+			return Refused("declined")
+		}
+		return nil
+	})
+	for i, c := range []struct {
+		old        compat.Difference
+		steps      steps
+		play, want string
+	}{
+		{"", steps{paid}, "paid:1 paid:2", "second_event:2 done"},
+		{"", steps{paid}, "cancel paid:1 paid:2", "too_late:1 second_event:2 undone"},
+		{"", steps{shipped, paid}, "paid:1 cancel", "too_late:1 undone"},
+		{"", steps{paid.Or(shipped)}, "paid:1 shipped:2 paid:3", "too_late:2 second_event:3 done"},
+		{"", steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
+		{"", steps{checked}, "cancel paid:0 paid:1", "too_late:1 undone"},
+		{"", steps{shipped, passed}, "paid:1 shipped:2 paid:3", "passed_over:1 passed_over:3 done"},
+		{"", steps{paid.UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
+		{"", steps{NoReturn[booking](), checked.UndoInLate()}, "paid:0 paid:1", "refused:0 done"},
+
+		{"", steps{shipped.AllowMore()}, strings.Repeat("shipped:1 ", 300), "done"},
+		{"", steps{paid, shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1", "done"},
+		{"", steps{shipped.AllowMore(), shipped.Named("second")}, "shipped:1 shipped:2", "done"},
+		{"", steps{shipped.AllowMore()}, "cancel shipped:1 shipped:2", "too_late:1 second_event:2 undone"},
+		{"", steps{shipped.AllowMore().Or(paid)}, "shipped:1 shipped:2 paid:3", "too_late:3 done"},
+		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 shipped:3 paid:4", "done"},
+		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
+
+		{compat.FlowSecondEvent, steps{paid}, "paid:1 paid:2", "done"},
+		{compat.FlowSecondEvent, steps{paid}, "cancel paid:1 paid:2", "too_late:1 undone"},
+		{compat.FlowSecondEvent, steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
+		{compat.FlowSecondEvent, steps{paid.UndoInLate()}, "paid:1 paid:2", "second_event:2 done"},
+		{compat.FlowSecondEvent, steps{shipped, passed}, "shipped:1 paid:2", "passed_over:2 done"},
+		{compat.FlowPassedStep, steps{shipped, passed}, "paid:1 shipped:2 paid:3", "done"},
+		{compat.FlowPassedStep, steps{paid}, "paid:1 paid:2", "second_event:2 done"},
+		{"", steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done mismatch"},
+		{compat.FlowEmptyReply, steps{paid.Apply(func(*booking, int) {})}, "paid:null", "done"},
+	} {
+		t.Setenv(compat.Variable, string(c.old))
+		if got := startScript(t, c.steps...).play(c.play); got != c.want {
+			t.Errorf("case %d, %.40s: got %q, want %q", i, c.play, got, c.want)
+		}
+	}
+}
+
+func TestFlowGoesOnAfterATwinWasAppendedButNotInserted(t *testing.T) {
+	t.Parallel()
+	ask := func(cents func(booking) int) AskStep[booking, int, None] {
+		return Ask(Request[int, None]{Consumer: "bank", Type: "charge"}, cents)
+	}
+	full, deposit := ask(func(b booking) int { return b.Cents }), ask(func(b booking) int { return b.Cents / 10 })
+	balance := ask(func(b booking) int { return b.Cents * 9 / 10 })
+	tip, halfTip := ask(func(b booking) int { return b.Tip }), ask(func(b booking) int { return b.Tip / 2 })
+	quoted := await("quoted").Apply(func(b *booking, cents int) { *b = booking{cents, cents} })
+	seen := await("seen")
+	const stalls = "running unknown_step"
+	for name, c := range map[string]struct {
+		before, after steps
+		want          string
+	}{
+		"appended":                    {steps{quoted, full}, steps{quoted, full, tip.Named("tip")}, "charge:50 running"},
+		"appended with equal payload": {steps{seen, full}, steps{seen, full, full.Named("again")}, "charge:100 running"},
+		"appended after another step": {steps{quoted, full, seen}, steps{quoted, balance, seen, tip.Named("tip")}, "charge:45 running"},
+		"appended Await":              {steps{quoted, seen}, steps{quoted, seen, seen.Named("again")}, "done"},
+		"inserted directly before":    {steps{quoted, full}, steps{quoted, deposit, full.Named("rest")}, stalls},
+		"inserted, and both differ":   {steps{quoted, full}, steps{quoted, deposit, balance.Named("rest")}, stalls},
+		"inserted, and equal so far":  {steps{quoted, tip}, steps{quoted, halfTip, tip.Named("rest")}, stalls},
+		"inserted further up":         {steps{quoted, full}, steps{deposit, quoted, full.Named("rest")}, stalls},
+		"inserted in the middle":      {steps{quoted, full, seen}, steps{quoted, deposit, full.Named("rest"), seen}, stalls},
+		"appended under the old name": {steps{quoted, full}, steps{quoted, full.Named("first"), tip}, stalls},
+		"Await that may be either":    {steps{quoted}, steps{quoted, quoted.Named("again")}, stalls},
+	} {
+		s := startScript(t, c.before...)
+		s.deploy(c.after...)
+		if got := s.play("quoted:50 seen:1"); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+
+	s := startScript(t, seen, full)
+	s.flow.Steps[1].Digest = 0
+	s.deploy(seen, full, tip.Named("tip"))
+	if got := s.play("seen:1"); got != stalls {
+		t.Errorf("stored by 0.5: got %q, want %q", got, stalls)
+	}
+}
