@@ -20,6 +20,8 @@ type timer struct {
 	id   string // the event's id; "" for a schedule
 	kind string // the event's type, or the schedule's name
 	wait time.Duration
+
+	endsUndo bool // it is the deadline of a flow's undo
 }
 
 // A timetable plans the steps of one call of Advance.
@@ -28,6 +30,7 @@ type timetable struct {
 	initial map[string]bool // the ids of the events that were scheduled before the call
 	steps   map[string]int  // by the kind of timer that ended them
 	grouped map[string]bool // the kinds that have run out of steps
+	spared  []string        // the ids of the undos' deadlines that the call has set, and would pass
 }
 
 func newTimetable(timers []timer, total time.Duration) *timetable {
@@ -46,8 +49,22 @@ func (tt *timetable) stopsAt(t timer, left time.Duration) bool {
 	return steps <= maxSteps || chained && float64(steps) <= passed*maxChainSteps
 }
 
+// spareUndos takes out the deadlines of the undos that the test has had no chance to answer.
+func (tt *timetable) spareUndos(timers []timer) (others []timer) {
+	for _, t := range timers {
+		switch {
+		case !t.endsUndo || tt.initial[t.id]:
+			others = append(others, t)
+		case !slices.Contains(tt.spared, t.id):
+			tt.spared = append(tt.spared, t.id)
+		}
+	}
+	return others
+}
+
 // step returns how much time passes until the next stop. The timers are sorted, and run out within left.
 func (tt *timetable) step(timers []timer, left time.Duration) time.Duration {
+	timers = tt.spareUndos(timers)
 	if len(timers) == 0 {
 		return left
 	}

@@ -87,6 +87,21 @@ func TestAdvancePassesTheDeadlinesOfAFlow(t *testing.T) {
 	}
 }
 
+func TestAdvanceLeavesTimeToAnswerAnUndoThatItCauses(t *testing.T) {
+	t.Parallel()
+	env := outboxtest.New(t, outboxtest.Config{})
+	flows := sagatest.NewFlows(t, env, createOrder)
+	flows.Start("answered", order{})
+	env.Advance(10 * flow.DefaultUndoWithin)
+	sagatest.ReplyToUndo(flows, "answered", refund)
+	flows.Require("answered", flow.Undone)
+
+	flows.Start("unanswered", order{})
+	env.Advance(20 * time.Hour)
+	env.Advance(5 * time.Hour)
+	flows.Require("unanswered", flow.Dead)
+}
+
 func TestSettleSkipsThePausesOfAFlowThatFails(t *testing.T) {
 	t.Parallel()
 	env := outboxtest.New(t, outboxtest.Config{})
