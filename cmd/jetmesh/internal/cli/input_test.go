@@ -185,13 +185,14 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 
 func TestRepeatedFilterIsRefused(t *testing.T) {
 	t.Parallel()
-	for _, line := range []string{
-		"events replay --aggregate-id", "events ls --error-text", "events summary --consumer", "events skip --outbox", "commands skip --consumer",
-		"dead discard --subscription", "audit ls --actor", "sagas ls --name", "scheduled ls --type", "subs refill a --consumer", "token create --tenant",
-	} {
+	changing := []string{"events replay --aggregate-id", "events skip --outbox", "commands skip --consumer", "dead discard --subscription",
+		"subs refill a --consumer", "token create --tenant"}
+	reading := []string{"events ls --error-text", "events summary --consumer", "audit ls --actor", "sagas ls --name", "scheduled ls --type",
+		"webhooks ls --tenant", "overview --outbox"}
+	for _, line := range slices.Concat(changing, reading) {
 		args := strings.Fields(line)
 		flag := args[len(args)-1]
-		for second, refused := range map[string]bool{"a": false, "b": true} {
+		for second, refused := range map[string]bool{"a": false, "b": slices.Contains(changing, line)} {
 			root := newRoot(nil)
 			cmd, rest, err := root.Find(slices.Concat(args, []string{"a", flag, second}))
 			if err = errors.Join(err, cmd.ParseFlags(rest)); err != nil {
@@ -200,6 +201,9 @@ func TestRepeatedFilterIsRefused(t *testing.T) {
 			err = root.PersistentPreRunE(cmd, nil)
 			if strings.Contains(fmt.Sprint(err), flag+" takes one value") != refused || settings.IsUsageError(err) != refused {
 				t.Errorf("%s a %s %s: got %v", line, flag, second, err)
+			}
+			if got := cmd.Flag(flag[2:]).Value.String(); got != second {
+				t.Errorf("%s a %s %s: the value is %q", line, flag, second, got)
 			}
 		}
 	}

@@ -86,7 +86,7 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	must(billing.Pool.Exec(t.Context(), `select mesh.publish('order.paid', 'order', 'O-3', '{}')`))(t)
 	says("topics ls --nats-url "+roles.URL(mesh.RoleHandler), 0, "order.paid", "billing")
 	says("topics retain order.paid 90d"+direct, 0, "in outbox shop is now 90d", "keep their own retention: billing")
-	says("topics retain order.payd 91d --all-outboxes", 3, "did you mean order.paid?", "--yes")
+	says("topics retain order.payd 91d --all-outboxes", 0, "Warning: ", "did you mean order.paid?")
 	says("topics retain order.payd 91d"+direct, 0, "Warning: ", "did you mean order.paid?")
 	says("topics retain order.payd 91d --all-outboxes --yes -o json", 0, `"warnings"`, "did you mean order.paid?")
 	says("topics retain invoice.sent 91d --all-outboxes", 0, "is now 91d", "Warning: no outbox has reported")

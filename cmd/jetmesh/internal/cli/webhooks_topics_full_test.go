@@ -79,7 +79,7 @@ func TestSecondTenantIsRefused(t *testing.T) {
 	t.Parallel()
 	o := operatedWithHooks(t)
 	const create = "webhooks create --name n --url http://127.0.0.1 "
-	for _, line := range []string{create + "--tenant a --tenant b", create + "--owner a --owner b", "webhooks ls --tenant a --tenant b", "token create --name n --tenant a --tenant b"} {
+	for _, line := range []string{create + "--tenant a --tenant b", create + "--owner a --owner b", "token create --name n --tenant a --tenant b"} {
 		o.expect(exitUsage, "", "takes one value", line)
 	}
 	o.expect(exitOK, "was created", "", create+"--tenant a --tenant a")

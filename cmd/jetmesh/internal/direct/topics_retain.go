@@ -32,8 +32,7 @@ publish the type. --all-outboxes reaches them through the admin server at --admi
 
 The relay purges older events within minutes, except those that a subscriber still needs, or for
 which its code declares a longer retention. One that the code no longer declares ends now.
-If the change may purge events at once, the command asks for confirmation. With --all-outboxes, an
-unknown type that resembles a known one needs --yes.`,
+If the change may purge events at once, the command asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			eventType := args[0]
 			retention, err := topics.ParseRetention(args[1])
@@ -52,7 +51,7 @@ unknown type that resembles a known one needs --yes.`,
 				var warnings []string
 				list, err := op.List(ctx)
 				if err == nil {
-					warnings, err = checkType(list, eventType, retention, true) // deploy scripts set the retention of new types
+					warnings = unknownTypeWarning(list, eventType, retention)
 				} else if c.yes || retention == topics.Forever { // the list serves only the checks
 					err = nil
 				}
@@ -104,7 +103,7 @@ func retainEverywhere(s *settings.Settings, cmd *cobra.Command, c topicChange, e
 	}
 	var warnings []string
 	if err == nil {
-		warnings, err = checkType(list, eventType, retention, c.yes)
+		warnings = unknownTypeWarning(list, eventType, retention)
 	} else if c.yes { // the list serves only the checks, and the token may lack its permission
 		err = nil
 	}
@@ -143,33 +142,26 @@ type retentionSet struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// checkType refuses a type that looks misspelt, unless the user insists. Another unknown type gets a warning, because a
-// deploy may set the retention before the first event.
-func checkType(list topics.Listing, eventType string, to topics.Retention, insist bool) (warnings []string, err error) {
+// unknownTypeWarning only warns, because a deploy may set the retention before the first event.
+func unknownTypeWarning(list topics.Listing, eventType string, to topics.Retention) []string {
 	known := map[string]bool{}
 	for _, t := range list.Topics {
 		if t.Type == eventType && to == topics.DefaultRetention { // this undoes a mistake
-			return nil, nil
+			return nil
 		}
 		if t.Published > 0 || len(t.Subscribers) > 0 {
 			known[t.Type] = true
 		}
 	}
 	if known[eventType] {
-		return nil, nil
+		return nil
 	}
 	text := "no outbox has reported an event of type " + eventType + ", and nobody subscribes to it"
 	near := spelling.ClosestType(eventType, known)
 	if near == "" {
-		return []string{operate.Printable("Warning: " + text + ".")}, nil
+		return []string{operate.Printable("Warning: " + text + ".")}
 	}
-	text += "; did you mean " + near + "?"
-	if insist {
-		return []string{operate.Printable("Warning: " + text)}, nil
-	}
-	unknown := operate.NotFound(text)
-	unknown.Advice = "Nothing was changed. If the type is new, give --yes."
-	return nil, unknown
+	return []string{operate.Printable("Warning: " + text + "; did you mean " + near + "?")}
 }
 
 // longerDeclarations warns of each subscriber whose code overrules the new retention in one of the chosen outboxes.

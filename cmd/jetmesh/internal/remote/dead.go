@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/compat"
 )
 
 // deadFilter holds the flags that select dead letters.
@@ -35,7 +36,7 @@ func (f *deadFilter) isSet() bool {
 // chosenSource returns the outbox that --outbox names, or "". Without this filter, any outbox's server covers the dead
 // letters of all.
 func chosenSource(s *settings.Settings) string {
-	if s.Admin.Outbox == client.AllOutboxes {
+	if s.Admin.Outbox == client.AllOutboxes || compat.DeadLetterOutbox.Old() {
 		return ""
 	}
 	return s.Admin.Outbox

@@ -31,7 +31,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 }
 
 func newEventsList(s *settings.Settings) *cobra.Command {
-	var f eventFilter
+	f := eventFilter{aggregateTypes: repeatedFlag{alwaysAddsUp: true}}
 	var p paging
 	var sort string
 	var file exportFlags

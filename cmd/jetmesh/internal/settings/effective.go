@@ -56,6 +56,11 @@ func (s *Settings) ListEffective(cmd *cobra.Command) (list []*Effective, unknown
 			}
 		}
 	}
+	for _, variable := range libraryVariables {
+		if name := settingOf(variable); src.env[variable] != "" {
+			byName[name] = &Effective{Name: name, Value: src.env[variable], From: variable, Variable: variable, Commands: []string{}}
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		list = append(list, byName[name])
 	}

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"jetmesh/internal/compat"
 )
 
 // selectingFlags choose what a command shows or changes. Of other flags the last value counts, so that a script can
@@ -16,7 +18,13 @@ var selectingFlags = []string{
 	"service", "since", "source", "state", "status", "subscriber", "subscription", "target", "tenant", "to", "trace-id", "type", "until", "waiting",
 }
 
-// RefuseRepeats makes cmd and its subcommands refuse two values for a selecting flag that takes one.
+// readingCommands are the names of the commands that change nothing. There the last value of a selecting flag counts too.
+var readingCommands = []string{
+	"asyncapi", "audit", "check", "config", "deliveries", "doctor", "export", "failed", "flows", "guide", "ls", "map", "overview", "permissions",
+	"relays", "show", "sql", "stats", "status", "summary", "support", "trace", "validate", "wait",
+}
+
+// RefuseRepeats makes the commands that change something refuse two values for a selecting flag that takes one.
 func RefuseRepeats(cmd *cobra.Command) {
 	wrap := func(f *pflag.Flag) {
 		switch f.Value.(type) {
@@ -48,6 +56,9 @@ func (v *singleValue) Set(text string) error {
 }
 
 func checkRepeats(cmd *cobra.Command) error {
+	if slices.Contains(readingCommands, cmd.Name()) || compat.RepeatedFlags.Old() {
+		return nil
+	}
 	var errs []error
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		if v, ok := f.Value.(*singleValue); ok && len(v.given) > 1 {
