@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/compat"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -62,6 +63,9 @@ func (in *writeInput) takeDebounce(i int) error {
 
 // defaultDebounceKey has a control character, so that no explicit key equals it. Two tenants may use one id.
 func defaultDebounceKey(e *mesh.Event) string {
+	if compat.DebounceKey.Old() {
+		return e.AggregateID
+	}
 	key := e.AggregateType + "\x1f" + e.AggregateID
 	if tenant := e.Headers[store.TenantHeader]; tenant != "" {
 		key += fmt.Sprintf("\x1f%x", sha256.Sum256([]byte(tenant)))

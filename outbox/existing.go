@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
@@ -71,7 +72,8 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			return s.whyNotWritten(ctx, d, e)
 		}
 		written[i].Row = *r
-		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader]
+		otherTenant := r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader] && !compat.TenantDiffers.Old()
+		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || otherTenant
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
 		if r.ID == lineage.FromContext(ctx).ID {
 			advice.OwnEvent.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("event_id", r.ID).Msg("a handler wrote its own event again, which does nothing: make a new event, or return mesh.Postpone")

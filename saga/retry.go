@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/obs/advice"
 )
 
@@ -81,7 +82,7 @@ func (r *run) checkRetries(ctx context.Context) error {
 		}
 		t := r.tries[root]
 		lacking := t.lacks(root.dropped)
-		if len(lacking) == 0 {
+		if len(lacking) == 0 || compat.SagaFailedWork.Old() {
 			continue
 		}
 		if len(t.changes) == 0 && t.name != "" && t.name == root.dropped.name {

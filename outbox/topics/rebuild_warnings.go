@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/hookqueue"
@@ -35,14 +36,14 @@ func (o Operator) repeatWarnings(ctx context.Context, result *Rebuilt, owner mes
 	if err != nil {
 		return nil, err
 	}
-	if marks := stored[0].Marks; marks.Wrote > marks.Emptied {
+	if marks := stored[0].Marks; marks.Wrote > marks.Emptied && !compat.ResetWrites.Old() {
 		warnings = append(warnings, "Its handlers write or publish events, and will do so again. Other consumers then handle those twice. "+
 			"A key made from d.PublishedID() prevents that only while the first event is kept, 7 days by default.")
 	}
 	if at := stored[0].Marks.EditedAt; at.After(result.Start) {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has edited, the last on %s, arrive with their first payloads.", at.Format(time.DateOnly)))
 	}
-	if at := stored[0].Marks.SkippedAt; at.After(result.Start) {
+	if at := stored[0].Marks.SkippedAt; at.After(result.Start) && !compat.ResetSkips.Old() {
 		warnings = append(warnings, fmt.Sprintf("Events that an operator has skipped or marked as done, the last on %s, are delivered again.", at.Format(time.DateOnly)))
 	}
 	reports, err := o.store().NamedReports(ctx)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/mesh"
 )
@@ -202,7 +203,7 @@ func (c *Command) sameAggregate(other *Command) bool {
 // checkBridged is checkKey for the bridge. It also refuses another aggregate, since Write could not report Differs.
 func (c *Command) checkBridged(stored *Command) error {
 	err := c.checkKey(stored)
-	if err == nil && !c.sameAggregate(stored) {
+	if err == nil && !c.sameAggregate(stored) && !compat.CommandKey.Old() {
 		return c.keyTaken("of another aggregate", "write it with a key that no other database uses")
 	}
 	return err
@@ -211,7 +212,7 @@ func (c *Command) checkBridged(stored *Command) error {
 // checkKey returns a [mesh.FieldError] if stored, which has c's key or id, is of another consumer, type or tenant.
 func (c *Command) checkKey(stored *Command) error {
 	switch {
-	case c.Consumer != stored.Consumer || c.Type != stored.Type:
+	case (c.Consumer != stored.Consumer || c.Type != stored.Type) && !compat.CommandKey.Old():
 		return c.keyTaken(fmt.Sprintf("for consumer %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the consumer and the type in it")
 	case travel.TenantsDiffer(c.Headers[travel.Tenant], stored.Headers[travel.Tenant]):
 		return c.keyOfAnotherTenant()

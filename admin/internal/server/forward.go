@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/internal/compat"
 )
 
 // forwardMargin lets another outbox's own timeout, which names the slow server, arrive before this server's.
@@ -51,7 +52,9 @@ func (x *exchange) chooseOutbox(ctx context.Context) (other *client.OutboxInfo, 
 	if err != nil {
 		return nil, problem.Of(err)
 	}
-	x.limitDeadLetters(o.Name)
+	if !compat.DeadLetterOutbox.Old() {
+		x.limitDeadLetters(o.Name)
+	}
 	if !o.Own {
 		return &o, nil
 	}

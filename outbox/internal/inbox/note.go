@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -49,6 +50,13 @@ func Aggregate(e *mesh.Event) string {
 // taken; see the trigger second_note.
 func Keys(e *mesh.Event) []string { return []string{Key(e), Key(e) + "#" + Aggregate(e)} }
 
+func (n Note) keysToTry() []string {
+	if compat.SharedKey.Old() {
+		return []string{Key(n.Event)}
+	}
+	return Keys(n.Event)
+}
+
 func (n Note) args(key string) []any {
 	return []any{n.Subscription, n.Event.Consumer, n.Event.Type, key, n.Event.ID, Aggregate(n.Event)}
 }
@@ -66,7 +74,7 @@ on conflict do nothing`
 // InsertPgx inserts the note unless it exists, and returns the inbox's name, or "" if tx hides its connection. It asks
 // for the name once per connection, because a pool may outlive a move of its database.
 func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox string, err error) {
-	for _, key := range Keys(n.Event) {
+	for _, key := range n.keysToTry() {
 		tag, err := tx.Exec(ctx, n.Schema.SQL(insertNote), n.args(key)...)
 		if err != nil {
 			return false, "", err
@@ -108,7 +116,7 @@ var homes sync.Map
 // InsertSQL is [Note.InsertPgx] for database/sql. It returns the id of tx if the note is new, and otherwise "".
 func (n Note) InsertSQL(ctx context.Context, tx anydriver.SQL) (xid, inbox string, err error) {
 	var fingerprint string
-	for _, key := range Keys(n.Event) {
+	for _, key := range n.keysToTry() {
 		if err := anydriver.QueryRow(ctx, tx, n.Schema.SQL(insertNoteAndFingerprint), n.args(key), &xid, &fingerprint); err != nil {
 			return "", "", err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/natsx/streamread"
@@ -123,8 +124,9 @@ func sameAction(a, b *mesh.Event) bool {
 }
 
 func sameTarget(a, b *mesh.Event) bool {
-	return a.Consumer == b.Consumer && a.Type == b.Type && a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
+	sameAggregate := a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
 		!travel.TenantsDiffer(a.Headers[travel.Tenant], b.Headers[travel.Tenant])
+	return a.Consumer == b.Consumer && a.Type == b.Type && (sameAggregate || compat.SharedKey.Old())
 }
 
 // skipDuplicate settles a row whose action another outbox has published.
