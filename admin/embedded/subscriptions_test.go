@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"jetmesh/admin/embedded"
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -25,7 +26,7 @@ func TestFromNowIncludesTheWaitForAnotherInstance(t *testing.T) {
 		return nil
 	})
 	next := s.start("next", embedded.Config{Dir: old.dir, Subscriptions: append(orders(nil), mail)}).awaitReadyz(200, "waiting until")
-	latest := time.Now().Add(-subscribers.ClockSlack) // the slack would hide a short wait
+	latest := time.Now().Add(-clockskew.Topics) // the slack would hide a short wait
 	s.publish("O-1")
 	old.stop()
 	meshtest.Await(t, "the event from the wait", got.Load)

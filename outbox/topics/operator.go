@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/private/meshaccess"
@@ -62,9 +63,9 @@ func (o Operator) start(ctx context.Context, consumer, eventType string, from me
 		return at, err
 	}
 	if from == mesh.FromNow {
-		at = o.Mesh.Now().Add(-subscribers.ClockSlack)
+		at = o.Mesh.Now().Add(-clockskew.Topics)
 	}
-	if at.After(o.Mesh.Now().Add(subscribers.ClockSlack)) {
+	if at.After(o.Mesh.Now().Add(clockskew.Topics)) {
 		return at, check.Errorf("from", "is in the future (%s): give a past time, or now", at.Format(time.RFC3339))
 	}
 	return at.Truncate(time.Microsecond).UTC(), nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/subscribers"
@@ -162,7 +163,7 @@ const surveyWait = 20 * time.Second
 // Written, Earlier and Unasked, and returns the relays' reports.
 func (o Operator) survey(ctx context.Context, result *Rebuilt, deadline time.Time) (reports []subscribers.Report, err error) {
 	wait := min(time.Until(deadline)/2, surveyWait)
-	question := subscribers.Survey{ID: uuid.NewString(), Start: result.Start, Until: o.Mesh.Now().Add(wait + subscribers.ClockSlack).UTC()}
+	question := subscribers.Survey{ID: uuid.NewString(), Start: result.Start, Until: o.Mesh.Now().Add(wait + clockskew.Topics).UTC()}
 	if _, err := o.store().Update(ctx, []string{result.Consumer}, func(s *subscribers.Subscriber) bool { s.Survey = question; return true }); err != nil {
 		return nil, err
 	}

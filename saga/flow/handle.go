@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -16,9 +17,6 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )
-
-// meshClockSkew is how far two processes may disagree about the mesh's clock.
-const meshClockSkew = time.Second
 
 func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]byte]) error {
 	tx, err := flowstore.Open(h.Outbox, own)
@@ -189,7 +187,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 		return err
 	}
 	ahead := now.Sub(meshNow)
-	byDatabaseClock := flowstate.Failover{From: failover.From.Add(ahead - meshClockSkew), To: failover.To.Add(ahead + meshClockSkew), After: failover.After}
+	byDatabaseClock := flowstate.Failover{From: failover.From.Add(ahead - clockskew.Processes), To: failover.To.Add(ahead + clockskew.Processes), After: failover.After}
 	if failover.After, err = tx.Recheck(ctx, h.def, byDatabaseClock); err != nil || failover.After == "" {
 		return err
 	}
@@ -208,7 +206,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message {
 	m := flowstate.Message{Now: now, Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey], Repeat: d.Headers[flowstate.HeaderRepeat] != "",
 		AggregateType: d.AggregateType, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
-	committedBy := func(stored time.Time) time.Time { return now.Add(min(stored.Sub(meshNow)+meshClockSkew, 0)) }
+	committedBy := func(stored time.Time) time.Time { return now.Add(min(stored.Sub(meshNow)+clockskew.Processes, 0)) }
 	switch d.Type {
 	case flowstate.TypeReplied, flowstate.TypeUndone:
 	case flowstate.TypeTimer:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
@@ -47,9 +48,6 @@ type handler[S, Tx any] struct {
 	def *flowstate.Definition
 }
 
-// clockSlack allows for differences between the clocks of the flows' database, the publishers' and this process.
-const clockSlack = 5 * time.Minute
-
 // topicStart returns the time from which a new subscription reads an awaited topic. Earlier events would delay the
 // awaited events, and could be mistaken for them. If the flows cannot be read, it returns the zero time, which means
 // the topic's oldest event.
@@ -72,11 +70,11 @@ func (h *handler[S, Tx]) topicStart(ctx context.Context) time.Time {
 	}()
 	switch {
 	case errors.Is(err, flowstore.ErrNotFound):
-		return time.Now().Add(-clockSlack)
+		return time.Now().Add(-clockskew.FlowSubscription)
 	case err != nil:
 		return time.Time{}
 	default:
-		return oldest.CountsFrom().Add(-clockSlack)
+		return oldest.CountsFrom().Add(-clockskew.FlowSubscription)
 	}
 }
 

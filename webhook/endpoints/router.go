@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
@@ -56,7 +57,7 @@ func (r *Runner) route(ctx context.Context, d mesh.Delivery[[]byte]) error {
 	copying, ctx := errgroup.WithContext(ctx)
 	copying.SetLimit(8)
 	for _, e := range r.registry.directory.matching(&d.Event) {
-		if refilled && since.After(e.CreatedAt.Add(-writerClockSkew)) || !since.Before(e.QueuedAt) {
+		if refilled && since.After(e.CreatedAt.Add(-clockskew.Servers)) || !since.Before(e.QueuedAt) {
 			copying.Go(func() error { return r.writer.Write(ctx, SubscriptionOf(e.ID), d.Event, since, until) })
 		}
 	}
@@ -74,9 +75,6 @@ func (r *Runner) postponeRouting(err error) error {
 	}
 	return mesh.Postpone(time.Second, err)
 }
-
-// writerClockSkew is how far a writer's clock may be behind the server's.
-const writerClockSkew = 2 * time.Second
 
 // writtenAt returns when an event was written. It prefers the timestamp in a UUIDv7 id, because a writer may backdate
 // Event.Time.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/mesh"
 )
@@ -89,12 +90,12 @@ func subscribe(s *subscribers.Subscriber, wanted map[string]time.Time, now time.
 	for eventType, since := range wanted {
 		switch t, known := s.Topics[eventType]; {
 		case !known: // use Set, not Change, so that after NATS lost its store the relays' entry wins and keeps its position
-			s.Set(eventType, subscribers.Topic{Start: since.Add(-subscribers.ClockSlack)})
+			s.Set(eventType, subscribers.Topic{Start: since.Add(-clockskew.Topics)})
 		case t.Removed:
 			if t.ChangedAt.After(since) { // the events from before the unsubscription were sent already
 				since = t.ChangedAt
 			}
-			s.Change(eventType, subscribers.Topic{Start: since.Add(-subscribers.ClockSlack)}, now)
+			s.Change(eventType, subscribers.Topic{Start: since.Add(-clockskew.Topics)}, now)
 		default:
 			continue
 		}

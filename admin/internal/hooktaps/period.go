@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -120,8 +121,8 @@ func widen(ctx context.Context, o outbox.Operator, gap hookqueue.Gap) (hookqueue
 		return gap, fmt.Errorf("admin: read the database's clock: %w", err)
 	}
 	ahead := now.Sub(o.Mesh.Now()).Truncate(time.Second)
-	gap.Since = gap.Since.Add(min(ahead, 0) - ClockSkew)
-	gap.Until = gap.Until.Add(max(ahead, 0) + ClockSkew)
+	gap.Since = gap.Since.Add(min(ahead, 0) - clockskew.Servers)
+	gap.Until = gap.Until.Add(max(ahead, 0) + clockskew.Servers)
 	return gap, nil
 }
 
@@ -131,7 +132,7 @@ var errQueueLimit = errors.New("the queue has no more room")
 // It does nothing until that period has ended. The gap must belong to this outbox.
 func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookqueue.Gap, s eventSelection, limit int) (done outbox.Refilled, err error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	if o.Mesh.Now().Before(gap.Until.Add(ClockSkew)) {
+	if o.Mesh.Now().Before(gap.Until.Add(clockskew.Servers)) {
 		return done, nil
 	}
 	wide, err := widen(ctx, o, gap)

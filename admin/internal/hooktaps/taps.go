@@ -31,9 +31,6 @@ func NewReconciler(d *handler.Deps, log zerolog.Logger) *Reconciler { return &Re
 // reconcileInterval bounds how long an enabled endpoint waits for a refill.
 const reconcileInterval = 15 * time.Second
 
-// ClockSkew is the margin for comparing times of Postgres and NATS. Events this close to a missed period are sent again.
-const ClockSkew = 2 * time.Second
-
 // Run calls Reconcile every reconcileInterval until ctx ends.
 func (t *Reconciler) Run(ctx context.Context) error {
 	for range retry.NowAndEvery(ctx, reconcileInterval) {

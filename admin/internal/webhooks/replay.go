@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/hooktaps"
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
+	"jetmesh/internal/clockskew"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -90,7 +91,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 		return handler.Out{}, err
 	}
 	b, name := r.Body, endpoints.SubscriptionOf(e.ID)
-	to := cmp.Or(b.To, s.Mesh.Now().Add(hooktaps.ClockSkew))
+	to := cmp.Or(b.To, s.Mesh.Now().Add(clockskew.Servers))
 	if !b.From.Before(to) {
 		return handler.Out{}, &mesh.FieldError{Field: "from", Reason: "must be in the past, and before to"}
 	}

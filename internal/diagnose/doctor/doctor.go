@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/pg/readcommitted"
@@ -56,7 +57,7 @@ func (c Config) withDefaults() Config {
 	setDefault(&c.Unsettled, 15*time.Minute)
 	setDefault(&c.Transaction, 5*time.Minute)
 	setDefault(&c.Lag, 10_000)
-	setDefault(&c.ClockSkew, 2*time.Second)
+	setDefault(&c.ClockSkew, clockskew.Servers)
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
@@ -121,7 +122,7 @@ func (m *Mesh) readUnwritten(ctx context.Context, read func(context.Context, fun
 func (m *Mesh) publishesInstead(source, eventType string, written time.Time) bool {
 	return slices.ContainsFunc(m.Reports, func(r subscribers.Report) bool {
 		t := r.Types[eventType]
-		return r.Source == source && t.Kept > 0 && (t.Oldest.Sub(written) > subscribers.ClockSlack || t.Newest.Sub(written) > WrittenWithin)
+		return r.Source == source && t.Kept > 0 && (t.Oldest.Sub(written) > clockskew.Topics || t.Newest.Sub(written) > WrittenWithin)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/ledger"
 )
 
@@ -30,7 +31,7 @@ type delayedMessage struct {
 // nakAfter returns the answer that brings the message back after delay, or soon after an operator's decision.
 func (d *delivery) nakAfter(delay time.Duration) func(message) error {
 	if delay >= longDelay && d.ordered == nil {
-		recorded := d.record != nil && d.record.Generation == d.event.Generation && d.record.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack
+		recorded := d.record != nil && d.record.Generation == d.event.Generation && d.record.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry
 		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.pulled.msg.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated, recorded})
 	}
 	return nakAfter(delay)

@@ -8,6 +8,7 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
@@ -53,7 +54,7 @@ func (pool *Pool) HandleQueued(ctx context.Context, q *sibling.Queued, e event.E
 		return sibling.QueueResult{Done: true}, nil
 	case rec.Exhausted:
 		return pool.buryQueued(ctx, d, rec)
-	case rec.NextRetryAt.Sub(pool.bus.Now()) > retrySlack:
+	case rec.NextRetryAt.Sub(pool.bus.Now()) > clockskew.Retry:
 		return sibling.QueueResult{Delay: rec.NextRetryAt.Sub(pool.bus.Now())}, nil
 	}
 	if !d.MayStart() { // the lease may have run out during the reads

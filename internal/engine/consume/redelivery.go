@@ -3,8 +3,8 @@ package consume
 import (
 	"context"
 	"errors"
-	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/natsx/natsconn"
@@ -53,7 +53,7 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 		d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
 	case rec.Exhausted:
 		d.deadLetter(ctx)
-	case rec.NextRetryAt.Sub(d.r.bus.Now()) > retrySlack:
+	case rec.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry:
 		d.retry(ctx)
 	default:
 		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
@@ -62,9 +62,6 @@ func (d *delivery) applyRecord(ctx context.Context) bool {
 	}
 	return true
 }
-
-// retrySlack allows for clock differences between processes: a retry may arrive this much before its recorded time.
-const retrySlack = 100 * time.Millisecond
 
 // resendOutcome stores the previous attempt's outcome again if another process made that attempt. That process may have
 // been killed before it stored the outcome, which would leave a gap in the delivery log.

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/subscribers"
 )
@@ -111,7 +112,7 @@ func (g *subscriberRegistrar) enqueue(topics map[Route]From, consumers []string)
 		if _, resolved := g.starts[r]; !resolved {
 			g.starts[r] = from.Time
 			if from.Now {
-				g.starts[r] = g.bus.Now().Add(-subscribers.ClockSlack)
+				g.starts[r] = g.bus.Now().Add(-clockskew.Topics)
 			}
 			if !from.Asked.IsZero() {
 				g.starts[r] = g.starts[r].Add(-time.Since(from.Asked))

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
@@ -76,7 +77,7 @@ type ackedMessages struct {
 
 // Has reports whether a message was handled before the move.
 func (h ackedMessages) Has(seq uint64, stored time.Time) bool {
-	if seq > h.UpTo || stored.After(h.At.Add(clockSkew)) {
+	if seq > h.UpTo || stored.After(h.At.Add(clockskew.Cluster)) {
 		return false
 	}
 	_, open := slices.BinarySearch(h.Except, seq)

@@ -4,17 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh/meshtype"
 )
-
-// clockSkew is the allowed clock difference between the servers of a cluster.
-const clockSkew = 5 * time.Second
 
 // SetPosition sets the checkpoint to the durable's ack floor.
 func SetPosition(f *meshtype.Checkpoint, d meshtype.Durable, stream *jetstream.StreamInfo) {
@@ -58,7 +55,7 @@ func streamLostTail(ctx context.Context, f *meshtype.Checkpoint, stream jetstrea
 	if err != nil {
 		return false, fmt.Errorf("mesh: read message %d: %w", f.Seq, err)
 	}
-	return msg.Time.After(f.At.Add(clockSkew)), nil
+	return msg.Time.After(f.At.Add(clockskew.Cluster)), nil
 }
 
 // StartAtCheckpoint sets cfg so that a new durable starts after the checkpoint.
@@ -75,7 +72,7 @@ func StartAtCheckpoint(ctx context.Context, f *meshtype.Checkpoint, stream jetst
 	}
 	if cut {
 		// All remaining acked messages are older than the checkpoint.
-		since := f.At.Add(-clockSkew).UTC()
+		since := f.At.Add(-clockskew.Cluster).UTC()
 		cfg.DeliverPolicy = jetstream.DeliverByStartTimePolicy
 		cfg.OptStartTime = &since
 		return nil

@@ -1,6 +1,10 @@
 package subscribers
 
-import "time"
+import (
+	"time"
+
+	"jetmesh/internal/clockskew"
+)
 
 // ResetLifetime is how long processes try to carry out a [Reset]. It is longer than a handler's default Timeout,
 // because a reset waits for the running handlers.
@@ -33,7 +37,7 @@ func (r Reset) AskedAt() time.Time { return r.Until.Add(-ResetLifetime) }
 
 // Cancel ends the request. It does so by its expiry, which processes of 0.4 respect too.
 func (r *Reset) Cancel(now time.Time) {
-	r.Until = now.Add(-ClockSlack).UTC()
+	r.Until = now.Add(-clockskew.Topics).UTC()
 	r.Told = true
 }
 

@@ -7,9 +7,6 @@ import (
 	"time"
 )
 
-// ClockSlack is subtracted from a start of "now", because the clocks of NATS and the databases may differ.
-const ClockSlack = 5 * time.Second
-
 // A Subscriber is a consumer and the published event types that it subscribes to. It is stored in NATS, so its JSON
 // must stay compatible.
 type Subscriber struct {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"jetmesh/internal/clockskew"
 )
 
 // advance moves the flow on until it waits, stalls or ends.
@@ -98,16 +100,13 @@ func (t *transition) runStep(i int) (goOn bool) {
 	return goOn
 }
 
-// deadlineSlack allows for the time of an event, which may be a second late.
-const deadlineSlack = time.Second
-
 // setAsideIfTooLate makes a loose end of an event that came before its step began, but after the step's deadline.
 func (t *transition) setAsideIfTooLate(s *Step, def *StepDefinition) error {
 	if s.Answer == nil || s.Status != StepPending || def.Until == nil || t.pastNoReturn() {
 		return nil
 	}
 	until, err := def.Until(t.Data)
-	if err == nil && !until.IsZero() && s.EventAt.Sub(until) > deadlineSlack {
+	if err == nil && !until.IsZero() && s.EventAt.Sub(until) > clockskew.Processes {
 		t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/travel"
 )
 
@@ -123,7 +124,7 @@ func (t *transition) missesUntil(s *Step) bool {
 		deadline = t.DueAt
 	}
 	// CommittedBy alone would count the time for which a timely event has waited for a relay.
-	return t.m.CommittedBy.Sub(deadline) > deadlineSlack && cmp.Or(t.m.Time, t.m.CommittedBy).After(deadline)
+	return t.m.CommittedBy.Sub(deadline) > clockskew.Processes && cmp.Or(t.m.Time, t.m.CommittedBy).After(deadline)
 }
 
 // ignoresEvent reports whether the message's event is foreign or a duplicate, and records that.

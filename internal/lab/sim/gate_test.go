@@ -57,8 +57,8 @@ var chosenFaults = []oldFault{
 	{"held events stay when the hold is switched off", "ordering,failures", "late|stuck|lost|unsettled", [][3]string{
 		{"outbox/internal/relay/route_watcher.go", "l.routes.withHolding(l.routes.stale())", "l.routes.stale()"}}},
 	{"a flow takes an event from long before it", "flows,deploys", "foreign-event", [][3]string{
-		{"saga/flow/subscription.go", "return time.Now().Add(-clockSlack)", "return time.Time{}"},
-		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockSlack)", "return oldest.StartedAt.Add(-time.Hour)"},
+		{"saga/flow/subscription.go", "return time.Now().Add(-clockskew.FlowSubscription)", "return time.Time{}"},
+		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockskew.FlowSubscription)", "return oldest.StartedAt.Add(-12 * clockskew.FlowSubscription)"},
 		{"internal/flows/flowstate/event.go", "return !committedBy.IsZero() &&", "return false &&"}}},
 }
 

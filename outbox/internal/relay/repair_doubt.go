@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -19,9 +20,6 @@ import (
 // whether NATS knows of work that could depend on a missing commit. A standby has an unbroken prefix of the commits, and
 // a row is settled after its handler has committed. Hence no event is affected if the database has recorded the outbox's
 // latest message, and has no row whose handler may have run.
-
-// clockSlack allows for differences between the servers' clocks.
-const clockSlack = 2 * time.Second
 
 // A doubt is what the relay knows about a database that may lack its latest commits.
 type doubt struct {
@@ -82,7 +80,7 @@ func (r *recovery) compareLeases(earlier dbCheckpoint) (safeUntil time.Time, los
 			survived = last
 		}
 	}
-	return survived.Asked.Add(-clockSlack), lost
+	return survived.Asked.Add(-clockskew.Servers), lost
 }
 
 // selectInFlight reports whether the consumers $1 have a row that may have been delivered, and lists their rows that wait
@@ -118,7 +116,7 @@ func (r *recovery) anyInFlight(ctx context.Context, delivered map[string]uint64,
 	}
 	batch := readcommitted.NewBatch()
 	batch.Queue(forceIndexScans)
-	batch.Queue(r.cfg.Schema.SQL(selectInFlight), consumers, r.low.Load(), clockSlack.Seconds(), lastSent, r.m.Now()).QueryRow(func(row pgx.Row) error {
+	batch.Queue(r.cfg.Schema.SQL(selectInFlight), consumers, r.low.Load(), clockskew.Servers.Seconds(), lastSent, r.m.Now()).QueryRow(func(row pgx.Row) error {
 		return row.Scan(&found, &retrying)
 	})
 	if err := r.db.Send(ctx, batch); err != nil {
@@ -134,7 +132,7 @@ func (r *recovery) anyInFlight(ctx context.Context, delivered map[string]uint64,
 // time of retry is too late if the relay has applied the failure late.
 func (r *recovery) anyRetryDue(ctx context.Context, ids []string) (bool, error) {
 	waiting := map[string]bool{}
-	soon := r.m.Now().Add(clockSlack)
+	soon := r.m.Now().Add(clockskew.Servers)
 	err := meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
 		if rec.Subscription == r.routes.subscription(rec.Consumer) && rec.Status == mesh.RecordFailed && rec.NextRetryAt.After(soon) {
 			waiting[rec.EventID] = true

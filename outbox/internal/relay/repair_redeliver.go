@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/pg/readcommitted"
@@ -173,7 +174,7 @@ func (m *dbCheckpoint) isSuspect(o *wire.Outcome, report jetstream.Msg) bool {
 // ranAfterRecovery reports whether a handler began after the recovery, as a later retry does, and so committed on the
 // new server. The handler's clock may be ahead, so the time at which NATS stored the report must agree.
 func (m *dbCheckpoint) ranAfterRecovery(o *wire.Outcome, report jetstream.Msg) bool {
-	safeFrom := m.Recovered.Add(clockSlack)
+	safeFrom := m.Recovered.Add(clockskew.Servers)
 	if m.Recovered.IsZero() || !o.StartedAt.After(safeFrom) {
 		return false
 	}
