@@ -56,7 +56,7 @@ GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -tags full -vet=off 
 tested = $(or $(shell $(WORKSPACE) go list -tags full -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1)),$(error no tests in $(1)))
 
 ifeq ($(PKG)$(RUN),)
-test: postgres ## run the quick tests; any other with PKG=./outbox RUN=Replay
+test: postgres ## run the quick tests; any other with PKG=./outbox/... RUN=Replay
 	go test $(strip $(FLAGS) ./...)
 else
 test: setup

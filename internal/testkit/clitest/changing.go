@@ -43,6 +43,7 @@ type Numbered struct {
 	N int `json:"n"`
 }
 
+// NewChangingMesh makes the test parallel, and starts a mesh with a relay.
 func NewChangingMesh(t *testing.T) *ChangingMesh {
 	t.Helper()
 	t.Parallel()

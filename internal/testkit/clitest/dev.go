@@ -137,7 +137,7 @@ func DataDir(t *testing.T) string {
 	return dir
 }
 
-// PreparedDir is a dataDir in which Postgres was made already, which takes it a second of the processor's time.
+// PreparedDir is a DataDir in which Postgres was made already, which takes it a second of the processor's time.
 func PreparedDir(t *testing.T) string {
 	t.Helper()
 	dir := DataDir(t)

@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
+// SettingsFile writes lines to a temporary file, and returns its path.
 func SettingsFile(t *testing.T, lines ...string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "jetmesh.yaml")

@@ -20,7 +20,7 @@ import (
 	"jetmesh/mesh"
 )
 
-// Program is this program's path.
+// Program builds jetmesh, and returns its path.
 func Program(t *testing.T) string { return Build(t, buildJetmesh) }
 
 // StartServe starts `jetmesh serve` as a process, which is killed when the test ends, and returns what it prints.
@@ -40,12 +40,14 @@ func StartServe(t *testing.T, databaseURL, natsURL string, args ...string) (*exe
 	return cmd, bufio.NewReader(out)
 }
 
+// Each program is built once for a test binary.
 var (
 	buildJetmesh = sync.OnceValues(func() (string, error) { return goBuild("cmd/jetmesh") })
 	BuildShop    = sync.OnceValues(func() (string, error) { return goBuild("examples/checkout") })
 	BuildHello   = sync.OnceValues(func() (string, error) { return goBuild("examples/hello") })
 )
 
+// Build returns a program's path, or fails the test.
 func Build(t *testing.T, once func() (string, error)) string {
 	t.Helper()
 	path, err := once()
@@ -70,6 +72,7 @@ func CleanEnv() []string {
 	})
 }
 
+// ServeMonitored is like [StartServe], and waits until the metrics are served.
 func ServeMonitored(t *testing.T, databaseURL, natsURL string, args ...string) *Monitored {
 	t.Helper()
 	cmd, out := StartServe(t, databaseURL, natsURL, append(args, "--log-level", "error", "--listen", "127.0.0.1:0")...)

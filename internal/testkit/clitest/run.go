@@ -13,12 +13,12 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 )
 
-// RunHere runs a command line in this process. Its environment holds only what the test has given to setVariable.
+// RunHere runs a command line in this process. Its environment holds only what the test has given to SetVariable.
 func RunHere(ctx context.Context, t *testing.T, args []string, stdout, stderr io.Writer) int {
 	return run(ctx, args, VariablesOf(t), stdout, stderr)
 }
 
-// RunCommand is like runHere, and returns the output.
+// RunCommand is like RunHere, and returns the output.
 func RunCommand(t *testing.T, args ...string) (code int, stdout, stderr string) {
 	var out, errs bytes.Buffer
 	code = RunHere(t.Context(), t, args, &out, &errs)
@@ -76,6 +76,7 @@ func DoctorWithRelay(t *testing.T, args ...string) (code int, stdout, stderr str
 	return code, stdout, stderr
 }
 
+// ExpectCopy runs `jetmesh topology copy`, and expects an exit code and words in its output.
 func ExpectCopy(t *testing.T, code int, want, from, to string, args ...string) {
 	t.Helper()
 	got, out, errs := RunCommand(t, append([]string{"topology", "copy", "--nats-url", from, "--to-nats-url", to}, args...)...)

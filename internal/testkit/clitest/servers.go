@@ -79,6 +79,7 @@ func MeshAt(t *testing.T, url string) *mesh.Mesh {
 	return Must(mesh.New(env.NC, mesh.Config{Logger: env.Log}))(t)
 }
 
+// Must returns a function that gives the value, or fails a test with the error.
 func Must[T any](value T, err error) func(*testing.T) T {
 	return func(t *testing.T) T {
 		t.Helper()

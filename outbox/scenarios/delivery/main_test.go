@@ -1,6 +1,7 @@
 //go:build full
 
-// Package delivery tests the relay between Postgres and NATS: order, leases, backpressure, poolers, and purging.
+// Package delivery tests the relay between Postgres and NATS: order, leases, backpressure, scheduled events, poolers,
+// and purging.
 package delivery
 
 import (

@@ -1,6 +1,6 @@
 //go:build full
 
-// Package handlers tests what handlers are promised: one effect for each event, batches, limits, and retries.
+// Package handlers tests what handlers are promised: one effect for each event, batches, limits, retries, and replays.
 package handlers
 
 import (

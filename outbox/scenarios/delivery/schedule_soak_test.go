@@ -1,6 +1,6 @@
 //go:build soak
 
-package outbox_test
+package delivery
 
 import (
 	"testing"

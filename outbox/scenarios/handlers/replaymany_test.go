@@ -1,6 +1,6 @@
 //go:build full
 
-package outbox_test
+package handlers
 
 import (
 	"context"

@@ -71,7 +71,7 @@ func TestDocsShowTheExampleThatRuns(t *testing.T) {
 	words := func(file string) string {
 		return strings.Join(strings.Fields(strings.ReplaceAll(string(must(os.ReadFile(file))), "\n//", "\n")), " ")
 	}
-	_, example, _ := strings.Cut(words("first_test.go"), "defer stop() ")
+	_, example, _ := strings.Cut(words("docsexample_test.go"), "defer stop() ")
 	example, _, _ = strings.Cut(example, " // Output:")
 	if example == "" || !strings.Contains(words("doc.go"), example) {
 		t.Error("doc.go does not show the body of Example")

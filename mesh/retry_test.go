@@ -130,7 +130,7 @@ func TestWhateverAHandlerDoesIsAnOutcome(t *testing.T) {
 		{name: "permanent, wrapped, with a code", fn: gives(fmt.Errorf("give up: %w", mesh.Permanent(codedError{"gone"}))), code: "gone", text: []string{"give up: coded gone"}, dead: true},
 		{name: "permanent in a later retry", fn: gives(mesh.RetryAfter(time.Hour, mesh.Permanent(errBoom))), code: mesh.CodeError, dead: true},
 		{name: "panic", fn: func(context.Context, mesh.Delivery[[]byte]) error { panic("at the disco") }, code: mesh.CodePanic,
-			text: []string{"panic: at the disco", "goroutine", "failure_test.go"}},
+			text: []string{"panic: at the disco", "goroutine", "retry_test.go"}},
 		{name: "panic with nil", fn: func(context.Context, mesh.Delivery[[]byte]) error { panic(nil) }, code: mesh.CodePanic},
 		{name: "index out of range", fn: func(_ context.Context, d mesh.Delivery[[]byte]) error { return []error{}[d.Attempt] }, code: mesh.CodePanic, text: []string{"out of range"}},
 		{name: "runtime.Goexit", fn: func(context.Context, mesh.Delivery[[]byte]) error { runtime.Goexit(); return nil }, code: mesh.CodePanic, text: []string{"Goexit"}},
