@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
@@ -151,14 +152,15 @@ func (s *moveStore) refuseLeavingFlows(ctx context.Context, consumers []string) 
 	if len(definitions) == 0 || s.Inbox == s.ToInbox {
 		return nil
 	}
-	var open, home, toHome string
+	var open, home string
 	switch err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(selectOpenDefinition), definitions).Scan(&open, &home); {
 	case store.SQLState(err) == "42P01", err == nil && open == "": // a schema before 0.3 has no flows
 		return nil
 	case err != nil:
 		return fmt.Errorf("outbox: look for flows in %s: %w", s.Inbox.name(), err)
 	}
-	if err := s.ToInbox.db().QueryRow(ctx, s.ToInbox.Schema.SQL(`select {{schema}}.home()`)).Scan(&toHome); err != nil {
+	toHome, err := identity.Home(ctx, s.ToInbox.db(), s.ToInbox.Schema)
+	if err != nil {
 		return fmt.Errorf("outbox: identify %s: %w", s.ToInbox.name(), err)
 	}
 	if home == toHome && s.Inbox.Schema == s.ToInbox.Schema { // two URLs of one database

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/identity"
 	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
 )
@@ -30,7 +31,7 @@ func (s Schema) State(ctx context.Context, db Querier) (State, error) {
 	var st State
 	var left float64
 	err := store.QueryOne(ctx, withOwnSettings(db), s.SQL(`
-		select source_id::text, home <> {{schema}}.home(), coalesce(lease_holder, ''), lease_epoch,
+		select source_id::text, `+identity.MovedSQL+`, coalesce(lease_holder, ''), lease_epoch,
 			coalesce(extract(epoch from lease_until - clock_timestamp()), 0)::float8, relay_asleep
 		from {{schema}}.meta`), nil, &st.Source, &st.Copied, &st.Lease.Holder, &st.Lease.Epoch, &left, &st.Asleep)
 	if err != nil {

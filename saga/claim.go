@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/pooler"
 )
 
@@ -17,7 +18,7 @@ const pollTimeout = 5 * time.Second
 // pollSagas also reports a moved database, which a worker must refuse if it is a copy.
 const pollSagas = `
 select coalesce((select min(due_at) from {{schema}}.saga where outcome in ('running', 'aborting')) <= now(), false)
-	or exists (select from {{schema}}.meta where home <> {{schema}}.home())`
+	or exists (select from {{schema}}.meta where ` + identity.MovedSQL + `)`
 
 // mayHaveWork is the only query of an idle relay. It returns true after an error, which the worker then meets and reports.
 func (r *Relay) mayHaveWork(ctx context.Context) (due bool) {

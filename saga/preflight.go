@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 )
@@ -153,9 +154,6 @@ func (x *Executor) checkEvent(ctx context.Context, e mesh.Event) error {
 	return e.CheckSize(limit.bytes)
 }
 
-// The start time distinguishes a server from its physical replicas, which share its system identifier.
-const databaseIdentity = `select current_database(), pg_postmaster_start_time()`
-
 // checkDatabase verifies that the saga log and the business transactions use the same database, because the transaction
 // must update the saga's row. It caches the first success.
 func (x *Executor) checkDatabase(ctx context.Context) error {
@@ -166,10 +164,10 @@ func (x *Executor) checkDatabase(ctx context.Context) error {
 		name    string
 		started time.Time
 	}
-	err := x.store.db.QueryRow(ctx, databaseIdentity).Scan(&log.name, &log.started)
+	err := x.store.db.QueryRow(ctx, identity.SelectNameAndStart).Scan(&log.name, &log.started)
 	if err == nil {
 		err = x.tx.InTx(ctx, func(tx pgx.Tx) error {
-			return tx.QueryRow(ctx, databaseIdentity).Scan(&business.name, &business.started)
+			return tx.QueryRow(ctx, identity.SelectNameAndStart).Scan(&business.name, &business.started)
 		})
 	}
 	if err != nil {

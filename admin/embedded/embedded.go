@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/engine/startup"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
@@ -159,8 +160,7 @@ func (s *Server) run(ctx context.Context) error {
 // identifyOutbox returns a text that tells the database and the schema from any other, whatever the address of Postgres.
 func (s *Server) identifyOutbox(ctx context.Context) (string, error) {
 	for range retry.NowAndEvery(ctx, time.Second) {
-		var home string
-		err := readcommitted.DB{Pool: s.cfg.DB}.QueryRow(ctx, s.cfg.Schema.SQL(`select {{schema}}.home()`)).Scan(&home)
+		home, err := identity.Home(ctx, readcommitted.DB{Pool: s.cfg.DB}, s.cfg.Schema)
 		switch {
 		case err == nil:
 			return home + "/" + string(s.cfg.Schema), nil

@@ -92,7 +92,7 @@ func TakeNewSource(ctx context.Context, db readcommitted.DB, s Schema) (taken bo
 	batch := readcommitted.NewBatch()
 	// The trigger that records the original's source id expects that a lease was taken first.
 	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where ` + hadRelay + ` and ` + MovedSQL))
-	batch.Queue(s.SQL(`update {{schema}}.meta set home = ` + HomeSQL + `, source_id = gen_random_uuid() where ` + MovedSQL)).
+	batch.Queue(s.SQL(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + MovedSQL)).
 		Exec(func(tag pgconn.CommandTag) error {
 			taken = tag.RowsAffected() > 0
 			return nil
@@ -105,7 +105,7 @@ func TakeNewSource(ctx context.Context, db readcommitted.DB, s Schema) (taken bo
 
 // Raising the epoch ends the active relay's session. No relay can take the lease until it expires.
 const adopt = `
-update {{schema}}.meta set home = ` + HomeSQL + `, former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
+update {{schema}}.meta set home = {{schema}}.home(), former_sources = $1::uuid[], original_sources = '{}', lease_epoch = lease_epoch + 1
 where source_id = $2 and home = $3 and former_sources = $4::uuid[] and original_sources = $5::uuid[] returning home`
 
 // Adopt makes the stored source id and the given former ones this database's own, and returns its home. If table meta

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 )
@@ -127,7 +128,7 @@ func makeLastEvents(ctx context.Context, tx anydriver.Conn, schema Schema, row s
 		due = due[:1]
 	}
 	var source string
-	if err := anydriver.QueryRow(ctx, tx, schema.SQL(`select source_id::text from {{schema}}.meta`), nil, &source); err != nil {
+	if err := anydriver.QueryRow(ctx, tx, schema.SQL(identity.SelectSource), nil, &source); err != nil {
 		return err
 	}
 	events := make([]Event, len(due))

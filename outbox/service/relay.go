@@ -7,6 +7,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
@@ -51,7 +52,7 @@ func (s *Service) awaitSettled(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleTimeout)
 	defer cancel()
 	var source string
-	err := readcommitted.DB{Pool: s.ownDB.Load()}.QueryRow(ctx, s.cfg.Schema.SQL(`select source_id::text from {{schema}}.meta`)).Scan(&source)
+	err := readcommitted.DB{Pool: s.ownDB.Load()}.QueryRow(ctx, s.cfg.Schema.SQL(identity.SelectSource)).Scan(&source)
 	if err != nil {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -75,8 +76,8 @@ func (o *OwnOutbox) Read(ctx context.Context) (OutboxID, error) {
 
 // ReadFrom is like Read, through the caller's transaction.
 func (o *OwnOutbox) ReadFrom(ctx context.Context, db readcommitted.Querier) (id OutboxID, err error) {
-	var home string
-	if err := db.QueryRow(ctx, o.schema.SQL(`select {{schema}}.home()`)).Scan(&home); err != nil {
+	home, err := identity.Home(ctx, db, o.schema)
+	if err != nil {
 		return id, fmt.Errorf("admin: identify the outbox: %w", err)
 	}
 	if id.Sources, err = o.schema.Sources(ctx, db); err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
@@ -62,7 +63,7 @@ func (m *Mesh) notSubscribed(processes []roster.Process) map[Route][]string {
 
 // lastWrittenSQL skips through the index outbox_kind, to the newest event of each aggregate type.
 const lastWrittenSQL = `
-select r.consumer, r.event_type, (select source_id::text from {{schema}}.meta), coalesce((
+select r.consumer, r.event_type, (` + identity.SelectSource + `), coalesce((
 	with recursive kinds as (
 		(select aggregate_type, created_at from {{schema}}.outbox where consumer = any(array[r.consumer]) and event_type = r.event_type
 		order by consumer desc, aggregate_type desc, created_at desc limit 1)

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -208,7 +209,7 @@ const insertNotes = `with noted as (
 	select $1, $2, n.event_type, n.key, n.id, n.aggregate
 	from unnest($3::text::text[], $4::text::text[], $5::text::uuid[], $6::text::bigint[]) with ordinality as n (event_type, key, id, aggregate, place)
 	where (select ` + commitsDurably + `) order by n.place on conflict do nothing returning pg_current_xact_id() as xid)
-select (select count(*) from noted), ` + xidSQL + `, ` + fingerprintSQL
+select (select count(*) from noted), ` + xidSQL + `, ` + identity.FingerprintSQL
 
 // insertTogether inserts the notes, which share a subscription and a consumer, with one statement.
 func insertTogether[Tx any](ctx context.Context, t Transaction[Tx], notes []Note) (fresh []Note, inbox string, err error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -61,7 +62,7 @@ func (db *DB[Tx]) Bind(sub mesh.Subscription) mesh.Subscription {
 	if db.Begin == nil {
 		sub = sub.Invalid(&mesh.FieldError{Field: "db", Reason: "of the handler's outbox client is nil: give it a pool"})
 	}
-	db.inbox.Store(new(db.Schema.InboxName("")))
+	db.inbox.Store(new(identity.InboxName(db.Schema, "")))
 	return meshaccess.Private.InDatabase(sub, db)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/compat"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -94,21 +95,16 @@ func (n Note) InsertPgx(ctx context.Context, tx pgx.Tx) (first bool, inbox strin
 			}
 			data[key] = home
 		}
-		inbox = n.Schema.InboxName(home)
+		inbox = identity.InboxName(n.Schema, home)
 	}
 	return first, inbox, nil
 }
-
-// fingerprintSQL is a text that changes whenever the result of home() may. database/sql has no
-// place for a connection's data, and calling home() here would read a file for each event and need a privilege.
-const fingerprintSQL = `concat_ws(' ', extract(epoch from pg_postmaster_start_time()), current_user,
-	(select oid from pg_database where datname = current_database()))`
 
 // xidSQL is the id of the transaction that has inserted the rows of noted, or empty if there are none.
 const xidSQL = `coalesce((select xid::text from noted limit 1), '')`
 
 const insertNoteAndFingerprint = `with noted as (` + insertNote + ` returning pg_current_xact_id() as xid)
-select ` + xidSQL + `, ` + fingerprintSQL
+select ` + xidSQL + `, ` + identity.FingerprintSQL
 
 // homes maps a schema and a fingerprint to the database's identity. It gains an entry at each restart of Postgres.
 var homes sync.Map
@@ -143,7 +139,7 @@ func (n Note) inboxName(ctx context.Context, tx anydriver.Conn, fingerprint stri
 			homes.Store(key, home)
 		}
 	}
-	return n.Schema.InboxName(home.(string)), nil
+	return identity.InboxName(n.Schema, home.(string)), nil
 }
 
 // names maps the name of each inbox that this process has met to its database.schema.
@@ -161,7 +157,7 @@ func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, last
 	if failure != nil {
 		end = `rollback to savepoint jetmesh_home`
 	} else {
-		names.Store(n.Schema.InboxName(home), database+"."+string(n.Schema))
+		names.Store(identity.InboxName(n.Schema, home), database+"."+string(n.Schema))
 	}
 	_, err = tx.Exec(ctx, end)
 	return home, failure == nil || store.SQLState(failure) == "42501", err // insufficient_privilege

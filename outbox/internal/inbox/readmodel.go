@@ -3,6 +3,7 @@ package inbox
 import (
 	"context"
 
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
@@ -13,14 +14,10 @@ var _ readmodel.Database = (*DB[any])(nil)
 // SetReadModel implements [readmodel.Database].
 func (db *DB[Tx]) SetReadModel(m *readmodel.Model) { db.model.Store(m) }
 
-// describeDatabase needs no grant, unlike home(). The time tells two servers apart, even if one is a clone.
-const describeDatabase = `select current_database() || '.' || $1::text || ' on the server started at '
-	|| to_char(pg_postmaster_start_time() at time zone 'UTC', 'YYYY-MM-DD HH24:MI:SS.US')`
-
 // Describe implements [readmodel.Database].
 func (db *DB[Tx]) Describe(ctx context.Context) (description string, err error) {
 	err = db.Transact(ctx, func(_ Tx, conn anydriver.Conn) error {
-		return anydriver.QueryRow(ctx, conn, describeDatabase, []any{string(db.Schema)}, &description)
+		return anydriver.QueryRow(ctx, conn, identity.SelectDescription, []any{string(db.Schema)}, &description)
 	})
 	return description, err
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/identity"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -25,7 +26,7 @@ type inboxCheck struct {
 }
 
 func (r *recovery) initInboxCheck(ctx context.Context, streamLast uint64) error {
-	r.notes = inboxCheck{inbox: r.cfg.Schema.InboxName(r.lease.home), home: r.lease.home, streamLast: streamLast}
+	r.notes = inboxCheck{inbox: identity.InboxName(r.cfg.Schema, r.lease.home), home: r.lease.home, streamLast: streamLast}
 	if err := r.db.QueryRow(ctx, `select pg_postmaster_start_time()`).Scan(&r.notes.postgresStart); err != nil {
 		return fmt.Errorf("ask when Postgres started: %w", err)
 	}

@@ -29,7 +29,3 @@ func (s Schema) Channel() string { return string(s) + "_outbox" }
 
 // PublishedNotice is the payload of a notification about published events. For written events it is empty.
 const PublishedNotice = "published"
-
-// InboxName returns a unique name for the schema's inbox; home is the identity of its database. Outcomes carry the name
-// in sibling.InboxHeader.
-func (s Schema) InboxName(home string) string { return string(s) + "@" + home }
