@@ -3,7 +3,6 @@ package outbox
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/compat"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -67,8 +67,8 @@ func defaultDebounceKey(e *mesh.Event) string {
 		return e.AggregateID
 	}
 	key := e.AggregateType + "\x1f" + e.AggregateID
-	if tenant := e.Headers[store.TenantHeader]; tenant != "" {
-		key += fmt.Sprintf("\x1f%x", sha256.Sum256([]byte(tenant)))
+	if name := tenant.Of(e.Headers); name != "" {
+		key += "\x1f" + tenant.Digest(name)
 	}
 	return key
 }
@@ -159,7 +159,7 @@ func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (c
 		return 0, fmt.Errorf("outbox: cancel refused: %w", err)
 	}
 	c.headers.Fill(ctx, &e)
-	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key, e.Headers[store.TenantHeader]}
+	args := []any{e.Consumer, e.Type, probe.AggregateType, probe.AggregateID, e.Debounce.Key, tenant.Of(e.Headers)}
 	_, err = c.schema.queryScheduled(ctx, conn, `select {{schema}}.cancel_debounced($1, $2, $3, $4, $5, $6)`, args, func(scan scanner) error {
 		return scan(&cancelled)
 	})

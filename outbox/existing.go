@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -72,7 +73,7 @@ func (s Schema) findExisting(ctx context.Context, d driver, in *writeInput, writ
 			return s.whyNotWritten(ctx, d, e)
 		}
 		written[i].Row = *r
-		otherTenant := r.Headers[store.TenantHeader] != e.Headers[store.TenantHeader] && !compat.TenantDiffers.Old()
+		otherTenant := !tenant.Equal(r.Headers, e.Headers) && !compat.TenantDiffers.Old()
 		otherAggregate := r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID || otherTenant
 		written[i].Differs = otherAggregate || r.Consumer != e.Consumer || r.Type != e.Type || r.ContentType != e.ContentType || !bytes.Equal(r.Payload, e.Payload)
 		if r.ID == lineage.FromContext(ctx).ID {

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +27,7 @@ select count({{schema}}.write(consumer, '` + flowstate.TypeSkipped + `', aggrega
 		'` + flowstate.HeaderKeptType + `', coalesce(headers ->> '` + flowstate.HeaderKeptType + `', event_type),
 		'` + flowstate.HeaderKeptID + `', coalesce(headers ->> '` + flowstate.HeaderKeptID + `', headers ->> '` + mesh.PublishedIDHeader + `', id::text),
 		'` + flowstate.HeaderKeptTime + `', headers ->> '` + flowstate.HeaderKeptTime + `',
-		'` + flowstate.HeaderKeptTenant + `', coalesce(headers ->> '` + flowstate.HeaderKeptTenant + `', headers ->> 'tenant'),
+		'` + flowstate.HeaderKeptTenant + `', coalesce(headers ->> '` + flowstate.HeaderKeptTenant + `', headers ->> '` + tenant.Header + `'),
 		'` + flowstate.HeaderKey + `', headers ->> '` + flowstate.HeaderKey + `',
 		'` + flowstate.HeaderRepeat + `', headers ->> '` + flowstate.HeaderRepeat + `'))))
 from {{schema}}.outbox where id = any($1::uuid[]) and (event_type <> '` + flowstate.TypeKept + `' or headers ? '` + flowstate.HeaderKeptType + `')`

@@ -4,9 +4,9 @@ import (
 	"context"
 	"slices"
 
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 )
@@ -35,7 +35,7 @@ func OnReset[Tx any](c Client[Tx], consumer string, empty func(ctx context.Conte
 	transact := func(ctx context.Context, fn func(anydriver.Conn, func() error) error) error {
 		return db.Transact(ctx, func(tx Tx, conn anydriver.Conn) error { return fn(conn, func() error { return empty(ctx, tx) }) })
 	}
-	perTenant := c.before != nil || slices.Contains(c.headers, travel.Tenant)
+	perTenant := c.before != nil || slices.Contains(c.headers, tenant.Header)
 	sub := db.Bind(meshaccess.Private.ReadModel(consumer, &readmodel.Model{Consumer: consumer, Schema: db.Schema, Database: db, Transact: transact, PerTenant: perTenant}))
 	if empty == nil {
 		sub = sub.Invalid(&mesh.FieldError{Field: "empty", Reason: "of OnReset is nil: give the function that empties the read model"})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/uuid"
 
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -126,11 +126,11 @@ func (s Schema) Reschedule(ctx context.Context, db Querier, idOrKey string, notB
 	return s.reschedule(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, "", notBefore)
 }
 
-func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey, tenant string, notBefore time.Time) error {
+func (s Schema) reschedule(ctx context.Context, db anydriver.Querier, idOrKey, callerTenant string, notBefore time.Time) error {
 	if year := notBefore.UTC().Year(); year < 1970 || year > 2199 {
 		return &mesh.FieldError{Field: "notBefore", Reason: fmt.Sprintf("is in the year %d, outside 1970 to 2199", year)}
 	}
-	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $4`, idOrKey, tenant, timeText(notBefore))
+	return s.changeScheduled(ctx, db, "update", `update {{table}} set not_before = $4`, idOrKey, callerTenant, timeText(notBefore))
 }
 
 // Cancel is [Client.Cancel] for an operator's tool, which has a pool and no transaction.
@@ -138,8 +138,8 @@ func (s Schema) Cancel(ctx context.Context, db Querier, idOrKey string) error {
 	return s.cancel(ctx, anydriver.PgxQuerier{DB: withOwnSettings(db)}, idOrKey, "")
 }
 
-func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey, tenant string) error {
-	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey, tenant)
+func (s Schema) cancel(ctx context.Context, db anydriver.Querier, idOrKey, callerTenant string) error {
+	return s.changeScheduled(ctx, db, "delete", `delete from {{table}}`, idOrKey, callerTenant)
 }
 
 // selectNamed selects the id of a scheduled event. If one event has the id $1 and another the key $2, the id wins.
@@ -147,17 +147,17 @@ const selectNamed = `select id from {{table}}
 	where id = coalesce((select id from {{table}} where id = $1), (select id from {{table}} where idempotency_key = $2))`
 
 var (
-	ofOtherTenant = travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$3::text`)
+	ofOtherTenant = tenant.DifferSQL(tenant.OfSQL("headers"), `$3::text`)
 	namedEvent    = selectNamed + ` and not ` + ofOtherTenant
 )
 
 // changeScheduled runs a statement on one scheduled event. It returns ErrNotScheduled only if the user sees no such event.
-func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey, tenant string, args ...any) error {
+func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privilege, statement, idOrKey, callerTenant string, args ...any) error {
 	var id *string
 	if store.CheckUUID("", idOrKey) == nil {
 		id = &idOrKey
 	}
-	name := []any{id, store.CleanText(idOrKey), store.CleanText(tenant)}
+	name := []any{id, store.CleanText(idOrKey), store.CleanText(callerTenant)}
 	changed, err := s.changeIn(ctx, db, "{{schema}}.scheduled", privilege, statement, append(name, args...))
 	if err != nil || changed {
 		return err
@@ -177,7 +177,7 @@ func (s Schema) changeScheduled(ctx context.Context, db anydriver.Querier, privi
 			return err
 		})
 	}
-	if err == nil && !changed && tenant != "" {
+	if err == nil && !changed && callerTenant != "" {
 		err = s.refuseOtherTenant(ctx, db, idOrKey, name)
 	}
 	if err != nil || changed {

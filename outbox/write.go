@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -122,9 +122,9 @@ func (e *TakenError) Error() string {
 // tenantsDiffer takes an erased event, which has lost its tenant, for another tenant's if its aggregate is another.
 func tenantsDiffer(e *mesh.Event, r *Row) bool {
 	if r.ContentType == mesh.ErasedContentType {
-		return e.Headers[travel.Tenant] != "" && (r.AggregateType != e.AggregateType || r.AggregateID != e.AggregateID)
+		return tenant.DiffersFromErased(tenant.Of(e.Headers), r.AggregateType == e.AggregateType && r.AggregateID == e.AggregateID)
 	}
-	return travel.TenantsDiffer(e.Headers[travel.Tenant], r.Headers[travel.Tenant])
+	return tenant.Differ(tenant.Of(e.Headers), tenant.Of(r.Headers))
 }
 
 // takenErrors returns a joined [*TakenError] for each event whose key belongs to a different consumer, type or tenant.

@@ -3,7 +3,6 @@ package saga
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"reflect"
@@ -15,6 +14,7 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/jsonx/jsonfields"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/tenant"
 )
 
 // A request holds a [Work]'s idempotency key (ID), its Name and its Result pointer.
@@ -27,11 +27,11 @@ type request struct {
 // scopeOf returns the value of the column service, within which a Work.ID is unique. Each tenant has its own. No
 // service's name has a slash.
 func (x *Executor) scopeOf(ctx context.Context) string {
-	tenant := travel.List(x.cfg.ContextHeaders).Tenant(ctx)
-	if tenant == "" {
+	name := travel.List(x.cfg.ContextHeaders).Tenant(ctx)
+	if name == "" {
 		return x.cfg.Service
 	}
-	return fmt.Sprintf("%s/%x", x.cfg.Service, sha256.Sum256([]byte(tenant)))
+	return x.cfg.Service + "/" + tenant.Digest(name)
 }
 
 // A RepeatedError is returned for a repeated Work.ID whose first execution failed. [BrokenRules] and [IsNotApplied]
@@ -128,7 +128,7 @@ func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 
 // warnOfUnlistedTenant only warns, because the IDs may be unique among all tenants.
 func (r *run) warnOfUnlistedTenant(ctx context.Context) {
-	if travel.Header(ctx, travel.Tenant) == "" || slices.Contains(r.x.cfg.ContextHeaders, travel.Tenant) {
+	if travel.Header(ctx, tenant.Header) == "" || slices.Contains(r.x.cfg.ContextHeaders, tenant.Header) {
 		return
 	}
 	if advice.UnlistedTenant.IsNew(ctx, r.x.cfg.Service+"/"+r.name()) {

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -27,11 +27,11 @@ func refuseOtherTenant(name string) error {
 
 // upsert stores the row that the SQL function recur would. It does not call that function, which takes a subtransaction,
 // and refuses by aborting the caller's transaction. The first condition avoids locking a row from code.
-const upsert = `
+var upsert = `
 insert into {{schema}}.recurring as r (name, ` + definitionColumns + `)
 select name, ` + definitionColumns + ` from json_populate_record(null::{{schema}}.recurring, $2::json) where not ` + fromCode + `
 on conflict (name) do update set (` + definitionColumns + `) = (select ` + definitionColumns + ` from (select excluded.*) d), changed_at = now()
-where r.version is null and coalesce(r.headers ->> 'tenant', '') in ('', excluded.headers ->> 'tenant')`
+where r.version is null and ` + tenant.AdmitsSQL(tenant.OfSQL("r.headers"), tenant.OfSQL("excluded.headers"))
 
 // Set creates or changes a schedule that no process declares.
 func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) error {
@@ -54,7 +54,7 @@ func Set(ctx context.Context, tx anydriver.Conn, schema Schema, d Definition) er
 }
 
 // ofOtherTenant is the SQL condition that a schedule is of another tenant than $2.
-var ofOtherTenant = travel.TenantsDifferSQL(`headers ->> 'tenant'`, `$2::text`)
+var ofOtherTenant = tenant.DifferSQL(tenant.OfSQL("headers"), `$2::text`)
 
 // deleteSchedule returns the row as JSON, which all drivers read alike, if it may have times that are due.
 var deleteSchedule = `
@@ -80,11 +80,11 @@ type removedRow struct {
 }
 
 // Unset removes a schedule that no process declares. It makes the events that are due, so that they do not depend on
-// whether a relay was quicker. tenant may be empty.
-func Unset(ctx context.Context, tx anydriver.Conn, schema Schema, name, tenant string) (removed bool, err error) {
+// whether a relay was quicker. callerTenant may be empty.
+func Unset(ctx context.Context, tx anydriver.Conn, schema Schema, name, callerTenant string) (removed bool, err error) {
 	var declared, foreign bool
 	var row string
-	if err := anydriver.QueryRow(ctx, tx, schema.SQL(deleteSchedule), []any{name, tenant}, &declared, &foreign, &removed, &row); err != nil {
+	if err := anydriver.QueryRow(ctx, tx, schema.SQL(deleteSchedule), []any{name, callerTenant}, &declared, &foreign, &removed, &row); err != nil {
 		return false, err
 	}
 	if declared {

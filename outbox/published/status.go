@@ -71,7 +71,7 @@ func (e *Event) Counts() (counts []Count) {
 	return counts
 }
 
-const selectStatuses = `
+var selectStatuses = `
 select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
 	coalesce(o.id::text, ''),
 	case when o.status = 'pending' and o.tracked_status = 'held' then 'held' else coalesce(o.status, '') end,

@@ -13,7 +13,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/compat"
-	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -214,7 +214,7 @@ func (c *Command) checkKey(stored *Command) error {
 	switch {
 	case (c.Consumer != stored.Consumer || c.Type != stored.Type) && !compat.CommandKey.Old():
 		return c.keyTaken(fmt.Sprintf("for consumer %s, type %s", stored.Consumer, stored.Type), "give each command a key of its own, with the consumer and the type in it")
-	case travel.TenantsDiffer(c.Headers[travel.Tenant], stored.Headers[travel.Tenant]):
+	case tenant.Differ(tenant.Of(c.Headers), tenant.Of(stored.Headers)):
 		return c.keyOfAnotherTenant()
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 )
@@ -236,7 +237,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 	default:
 		m.PublishedID = d.PublishedID()
 		m.Time = d.Time
-		m.Tenant = d.Headers[travel.Tenant]
+		m.Tenant = tenant.Of(d.Headers)
 		m.CommittedBy = committedBy(cmp.Or(d.LoggedAt, d.PublishedAt(), meshNow))
 	}
 	return m

@@ -6,10 +6,10 @@ import (
 	"errors"
 	"fmt"
 
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -19,8 +19,8 @@ func (r Runner[S, Tx]) tenant(ctx context.Context) string {
 }
 
 // checkTenant refuses a flow of another tenant.
-func checkTenant(f *flowstate.Flow, tenant string) error {
-	if !travel.TenantsDiffer(f.Headers[travel.Tenant], tenant) {
+func checkTenant(f *flowstate.Flow, callerTenant string) error {
+	if !tenant.Differ(tenant.Of(f.Headers), callerTenant) {
 		return nil
 	}
 	return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "id", Reason: fmt.Sprintf(
@@ -29,14 +29,14 @@ func checkTenant(f *flowstate.Flow, tenant string) error {
 
 // whyTaken returns the error for a new flow whose id is taken. Callers take [ErrExists] for a harmless repeat, so
 // another tenant must not get it.
-func whyTaken(ctx context.Context, tx flowstore.Tx, definition, id, tenant string) error {
+func whyTaken(ctx context.Context, tx flowstore.Tx, definition, id, callerTenant string) error {
 	exists := fmt.Errorf("%w: %s %q", ErrExists, definition, id)
-	if tenant == "" {
+	if callerTenant == "" {
 		return exists
 	}
 	row, err := flowstore.Find(ctx, tx, tx.Schema, definition, id)
 	if errors.Is(err, flowstore.ErrNotFound) { // it was purged meanwhile
 		return exists
 	}
-	return cmp.Or(err, checkTenant(&row.Flow, tenant), exists)
+	return cmp.Or(err, checkTenant(&row.Flow, callerTenant), exists)
 }

@@ -5,12 +5,13 @@ import (
 	"regexp"
 	"slices"
 
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 )
 
-// TenantHeader is the event header that names the customer that the event belongs to.
-const TenantHeader = "tenant"
+// TenantHeader is the event header "tenant", which names the customer that the event belongs to.
+const TenantHeader = tenant.Header
 
 var tenantName = regexp.MustCompile(`^[A-Za-z0-9_.:@-]{1,128}$`)
 
@@ -40,7 +41,7 @@ func (e *Endpoint) Wants(event *mesh.Event) bool {
 			return false
 		}
 	}
-	return (e.Tenant == "" || e.Tenant == event.Headers[TenantHeader]) && slices.Contains(e.Consumers, event.Consumer) && e.WantsType(event.Type)
+	return tenant.Admits(e.Tenant, tenant.Of(event.Headers)) && slices.Contains(e.Consumers, event.Consumer) && e.WantsType(event.Type)
 }
 
 // WantsType reports whether an event type passes the endpoint's type filter.

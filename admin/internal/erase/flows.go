@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/tenant"
 )
 
 // flows finds the aggregate's flows, and those that hold one of its events. Any other flow with the same id may be
@@ -30,7 +30,7 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				}
 				continue
 			}
-			x.tenants[f.Headers[travel.Tenant]] = true
+			x.tenants[tenant.Of(f.Headers)] = true
 			x.addEvent(f.ID, "", !f.Erased && !f.State.Finished())
 			if !f.Erased {
 				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })

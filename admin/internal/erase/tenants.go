@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/tenant"
 )
 
 const maxTenantsNamed = 10
@@ -18,14 +19,14 @@ const maxTenantsNamed = 10
 func (x *erasure) warnOfTenants(ctx context.Context) ([]string, error) {
 	for _, table := range []string{"outbox", "scheduled", "topic_event", "topic_scheduled", "recurring"} {
 		var found []string
-		query := `select array(select distinct coalesce(headers ->> 'tenant', '') from {{schema}}.` + table + whereAggregate + `)`
+		query := `select array(select distinct coalesce(headers ->> '` + tenant.Header + `', '') from {{schema}}.` + table + whereAggregate + `)`
 		err := x.db().QueryRow(ctx, x.Schema.SQL(query), x.aggregateType, x.aggregateID).Scan(&found)
 		state := anydriver.SQLState(err)
 		if err != nil && state != "42P01" && state != "42501" { // the search has dealt with a missing table or grant
 			return nil, fmt.Errorf("admin: search the aggregate's tenants: %w", err)
 		}
-		for _, tenant := range found {
-			x.tenants[tenant] = true
+		for _, name := range found {
+			x.tenants[name] = true
 		}
 	}
 	delete(x.tenants, "")
@@ -33,8 +34,8 @@ func (x *erasure) warnOfTenants(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	var names []string
-	for _, tenant := range slices.Sorted(maps.Keys(x.tenants)) {
-		names = append(names, strconv.Quote(tenant))
+	for _, name := range slices.Sorted(maps.Keys(x.tenants)) {
+		names = append(names, strconv.Quote(name))
 	}
 	if len(names) > maxTenantsNamed {
 		names = append(names[:maxTenantsNamed], "and more")

@@ -7,13 +7,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/tenant"
 )
 
 // misspeltTenantSQL finds the latest of the newest events that spells the header tenant in another case.
 const misspeltTenantSQL = `
 select o.event_type, name
 from (select seq, event_type, headers, created_at from {{schema}}.outbox order by seq desc limit 1000) o, jsonb_object_keys(o.headers) name
-where o.created_at > now() - interval '1 day' and lower(name) = 'tenant' and name <> 'tenant' and coalesce(o.headers ->> 'tenant', '') = ''
+where o.created_at > now() - interval '1 day' and lower(name) = '` + tenant.Header + `' and name <> '` + tenant.Header + `' and coalesce(o.headers ->> '` + tenant.Header + `', '') = ''
 order by o.seq desc limit 1`
 
 // checkTenantHeader reports events whose writer meant to name a tenant. A writer in SQL sees no warning in a log.

@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh/event"
 )
 
@@ -47,7 +48,7 @@ func whyNot(name string, earlier List) string {
 		return "which belongs to the mesh, to flows or to webhooks: remove it"
 	case probe.Validate() != nil:
 		return "which is a header of the mesh, or not 1 to 128 letters, digits, '-', '_' and '.': remove it"
-	case name != lower && (lower == Baggage || lower == "tenant"):
+	case name != lower && (lower == Baggage || lower == tenant.Header):
 		return "which has its meaning only in lower case: write " + lower
 	case slices.ContainsFunc(earlier, func(other string) bool { return strings.EqualFold(other, name) }):
 		return "which is listed twice: remove one"

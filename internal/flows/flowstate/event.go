@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/clockskew"
-	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/tenant"
 )
 
 // KeepEvents is how long an awaited event that finds no flow is kept, in case its flow starts later.
@@ -28,7 +28,7 @@ func (f *Flow) Precedes(committedBy time.Time) bool {
 
 // OfOtherTenant reports whether the flow and an awaited event name different tenants.
 func (f *Flow) OfOtherTenant(m Message) bool {
-	return travel.TenantsDiffer(f.Headers[travel.Tenant], m.Tenant)
+	return tenant.Differ(tenant.Of(f.Headers), m.Tenant)
 }
 
 // CountsFrom returns the time from which events can take a step of the flow.

@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/readmodel"
 	"jetmesh/outbox/internal/store"
@@ -70,7 +71,7 @@ func notesOf[T any](schema store.Schema, b mesh.Batch[T]) []Note {
 	}
 	actions := make([]keyed, len(b))
 	for i := range b {
-		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID, b[i].Headers[store.TenantHeader]}, "\x00"), i}
+		actions[i] = keyed{strings.Join([]string{b[i].Type, Key(&b[i].Event), b[i].AggregateType, b[i].AggregateID, tenant.Of(b[i].Headers)}, "\x00"), i}
 	}
 	slices.SortFunc(actions, func(a, b keyed) int { return cmp.Or(strings.Compare(a.key, b.key), a.index-b.index) })
 	actions = slices.CompactFunc(actions, func(a, b keyed) bool { return a.key == b.key })

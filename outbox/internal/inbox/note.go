@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -41,8 +42,8 @@ func Aggregate(e *mesh.Event) string {
 		return int64(binary.BigEndian.Uint32(sum[:]))
 	}
 	digest := half(e.AggregateType+"\x00"+e.AggregateID) << 32
-	if tenant := e.Headers[store.TenantHeader]; tenant != "" {
-		digest |= half(tenant)
+	if name := tenant.Of(e.Headers); name != "" {
+		digest |= half(name)
 	}
 	return strconv.FormatInt(digest, 10)
 }

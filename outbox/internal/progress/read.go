@@ -89,7 +89,11 @@ select asked.id::text, false, false, o.consumer, false, ` + rowState + `, ` + ro
 	// knownBy is the time by which the relay knows every subscriber that had started when event e entered the log.
 	knownBy = `greatest(e.created_at, e.numbered_at) + interval '2 s'`
 
-	selectPublished = `
+	// UseIndexes is the first statement of a transaction for [Read].
+	UseIndexes = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`
+)
+
+var selectPublished = `
 select e.id::text, e.position is null, now() < ` + knownBy + `, coalesce(s.consumer, ''), (s.known_since > ` + knownBy + ` and e.position is not null) is true,
 	case when o.id is not null then ` + rowState + `
 		when s.removed or e.numbered_at < s.start_at or s.consumer is null then ''
@@ -100,10 +104,6 @@ from ` + ids + ` cross join lateral (select * from {{schema}}.topic_event where 
 	left join ` + topiclog.CopyOf + ` o on true
 union all
 select asked.id::text, true, true, '', false, '', '', '', '', false from ` + ids + `, lateral (select from {{schema}}.topic_scheduled where id = asked.id offset 0) e`
-
-	// UseIndexes is the first statement of a transaction for [Read].
-	UseIndexes = `select set_config('enable_seqscan', 'off', true), set_config('jit', 'off', true)`
-)
 
 // Read looks up events. It reads the tables of topics only for ids that the outbox lacks, so a service without topics
 // needs no grant on them. After an error it returns the written events that it has found.

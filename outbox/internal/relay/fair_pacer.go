@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -20,18 +21,15 @@ type pacer struct {
 	durables []string // the fastest of these sets the pace
 }
 
-// webhookTenant is the header by which webhook endpoints tell customers apart.
-const webhookTenant = "tenant"
-
 // tenantOf ignores the case of the header's name, as an event's validation does.
 func (p pacer) tenantOf(it *item) string {
-	header := cmp.Or(p.fairBy, webhookTenant)
-	if tenant, found := it.event.Headers[header]; found {
-		return tenant
+	header := cmp.Or(p.fairBy, tenant.Header)
+	if value, found := it.event.Headers[header]; found {
+		return value
 	}
-	for name, tenant := range it.event.Headers {
+	for name, value := range it.event.Headers {
 		if strings.EqualFold(name, header) {
-			return tenant
+			return value
 		}
 	}
 	return ""

@@ -84,7 +84,7 @@ update {{schema}}.scheduled set retry_at = null where id = any(array(
 
 // selectKeyConflicts finds the outbox rows that conflict with the scheduled event s. "offset 0" keeps outer conditions
 // from choosing another index: a plan made for a small outbox would read all events of the consumer.
-const selectKeyConflicts = `select from (
+var selectKeyConflicts = `select from (
 	select consumer, event_type, true as same_aggregate from {{schema}}.outbox where id = s.id union all
 	select consumer, event_type, ` + store.SameAggregate + ` from {{schema}}.outbox e where idempotency_key = s.idempotency_key offset 0) o`
 
@@ -96,7 +96,7 @@ const selectKeyConflicts = `select from (
 // number of tries stays below the 64 subtransactions that Postgres tracks cheaply.
 //
 // Locking the rows assigns the transaction id before a row takes its seq, which seqGaps relies on.
-const copyDueEvents = `
+var copyDueEvents = `
 do $$
 declare
 	tries constant integer := 60;
@@ -136,7 +136,7 @@ end $$`
 
 // finishDueEvents deletes a scheduled event only if the outbox now has it, or has the same action under its key. An
 // event that is neither deleted nor blocked stays in the queue: its seq collided after a reset of the sequence.
-const finishDueEvents = `
+var finishDueEvents = `
 with copied as materialized (
 	select id, blocked_by, exists (` + selectKeyConflicts + ` where o.consumer = s.consumer and o.event_type = s.event_type and (o.same_aggregate or $1)) as arrived
 	from {{schema}}.scheduled s where id = any(current_setting('jetmesh.copied')::uuid[])

@@ -11,8 +11,8 @@ import (
 
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -125,7 +125,7 @@ func sameAction(a, b *mesh.Event) bool {
 
 func sameTarget(a, b *mesh.Event) bool {
 	sameAggregate := a.AggregateType == b.AggregateType && a.AggregateID == b.AggregateID &&
-		!travel.TenantsDiffer(a.Headers[travel.Tenant], b.Headers[travel.Tenant])
+		!tenant.Differ(tenant.Of(a.Headers), tenant.Of(b.Headers))
 	return a.Consumer == b.Consumer && a.Type == b.Type && (sameAggregate || compat.SharedKey.Old())
 }
 

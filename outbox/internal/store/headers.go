@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -31,20 +32,15 @@ func WithoutOwnHeaders(headers map[string]string) map[string]string {
 	return headers
 }
 
-// TenantHeader names the customer that an event belongs to.
-const TenantHeader = "tenant"
-
 // SameAggregate is the SQL condition that the events e and s are about one aggregate, and do not name different tenants.
 // An event may be from before its writer named tenants, or erased.
-const SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, s.aggregate_id)
-	and (nullif(e.headers ->> 'tenant', '') = nullif(s.headers ->> 'tenant', '')) is not false)`
+var SameAggregate = `((e.aggregate_type, e.aggregate_id) = (s.aggregate_type, s.aggregate_id)
+	and not ` + tenant.DifferSQL(tenant.OfSQL("e.headers"), tenant.OfSQL("s.headers")) + `)`
 
 // WarnOfTenantHeader warns once for each event type whose tenant header has another letter case. Webhook endpoints match
 // it exactly, so that no customer gets events by accident.
 func WarnOfTenantHeader(ctx context.Context, e *mesh.Event) {
-	for name := range e.Headers {
-		if strings.EqualFold(name, TenantHeader) && name != TenantHeader && e.Headers[TenantHeader] == "" {
-			advice.TenantHeader.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
-		}
+	if name := tenant.Misspelt(e.Headers); name != "" {
+		advice.TenantHeader.WarnOnce(ctx, e.Type).Str("type", e.Type).Str("header", name).Msg("the event reaches no tenant's webhook: write its header as tenant, in lower case")
 	}
 }

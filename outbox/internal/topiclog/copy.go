@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -50,17 +51,17 @@ const IsCopyOfAnother = `coalesce(left(o.id::text, 21) = left(o.headers ->> '` +
 	and o.headers ->> '` + mesh.PublishedIDHeader + `' <> e.id::text, false)`
 
 // ofOtherTenant is the SQL condition that outbox row o and event e name different tenants. An erased row has lost its
-// tenant, so its aggregate decides.
-const ofOtherTenant = `coalesce(nullif(o.headers ->> 'tenant', '') <> nullif(e.tenant, '')
-	or o.content_type = '` + mesh.ErasedContentType + `' and e.tenant <> '' and o.aggregate_id <> e.aggregate_id, false)`
+// tenant, so its aggregate's id decides.
+var ofOtherTenant = `(` + tenant.DifferSQL(tenant.OfSQL("o.headers"), "e.tenant") + `
+	or o.content_type = '` + mesh.ErasedContentType + `' and ` + tenant.DiffersFromErasedSQL("e.tenant", "o.aggregate_id = e.aggregate_id") + `)`
 
 // CopyOf is a lateral subquery for subscriber s's copy of the published event e. It finds the copy by its id, or else
 // by its key. An event that was written directly to the outbox with that key, for the same consumer, type and tenant,
 // counts as the copy. A copy of an earlier published event with that key does not count.
-const CopyOf = `lateral (
+var CopyOf = `lateral (
 	select * from {{schema}}.outbox o where o.id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run)
 	union all
-	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key, e.aggregate_id, e.headers ->> 'tenant' as tenant) e,
+	select o.* from (select s.consumer, s.run, e.id, e.idempotency_key, e.aggregate_id, e.headers ->> '` + tenant.Header + `' as tenant) e,
 	lateral (select * from {{schema}}.outbox o where o.idempotency_key = ` + CopyKey + ` offset 0) o
 	where o.consumer = s.consumer and o.event_type = s.event_type and not ` + IsCopyOfAnother + ` and not ` + ofOtherTenant + `
 	limit 1)`
@@ -88,7 +89,7 @@ from (
 	select s.consumer, s.event_type, s.run, e.id, e.tid, e.idempotency_key, e.aggregate_id, e.tenant, e.size, e.wanted,
 		coalesce(e.position, (select last_position from {{schema}}.topic t where t.event_type = s.event_type and last_position > s.place)) as position
 	from {{schema}}.topic_subscriber s left join lateral (
-		select id, ctid as tid, idempotency_key, aggregate_id, headers ->> 'tenant' as tenant, position, octet_length(payload) as size,
+		select id, ctid as tid, idempotency_key, aggregate_id, headers ->> '` + tenant.Header + `' as tenant, position, octet_length(payload) as size,
 			` + isWanted + ` as wanted
 		from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit c.events) e on true
 	where s.consumer = c.consumer and not s.removed

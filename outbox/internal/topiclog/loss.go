@@ -38,7 +38,7 @@ select (
 
 // CountPurgedCopies counts the events in the log whose copy for consumer $1 was made and is gone. They were numbered from
 // $2 until before $3. $4, $5 and $6 are their types, aggregate type and aggregate id, or empty.
-const CountPurgedCopies = `
+var CountPurgedCopies = `
 select count(*) from {{schema}}.topic_subscriber s
 join {{schema}}.topic_event e on e.event_type = s.event_type and e.position <= s.place
 left join ` + CopyOf + ` c on true

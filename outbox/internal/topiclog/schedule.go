@@ -12,6 +12,7 @@ import (
 
 	"jetmesh/internal/compat"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/tenant"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -60,7 +61,7 @@ const selectNextDue = `(select extract(epoch from not_before - now())::float8 fr
 // the same type with the same key or id, the scheduled event counts as published and is dropped. If an event of another
 // type, aggregate or tenant has the key, the scheduled event gets a digest key instead. It cannot wait for the key to become
 // free, because the log may keep the other event forever.
-const enterLog = `
+var enterLog = `
 with due as (
 	delete from {{schema}}.topic_scheduled where id = any(array(
 		select id from (select id, not_before from {{schema}}.topic_scheduled where id = any($1::uuid[]) for update skip locked) s
@@ -71,7 +72,7 @@ checked as materialized (
 	select s.*, case when e.id is not null then e.event_type = s.event_type and (` + store.SameAggregate + ` or $2) end as key_held,
 		(select e.event_type = s.event_type from {{schema}}.topic_event e where e.id = s.id) as id_held,
 		'key:' || left(encode(sha256(convert_to(s.event_type || ' ' || s.idempotency_key || case when e.event_type = s.event_type
-			then jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> 'tenant')::text else '' end, 'UTF8')), 'hex'), 32) as digest
+			then jsonb_build_array(s.aggregate_type, s.aggregate_id, s.headers ->> '` + tenant.Header + `')::text else '' end, 'UTF8')), 'hex'), 32) as digest
 	from due s left join lateral (select * from {{schema}}.topic_event e where e.idempotency_key = s.idempotency_key offset 0) e on true
 ),
 entering as materialized (
