@@ -29,8 +29,8 @@ import (
 // without calling fn, or calls fn if the first run rolled back. The transaction has the database's default
 // isolation level.
 //
-// fn must not end tx itself. If it commits and then fails or panics, the event is exhausted at once: its note is committed, so a
-// retry would not call fn. A replay fails for the same reason.
+// fn must not end tx itself. If it commits and then fails or panics, the event is exhausted at once: its note is
+// committed, so a retry would not call fn. A replay fails for the same reason.
 //
 // Each running handler holds one connection. Waiting for a connection costs no attempt and does not count against
 // Timeout, also while Postgres is down; a wait of more than 5 s is logged. On a *pgxpool.Pool, Handle adds two round
