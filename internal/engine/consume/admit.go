@@ -2,9 +2,129 @@ package consume
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
 
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/gather"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
+
+// This file has the first phase of a delivery: every check and wait before its handler starts.
+
+// prepare parses the event and reports whether to call the handler. If it returns false, the message needs no further
+// work.
+func (d *delivery) prepare(ctx context.Context) (call bool) {
+	if !d.load(ctx) {
+		return false
+	}
+	var err error
+	if d.meta, err = d.msg.Metadata(); err != nil {
+		d.r.log.Error().Err(err).Msg("message without JetStream metadata")
+		d.r.slots.forget(d)
+		return false
+	}
+	d.r.meters.delivery(d.meta.NumDelivered)
+	if d.event, err = event.ParseMessage(d.msg.Headers(), d.msg.Data()); err != nil {
+		d.reject(ctx, err)
+		return false
+	}
+	if d.shouldSkip() || d.deliveredByQueue() {
+		d.finish(ctx, settlement{answer: message.Ack})
+		return false
+	}
+	d.resetForTap()
+	d.attempt = d.event.LastAttempt + 1
+	return d.admit(ctx)
+}
+
+// load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
+// has ended.
+func (d *delivery) load(ctx context.Context) bool {
+	h := d.ordered
+	if h == nil {
+		return true
+	}
+	if interruptions := d.r.interruptions(); interruptions != h.interruptions {
+		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
+		// read its record.
+		d.r.slots.mu.Lock()
+		h.interruptions = interruptions
+		d.interruptions = interruptions
+		h.tries++
+		d.r.slots.mu.Unlock()
+	}
+	if h.loaded {
+		d.readAt = h.readAt
+		return true
+	}
+	defer h.o.readAhead(ctx, h)()
+	var msg *jetstream.RawStreamMsg
+	ok := d.r.pool.retryUntilDone(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
+		msg, err = h.read(ctx)
+		return err
+	})
+	switch {
+	case !ok:
+		d.r.slots.forget(d)
+		return false
+	case msg == nil:
+		// The message was purged or lost with its stream, and later ones may be gone too. The relay republishes its
+		// row. Restart, so that the server redelivers the remaining messages.
+		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
+		d.r.slots.forget(d)
+		return false
+	}
+	d.r.slots.mu.Lock()
+	h.reloadLocked(msg)
+	d.readAt = h.readAt
+	d.r.slots.mu.Unlock()
+	return true
+}
+
+// shouldSkip reports whether to ack a message without running a handler. That is the case if the event was already
+// handled before its consumer was moved here, if its consumer now has another owner, or if it was published for taps
+// only.
+func (d *delivery) shouldSkip() bool {
+	a := &d.r.sub.assigned
+	return d.publishedForTapsOnly() || a.ID != "" && (slices.Contains(a.Lost, d.event.Consumer) || a.Handled[d.event.Consumer].Has(d.meta.Sequence.Stream, d.meta.Timestamp))
+}
+
+// publishedForTapsOnly reports whether an owner has received a message that was published while its consumer had only
+// taps. The owner can skip the message: the relay sends the event again from its outbox row, in order with older events
+// that the stream no longer holds.
+func (d *delivery) publishedForTapsOnly() bool {
+	return !d.r.sub.Tap && d.msg.Headers().Get(sibling.HeaderUnowned) != ""
+}
+
+// deliveredByQueue reports whether the webhook endpoint's queue delivers the event instead of this subscription; see
+// [Subscription].Until.
+func (d *delivery) deliveredByQueue() bool {
+	return !d.r.sub.Until.IsZero() && !d.publishedAt().Before(d.r.sub.Until)
+}
+
+// resetForTap removes the owner's generation and failure counts from a tap's event. The generation is kept only for a
+// replay on the tap's own subject.
+func (d *delivery) resetForTap() {
+	if !d.r.sub.Tap {
+		return
+	}
+	d.event.Failures, d.event.LastAttempt = 0, 0
+	if own := strings.TrimSuffix(d.r.bus.Names.ReplayFilter(d.r.sub.Name), ">"); !strings.HasPrefix(d.msg.Subject(), own) {
+		d.event.Generation = 0
+	}
+}
 
 // admit performs every wait before a handler starts: the event must be due, the subscription's [meshtype.Limit] must
 // allow the start, a transactional handler must have its connection, and the subscription must not be paused. The pause is
@@ -45,6 +165,55 @@ func (d *delivery) due(ctx context.Context) bool {
 	return !d.applyRecord(ctx)
 }
 
+// republished reports whether the event was republished under another message id. It may then have a failure record
+// even on its first delivery.
+func (d *delivery) republished() bool {
+	return d.msg.Headers().Get(nats.MsgIdHdr) != d.event.MsgID()
+}
+
+// A relay that dies leaves its latest sends unrecorded. If the next relay starts after the dedupe window, their messages
+// arrive again and look new. They are the first of its backlog, so only the start of a backlog is checked.
+const (
+	sentLateAfter    = 15 * time.Second
+	lateChecksAtOnce = 10_000
+	lateChecksRate   = 20 // a second
+)
+
+// maybeSentBefore reports whether a message may repeat one that NATS no longer remembers.
+func (d *delivery) maybeSentBefore() bool {
+	return d.meta.Timestamp.Sub(d.event.Time) > sentLateAfter && d.r.lateChecks.Allow()
+}
+
+// askNATS runs a request that must precede the delivery's handler. A fair process pulls on meanwhile. The delivery keeps
+// no other from starting, and a slow NATS would otherwise set the pace.
+func (d *delivery) askNATS(request func()) {
+	if d.r.sub.FairBy != "" {
+		d.r.slots.addAskingNATS(1)
+		defer d.r.slots.addAskingNATS(-1)
+	}
+	request()
+}
+
+// loadRecord reads the event's failure record into d.record. If NATS has lost the record, d keeps the copy that it read
+// before. If ctx ends first, loadRecord forgets the delivery and returns false.
+func (d *delivery) loadRecord(ctx context.Context) bool {
+	ok := d.r.pool.retryUntilDone(ctx, "read failure record", func() error {
+		record, revision, err := d.r.ledger.Record(ctx, d.r.sub.Name, d.event.ID)
+		if err != nil {
+			return err
+		}
+		d.revision = revision
+		if record != nil || d.record == nil {
+			d.record = record
+		}
+		return nil
+	})
+	if !ok {
+		d.r.slots.forget(d)
+	}
+	return ok
+}
+
 // replayInPlace runs an operator's replay on the buffered message that blocks an ordered aggregate. The replay's own
 // message cannot run first, because it is queued behind the aggregate's later events. When its turn comes, it finds the
 // result in the failure record. With HoldOnFailure this is not needed, because the outbox keeps the order.
@@ -58,6 +227,187 @@ func (d *delivery) replayInPlace() {
 		d.event.Failures = 0
 		d.event.LastAttempt = 0
 		h.replay = rec.Generation
+	}
+}
+
+// applyRecord answers the message without running the handler if the failure record already decides the result, and
+// then returns true. It returns false if the next attempt is due.
+func (d *delivery) applyRecord(ctx context.Context) bool {
+	rec := d.record
+	switch {
+	case rec == nil:
+		return false
+	case rec.Generation > d.event.Generation:
+		// An operator has since replayed, skipped or marked the event, so this message is obsolete.
+		d.finish(ctx, settlement{answer: message.Ack})
+	case rec.Generation < d.event.Generation:
+		// The record is from an earlier generation. If the relay handed the event over to a new owner before it had
+		// applied the last outcome, that failure still counts. After a replay, the attempts begin at 1.
+		if rec.Status == meshtype.RecordFailed && !rec.Exhausted && rec.RetryCount > d.event.Failures {
+			d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
+		}
+		return false
+	case rec.Status == meshtype.RecordDispatched:
+		d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec), answer: message.Ack})
+	case rec.Exhausted:
+		d.deadLetter(ctx)
+	case rec.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry:
+		d.retry(ctx)
+	default:
+		d.attempt = max(ledger.LastAttempt(rec), d.event.LastAttempt) + 1
+		d.resendOutcome(ctx)
+		return false
+	}
+	return true
+}
+
+// resendOutcome stores the previous attempt's outcome again if another process made that attempt. That process may have
+// been killed before it stored the outcome, which would leave a gap in the delivery log.
+func (d *delivery) resendOutcome(ctx context.Context) {
+	rec := d.record
+	if rec.Status != meshtype.RecordFailed || len(rec.Attempts) == 0 {
+		return
+	}
+	last := rec.Attempts[len(rec.Attempts)-1]
+	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
+		return // this process stored the outcome, or the latest failure was not an attempt
+	}
+	d.r.pool.outcomes.add(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
+}
+
+// passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
+// It leaves alone events that have failed at this tap or that an operator has replayed.
+func (d *delivery) passOver(ctx context.Context) bool {
+	p := d.r.sub.typeFilter
+	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
+		return false
+	}
+	if _, handled := d.r.sub.Handler(&d.event); handled {
+		return false
+	}
+	if d.r.gate.closed(ctx) {
+		d.putBack(ctx)
+		return true
+	}
+	switch pass, err := p.recordPassOver(ctx, d); {
+	case err != nil:
+		d.finish(ctx, settlement{answer: nakAfter(otherProcessDelay)})
+	case pass:
+		d.passedOver = true
+		d.r.meters.passed.Inc()
+		d.finish(ctx, settlement{answer: message.Ack})
+	default:
+		return false
+	}
+	return true
+}
+
+// returnedEventDelay is the retry delay in the outcome of an event that is returned to its outbox. Only a relay before
+// 0.3 applies it.
+const returnedEventDelay = 30 * time.Second
+
+// returnIfHeld returns the event to its outbox if HoldOnFailure does not allow it to run yet. It reports whether it
+// returned the event.
+func (d *delivery) returnIfHeld(ctx context.Context) bool {
+	if !d.r.sub.HoldOnFailure || d.source() == "" || d.admitInOrder() {
+		return false
+	}
+	o := d.outcome()
+	o.Code = wire.CodeHeld
+	o.Message = "the subscription sets HoldOnFailure, and this event waits for a relay of 0.3 or newer"
+	o.RetryCount = d.currentRecord().RetryCount
+	o.RetryIn = returnedEventDelay
+	o.Postponed = true
+	d.passedOver = true
+	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
+	return true
+}
+
+// admitInOrder reports whether the event may run because its predecessor is known to have succeeded. It also forgets
+// any earlier success of the event itself.
+func (d *delivery) admitInOrder() bool {
+	d.r.slots.mu.Lock()
+	defer d.r.slots.mu.Unlock()
+	d.r.order.successes.forget(d.event.ID) // the event runs again, so later events wait for its new result
+	status := ""
+	if d.record != nil && d.record.Generation == d.event.Generation {
+		status = d.record.Status
+	}
+	switch after := d.msg.Headers().Get(sibling.HeaderAfter); {
+	case status == meshtype.RecordFailed && !d.record.Marked: // the event was allowed to run for an earlier attempt
+		return true
+	case after == "":
+		// The message names no predecessor. Only a refill may run without one, because its outbox row is already
+		// settled and cannot take the event back.
+		return d.publishedAt().IsZero() && !d.event.Republished && status != meshtype.RecordReplaying
+	default:
+		return after == sibling.AfterNothing || d.r.order.successes.has(after)
+	}
+}
+
+// After crashLoopStarts starts without an outcome, an event's handler is assumed to kill its process. After
+// crashSuspectStarts such starts the event is only a suspect, because it may just have run at the same time as the
+// event that caused the crashes. A runner runs one suspect at a time.
+const (
+	crashSuspectStarts = 2
+	crashLoopStarts    = 5
+)
+
+// recordStart records in the failure record that a redelivered event's handler starts. If the handler kills its
+// process, these starts are the only evidence.
+func (d *delivery) recordStart(ctx context.Context) bool {
+	for {
+		rec := d.currentRecord()
+		if rec.Starts >= crashLoopStarts {
+			f := invoke.Failed(event.CodeCrashLoop, "the handler was started %d times and never finished: it seems to kill its process", rec.Starts+1)
+			f.Permanent = true
+			d.settle(ctx, f)
+			return false
+		}
+		if rec.Starts >= crashSuspectStarts && !d.r.suspects.awaitTurn(ctx, d) {
+			return false
+		}
+		if !d.awaitLimit(ctx) {
+			return false
+		}
+		rec = d.currentRecord()
+		rec.Starts++
+		var result storeResult
+		d.askNATS(func() { result = d.storeRecord(ctx, rec) })
+		switch result {
+		case storeCancelled:
+			d.r.slots.forget(d)
+			return false
+		case storeDone:
+			return true
+		case storeFull:
+			// The bucket is full, so the start cannot be recorded. An event without a failure record may run anyway:
+			// its delivery count is an upper bound on its starts.
+			if d.record == nil && d.meta.NumDelivered <= crashLoopStarts {
+				return true
+			}
+			delay := max(d.r.sub.Backoff.Delay(int(d.meta.NumDelivered)), ledger.UsageCheckInterval)
+			d.finish(ctx, settlement{answer: nakAfter(delay)})
+			return false
+		}
+		d.releasePermit() // an event suspected of crashes must not use up the Limit while it waits to run
+		if !d.loadRecord(ctx) || d.applyRecord(ctx) {
+			return false
+		}
+	}
+}
+
+// undoStart removes a handler's start from the failure record, when that run does not count as an attempt.
+func (d *delivery) undoStart(handlers context.Context) {
+	if d.record == nil || d.record.Starts == 0 {
+		return
+	}
+	rec := d.currentRecord()
+	rec.Starts--
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(handlers), 2*time.Second)
+	defer cancel()
+	if _, err := d.r.ledger.Store(ctx, rec, d.revision); err != nil {
+		d.r.log.Debug().Err(err).Str("event_id", d.event.ID).Msg("cannot remove the handler's start from the failure record")
 	}
 }
 
@@ -89,8 +439,87 @@ func (d *delivery) releasePermit() {
 	}
 }
 
+// connect waits until the event's batch is ready and the handler has its database connection, if the handler needs
+// either. Heartbeats keep the message alive during the wait, and the attempt and its Timeout begin afterwards. connect
+// returns false if the wait was cancelled. The caller must then put the message back.
+func (d *delivery) connect(handlers context.Context) bool {
+	db := d.r.sub.database(&d.event)
+	if db == nil && d.r.gatherer == nil {
+		return true
+	}
+	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
+	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
+	if d.r.gatherer == nil {
+		w.checkSoon()
+		d.connection = connection{db.Acquire(ctx), w}
+	} else {
+		w.seat = d.joinBatch(ctx)
+		w.checkSoon()
+		w.seat.Await(ctx)
+		d.connection = connection{w.seat, w}
+	}
+	slow := w.end()
+	got := ctx.Err() == nil
+	if slow && got {
+		d.r.starvation.gotConnection()
+	}
+	return got
+}
+
+// joinBatch adds the event to a batch, and returns its seat in that batch. An event whose handler takes single events
+// gets a batch of its own, so that its call counts against [Batches].Calls too.
+func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
+	sub := d.r.sub
+	route := d.r.sub.route(&d.event)
+	r := gather.Request{
+		Key: route, Size: sub.Batches.Size, Wait: sub.Batches.Wait,
+		Database: sub.Databases[route], Position: d.meta.Sequence.Stream, Owner: d,
+	}
+	switch {
+	case !sub.Batches.Routes[route] || d.runsAlone():
+		r.Key = d
+		r.Size = 1
+	case d.half != nil:
+		r.Key = d.half
+		r.Size = d.half.Size
+	}
+	seat := d.r.gatherer.Join(ctx, r)
+	d.hurryIfFollowed(seat)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.seat = seat
+	return seat
+}
+
+// runsAlone reports whether the event has timed out before or may kill its process. Either would harm a whole batch.
+func (d *delivery) runsAlone() bool {
+	return d.record != nil && (d.record.ErrorCode == event.CodeTimeout || d.record.Starts > crashSuspectStarts)
+}
+
+// hurryIfFollowed stops the wait for a full batch if a later event of the same ordered aggregate is queued behind this
+// delivery. The later event cannot join the batch, so waiting would only slow down the aggregate.
+func (d *delivery) hurryIfFollowed(seat *gather.Seat) {
+	if d.ordered == nil {
+		return
+	}
+	d.r.slots.mu.Lock()
+	followed := len(d.lane.queue) > 0
+	d.r.slots.mu.Unlock()
+	if followed {
+		seat.Hurry()
+	}
+}
+
 // putBack returns a message whose handler did not start. An ordered message stays ahead of its aggregate's later
 // events.
 func (d *delivery) putBack(ctx context.Context) {
 	d.finish(ctx, settlement{answer: nakAfter(0)})
+}
+
+// handBack naks a message whose handler has not started, so that the server can deliver it to another process.
+func (d *delivery) handBack() {
+	if err := d.msg.Nak(); err != nil {
+		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
+	}
+	d.r.slots.forget(d)
 }

@@ -214,3 +214,17 @@ func (r *runner) storeRetryLimit(ctx context.Context) {
 		r.log.Debug().Err(err).Msg("cannot store the subscription's retry limit; operators will not see it")
 	}
 }
+
+// applyStart sets the start position in the configuration of a new durable.
+func applyStart(s meshtype.Start, cfg *jetstream.ConsumerConfig) {
+	switch {
+	case s.New:
+		cfg.DeliverPolicy = jetstream.DeliverNewPolicy
+	case !s.Since.IsZero():
+		since := s.Since.UTC()
+		cfg.DeliverPolicy = jetstream.DeliverByStartTimePolicy
+		cfg.OptStartTime = &since
+	default:
+		cfg.DeliverPolicy = jetstream.DeliverAllPolicy
+	}
+}

@@ -32,17 +32,3 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 	}
 	r.busy.Store(busy)
 }
-
-func (d *delivery) longRun(now time.Time) (eventID string, began time.Time, found bool) {
-	limit := d.deadline.Load()
-	began = d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter)
-	if limit == 0 || now.Sub(began) < roster.BusyAfter {
-		return "", began, false
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.settling || d.deadline.Load() != limit { // see reportWorking
-		return "", began, false
-	}
-	return d.event.ID, began, true
-}

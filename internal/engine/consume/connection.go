@@ -47,33 +47,6 @@ func (c *connection) release() {
 	}
 }
 
-// connect waits until the event's batch is ready and the handler has its database connection, if the handler needs
-// either. Heartbeats keep the message alive during the wait, and the attempt and its Timeout begin afterwards. connect
-// returns false if the wait was cancelled. The caller must then put the message back.
-func (d *delivery) connect(handlers context.Context) bool {
-	db := d.r.sub.database(&d.event)
-	if db == nil && d.r.gatherer == nil {
-		return true
-	}
-	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
-	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
-	if d.r.gatherer == nil {
-		w.checkSoon()
-		d.connection = connection{db.Acquire(ctx), w}
-	} else {
-		w.seat = d.joinBatch(ctx)
-		w.checkSoon()
-		w.seat.Await(ctx)
-		d.connection = connection{w.seat, w}
-	}
-	slow := w.end()
-	got := ctx.Err() == nil
-	if slow && got {
-		d.r.starvation.gotConnection()
-	}
-	return got
-}
-
 // A connectionWait monitors one wait for a database connection. It uses a timer and no goroutine, because most waits
 // end before the first check.
 type connectionWait struct {
@@ -166,19 +139,4 @@ func (w *connectionWait) AwaitRate(ctx context.Context) {
 // IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.
 func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
 	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.d.r.gate.closed(ctx))
-}
-
-// onceInboxName returns the name of the inbox in which the relay can verify the delivery's success, or "" if there is
-// none.
-func (d *delivery) onceInboxName() string {
-	if db := d.r.sub.database(&d.event); db != nil {
-		return db.Inbox()
-	}
-	if inbox := d.inbox.Load(); inbox != nil {
-		return *inbox
-	}
-	if d.record != nil { // a redelivery may report the recorded success without running the handler
-		return d.record.Inbox
-	}
-	return ""
 }

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/ledger"
 )
 
@@ -26,15 +25,6 @@ type delayedMessage struct {
 	until         time.Time
 	streamCreated time.Time
 	recorded      bool // the failure record has the delay too, so an early delivery does not run
-}
-
-// nakAfter returns the answer that brings the message back after delay, or soon after an operator's decision.
-func (d *delivery) nakAfter(delay time.Duration) func(message) error {
-	if delay >= longDelay && d.ordered == nil {
-		recorded := d.record != nil && d.record.Generation == d.event.Generation && d.record.NextRetryAt.Sub(d.r.bus.Now()) > clockskew.Retry
-		d.r.delayed.byEvent.Store(d.event.ID, delayedMessage{d.pulled.msg.Reply, d.event.Generation, time.Now().Add(delay), d.streamCreated, recorded})
-	}
-	return nakAfter(delay)
 }
 
 // recallDecided shortens the delay of the messages that the decisions supersede. Their next delivery acks them.

@@ -39,15 +39,14 @@
 //	pool serve runner bind supervise     the life of a subscription in a process
 //	pull prefetch slots worker budget    fetching messages, and giving them to goroutines
 //	suspects hung                        handlers that may kill their process, or do not return
-//	delivery admit redelivery attempt    one message, up to the handler's result
-//	answer outcomes heartbeat            outcomes, acks and naks
+//	delivery admit call settle           one message, and its three phases
+//	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions
 //	limit* pausegate connection*         the waits before a handler starts
-//	held                                 the last checks before a webhook request
 //	batch                                handlers that take several events, see package gather
 //	fair                                 FairBy: the durable's setting, and a shorter prefetch
-//	tap passover unhandled skip          events that get no handler here
+//	passover unhandled                   events that get no handler here
 //	queue                                attempts at the events of webhook queues
 //	meters collector* span               metrics and traces
 //	process shapes registrar             what a process tells the mesh about itself

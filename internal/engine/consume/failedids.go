@@ -3,7 +3,6 @@ package consume
 import (
 	"context"
 	"sync"
-	"time"
 
 	"jetmesh/internal/engine/ledger"
 )
@@ -42,17 +41,4 @@ func (f *failedIDs) load(ctx context.Context, l *ledger.Ledger, subscription str
 	defer f.mu.Unlock()
 	f.interruptions, f.ids = interruptions, ids
 	return nil
-}
-
-// A relay that dies leaves its latest sends unrecorded. If the next relay starts after the dedupe window, their messages
-// arrive again and look new. They are the first of its backlog, so only the start of a backlog is checked.
-const (
-	sentLateAfter    = 15 * time.Second
-	lateChecksAtOnce = 10_000
-	lateChecksRate   = 20 // a second
-)
-
-// maybeSentBefore reports whether a message may repeat one that NATS no longer remembers.
-func (d *delivery) maybeSentBefore() bool {
-	return d.meta.Timestamp.Sub(d.event.Time) > sentLateAfter && d.r.lateChecks.Allow()
 }

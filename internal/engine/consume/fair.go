@@ -58,40 +58,10 @@ func (s *slots) fairRoomLocked() int {
 	return ahead - unstarted
 }
 
-// askNATS runs a request that must precede the delivery's handler. A fair process pulls on meanwhile. The delivery keeps
-// no other from starting, and a slow NATS would otherwise set the pace.
-func (d *delivery) askNATS(request func()) {
-	if d.r.sub.FairBy != "" {
-		d.r.slots.addAskingNATS(1)
-		defer d.r.slots.addAskingNATS(-1)
-	}
-	request()
-}
-
 func (s *slots) addAskingNATS(n int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.askingNATS += n
-	if s.hasRoomLocked() {
-		s.signalFreed()
-	}
-}
-
-// noteStart records that the delivery's handler is about to run. A fair process counts a message as handled from then
-// on, so that it fills its slots quickly even if the handlers are slow.
-func (d *delivery) noteStart() {
-	if d.r.sub.FairBy == "" {
-		return
-	}
-	s := &d.r.slots
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if d.counted {
-		return
-	}
-	d.counted = true
-	s.started++
-	s.prefetch.handled++
 	if s.hasRoomLocked() {
 		s.signalFreed()
 	}

@@ -5,9 +5,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"jetmesh/internal/engine/sibling"
-	"jetmesh/internal/engine/wire"
 )
 
 // heartbeats lists the deliveries whose messages a runner keeps alive. It also counts the lapses: the times that the
@@ -115,27 +112,6 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 // reportWorkingAfter is how long a handler must run before its process is recorded in the event's outbox row. The delay
 // saves faster handlers the extra message.
 const reportWorkingAfter = 10 * time.Second
-
-// reportWorking tells the outbox which process is working on the event, once the handler has run for
-// reportWorkingAfter.
-func (d *delivery) reportWorking(now time.Time) {
-	limit := d.deadline.Load()
-	if d.reportedWorking || limit == 0 || now.Sub(d.r.began) < time.Duration(limit)-d.r.sub.Timeout-abandonAfter+reportWorkingAfter {
-		return
-	}
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	// A changed deadline means that the batch was split. The event's next run may be writing d's fields.
-	if d.settling || d.source() == "" || d.deadline.Load() != limit {
-		return
-	}
-	o := wire.Outcome{EventID: d.event.ID, Code: "working", Postponed: true, Working: &sibling.WorkingOn{Generation: d.event.Generation, Attempt: d.attempt}, StartedAt: d.startedAt}
-	select {
-	case d.r.pool.outcomes <- settlement{source: d.source(), outcome: o}:
-		d.reportedWorking = true
-	default: // the queue is full; the next tick tries again
-	}
-}
 
 // interruptions counts the times that the server may have missed heartbeats and redelivered this runner's messages
 // elsewhere: disconnects, and stalls of this process.

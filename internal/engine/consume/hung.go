@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/natsx/roster"
 )
 
@@ -43,21 +42,6 @@ func (h *hungHandlers) hasAlone(eventID string) bool {
 		}
 	}
 	return false
-}
-
-// failIfBlockedByHungHandler handles a run that timed out before its handler was called, while it waited for another
-// run of the same event to release the inbox note. Such a run is normally postponed without counting an attempt. If the
-// other run is a handler in this process that hangs on this event alone, the event is at fault. f is then changed to an
-// ordinary failure, so that the event uses up its retries and ends as a dead letter.
-func (d *delivery) failIfBlockedByHungHandler(f *invoke.Failure) {
-	switch {
-	case f == nil || !f.NotCalled:
-	case d.r.hung.hasAlone(d.event.ID):
-		f.Postponed = false
-		f.Delay = -1
-	default:
-		d.r.log.Warn().Str("event_id", d.event.ID).Str("error", f.Text).Msg("an event has waited too long for its inbox note, trying again")
-	}
 }
 
 // describe returns the number of hung handlers and the event of the oldest one. found is false if no handler is hung.

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -157,16 +156,6 @@ func (s *subscriptionMeters) route(e *event.Event) *routeMeters {
 	}
 	return s.other
 }
-
-// meterRun records how long the handler ran.
-func (d *delivery) meterRun() {
-	if rm := d.r.meters.route(&d.event); rm.duration != nil {
-		rm.duration.Observe(time.Since(d.startedAt).Seconds())
-	}
-}
-
-// count records an attempt's outcome.
-func (d *delivery) count(outcome int) { d.r.meters.route(&d.event).outcomes[outcome].Inc() }
 
 func attemptOutcome(f *invoke.Failure, r *meshtype.Record) int {
 	switch {

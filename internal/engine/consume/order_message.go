@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -101,50 +100,6 @@ func (h *orderedMsg) unload() {
 	h.header = nil
 	h.data = nil
 	h.loaded = false
-}
-
-// load reads the content of an unloaded message before its handler runs. It returns false if the message is gone or ctx
-// has ended.
-func (d *delivery) load(ctx context.Context) bool {
-	h := d.ordered
-	if h == nil {
-		return true
-	}
-	if interruptions := d.r.interruptions(); interruptions != h.interruptions {
-		// The server may have redelivered the message elsewhere while it waited here, so treat it as a redelivery and
-		// read its record.
-		d.r.slots.mu.Lock()
-		h.interruptions = interruptions
-		d.interruptions = interruptions
-		h.tries++
-		d.r.slots.mu.Unlock()
-	}
-	if h.loaded {
-		d.readAt = h.readAt
-		return true
-	}
-	defer h.o.readAhead(ctx, h)()
-	var msg *jetstream.RawStreamMsg
-	ok := d.r.pool.retryUntilDone(ctx, "fetch message "+strconv.FormatUint(h.seq, 10), func() (err error) {
-		msg, err = h.read(ctx)
-		return err
-	})
-	switch {
-	case !ok:
-		d.r.slots.forget(d)
-		return false
-	case msg == nil:
-		// The message was purged or lost with its stream, and later ones may be gone too. The relay republishes its
-		// row. Restart, so that the server redelivers the remaining messages.
-		h.o.restart(fmt.Errorf("message %d is gone", h.seq))
-		d.r.slots.forget(d)
-		return false
-	}
-	d.r.slots.mu.Lock()
-	h.reloadLocked(msg)
-	d.readAt = h.readAt
-	d.r.slots.mu.Unlock()
-	return true
 }
 
 // read fetches the message from the stream. It returns nil if the message is gone.

@@ -4,22 +4,22 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/engine/wire"
-	"jetmesh/internal/retry"
 	"jetmesh/mesh/event"
 )
 
 // Outcomes are stored in batches, whose size is limited by maxOutcomeBatch and the server's max_payload. A batch waits
 // outcomeWait for more outcomes. If at least minOutcomesToKeepWaiting arrive in that time it waits again, up to
-// maxOutcomeWait in total. While the pool gathers, a batch in which every settlement has mayWait set waits the whole
+// maxOutcomeWait in total. While the writer gathers, a batch in which every settlement has mayWait set waits the whole
 // maxOutcomeWait, unless it fills up first.
 const (
 	maxOutcomeBatch          = 500
@@ -41,6 +41,24 @@ type settlement struct {
 	delivery *delivery           // nil if there is no message to ack
 	answer   func(message) error // acks, naks or terminates the message
 	mayWait  bool                // the batch may wait longer, since no other event depends on this settlement
+}
+
+// A pendingAnswer is the ack, nak or termination of a delivery's message.
+type pendingAnswer struct {
+	d      *delivery
+	answer func(message) error
+}
+
+// send acks, naks or terminates the message, and forgets the delivery.
+func (a pendingAnswer) send() error {
+	// In a recreated stream, the ack or nak would apply to another message with the same sequence.
+	if a.d.streamCreated.Equal(a.d.r.streamCreatedAt()) {
+		if err := a.answer(a.d.msg); err != nil && !errors.Is(err, jetstream.ErrMsgAlreadyAckd) {
+			return err
+		}
+	}
+	a.d.r.slots.forget(a.d)
+	return nil
 }
 
 // A batchKey is the outbox and inbox that all outcomes of a batch share.
@@ -70,11 +88,31 @@ func (b *batch) reuse() {
 	batchPool.Put(b)
 }
 
-// writeOutcomes stores outcomes and only then acks their messages, because an ack without an outcome would leave the
+// An outcomeWriter stores the outcomes of all of a pool's subscriptions in batches, and then answers their messages.
+type outcomeWriter struct {
+	bus            *bus.Bus
+	retryUntilDone retryFunc
+	queue          chan settlement
+	gatherer       traffic.Gatherer // only run's goroutine uses it
+}
+
+// A retryFunc is [Pool.retryUntilDone].
+type retryFunc func(ctx context.Context, what string, do func() error) bool
+
+func newOutcomeWriter(b *bus.Bus, retryUntilDone retryFunc) *outcomeWriter {
+	return &outcomeWriter{
+		bus:            b,
+		retryUntilDone: retryUntilDone,
+		queue:          make(chan settlement, maxOutcomeBatch),
+		gatherer:       traffic.Gatherer{Window: maxOutcomeWait},
+	}
+}
+
+// run stores outcomes and only then acks their messages, because an ack without an outcome would leave the
 // row unsettled. It returns when the channel is closed and drained, or when ctx ends. The server redelivers events
 // whose outcomes were not stored.
-func (pool *Pool) writeOutcomes(ctx context.Context) {
-	pool.gatherer.Worth = pool.bus.Tuning.WorthGathering
+func (w *outcomeWriter) run(ctx context.Context) {
+	w.gatherer.Worth = w.bus.Tuning.WorthGathering
 	slots := make(chan struct{}, maxBatchesInFlight)
 	defer func() {
 		for range maxBatchesInFlight {
@@ -84,14 +122,14 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 	for {
 		// Stay within the default max_payload too, because the relay may be connected through a leaf node with that
 		// limit.
-		gathered, open := pool.collect(min(pool.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes)
+		gathered, open := w.collect(min(w.bus.JS.MaxPayload(ctx), event.DefaultMaxPayload) - wire.MaxOutcomeBytes)
 		for key, batch := range gathered {
 			slots <- struct{}{}
 			go func() {
 				defer func() { <-slots }()
-				if pool.storeOutcomes(ctx, key, batch.outcomes) {
+				if w.store(ctx, key, batch.outcomes) {
 					reachFaultPoint("stored")
-					pool.answer(ctx, batch.answers)
+					w.answer(ctx, batch.answers)
 				}
 				batch.reuse()
 			}()
@@ -102,34 +140,45 @@ func (pool *Pool) writeOutcomes(ctx context.Context) {
 	}
 }
 
-// queueOutcome queues an outcome for the writer. It returns false if ctx ends while the queue is full.
-func (pool *Pool) queueOutcome(ctx context.Context, s settlement) bool {
-	select {
-	case pool.outcomes <- s:
+// add queues an outcome for the writer. It returns false if ctx ends while the queue is full.
+func (w *outcomeWriter) add(ctx context.Context, s settlement) bool {
+	if w.tryAdd(s) {
 		return true
-	default:
 	}
 	select {
-	case pool.outcomes <- s:
+	case w.queue <- s:
 		return true
 	case <-ctx.Done():
 		return false
 	}
 }
 
+// tryAdd queues an outcome unless the queue is full.
+func (w *outcomeWriter) tryAdd(s settlement) bool {
+	select {
+	case w.queue <- s:
+		return true
+	default:
+		return false
+	}
+}
+
+// close lets run return once the queue is empty. Nothing may be added afterwards.
+func (w *outcomeWriter) close() { close(w.queue) }
+
 // collect waits for outcomes and groups them into batches by key. It stops when their total size reaches about room
 // bytes. open is false once the channel of outcomes is closed.
-func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
-	first, open := <-pool.outcomes
+func (w *outcomeWriter) collect(room int) (gathered map[batchKey]*batch, open bool) {
+	first, open := <-w.queue
 	if !open {
 		return nil, false
 	}
 	gathered = map[batchKey]*batch{}
 	size, n, before := 0, 0, 0
 	began := time.Now()
-	defer func() { pool.gatherer.Add(time.Now(), n) }()
+	defer func() { w.gatherer.Add(time.Now(), n) }()
 	wait := outcomeWait
-	if pool.gatherer.Gathers(began) {
+	if w.gatherer.Gathers(began) {
 		wait = maxOutcomeWait
 	}
 	tick := time.NewTicker(wait)
@@ -152,12 +201,12 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	}
 	add(first)
 	for n < maxOutcomeBatch && size < room {
-		if len(pool.outcomes) > 0 { // cheaper than a select with a timer
-			add(<-pool.outcomes)
+		if len(w.queue) > 0 { // cheaper than a select with a timer
+			add(<-w.queue)
 			continue
 		}
 		select {
-		case s, open := <-pool.outcomes:
+		case s, open := <-w.queue:
 			if !open {
 				return gathered, false
 			}
@@ -172,51 +221,29 @@ func (pool *Pool) collect(room int) (gathered map[batchKey]*batch, open bool) {
 	return gathered, true
 }
 
-// storeOutcomes publishes a batch, and retries until it is stored or ctx ends. Storing a batch twice is harmless,
+// store publishes a batch, and retries until it is stored or ctx ends. Storing a batch twice is harmless,
 // because a row applies each attempt once.
-func (pool *Pool) storeOutcomes(ctx context.Context, key batchKey, outcomes []wire.Outcome) bool {
+func (w *outcomeWriter) store(ctx context.Context, key batchKey, outcomes []wire.Outcome) bool {
 	if key.source == "" {
 		return true
 	}
-	data, err := wire.OutcomeBatch{Instance: pool.bus.Instance, Outcomes: outcomes}.Encode()
+	data, err := wire.OutcomeBatch{Instance: w.bus.Instance, Outcomes: outcomes}.Encode()
 	if err != nil {
-		pool.bus.Log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
+		w.bus.Log.Error().Err(err).Msg("outcomes cannot be encoded; their events will be delivered again")
 		return false
 	}
-	return pool.retryUntilDone(ctx, "store outcomes", func() error {
+	return w.retryUntilDone(ctx, "store outcomes", func() error {
 		header := nats.Header{sibling.InboxHeader: {cmp.Or(key.inbox, sibling.NoInbox)}}
-		return pool.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: pool.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
+		return w.bus.JS.PublishWithRetry(ctx, &nats.Msg{Subject: w.bus.Names.OutcomeSubject(key.source), Header: header, Data: data})
 	})
 }
 
 // answer sends acks, naks and terminations. The client rejects them while it is disconnected, so answer retries:
 // without its ack, a handler runs again.
-func (pool *Pool) answer(ctx context.Context, answers []pendingAnswer) {
+func (w *outcomeWriter) answer(ctx context.Context, answers []pendingAnswer) {
 	for _, answer := range answers {
 		if answer.send() != nil {
-			pool.retryUntilDone(ctx, "answer message", answer.send)
-		}
-	}
-}
-
-// retryUntilDone retries do with backoff until it succeeds, ctx ends, or the connection is closed.
-func (pool *Pool) retryUntilDone(ctx context.Context, what string, do func() error) bool {
-	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
-		err := do()
-		if err == nil {
-			return true
-		}
-		if ctx.Err() != nil || pool.bus.Conn.IsClosed() {
-			pool.bus.Log.Warn().Err(err).Str("what", what).Msg("stopped retrying at shutdown; the events will be redelivered")
-			return false
-		}
-		pool.failures.Note(fmt.Errorf("%s: %w", what, err))
-		denied := errors.Is(err, nats.ErrPermissionViolation)
-		if b.Pause >= time.Second || denied {
-			bus.LogFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
-		}
-		if denied {
-			b.Pause = max(b.Pause, time.Second) // only an operator can grant the permission
+			w.retryUntilDone(ctx, "answer message", answer.send)
 		}
 	}
 }

@@ -28,13 +28,13 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := &Pool{outcomes: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
+				w := &outcomeWriter{queue: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
 				over := make(chan struct{})
 				var handlers sync.WaitGroup
 				handlers.Go(func() {
 					for range c.most {
 						select {
-						case pool.outcomes <- settlement{source: "outbox"}:
+						case w.queue <- settlement{source: "outbox"}:
 						case <-over:
 							return
 						}
@@ -42,7 +42,7 @@ func TestOutcomesWaitForOthersInARushOnly(t *testing.T) {
 					}
 				})
 				began := time.Now()
-				gathered, open := pool.collect(c.room)
+				gathered, open := w.collect(c.room)
 				if got, waited := len(gathered[batchKey{source: "outbox"}].outcomes), time.Since(began); got != c.want || waited != c.waits || !open {
 					t.Errorf("%d outcomes after %s, want %d after %s", got, waited, c.want, c.waits)
 				}
@@ -67,18 +67,18 @@ func TestPlainSuccessesGatherUnderSteadyLoad(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				pool := &Pool{outcomes: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
+				w := &outcomeWriter{queue: make(chan settlement), gatherer: traffic.Gatherer{Window: maxOutcomeWait}}
 				go func() {
-					defer close(pool.outcomes)
+					defer close(w.queue)
 					for i := range 400 {
-						pool.outcomes <- settlement{source: "outbox", mayWait: c.mayWait(i)}
+						w.queue <- settlement{source: "outbox", mayWait: c.mayWait(i)}
 						time.Sleep(c.every)
 					}
 				}()
 				batches := 0
 				for open := true; open; {
 					var gathered map[batchKey]*batch
-					gathered, open = pool.collect(1 << 20)
+					gathered, open = w.collect(1 << 20)
 					batches += len(gathered)
 				}
 				if batches < c.least || batches > c.most {

@@ -11,7 +11,6 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/slowlock"
-	"jetmesh/mesh/meshtype"
 )
 
 // A tapTypeFilter decides which events a tap passes over. A tap passes over an event if none of its processes has ever
@@ -28,33 +27,6 @@ func (s *Subscription) PassOver() { s.typeFilter = new(tapTypeFilter) }
 
 // tapTypesRefreshInterval is how often a tap with a backlog checks whether another process has added handlers.
 const tapTypesRefreshInterval = time.Second
-
-// passOver acks an event whose type the tap has never handled, and reports whether the message needs no further work.
-// It leaves alone events that have failed at this tap or that an operator has replayed.
-func (d *delivery) passOver(ctx context.Context) bool {
-	p := d.r.sub.typeFilter
-	if p == nil || d.record != nil && d.record.Status != meshtype.RecordStarted {
-		return false
-	}
-	if _, handled := d.r.sub.Handler(&d.event); handled {
-		return false
-	}
-	if d.r.gate.closed(ctx) {
-		d.putBack(ctx)
-		return true
-	}
-	switch pass, err := p.recordPassOver(ctx, d); {
-	case err != nil:
-		d.finish(ctx, settlement{answer: nakAfter(otherProcessDelay)})
-	case pass:
-		d.passedOver = true
-		d.r.meters.passed.Inc()
-		d.finish(ctx, settlement{answer: message.Ack})
-	default:
-		return false
-	}
-	return true
-}
 
 // recordPassOver reports whether the tap may pass over an event. Before it returns true, it stores a time range in NATS
 // that covers the event, so that a refill can deliver the event later.

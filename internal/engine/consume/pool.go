@@ -3,10 +3,12 @@ package consume
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/semaphore"
 
 	"jetmesh/internal/diagnose/lasterror"
@@ -16,8 +18,8 @@ import (
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/topology"
-	"jetmesh/internal/engine/traffic"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/retry"
 )
 
 // A Pool runs the subscriptions of one mesh, each with a runner, and holds what the runners share.
@@ -35,8 +37,7 @@ type Pool struct {
 
 	flood        logging.FailureLimiter
 	decided      *ledger.DecisionWatcher
-	outcomes     chan settlement
-	gatherer     traffic.Gatherer    // only the outcome writer uses it
+	outcomes     *outcomeWriter
 	binding      *semaphore.Weighted // bounds concurrent binds to maxBinds
 	readingAhead *semaphore.Weighted // bounds concurrent reads to maxReadAhead
 	recalls      *recall.Board
@@ -63,8 +64,6 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 	pool := &Pool{
 		bus: b, topology: streams, ledger: l, registry: reg, dead: dead, cfg: cfg,
 		decided:      ledger.NewDecisionWatcher(l),
-		outcomes:     make(chan settlement, maxOutcomeBatch),
-		gatherer:     traffic.Gatherer{Window: maxOutcomeWait},
 		binding:      semaphore.NewWeighted(maxBinds),
 		readingAhead: semaphore.NewWeighted(maxReadAhead),
 		registrar:    newSubscriberRegistrar(b),
@@ -72,6 +71,7 @@ func New(b *bus.Bus, streams *topology.Manager, l *ledger.Ledger, reg *registry.
 		meters:       newMeters(),
 	}
 	pool.flood.Log = b.Log
+	pool.outcomes = newOutcomeWriter(b, pool.retryUntilDone)
 	return pool
 }
 
@@ -103,7 +103,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSettling()
 	var writer, running, announcing sync.WaitGroup
-	writer.Go(func() { pool.writeOutcomes(settling) })
+	writer.Go(func() { pool.outcomes.run(settling) })
 	following, stopFollowing := pool.bus.UntilClosed(settling)
 	writer.Go(func() { pool.decided.Follow(following, pool.notice) })
 	writer.Go(func() { pool.recalls.Watch(following) })
@@ -135,7 +135,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	running.Wait()
 	stopTaking()
 	stopFollowing()
-	close(pool.outcomes)
+	pool.outcomes.close()
 	stop := time.AfterFunc(pool.cfg.DrainTimeout, stopSettling)
 	writer.Wait()
 	stop.Stop()
@@ -150,6 +150,28 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 		return err
 	}
 	return pool.bus.ClosedError(ctx, "run subscriptions")
+}
+
+// retryUntilDone retries do with backoff until it succeeds, ctx ends, or the connection is closed.
+func (pool *Pool) retryUntilDone(ctx context.Context, what string, do func() error) bool {
+	for b := retry.Start(50*time.Millisecond, 2*time.Second); ; b.Wait(ctx) {
+		err := do()
+		if err == nil {
+			return true
+		}
+		if ctx.Err() != nil || pool.bus.Conn.IsClosed() {
+			pool.bus.Log.Warn().Err(err).Str("what", what).Msg("stopped retrying at shutdown; the events will be redelivered")
+			return false
+		}
+		pool.failures.Note(fmt.Errorf("%s: %w", what, err))
+		denied := errors.Is(err, nats.ErrPermissionViolation)
+		if b.Pause >= time.Second || denied {
+			bus.LogFault(pool.bus.Log, err).Str("what", what).Msg("NATS request failed, retrying")
+		}
+		if denied {
+			b.Pause = max(b.Pause, time.Second) // only an operator can grant the permission
+		}
+	}
 }
 
 // retryUnreachable runs a startup step, and retries while the server is unreachable. It returns any other error of the

@@ -33,21 +33,6 @@ func (p *pulledMsg) sequence() uint64 {
 	return meta.Sequence.Stream
 }
 
-// withhold naks a newly arrived message with a delay, because another process may be about to recall it.
-func (d *delivery) withhold() {
-	if err := d.msg.NakWithDelay(recall.Delay); err != nil {
-		d.r.log.Debug().Err(err).Msg("cannot hand the message back to NATS")
-	}
-}
-
-// noteAck remembers that a delivery's message was acked or terminated, so that the ack can be repeated if the server
-// did not receive it.
-func (d *delivery) noteAck() {
-	if d.pulled.acked || d.ordered != nil && d.ordered.acked.Load() {
-		d.r.recall.Acked(d.incarnation, d.meta.Sequence.Stream)
-	}
-}
-
 // breaks counts the reconnects and leader changes in which deliveries may have been lost.
 func (r *runner) breaks() uint64 { return r.bus.Conn.Stats().Reconnects + r.recall.Interruptions() }
 

@@ -47,7 +47,7 @@ var chosenFaults = []oldFault{
 	{"an outage of Postgres costs attempts", "postgres-restarts", "attempts", [][3]string{
 		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "away := false && !db.Shared() &&"}}},
 	{"an earlier success answers for a refill", "refills,failures,kills", "unrefilled", [][3]string{
-		{"internal/engine/consume/attempt.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
+		{"internal/engine/consume/settle.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
 	{"an open transaction holds up all due events", "scheduling,keys,lasting", "late|stuck|lost", [][3]string{
 		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available", "exception when division_by_zero"}}},
 	{"only one outbox refills an endpoint", "webhooks,outboxes,retention", "late|stuck|lost", [][3]string{
@@ -68,7 +68,7 @@ var drawnFaults = []oldFault{
 	{"unsubscribing ends a declared retention", "topics,retention", "purged", [][3]string{
 		{"outbox/internal/topiclog/report.go", "and (not s.removed or s.changed_at", "and (not s.removed or false and s.changed_at"}}},
 	{"a handler is not told its last attempt", "failures", "attempts", [][3]string{
-		{"internal/engine/consume/delivery.go", "MaxAttempts: last,", "MaxAttempts: 0 * last,"}}},
+		{"internal/engine/consume/call.go", "MaxAttempts: last,", "MaxAttempts: 0 * last,"}}},
 	{"a reset that is repeated after a deploy empties nothing", "resets,deploys", "misinformed", [][3]string{
 		{"outbox/topics/rebuild_reset.go", "return !slices.ContainsFunc(processes, isNew), err", "return true || !slices.ContainsFunc(processes, isNew), err"}}},
 	{"a skipped reply does not flag its flow", "flows,decisions", "ignored-event", [][3]string{
