@@ -7,7 +7,7 @@
 // next session rebuilds its state from the table. The loops call one another and share the session, so they are one
 // package. A file's prefix names its loop:
 //
-//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, readiness
+//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps
 //	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
 //	route_     tracks the durables and their publish credit; hands unowned events to a new owner
 //	fair_      serves the tenants of a fair consumer in turn
@@ -16,6 +16,9 @@
 //	repair_    republishes after NATS or Postgres lost data, or the sequence was reset
 //	maintain_  trims the stream, purges old data, finishes operators' decisions, moves scheduled events, runs topiclog
 //	metrics_   Prometheus collectors
+//
+// Two parts outlive the sessions, and know nothing of the Relay. Type health decides readiness and reports lasting
+// failures. Type recurrer makes recurring events, also while NATS is away.
 //
 // # Finding rows
 //

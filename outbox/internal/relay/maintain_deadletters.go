@@ -60,7 +60,7 @@ func (s *session) deadSweepLoop(ctx context.Context) error {
 	for {
 		began := time.Now()
 		err := sweeper.Sweep(ctx)
-		s.tasks.Note("dead letters", err)
+		s.health.tasks.Note("dead letters", err)
 		if err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("dead letters of settled events cannot be removed, trying again")
 		}

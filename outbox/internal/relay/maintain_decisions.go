@@ -26,7 +26,7 @@ func (s *decisionSweeper) decisionsLoop(ctx context.Context) error {
 			restored = err == nil
 		}
 		err = cmp.Or(err, s.run(ctx))
-		s.tasks.Note("decisions", err)
+		s.health.tasks.Note("decisions", err)
 		if err != nil && ctx.Err() == nil {
 			s.logFault(zerolog.WarnLevel, err).Msg("cannot finish interrupted operator decisions")
 		}

@@ -58,7 +58,7 @@ func (p *purger) purgeLoop(ctx context.Context) error {
 		if err == nil {
 			err = p.purgeKeptEvents(ctx)
 		}
-		p.tasks.Note("purge", err)
+		p.health.tasks.Note("purge", err)
 		if err != nil && ctx.Err() == nil {
 			p.logFault(zerolog.WarnLevel, err).Msg("cannot purge data past its retention, retrying")
 		}

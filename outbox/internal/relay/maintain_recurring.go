@@ -8,9 +8,11 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -19,6 +21,20 @@ import (
 	"jetmesh/outbox/internal/progress"
 	"jetmesh/outbox/internal/store"
 )
+
+// A recurrer makes the events of recurring schedules. It needs only Postgres, so it also works between sessions.
+type recurrer struct {
+	db       readcommitted.DB
+	schema   store.Schema
+	instance string // the relay's name as a holder of the lease
+	timeout  time.Duration
+	log      zerolog.Logger
+	meters   *meters
+
+	schemaValid atomic.Bool // a session has checked the schema's version
+	scheduling  atomic.Bool // a session's scheduleLoop is running
+	mu          sync.Mutex  // held while events are made, so that a recovery overlooks none
+}
 
 // selectDueSchedules locks the schedules that are due. It passes over those that another transaction is changing.
 const selectDueSchedules = `
@@ -104,12 +120,12 @@ func (d *dueSchedule) plan(source string, previous progress.Event, applied *appl
 	return events
 }
 
-// makeRecurringEvents creates the events of the schedules that are due, and returns the number of schedules that it
+// makeEvents creates the events of the schedules that are due, and returns the number of schedules that it
 // processed. It locks the schedules' rows until it commits, so it need not check the lease.
-func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied *appliedOutcomes) (int, error) {
-	r.recurring.Lock()
-	defer r.recurring.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
+func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appliedOutcomes) (int, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	var schedules []*dueSchedule
 	events := []recurring.Event{}
@@ -130,11 +146,11 @@ func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied 
 				previousIDs = append(previousIDs, d.previousID)
 			}
 			return d, err
-		}, r.cfg.Schema.SQL(selectDueSchedules))
+		}, r.schema.SQL(selectDueSchedules))
 		if err != nil || len(schedules) == 0 {
 			return err
 		}
-		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.cfg.Schema, previousIDs)
+		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.schema, previousIDs)
 		if err != nil {
 			return err
 		}
@@ -150,13 +166,13 @@ func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied 
 		}
 		changes, _ := json.Marshal(schedules) // their times are within the years that JSON allows
 		made, _ := json.Marshal(events)
-		_, err = tx.Exec(ctx, r.cfg.Schema.SQL(advanceSchedules), string(changes), string(made))
+		_, err = tx.Exec(ctx, r.schema.SQL(advanceSchedules), string(changes), string(made))
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("make recurring events: %w", err)
 	}
-	r.stats.recurred.Add(int64(len(events)))
+	r.meters.recurred.Add(int64(len(events)))
 	for _, d := range schedules {
 		r.reportSchedule(d)
 	}
@@ -164,9 +180,9 @@ func (r *Relay) makeRecurringEvents(ctx context.Context, source string, applied 
 }
 
 // reportSchedule counts and logs the times that got no event, and what is wrong with the schedule.
-func (r *Relay) reportSchedule(d *dueSchedule) {
-	r.stats.recurMissed.Add(int64(d.missedTimes))
-	r.stats.recurSkipped.Add(int64(d.Skipped))
+func (r *recurrer) reportSchedule(d *dueSchedule) {
+	r.meters.recurMissed.Add(int64(d.missedTimes))
+	r.meters.recurSkipped.Add(int64(d.Skipped))
 	if d.missedTimes > 0 {
 		r.log.Warn().Str("name", d.Name).Int("times", d.missedTimes).Time("since", *d.first).Str("missed", d.missed).Msg("a recurring event has missed some of its times")
 	}
@@ -185,14 +201,14 @@ select source_id::text from {{schema}}.meta
 where home = {{schema}}.home() and (lease_until > now() and lease_holder <> all($1)) is not true
 	and (select min(check_at) from {{schema}}.recurring) <= now()`
 
-// recurBetweenSessions makes recurring events while no scheduleLoop does, until stop is called. A session needs NATS,
+// runBetweenSessions makes recurring events while no scheduleLoop does, until stop is called. A session needs NATS,
 // also to end promptly, and the schedules do not.
-func (r *Relay) recurBetweenSessions(ctx context.Context) (stop func()) {
+func (r *recurrer) runBetweenSessions(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for range retry.Every(ctx, time.Second) {
-			if err := r.recurUnattended(ctx); err != nil && ctx.Err() == nil {
+			if err := r.makeUnattended(ctx); err != nil && ctx.Err() == nil {
 				r.log.Debug().Err(err).Msg("cannot make recurring events between sessions") // the sessions report Postgres's errors
 			}
 		}
@@ -203,20 +219,20 @@ func (r *Relay) recurBetweenSessions(ctx context.Context) (stop func()) {
 	}
 }
 
-func (r *Relay) recurUnattended(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout)
+func (r *recurrer) makeUnattended(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
-	holders := []string{r.m.Instance(), r.m.Instance() + store.HolderStarting}
+	holders := []string{r.instance, r.instance + store.HolderStarting}
 	for r.schemaValid.Load() && !r.scheduling.Load() {
 		var source string
-		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectUnattended), holders).Scan(&source)
+		err := r.db.QueryRow(ctx, r.schema.SQL(selectUnattended), holders).Scan(&source)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if n, err := r.makeRecurringEvents(ctx, source, nil); err != nil || n == 0 {
+		if n, err := r.makeEvents(ctx, source, nil); err != nil || n == 0 {
 			return err
 		}
 	}

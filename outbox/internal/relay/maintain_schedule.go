@@ -22,15 +22,15 @@ import (
 //
 // The loop sleeps until the next event is due. The probe wakes it for an event that was scheduled meanwhile.
 func (s *session) scheduleLoop(ctx context.Context) error {
-	s.scheduling.Store(true)
-	defer s.scheduling.Store(false)
+	s.recurrer.scheduling.Store(true)
+	defer s.recurrer.scheduling.Store(false)
 	var nextRequeue, nextRecur time.Time
 	for ctx.Err() == nil {
 		var pause time.Duration
 		requeue := time.Now().After(nextRequeue)
 		m, err := s.moveDue(ctx, requeue)
 		if m.recurring && time.Now().After(nextRecur) {
-			if n, err := s.makeRecurringEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
+			if n, err := s.recurrer.makeEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
 				nextRecur = time.Now().Add(2 * time.Second)
 			} else if n > 0 {

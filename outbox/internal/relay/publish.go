@@ -272,8 +272,8 @@ func (p *publisher) drop(it *item) {
 func (p *publisher) acked(msg *nats.Msg, ack *jetstream.PubAck) (batch []outgoingMsg) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.s.publishFailures.acked()
-	p.s.sends.End()
+	p.s.health.publishFailures.acked()
+	p.s.health.sends.End()
 	if batch := p.takeBatch(msg); batch != nil {
 		p.storedBatch(batch, ack.Sequence)
 		return batch
@@ -317,7 +317,7 @@ func (p *publisher) onFailure(msg *nats.Msg, err error) {
 func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.s.publishFailures.failed(err, p.s.cfg.Grace)
+	p.s.health.publishFailures.failed(err, p.s.cfg.Grace)
 	if batch := p.takeBatch(msg); batch != nil {
 		p.failedBatch(batch, err)
 		return batch
@@ -344,7 +344,7 @@ func (p *publisher) failed(msg *nats.Msg, err error) (batch []outgoingMsg) {
 		}
 	}
 	p.s.stats.retried.Add(1)
-	p.s.sends.Note(fmt.Errorf("events cannot be sent to NATS: %w", cmp.Or(p.s.storeError(), err)))
+	p.s.health.sends.Note(fmt.Errorf("events cannot be sent to NATS: %w", cmp.Or(p.s.health.storeError(), err)))
 	if now := time.Now(); now.Sub(p.warnedAt) > 10*time.Second {
 		p.warnedAt = now
 		logging.Retry(p.s.log, err).Str("event_id", it.event.ID).Int("repeats", len(p.repeats)+1).AnErr("advice", p.s.Ready()).Msg("events cannot be sent to NATS, trying again")

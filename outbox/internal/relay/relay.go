@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
-	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/advice"
@@ -63,26 +61,17 @@ type Relay struct {
 	log    zerolog.Logger
 	stats  relayStats
 
-	activeLoops    atomic.Pointer[loops]            // nil unless a session is running
-	denial         atomic.Pointer[permissionDenial] // the permission error, if any, that ended the latest session
-	streamsExisted bool                             // the topology was valid once, so a missing stream is no longer fatal
-	durables       map[string]*owner                // owners from the last session, kept for their ack floor history
-	subscriptions  subscriptions                    // the latest listing of the mesh's durables, for metrics
-	mode           modeChooser                      // the publish mode and its measurements, kept across sessions
-	formerLease    *lease                           // of the last session; it knows a later renewal than the checkpoint
+	activeLoops    atomic.Pointer[loops] // nil unless a session is running
+	streamsExisted bool                  // the topology was valid once, so a missing stream is no longer fatal
+	durables       map[string]*owner     // owners from the last session, kept for their ack floor history
+	subscriptions  subscriptions         // the latest listing of the mesh's durables, for metrics
+	mode           modeChooser           // the publish mode and its measurements, kept across sessions
+	formerLease    *lease                // of the last session; it knows a later renewal than the checkpoint
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
 
-	schemaValid atomic.Bool // a session has checked the schema's version
-	scheduling  atomic.Bool // a session's scheduleLoop is running
-	recurring   sync.Mutex  // held while recurring events are made, so that a recovery overlooks none
-
-	publishFailures failureStreak
-	restarts, sends lasterror.Streak                   // failed sessions, and failed publishes of any kind
-	upkeep          lasterror.Streak                   // failures of the loops that retry without ending the session
-	tasks           lasterror.Tasks                    // the same for the loops that run seldom
-	reporter        atomic.Pointer[lasterror.Reporter] // set by Run
-	leaseAskedAt    atomic.Pointer[time.Time]          // nil unless the statement that takes the lease is running
+	health   health
+	recurrer recurrer
 }
 
 type relayStats struct {
@@ -97,6 +86,8 @@ type relayStats struct {
 func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg Config) *Relay {
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
 	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
+	r.health.grace = cfg.Grace
+	r.recurrer = recurrer{schema: cfg.Schema, instance: m.Instance(), timeout: r.tuning.SettleTimeout, log: log, meters: &r.stats.meters}
 	r.usePool(db)
 	return r
 }
@@ -104,6 +95,7 @@ func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg C
 func (r *Relay) usePool(db *pgxpool.Pool) {
 	r.host = r.newHost(db)
 	r.db = readcommitted.DB{Pool: db}
+	r.recurrer.db = r.db
 }
 
 // Stats converts to outbox.RelayStats, which documents the fields.
@@ -133,6 +125,9 @@ func (r *Relay) Position() (low, unread int64, active bool) {
 	return s.reader.low.Load(), s.reader.progress.Load() + 1, true
 }
 
+// Ready returns an error while the relay cannot work.
+func (r *Relay) Ready() error { return r.health.ready() }
+
 // Logger returns the relay's logger, which has the field schema.
 func (r *Relay) Logger() *zerolog.Logger { return &r.log }
 
@@ -147,18 +142,18 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer release()
 	r.usePool(own)
 	defer r.usePool(r.appPool)
-	defer r.reportFailures()()
-	defer r.recurBetweenSessions(ctx)()
+	defer r.health.reportFailures(r.m, r.db, r.cfg.Schema)()
+	defer r.recurrer.runBetweenSessions(ctx)()
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
 		r.activeLoops.Store(nil)
-		r.tasks.End()
+		r.health.tasks.End()
 		if ctx.Err() != nil {
 			return nil
 		}
-		r.recordDenial(err)
-		r.restarts.Note(err)
+		r.health.recordDenial(err)
+		r.health.restarts.Note(err)
 		if fatal := (*fatalError)(nil); errors.As(err, &fatal) {
 			return fatal.error
 		}
@@ -190,7 +185,7 @@ func (r *Relay) validate(ctx context.Context) error {
 	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
 		return err
 	}
-	r.schemaValid.Store(true)
+	r.recurrer.schemaValid.Store(true)
 	err = r.m.EnsureTopology(ctx)
 	if bus.Unreachable(err) { // a stream whose creation timed out may also be reported as missing
 		return err
@@ -200,4 +195,19 @@ func (r *Relay) validate(ctx context.Context) error {
 	}
 	r.streamsExisted = r.streamsExisted || err == nil
 	return err
+}
+
+// logFault starts a log entry for an operation that will be retried. A missing permission needs an operator, so it is
+// logged as an error, with its subject. Other errors use the given level.
+func (r *Relay) logFault(level zerolog.Level, err error) *zerolog.Event {
+	if level == zerolog.WarnLevel {
+		r.health.upkeep.Note(err)
+	}
+	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
+		return r.log.Error().Err(err).Str("subject", denied.Subject)
+	}
+	if level == zerolog.WarnLevel {
+		return pgoutage.Retry(r.log, r.appPool, err)
+	}
+	return r.log.WithLevel(level).Err(err)
 }

@@ -361,7 +361,7 @@ func (r *reclaimer) flagLost(ctx context.Context, list []unsettledRow) error {
 func (r *reclaimer) reclaimLoop(ctx context.Context) error {
 	for range retry.Every(ctx, r.tuning.ReclaimInterval) {
 		lost, err := r.reclaim(ctx)
-		r.tasks.Note("reclaim", err)
+		r.health.tasks.Note("reclaim", err)
 		if err != nil {
 			if ctx.Err() == nil {
 				r.logFault(zerolog.WarnLevel, err).Msg("cannot check for lost messages")

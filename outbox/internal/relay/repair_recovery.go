@@ -170,7 +170,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	// Recreate the lost events of recurring schedules first, so that their outcomes find a row.
 	for due := 1; due > 0; {
 		// 42501 is insufficient_privilege. A relay without the grant has never created such an event, so none was lost.
-		if due, err = r.makeRecurringEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != "42501" {
+		if due, err = r.recurrer.makeEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != "42501" {
 			return 0, err
 		}
 	}
@@ -279,7 +279,7 @@ func (r *recovery) loadCheckpointOf(ctx context.Context, source string) (m dbChe
 func (r *recovery) checkpointLoop(ctx context.Context) error {
 	for range retry.Every(ctx, checkpointInterval) {
 		_, err := r.bindOutcomes(ctx, r.sourceID)
-		r.tasks.Note("checkpoint", err)
+		r.health.tasks.Note("checkpoint", err)
 		if err != nil && ctx.Err() == nil {
 			r.log.Debug().Err(err).Msg("cannot record the database's WAL position")
 		}

@@ -112,7 +112,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 		}
 		return err
 	}
-	defer time.AfterFunc(steadyAfter, r.restarts.End).Stop()
+	defer time.AfterFunc(steadyAfter, r.health.restarts.End).Stop()
 	r.stats.active.Store(true)
 	r.activeLoops.Store(loops)
 	r.stats.epoch.Store(l.epoch)

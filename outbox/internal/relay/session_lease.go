@@ -67,10 +67,10 @@ func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 		asked := time.Now()
 		l.position.Store(here)
 		l.extend(asked)
-		r.leaseAskedAt.Store(&asked)
+		r.health.leaseAskedAt.Store(&asked)
 		err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(take+sql.columns), r.m.Instance()+store.HolderStarting, r.tuning.Lease.Milliseconds()).
 			Scan(&l.epoch, &l.inherited, &l.previousHolder, &l.previousEnd, &l.home, &here.Lease, &here.Timeline, &here.WAL)
-		r.leaseAskedAt.Store(nil)
+		r.health.leaseAskedAt.Store(nil)
 		if err == nil {
 			r.clock.observe(l.epoch, here.Lease.Add(-r.tuning.Lease), asked, time.Now())
 			return l, nil
