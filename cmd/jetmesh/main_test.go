@@ -25,7 +25,5 @@ var (
 	runHere    = clitest.RunHere
 )
 
-func must[T any](value T, err error) func(*testing.T) T { return clitest.Must(value, err) }
-
 // output is what a process wrote so far.
 type output = logtest.Log

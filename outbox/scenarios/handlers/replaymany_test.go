@@ -263,7 +263,7 @@ func TestReplaysThatNobodyOwnsAreToldOnce(t *testing.T) {
 				won[i] = err == nil
 				return
 			}
-			won[i] = op.ReplayMany(context.Background(), []outbox.Target{{id, outbox.AnyGeneration}}, outbox.Action{})[0].Err == nil
+			won[i] = op.ReplayMany(context.Background(), []outbox.Target{{ID: id, Generation: outbox.AnyGeneration}}, outbox.Action{})[0].Err == nil
 		})
 	}
 	wg.Wait()
