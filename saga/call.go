@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/rs/zerolog"
+
+	"jetmesh/internal/compat"
 )
 
 const (
@@ -138,8 +140,9 @@ func (c caller) compensate(ctx context.Context, request, result []byte) error {
 		found := c.call(ctx, &c.act.lookupCall, ctx.Done(), func(ctx context.Context) (any, error) {
 			return c.act.lookup(ctx, c.step, requirement)
 		}, nil)
+		unreachable := errors.As(found.err, new(*net.OpError)) && !compat.SagaNotApplied.Old()
 		switch {
-		case IsNotApplied(found.err) && !errors.As(found.err, new(*net.OpError)): // a failed connection says nothing about the call
+		case IsNotApplied(found.err) && !unreachable: // a failed connection says nothing about the call
 			return nil
 		case found.err != nil:
 			return fmt.Errorf("look the call up: %w", found.err)

@@ -60,9 +60,9 @@ func (s AwaitStep[S, T]) If(fn func(data S) bool) AwaitStep[S, T] {
 // flow is flagged if the step has ignored an event from the day before the flow, such as a first payment.
 func (s AwaitStep[S, T]) UndoInLate() AwaitStep[S, T] { s.def.UndoInLate = true; return s }
 
-// AllowMore declares that further events of the topic are normal, as with an order's second parcel. Once the step is
-// done, they neither reach [Runner].Late nor flag the flow. With [AwaitStep.UndoInLate], an undone flow still passes
-// them all to Late.
+// AllowMore declares that further events of the topic are normal, as with an order's second parcel. Once one has
+// taken the step, the others neither reach [Runner].Late nor flag the flow. With [AwaitStep.UndoInLate], an undone flow
+// still passes them to Late.
 func (s AwaitStep[S, T]) AllowMore() AwaitStep[S, T] { s.event.AllowMore = true; return s }
 
 // Apply sets a function that updates the flow's data from the event. It runs after Check, even if that refuses the step.

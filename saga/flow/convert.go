@@ -17,23 +17,22 @@ func (d Definition[S]) convert(stored json.RawMessage, decoded S) (json.RawMessa
 	if err != nil {
 		return nil, err
 	}
-	if field := emptiedField(reflect.ValueOf(&decoded), reflect.ValueOf(&converted), ""); field != "" && d.emptiesCurrent(decoded) {
+	if field := emptiedField(reflect.ValueOf(&decoded), reflect.ValueOf(&converted), ""); field != "" && !d.keepsCurrent(decoded) {
 		return nil, fmt.Errorf("the definition's Convert empties the stored field %q: let it keep that value, and copy an old field only if it is set",
 			strings.TrimPrefix(field, "."))
 	}
 	return json.Marshal(&converted)
 }
 
-// emptiesCurrent reports whether Convert empties a field of data that needs no conversion. A Convert that fails on such
-// data empties nothing.
-func (d Definition[S]) emptiesCurrent(data S) bool {
+// keepsCurrent reports whether Convert accepts data that needs no conversion, and empties none of its fields.
+func (d Definition[S]) keepsCurrent(data S) bool {
 	defer catch(new(error))
 	current, err := json.Marshal(&data)
 	if err != nil {
-		return true
+		return false
 	}
 	converted, err := d.Convert(current)
-	return err == nil && emptiedField(reflect.ValueOf(&data), reflect.ValueOf(&converted), "") != ""
+	return err == nil && emptiedField(reflect.ValueOf(&data), reflect.ValueOf(&converted), "") == ""
 }
 
 // emptiedField returns the path of a field that has a value before, and none after. It returns "" if there is none.

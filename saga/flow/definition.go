@@ -45,7 +45,7 @@ type Definition[S any] struct {
 	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode,
 	// or if a field may have been renamed: the data has a non-empty field that S lacks, and lacks a field that S has.
 	// Without Convert such a flow stalls. Convert may clear a field. But after later changes of S it gets data that is
-	// converted already, so the flow stalls if Convert also empties a field of data that has the shape of S.
+	// converted already, so the flow then stalls unless Convert keeps the fields of data that has the shape of S.
 	// It may run more than once, and must have no side effects.
 	Convert func(stored json.RawMessage) (S, error)
 

@@ -17,7 +17,7 @@ const (
 )
 
 // A Step is a step of a flow whose data has the type S. Make one with [Ask], [Await], [Sleep] or [NoReturn].
-// The functions given to a step may run more than once, and must have no side effects.
+// The functions given to a step may run more than once, also before the step begins, and must have no side effects.
 type Step[S any] interface {
 	define(*S) (flowstate.StepDefinition, error)
 	shapes(consumer string) ([]shape.Reader, []shape.Writer)

@@ -18,6 +18,8 @@ func await(eventType string) AwaitStep[booking, int] {
 	return Await[booking](mesh.Topic[int]{Type: eventType})
 }
 
+func never(booking) bool { return false }
+
 // A script moves one flow on without servers.
 type script struct {
 	t    *testing.T
@@ -76,7 +78,7 @@ type steps = []Step[booking]
 
 func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
 	paid, shipped := await("paid"), await("shipped")
-	passed := paid.If(func(booking) bool { return false })
+	passed := paid.If(never)
 	checked := paid.Check(func(_ booking, cents int) error {
 		if cents == 0 {
 			return Refused("declined")
@@ -105,7 +107,10 @@ func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
 		{"", steps{shipped.AllowMore().Or(paid)}, "shipped:1 shipped:2 paid:3", "too_late:3 done"},
 		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 shipped:3 paid:4", "done"},
 		{"", steps{paid.AllowMore().UndoInLate(), shipped}, "paid:1 paid:2 cancel", "step_undone:1 second_event:2 undone"},
+		{"", steps{paid.AllowMore().Or(shipped)}, "shipped:1 paid:2", "too_late:2 done"},
+		{"", steps{paid, await("packed"), shipped.AllowMore()}, strings.Repeat("shipped:1 ", 30) + "paid:1 paid:2 packed:3", "second_event:2 done"},
 
+		{compat.FlowPassedStep, steps{paid.Or(shipped), passed.Named("rest")}, "shipped:1 paid:2", "too_late:2 done"},
 		{compat.FlowSecondEvent, steps{paid}, "paid:1 paid:2", "done"},
 		{compat.FlowSecondEvent, steps{paid}, "cancel paid:1 paid:2", "too_late:1 undone"},
 		{compat.FlowSecondEvent, steps{checked}, "paid:0 paid:1", "too_late:1 undone"},
@@ -120,6 +125,16 @@ func TestLateHasItsReasonUnlessTheEventIsExpected(t *testing.T) {
 		if got := startScript(t, c.steps...).play(c.play); got != c.want {
 			t.Errorf("case %d, %.40s: got %q, want %q", i, c.play, got, c.want)
 		}
+	}
+}
+
+func TestSecondEventThatWasStoredWithoutAReasonGetsOne(t *testing.T) {
+	t.Parallel()
+	s := startScript(t, await("paid").UndoInLate(), await("shipped"))
+	s.play("paid:1 paid:2")
+	s.flow.LooseEnds[0].Reason = ""
+	if got, want := s.play("cancel"), "step_undone:1 second_event:2 undone"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
@@ -138,17 +153,18 @@ func TestFlowGoesOnAfterATwinWasAppendedButNotInserted(t *testing.T) {
 		before, after steps
 		want          string
 	}{
-		"appended":                    {steps{quoted, full}, steps{quoted, full, tip.Named("tip")}, "charge:50 running"},
-		"appended with equal payload": {steps{seen, full}, steps{seen, full, full.Named("again")}, "charge:100 running"},
-		"appended after another step": {steps{quoted, full, seen}, steps{quoted, balance, seen, tip.Named("tip")}, "charge:45 running"},
-		"appended Await":              {steps{quoted, seen}, steps{quoted, seen, seen.Named("again")}, "done"},
-		"inserted directly before":    {steps{quoted, full}, steps{quoted, deposit, full.Named("rest")}, stalls},
-		"inserted, and both differ":   {steps{quoted, full}, steps{quoted, deposit, balance.Named("rest")}, stalls},
-		"inserted, and equal so far":  {steps{quoted, tip}, steps{quoted, halfTip, tip.Named("rest")}, stalls},
-		"inserted further up":         {steps{quoted, full}, steps{deposit, quoted, full.Named("rest")}, stalls},
-		"inserted in the middle":      {steps{quoted, full, seen}, steps{quoted, deposit, full.Named("rest"), seen}, stalls},
-		"appended under the old name": {steps{quoted, full}, steps{quoted, full.Named("first"), tip}, stalls},
-		"Await that may be either":    {steps{quoted}, steps{quoted, quoted.Named("again")}, stalls},
+		"appended":                      {steps{seen, full}, steps{seen, full, tip.Named("tip")}, "charge:100 running"},
+		"appended with equal payload":   {steps{seen, full}, steps{seen, full, full.Named("again")}, "charge:100 running"},
+		"appended after another step":   {steps{seen, full, quoted}, steps{seen, full, quoted, tip.Named("tip")}, "charge:100 running"},
+		"appended Await":                {steps{quoted, seen}, steps{quoted, seen, seen.Named("again")}, "done"},
+		"inserted directly before":      {steps{seen, full}, steps{seen, deposit, full.Named("rest")}, stalls},
+		"inserted, and both differ":     {steps{seen, full}, steps{seen, deposit, balance.Named("rest")}, stalls},
+		"inserted, and equal so far":    {steps{quoted, tip}, steps{quoted, halfTip, tip.Named("rest")}, stalls},
+		"inserted with a condition":     {steps{seen, full}, steps{seen, full.If(never), full.Named("rest")}, stalls},
+		"inserted further up":           {steps{seen, full}, steps{deposit, seen, full.Named("rest")}, stalls},
+		"inserted in the older's place": {steps{seen, full, quoted}, steps{seen, deposit, quoted, full.Named("rest")}, stalls},
+		"appended under the old name":   {steps{seen, full}, steps{seen, full.Named("first"), tip}, stalls},
+		"Await that may be either":      {steps{quoted}, steps{quoted, quoted.Named("again")}, stalls},
 	} {
 		s := startScript(t, c.before...)
 		s.deploy(c.after...)
@@ -157,7 +173,21 @@ func TestFlowGoesOnAfterATwinWasAppendedButNotInserted(t *testing.T) {
 		}
 	}
 
-	s := startScript(t, seen, full)
+	s := startScript(t, quoted, seen, full)
+	s.play("quoted:50")
+	s.deploy(quoted, seen, full, deposit.Named("fee"))
+	if got := s.play("seen:1"); got != "charge:50 running" {
+		t.Errorf("appended after an Apply has run: got %q", got)
+	}
+
+	early := ask(func(booking) int {
+		t.Error("a payload was made from data that its step will not have")
+		return 0
+	})
+	startScript(t, quoted, early)
+	startScript(t, seen, early.If(never))
+
+	s = startScript(t, seen, full)
 	s.flow.Steps[1].Digest = 0
 	s.deploy(seen, full, tip.Named("tip"))
 	if got := s.play("seen:1"); got != stalls {

@@ -140,8 +140,8 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	if err != nil {
 		return false, err
 	}
+	t.Data = data
 	s.Status = StepDone
-	t.setData(data)
 	event := s.removeAnswer()
 	if def.UndoInLate && !t.pastNoReturn() {
 		s.Taken = event
@@ -203,6 +203,7 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 		s.To = def.To
 		s.Undo = def.Undo
 	}
+	t.noteDigests(i)
 	t.ask(s)
 	if overdue { // only a retry gets Within after Until
 		t.DueAt = t.m.Now

@@ -37,8 +37,10 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 	known := func() bool {
 		return l.Key != "" && slices.ContainsFunc(t.LooseEnds, func(o LooseEnd) bool { return o.Key == l.Key })
 	}
-	if len(t.LooseEnds) >= maxLooseEnds && !known() {
-		allowed := !l.Refused && t.eventOf(t.stepNamed(l.Step), l.Answer.Type).AllowMore
+	// Events with AllowMore have room of their own, so that they displace no others.
+	allowed := t.allowsMore(l)
+	alike := slices.DeleteFunc(slices.Clone(t.LooseEnds), func(o LooseEnd) bool { return t.allowsMore(o) != allowed })
+	if len(alike) >= maxLooseEnds && !known() {
 		l = LooseEnd{Key: "overflow", Mismatch: "more late answers have arrived than the flow keeps"}
 		if allowed {
 			l.Key = "overflow of allowed events"
@@ -131,9 +133,7 @@ func (t *transition) end() {
 			s := t.stepWith(l.Key)
 			return s != nil && (s.Status == StepDone || s.Status == StepUndone) // the flow has since sent this request, and finished its step
 		case t.def.HasLate:
-			l.Reason = t.reasonFor(l)
-			t.late = append(t.late, l)
-			t.log(Entry{Kind: EntryLateCall, Step: l.Step})
+			t.callLate(l)
 		}
 		return t.def.HasLate
 	})

@@ -127,7 +127,7 @@ type Step struct {
 	Status Status   `json:"status"`
 	Answer *Answer  `json:"answer,omitempty"` // kept until it is applied
 	Taken  *Answer  `json:"taken,omitempty"`  // the applied event of a step with UndoInLate, kept until the flow ends
-	Digest uint32   `json:"digest,omitempty"` // tells the last step from a twin; see twins.go
+	Digest uint32   `json:"digest,omitempty"` // tells the step from a twin, or is 0; see twins.go
 
 	StartedAt time.Time       `json:"startedAt,omitzero"`
 	NotNeeded bool            `json:"notNeeded,omitempty"` // its condition was false, so it is done without an effect

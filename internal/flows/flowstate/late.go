@@ -18,8 +18,19 @@ const (
 	ReasonRefused     Reason = "refused"
 )
 
-// reasonFor decides when the flow ends, because an event may come before its step's fate is known. It also covers the
-// loose ends that an earlier release has stored without a reason.
+// callLate passes a loose end to Late. Release 0.5 stores no reasons, so its second events show only beside the first.
+func (t *transition) callLate(l LooseEnd) {
+	reason := t.reasonFor(l)
+	isFirst := func(o LooseEnd) bool { return o.Step == l.Step && o.Answer.Type == l.Answer.Type && o.Reason == reason }
+	if l.Reason == "" && (reason == ReasonTooLate || reason == ReasonStepUndone) && slices.ContainsFunc(t.late, isFirst) {
+		l.Reason = ReasonSecondEvent
+	}
+	l.Reason = t.reasonFor(l)
+	t.late = append(t.late, l)
+	t.log(Entry{Kind: EntryLateCall, Step: l.Step})
+}
+
+// reasonFor decides when the flow ends, because an event may come before its step's fate is known.
 func (t *transition) reasonFor(l LooseEnd) Reason {
 	s := t.stepNamed(l.Step)
 	switch {
@@ -55,10 +66,16 @@ func (t *transition) undoesInLate(s *Step) bool {
 // givesBack reports whether Late gets all events of the step.
 func (t *transition) givesBack(s *Step) bool { return t.Cause != nil && t.undoesInLate(s) }
 
+// allowsMore reports whether an event has the type of its step's first event, and that type has AllowMore.
+func (t *transition) allowsMore(l LooseEnd) bool {
+	s := t.stepNamed(l.Step)
+	return !l.Refused && !s.NotNeeded && slices.Index(s.Had, l.Answer.Type) == 0 && t.eventOf(s, l.Answer.Type).AllowMore
+}
+
 // isExpected reports whether the application wants to hear nothing of an event that takes no step.
 func (t *transition) isExpected(l LooseEnd) bool {
 	s := t.stepNamed(l.Step)
-	allowed := s.Status == StepDone && !s.NotNeeded && t.eventOf(s, l.Answer.Type).AllowMore
+	allowed := s.Status == StepDone && t.allowsMore(l)
 	switch {
 	case s.Awaits == "", l.Mismatch != "", l.Refused:
 		return false

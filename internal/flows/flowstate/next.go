@@ -41,7 +41,6 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	}
 	t := transition{Flow: f, def: def, m: Message{Now: now}, starting: true, read: true}
 	t.noteBlank()
-	t.noteDigest()
 	t.log(Entry{Kind: EntryStarted})
 	t.advance()
 	if t.Problem != "" {

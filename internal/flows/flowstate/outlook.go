@@ -37,12 +37,13 @@ func (d *Definition) Lacks(f *Flow) (lacks, mayLack []string) {
 			lacks = append(lacks, what)
 			continue
 		}
-		switch d.ownership(f, &s, def) {
-		case unclear:
+		switch twins := d.addedTwins(f, def); {
+		case len(twins) == 0:
+		case d.canCompare(f, &s, twins):
+			mayLack = append(mayLack, describeTwin(&s))
+		default:
 			lacks = append(lacks, describeTwin(&s))
 			continue
-		case ownIfDigestMatches:
-			mayLack = append(mayLack, describeTwin(&s))
 		}
 		for _, eventType := range s.Events() {
 			if s.Answer == nil && def.event(eventType) == nil {

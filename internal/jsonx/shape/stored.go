@@ -120,12 +120,12 @@ func isEmpty(v any) bool {
 	return v == nil || v == "" || v == false || v == "0001-01-01T00:00:00Z"
 }
 
-// holdsTrue reports whether a value, or a field within it, is a common spelling of true.
+// holdsTrue reports whether a value, or a field within it, is true, with or without quotes.
 func holdsTrue(v any) bool {
 	if fields, ok := v.(map[string]any); ok {
 		return slices.ContainsFunc(slices.Collect(maps.Values(fields)), holdsTrue)
 	}
-	return v == true || v == "true" || v == json.Number("1")
+	return v == true || v == "true"
 }
 
 // WithoutNewBools leaves out the missing bools, unless an unknown field may hold the value of one.
