@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -33,7 +34,7 @@ import (
 func TestHandlersWithoutTheirDatabaseAreAnOutage(t *testing.T) {
 	for text, refusal := range map[string]error{
 		"connection refused": &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED},
-		"wrong password":     &pgconn.PgError{Code: "28P01", Message: "wrong password"},
+		"wrong password":     &pgconn.PgError{Code: pgerrcode.InvalidPassword, Message: "wrong password"},
 	} {
 		t.Run(text, func(t *testing.T) {
 			incident(t, func(t *testing.T, o *onCall) {
@@ -262,7 +263,7 @@ func TestDurableWithAnotherFilterIsNamed(t *testing.T) {
 }
 
 func TestHandlersWhoseDatabaseRefusesNotesTellWhyAndSpendNoAttempt(t *testing.T) {
-	for code, remedy := range map[string]string{"25006": "writable", "42501": "migrate grants", "42P01": "migrate up"} {
+	for code, remedy := range map[string]string{pgerrcode.ReadOnlySQLTransaction: "writable", pgerrcode.InsufficientPrivilege: "migrate grants", pgerrcode.UndefinedTable: "migrate up"} {
 		t.Run(code, func(t *testing.T) {
 			incident(t, func(t *testing.T, o *onCall) {
 				runStatements(t, o.Env, `create function refuse() returns trigger language plpgsql as 'begin raise exception ''no notes'' using errcode = ''`+code+`''; end'`,

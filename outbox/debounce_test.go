@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -124,7 +125,7 @@ func TestWrongDebounceWritesNothing(t *testing.T) {
 		}
 	}
 	for _, args := range []string{`'0', 'orders', 'a', 'a', '1', '1'`, `'1 s', 'orders', 'a', 'a', '1', '{'`, `'1 h', null, 'a', 'a', '1', '1', at_most => '1 s'`} {
-		if _, err := env.Pool.Exec(t.Context(), `select mesh.debounce(`+args+`)`); !strings.Contains(fmt.Sprint(err), "22023") {
+		if _, err := env.Pool.Exec(t.Context(), `select mesh.debounce(`+args+`)`); !strings.Contains(fmt.Sprint(err), pgerrcode.InvalidParameterValue) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}

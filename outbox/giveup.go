@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/check"
@@ -228,7 +229,7 @@ func (o Operator) checkNoOpenFlow(ctx context.Context, u Unwanted) error {
 	}
 	var here, open bool
 	err := o.db().QueryRow(ctx, o.schema().SQL(selectFlows), definition, flowstate.IncludesOwnTypes(u.Types), u.Types).Scan(&here, &open)
-	if err != nil && anydriver.SQLState(err) != "42P01" { // a schema before 0.3 has no flows
+	if err != nil && anydriver.SQLState(err) != pgerrcode.UndefinedTable { // a schema before 0.3 has no flows
 		return fmt.Errorf("outbox: look for flows of %s: %w", definition, err)
 	}
 	list := "`jetmesh sagas flows --waiting 0s --name " + definition + "` lists them"

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -221,7 +223,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		written[i] = Written{Row: row}
 		return nil
 	})
-	if in.to == topicLogTarget && store.SQLState(err) == "42501" { // insufficient_privilege
+	if in.to == topicLogTarget && store.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		return nil, fmt.Errorf("outbox: publish events: the role needs select on meta, and select and insert on topic_event and topic_scheduled: %w", err)
 	}
 	if err != nil {

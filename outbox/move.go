@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/identity"
@@ -154,7 +156,7 @@ func (s *moveStore) refuseLeavingFlows(ctx context.Context, consumers []string) 
 	}
 	var open, home string
 	switch err := s.Inbox.db().QueryRow(ctx, s.Inbox.Schema.SQL(selectOpenDefinition), definitions).Scan(&open, &home); {
-	case store.SQLState(err) == "42P01", err == nil && open == "": // a schema before 0.3 has no flows
+	case store.SQLState(err) == pgerrcode.UndefinedTable, err == nil && open == "": // a schema before 0.3 has no flows
 		return nil
 	case err != nil:
 		return fmt.Errorf("outbox: look for flows in %s: %w", s.Inbox.name(), err)
@@ -265,7 +267,7 @@ func (s *moveStore) awaitHandover(ctx context.Context, d Database, consumers []s
 		var open bool
 		looked := time.Now()
 		switch err := d.db().QueryRow(ctx, d.Schema.SQL(selectHandoverPending), consumers).Scan(&open); {
-		case store.SQLState(err) == "42703", err == nil && !open:
+		case store.SQLState(err) == pgerrcode.UndefinedColumn, err == nil && !open:
 			// A schema that predates these columns has no events to hand over.
 			return nil
 		case err != nil:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -174,7 +175,7 @@ func publishByFunction(ctx context.Context, tx pgx.Tx, e mesh.Event) (r writeRes
 	}
 	err = tx.QueryRow(ctx, `select mesh.publish($1, $2, $3, $4::bytea, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14)`, e.Type, e.AggregateType, e.AggregateID,
 		e.Payload, e.IdempotencyKey, e.Headers, e.ContentType, e.TraceID, e.TraceParent, e.TraceState, e.MaxRetries, orNull(e.Time), e.ID, orNull(e.NotBefore)).Scan(&r)
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && (pg.Code == "22023" || pg.Code == "23505") {
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && (pg.Code == pgerrcode.InvalidParameterValue || pg.Code == pgerrcode.UniqueViolation) {
 		err = errors.New(pg.Message)
 	}
 	return r, err

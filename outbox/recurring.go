@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/obs/advice"
@@ -157,7 +158,7 @@ func (c Client[Tx]) keepDeclaring(ctx context.Context, log *zerolog.Logger, defi
 			starting = false
 			failures = 0
 			started()
-		case starting && (errors.As(err, new(*mesh.FieldError)) || strings.HasPrefix(code, "42") || strings.HasPrefix(code, "22") || code == "3F000"):
+		case starting && (errors.As(err, new(*mesh.FieldError)) || strings.HasPrefix(code, "42") || strings.HasPrefix(code, "22") || code == pgerrcode.InvalidSchemaName):
 			return fmt.Errorf("outbox: declare recurring events: %w", err)
 		default:
 			failures++

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
@@ -165,7 +166,7 @@ func TestWrongScheduleIsRefusedAtStartWithItsName(t *testing.T) {
 		t.Errorf("beside a schedule from SQL: %v", err)
 	}
 	for _, args := range []string{``, `, cron => '@daily', zone => 'CEST'`, `, cron => 'daily'`, `, cron => '@daily', zone => 'Mars'`, `, every => '1 month'`, `, every => '1 h', missed => 'some'`} {
-		if _, err := env.Pool.Exec(t.Context(), `select mesh.recur('job', null, 'a', 'a', '1', '1'`+args+`)`); !strings.Contains(fmt.Sprint(err), "22023") {
+		if _, err := env.Pool.Exec(t.Context(), `select mesh.recur('job', null, 'a', 'a', '1', '1'`+args+`)`); !strings.Contains(fmt.Sprint(err), pgerrcode.InvalidParameterValue) {
 			t.Errorf("%s: %v", args, err)
 		}
 	}

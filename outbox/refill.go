@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/taptypes"
@@ -199,7 +200,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 func (o Operator) countPurgedCopies(ctx context.Context, consumer string, from, to time.Time, opts RefillOptions) (n int, err error) {
 	err = o.db().QueryRow(ctx, o.schema().SQL(topiclog.CountPurgedCopies), consumer, from, to, opts.Types, opts.AggregateType, opts.AggregateID).Scan(&n)
 	state := store.SQLState(err)
-	if err != nil && state != "42P01" && state != "42501" { // only users of topics need their tables and grants
+	if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // only users of topics need their tables and grants
 		return 0, fmt.Errorf("outbox: count the purged copies of %s: %w", consumer, err)
 	}
 	return n, nil

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/private/meshaccess"
@@ -124,7 +126,7 @@ func (d Database) countNotes(ctx context.Context, subscription, consumer string,
 		keys[i] = inbox.Key(&events[i])
 	}
 	err = d.db().QueryRow(ctx, d.Schema.SQL(countInboxRows), subscription, consumer, types, keys).Scan(&n)
-	if err != nil && store.SQLState(err) != "42501" { // ignore insufficient_privilege: a refill must work without access to the inbox
+	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // a refill must work without access to the inbox
 		return 0, fmt.Errorf("outbox: read the inbox in %s: %w", d.name(), err)
 	}
 	return n, nil

@@ -3,6 +3,8 @@ package outbox
 import (
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/outbox/internal/store"
 )
@@ -19,7 +21,7 @@ func (s Schema) migrateCommand() string {
 // statement behind a pooler. Other errors pass unchanged.
 func (s Schema) explainMissing(err error) error {
 	switch store.SQLState(err) {
-	case "3F000", "42P01", "42703", "42883": // no such schema, table, column, function
+	case pgerrcode.InvalidSchemaName, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn, pgerrcode.UndefinedFunction:
 		return &unmigratedError{err, &SchemaError{fmt.Sprintf("schema %s lacks migrations: run %s", string(s), s.migrateCommand())}}
 	}
 	return pooler.Explain(err)

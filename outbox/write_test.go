@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"go.opentelemetry.io/otel/trace"
 
@@ -214,7 +215,7 @@ func TestRepeatableReadReportsASerializationFailure(t *testing.T) {
 		w.write(fixture.Keyed("late"))
 		_, err := tx.Write(t.Context(), outbox.DefaultSchema, fixture.Keyed("late"))
 		var pg interface{ SQLState() string }
-		if !errors.As(err, &pg) || pg.SQLState() != "40001" {
+		if !errors.As(err, &pg) || pg.SQLState() != pgerrcode.SerializationFailure {
 			t.Errorf("error %v", err)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -37,7 +38,7 @@ func writeByFunction(ctx context.Context, tx pgx.Tx, e mesh.Event) (r writeResul
 	}
 	err = tx.QueryRow(ctx, `select mesh.write($1, $2, $3, $4, $5::bytea, $6, $7, $8, $9, $10, $11, $12, $13, $14)`, e.Consumer, e.Type, e.AggregateType, e.AggregateID,
 		e.Payload, e.IdempotencyKey, e.Headers, e.ContentType, e.TraceID, e.TraceParent, e.TraceState, e.MaxRetries, occurred, e.ID).Scan(&r)
-	if pg := (*pgconn.PgError)(nil); errors.As(err, &pg) && (pg.Code == "22023" || pg.Code == "23505") {
+	if pg := (*pgconn.PgError)(nil); errors.As(err, &pg) && (pg.Code == pgerrcode.InvalidParameterValue || pg.Code == pgerrcode.UniqueViolation) {
 		err = errors.New(pg.Message)
 	}
 	return r, err

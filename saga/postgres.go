@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -224,7 +225,7 @@ func nullIfEmpty(s string) *string {
 // notMigrated reports whether err says that a table or a column is missing.
 func notMigrated(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Code == "42P01" || pg.Code == "42703")
+	return ok && (pg.Code == pgerrcode.UndefinedTable || pg.Code == pgerrcode.UndefinedColumn)
 }
 
 func explainSchema(err error) error {

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
@@ -203,7 +204,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			switch {
 			case errors.Is(err, outbox.ErrCopy):
 				cancel(err)
-			case errors.As(err, &missing) && missing.Code == "42P01": // undefined_table
+			case errors.As(err, &missing) && missing.Code == pgerrcode.UndefinedTable:
 				cancel(fmt.Errorf("saga: the schema %s lacks the tables of sagas: run `jetmesh migrate up`: %w", r.cfg.Schema, err))
 			case ctx.Err() == nil && pgoutage.Note(r.cfg.Logger, r.cfg.Pool, err):
 				away.Store(true)

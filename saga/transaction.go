@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -172,7 +173,7 @@ func (r *run) rolledBack(ctx context.Context, err error) bool {
 	// If Postgres answers COMMIT with severity ERROR, it has rolled back, whatever the code. Class 08 and 40003 are the
 	// exceptions: a proxy sends them when it loses its server.
 	pg, answered := errors.AsType[*pgconn.PgError](err)
-	return answered && pg.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(pg.Code, "08") && pg.Code != "40003"
+	return answered && pg.SeverityUnlocalized == "ERROR" && !strings.HasPrefix(pg.Code, "08") && pg.Code != pgerrcode.StatementCompletionUnknown
 }
 
 // transactionStatus polls pg_xact_status until the transaction has ended. Only "aborted" is conclusive: after a

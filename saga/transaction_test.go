@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/saga"
@@ -29,7 +30,7 @@ func TestCommitThatPostgresRefusesIsUndoneWhateverTheCode(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
 	x := s.executor(inMemory)
-	for _, code := range []string{"P0001", "22012", "ZZ123"} {
+	for _, code := range []string{pgerrcode.RaiseException, pgerrcode.DivisionByZero, "ZZ123"} {
 		s.refuseCommits(code)
 		for _, modes := range [][]string{{ok}, nil} {
 			if err := saga.Execute(t.Context(), x, s.order("", modes...).command()); told(err) != toldOriginal {
@@ -77,7 +78,7 @@ func TestTransactorsErrorAfterCommitUndoesNothing(t *testing.T) {
 func TestTransactorThatRetriesLeavesNothingOfItsFirstTry(t *testing.T) {
 	t.Parallel()
 	s := newShop(t)
-	s.refuseCommits("40001")
+	s.refuseCommits(pgerrcode.SerializationFailure)
 	retrying := transactor(func(ctx context.Context, fn func(pgx.Tx) error) error {
 		if pgx.BeginFunc(ctx, s.pool, fn) == nil {
 			return nil

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -40,7 +41,7 @@ func Read(ctx context.Context, db Querier, s Schema) (o Outbox, err error) {
 // Unreadable reports whether [Read] failed for lack of a grant, schema, table, column or row.
 func Unreadable(err error) bool {
 	switch anydriver.SQLState(err) {
-	case "42501", "3F000", "42P01", "42703":
+	case pgerrcode.InsufficientPrivilege, pgerrcode.InvalidSchemaName, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn:
 		return true
 	}
 	return errors.Is(err, pgx.ErrNoRows)
@@ -81,7 +82,7 @@ func IsCopy(ctx context.Context, db readcommitted.DB, s Schema) (bool, error) {
 	switch state := anydriver.SQLState(err); {
 	case o.Unadopted():
 		return true, nil
-	case err == nil, errors.Is(err, pgx.ErrNoRows), state == "42501", state == "42P01":
+	case err == nil, errors.Is(err, pgx.ErrNoRows), state == pgerrcode.InsufficientPrivilege, state == pgerrcode.UndefinedTable:
 		return false, nil
 	}
 	return false, fmt.Errorf("outbox: check whether the database is a copy: %w", err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -97,7 +98,7 @@ func (l Log) read(ctx context.Context, read func(reader) error) error {
 	}
 	begin := pgx.TxOptions{BeginQuery: "begin isolation level repeatable read read only; " + readcommitted.Settings + "; " + plannerSettings}
 	err := pgx.BeginTxFunc(ctx, l.DB, begin, func(tx pgx.Tx) error { return read(reader{schema, tx}) })
-	if store.SQLState(err) == "42P01" { // undefined_table
+	if store.SQLState(err) == pgerrcode.UndefinedTable {
 		err = fmt.Errorf("%w: %w", &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", string(schema))}, err)
 	}
 	if err != nil {

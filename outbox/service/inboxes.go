@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -26,7 +28,7 @@ func checkInboxes(ctx context.Context, subs []mesh.Subscription) error {
 		}
 		err := db.Check(ctx)
 		switch {
-		case anydriver.SQLState(err) == "3D000": // invalid_catalog_name
+		case anydriver.SQLState(err) == pgerrcode.InvalidCatalogName:
 			return fmt.Errorf("service: subscription %s: check the database's name in its URL: %w", sub.Name, err)
 		case errors.As(err, new(*outbox.SchemaError)):
 			return fmt.Errorf("service: subscription %s: %w", sub.Name, err)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/text/input"
@@ -98,7 +100,7 @@ func (o Operator) SetRetention(ctx context.Context, eventType string, r Retentio
 	}
 	_, err := readcommitted.DB{Pool: o.DB}.Exec(ctx, schema.SQL(setRetention), eventType, max(time.Duration(r), 0).Seconds(), r == Forever)
 	switch {
-	case store.SQLState(err) == "42P01", store.SQLState(err) == "42703", store.SQLState(err) == "3F000": // no such table, column or schema
+	case store.SQLState(err) == pgerrcode.UndefinedTable, store.SQLState(err) == pgerrcode.UndefinedColumn, store.SQLState(err) == pgerrcode.InvalidSchemaName:
 		return &outbox.SchemaError{Reason: fmt.Sprintf("schema %s lacks migrations: run `jetmesh migrate up`", schema)}
 	case err != nil:
 		return fmt.Errorf("topics: set the retention of %s: %w", eventType, err)

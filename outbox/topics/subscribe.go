@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
@@ -179,7 +181,7 @@ func (o Operator) flowsAwait(ctx context.Context, consumer, eventType string) (b
 	}
 	inStep := `"(awaits":|or":\[[^]]*)"` + regexp.QuoteMeta(eventType) + `"`
 	err = readcommitted.DB{Pool: o.DB}.QueryRow(ctx, schema.SQL(selectAwaiting), definition, inStep).Scan(&awaited)
-	if err != nil && store.SQLState(err) != "42P01" { // a schema before 0.3 has no flows
+	if err != nil && store.SQLState(err) != pgerrcode.UndefinedTable { // a schema before 0.3 has no flows
 		return false, fmt.Errorf("topics: look for flows of %s: %w", definition, err)
 	}
 	return awaited, nil

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/admin/client"
@@ -84,7 +85,7 @@ func (h *Handlers) PushContracts(ctx context.Context, r handler.In[client.PushCo
 			on conflict (service) do update set file = $2, retired = $3, since = $4, pushed_at = now()`), r.Id, string(r.Body.File), retired, since)
 		return err
 	})
-	if anydriver.SQLState(err) == undefinedTable {
+	if anydriver.SQLState(err) == pgerrcode.UndefinedTable {
 		err = problem.New(http.StatusServiceUnavailable, problem.CodeUnavailable, "the table contract is missing: run `jetmesh migrate up`")
 	}
 	pushed.PushedAt = pushed.PushedAt.UTC()
@@ -113,14 +114,12 @@ func (h *Handlers) RemoveContracts(ctx context.Context, r handler.In[client.Remo
 	if !bounds.HasControl(r.Id) {
 		err = h.DB.QueryRow(ctx, h.Schema.SQL(`delete from {{schema}}.contract where service = $1 returning pushed_at`), r.Id).Scan(&removed.PushedAt)
 	}
-	if errors.Is(err, pgx.ErrNoRows) || anydriver.SQLState(err) == undefinedTable {
+	if errors.Is(err, pgx.ErrNoRows) || anydriver.SQLState(err) == pgerrcode.UndefinedTable {
 		err = problem.New(http.StatusNotFound, problem.CodeNotFound, fmt.Sprintf("this outbox has no contracts file of the service %.80q", r.Id))
 	}
 	removed.PushedAt = removed.PushedAt.UTC()
 	return handler.Out{Body: removed}, err
 }
-
-const undefinedTable = "42P01"
 
 type querier interface {
 	Query(ctx context.Context, sql string, args ...any) (pgx.Rows, error)
@@ -139,7 +138,7 @@ func (h *Handlers) services(ctx context.Context, db querier) ([]client.ContractS
 // contract yet.
 func (h *Handlers) ownServices(ctx context.Context) ([]client.ContractService, error) {
 	all, err := h.services(ctx, h.DB)
-	if anydriver.SQLState(err) == undefinedTable {
+	if anydriver.SQLState(err) == pgerrcode.UndefinedTable {
 		return []client.ContractService{}, nil
 	}
 	return all, err

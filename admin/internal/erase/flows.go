@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/anydriver"
@@ -49,9 +51,9 @@ func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err err
 	err = x.db().QueryRow(ctx, x.Schema.SQL(`select array(select distinct event_id::text from {{schema}}.flow_kept`+whereAggregate+`)`),
 		x.aggregateType, x.aggregateID).Scan(&ids)
 	switch anydriver.SQLState(err) {
-	case "42P01": // undefined_table: the schema is not migrated yet
+	case pgerrcode.UndefinedTable: // the schema is not migrated yet
 		return nil, nil
-	case "42501": // insufficient_privilege
+	case pgerrcode.InsufficientPrivilege:
 		x.recipients["events that are kept for flows: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -49,9 +50,9 @@ func (x *erasure) findPublished(ctx context.Context, query string, statements ..
 	x.hasPublished = x.hasPublished || len(x.ids) > known
 	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
 		switch pg.Code {
-		case "42P01": // undefined_table: the schema is not migrated yet
+		case pgerrcode.UndefinedTable: // the schema is not migrated yet
 			return nil, nil
-		case "42501": // insufficient_privilege
+		case pgerrcode.InsufficientPrivilege:
 			x.recipients["published events: the database user may not read them; erase again as the schema's owner"] = true
 			return nil, nil
 		}
@@ -70,7 +71,7 @@ func (x *erasure) awaitCopying(ctx context.Context) error {
 		batch.Queue(`set local lock_timeout = '500ms'`)
 		batch.Queue(x.Schema.SQL(`lock table {{schema}}.topic_subscriber in share mode`))
 		err := x.db().Send(ctx, batch)
-		if pg, ok := errors.AsType[*pgconn.PgError](err); !ok || pg.Code != "55P03" { // lock_not_available
+		if pg, ok := errors.AsType[*pgconn.PgError](err); !ok || pg.Code != pgerrcode.LockNotAvailable {
 			return err
 		}
 		if err := retry.Sleep(ctx, pause); err != nil {

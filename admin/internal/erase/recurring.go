@@ -3,6 +3,7 @@ package erase
 import (
 	"context"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
@@ -23,9 +24,9 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 		names, err = pgx.CollectRows(rows, pgx.RowTo[string])
 	}
 	switch anydriver.SQLState(err) {
-	case "42P01": // undefined_table: the schema is not migrated yet
+	case pgerrcode.UndefinedTable: // the schema is not migrated yet
 		return nil, nil
-	case "42501": // insufficient_privilege
+	case pgerrcode.InsufficientPrivilege:
 		x.recipients["recurring events: the database user may not read them; erase again as the schema's owner"] = true
 		return nil, nil
 	}

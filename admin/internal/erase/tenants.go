@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/tenant"
 )
@@ -22,7 +24,7 @@ func (x *erasure) warnOfTenants(ctx context.Context) ([]string, error) {
 		query := `select array(select distinct coalesce(headers ->> '` + tenant.Header + `', '') from {{schema}}.` + table + whereAggregate + `)`
 		err := x.db().QueryRow(ctx, x.Schema.SQL(query), x.aggregateType, x.aggregateID).Scan(&found)
 		state := anydriver.SQLState(err)
-		if err != nil && state != "42P01" && state != "42501" { // the search has dealt with a missing table or grant
+		if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing table or grant
 			return nil, fmt.Errorf("admin: search the aggregate's tenants: %w", err)
 		}
 		for _, name := range found {

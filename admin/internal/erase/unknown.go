@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
@@ -37,7 +38,7 @@ func (x *erasure) typesWithTheID(ctx context.Context) (types []string, err error
 			found, err = pgx.CollectRows(rows, pgx.RowTo[string])
 		}
 		state := anydriver.SQLState(err)
-		if err != nil && state != "42P01" && state != "42501" { // the search has dealt with a missing table or grant
+		if err != nil && state != pgerrcode.UndefinedTable && state != pgerrcode.InsufficientPrivilege { // the search has dealt with a missing table or grant
 			return nil, err
 		}
 		types = append(types, found...)

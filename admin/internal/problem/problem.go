@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/gofiber/fiber/v2"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go"
@@ -197,11 +198,11 @@ func Outage(err error) *Problem {
 		return unavailable("Postgres")
 	case errors.As(err, &pg):
 		switch {
-		case pg.Code == "42P01": // undefined_table
+		case pg.Code == pgerrcode.UndefinedTable:
 			return New(503, CodeUnavailable, "the schema lacks migrations: run `jetmesh migrate up`")
-		case pg.Code == "57014": // canceled, as by statement_timeout
+		case pg.Code == pgerrcode.QueryCanceled: // canceled, as by statement_timeout
 			return timedOut(err)
-		case strings.HasPrefix(pg.Code, "08"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "57"), pg.Code == "25006":
+		case strings.HasPrefix(pg.Code, "08"), strings.HasPrefix(pg.Code, "53"), strings.HasPrefix(pg.Code, "57"), pg.Code == pgerrcode.ReadOnlySQLTransaction:
 			return unavailable("Postgres")
 		}
 		return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/diagnose/overdue"
@@ -24,7 +25,7 @@ func (c *Cache) readSchedules(ctx context.Context, tx sharedTx, snap *Snapshot) 
 	if err == nil {
 		troubled, err = recurring.Troubles(ctx, tx, c.deps.Schema)
 	}
-	if pg, ok := errors.AsType[*pgconn.PgError](err); err == nil || ok && pg.Code == "42501" { // insufficient_privilege
+	if pg, ok := errors.AsType[*pgconn.PgError](err); err == nil || ok && pg.Code == pgerrcode.InsufficientPrivilege {
 		snap.Overdue = late
 		snap.Recurring = troubled
 		err = nil

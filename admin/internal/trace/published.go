@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/mesh"
@@ -24,7 +25,7 @@ const maxSubscribers = 20
 // published adds the matching published events, and returns their number and the ids of their copies.
 func (t *tracer) published(ctx context.Context) (n int, copies []string, err error) {
 	events, err := t.findPublished(ctx)
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
 		t.withheld = append(t.withheld, "published events: the database user may not read them")
 		return 0, nil, nil
 	}

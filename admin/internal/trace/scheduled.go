@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
@@ -24,7 +25,7 @@ func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
 	}
 	for _, f := range filters {
 		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, maxEvents, "")
-		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
+		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
 			t.withheld = append(t.withheld, "scheduled events: the database user may not read them")
 			return n, nil
 		}

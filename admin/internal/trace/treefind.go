@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/admin/internal/access"
@@ -104,7 +105,7 @@ func (c *collector) find(ctx context.Context, by selector) error {
 			c.markIncomplete(fmt.Sprintf("%s beyond %d of one request", source.name, maxEvents))
 		case more:
 			c.markIncomplete("earlier requests")
-		case pg != nil && pg.Code == "42501": // insufficient_privilege
+		case pg != nil && pg.Code == pgerrcode.InsufficientPrivilege:
 			c.withheld = append(c.withheld, source.name+": the database user may not read them")
 		case errors.Is(err, outbox.ErrNotFound), errors.Is(err, command.ErrNotFound):
 		case errors.As(err, new(*outbox.SchemaError)) && source.name != "events": // the schema is not migrated for them yet

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -112,7 +113,7 @@ func (s *Server) waitReady(ctx context.Context, p *process) error {
 		if err == nil {
 			return conn.Close(ctx)
 		}
-		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "28P01" { // SQLSTATE invalid_password
+		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InvalidPassword {
 			return fmt.Errorf("the password in %s is not the cluster's: restore the file, or remove %s to start empty",
 				s.cluster.path("password"), s.cluster.dir)
 		}

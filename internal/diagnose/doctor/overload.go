@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -25,17 +26,17 @@ func overloadAdvice(err error) string {
 		return ""
 	}
 	switch {
-	case pg.Code == "53300":
+	case pg.Code == pgerrcode.TooManyConnections:
 		return "Postgres is running, but has no free connection: " + connectionsAdvice
 	case strings.Contains(pg.Message, "max_client_conn"):
 		return "pgbouncer has no free connection: shrink the services' pools, or raise max_client_conn"
-	case pg.Code == "53100", strings.Contains(pg.Message, "No space left on device"):
+	case pg.Code == pgerrcode.DiskFull, strings.Contains(pg.Message, "No space left on device"):
 		return diskAdvice
-	case pg.Code == "53200":
+	case pg.Code == pgerrcode.OutOfMemory:
 		return "Postgres is out of memory: see its log"
-	case pg.Code == "57P03":
+	case pg.Code == pgerrcode.CannotConnectNow:
 		return "Postgres is starting, recovering or stopping. If that lasts, see its log: it cannot recover on a full disk"
-	case pg.Code == "55P03":
+	case pg.Code == pgerrcode.LockNotAvailable:
 		return "a table is locked: see postgres.locks"
 	}
 	return ""
@@ -72,9 +73,9 @@ var checkDisk = check{"postgres.disk", func(ctx context.Context, e *examination)
 	})
 	var pg *pgconn.PgError
 	switch {
-	case errors.As(err, &pg) && pg.Code == "53100":
+	case errors.As(err, &pg) && pg.Code == pgerrcode.DiskFull:
 		return []Finding{ok("the disk is full: %s", pg.Message).level(Error, diskAdvice)}, nil
-	case errors.As(err, &pg) && pg.Code == "53400":
+	case errors.As(err, &pg) && pg.Code == pgerrcode.ConfigurationLimitExceeded:
 		return []Finding{ok("not checked: temp_file_limit forbids the test file")}, nil
 	case err != nil:
 		return nil, err

@@ -10,6 +10,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/nats-io/nats.go"
 
@@ -157,13 +158,13 @@ func errorFinding(name string, err error) Finding {
 	switch {
 	case overloadAdvice(err) != "":
 		f.Advice = overloadAdvice(err)
-	case errors.As(err, &pg) && pg.Code == "42501": // SQLSTATE insufficient_privilege
+	case errors.As(err, &pg) && pg.Code == pgerrcode.InsufficientPrivilege:
 		f.Found = "could not be checked: " + pg.Message
 		f.Advice = "grant " + databaseUser() + " usage on the outbox's schema, select on its tables, and pg_monitor"
 		if strings.Contains(pg.Message, " pg_") {
 			f.Advice = "grant " + databaseUser() + " the right to that function or view of Postgres"
 		}
-	case errors.As(err, &pg) && pg.Code == "57014": // SQLSTATE query_canceled
+	case errors.As(err, &pg) && pg.Code == pgerrcode.QueryCanceled:
 		f.Found = "could not be checked within the time limit: Postgres is busy"
 		f.Advice = "try again" + setting.Name("", ", with a longer --timeout")
 	case errors.Is(err, context.DeadlineExceeded):

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -145,7 +146,7 @@ func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.Subscript
 // isMissingOrDenied reports whether the database lacks jetmesh's tables, or its user a grant.
 func isMissingOrDenied(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (strings.HasPrefix(pg.Code, "42") || pg.Code == "3F000")
+	return ok && (strings.HasPrefix(pg.Code, "42") || pg.Code == pgerrcode.InvalidSchemaName)
 }
 
 // CountFailures counts the failure records in a view. If the view is stale, it also returns an error.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgerrcode"
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/pg/anydriver"
@@ -259,9 +260,9 @@ func Explain(doing string, err error) error {
 		return nil
 	}
 	switch anydriver.SQLState(err) {
-	case "42P01", "42703", "42883", "3F000": // an undefined table, column, function or schema
+	case pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn, pgerrcode.UndefinedFunction, pgerrcode.InvalidSchemaName:
 		doing += " (run `jetmesh migrate up`)"
-	case "42501": // insufficient_privilege
+	case pgerrcode.InsufficientPrivilege:
 		doing += " (the database user lacks a grant for flows: see `jetmesh migrate grants`)"
 	}
 	return fmt.Errorf("flow: %s: %w", doing, err)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -173,7 +174,7 @@ func (b *bench) vacuumAndCheckpoint(ctx context.Context) error {
 		return fmt.Errorf("vacuum: %w", err)
 	}
 	_, err := b.pool.Exec(ctx, "checkpoint")
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "42501" { // insufficient_privilege
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
 		b.logf("no checkpoint: the database's user may not take one")
 		return nil
 	}

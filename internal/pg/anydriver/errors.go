@@ -8,6 +8,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -28,7 +29,7 @@ func SQLState(err error) string {
 func IsUnreachable(err error) bool {
 	if code := SQLState(err); code != "" {
 		// A connection exception, a refused login, a shutdown or start, too many connections, or a database that allows none.
-		return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "28") || strings.HasPrefix(code, "57P") || code == "53300" || code == "55000"
+		return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "28") || strings.HasPrefix(code, "57P") || code == pgerrcode.TooManyConnections || code == pgerrcode.ObjectNotInPrerequisiteState
 	}
 	for _, broken := range []error{io.EOF, io.ErrUnexpectedEOF, driver.ErrBadConn, sql.ErrConnDone, pgconn.ErrConnClosed,
 		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection} { // these two: a failover has no primary yet

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -15,8 +16,6 @@ import (
 
 // beginPrefix precedes the first statement in the simple protocol. pgx joins the statements of a batch in the same way.
 const beginPrefix = "begin\n;"
-
-const codeSyntaxError = "42601"
 
 var errBatchBegins = errors.New("a batch made with BeginTx cannot be sent within a transaction")
 
@@ -86,7 +85,7 @@ func (s *session) handleBeginFailure(ctx context.Context, err error) error {
 	pg, answered := errors.AsType[*pgconn.PgError](err)
 	_, early := errors.AsType[pgx.ErrPreprocessingBatch](err)
 	switch {
-	case answered && pg.Code == codeSyntaxError: // the statement may be valid alone, such as a prepared statement's name
+	case answered && pg.Code == pgerrcode.SyntaxError: // the statement may be valid alone, such as a prepared statement's name
 		return nil
 	case answered: // do not resend: the error may be a timeout
 		s.abort(ctx)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -48,9 +49,9 @@ func MissingGrants(ctx context.Context, conn *pgx.Conn, schema string, roles []s
 func DescribeDenial(err error) string {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
 	switch {
-	case ok && pg.Code == "42501": // SQLSTATE insufficient_privilege
+	case ok && pg.Code == pgerrcode.InsufficientPrivilege:
 		return "the database user lacks a grant: " + pg.Message
-	case ok && (pg.Code == "28000" || pg.Code == "28P01"):
+	case ok && (pg.Code == pgerrcode.InvalidAuthorizationSpecification || pg.Code == pgerrcode.InvalidPassword):
 		return "the database refuses the login: check user, password and pg_hba.conf"
 	}
 	return ""

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -144,7 +145,7 @@ func adapt(cfg *pgxpool.Config) {
 // Explain adds the remedy to an error that named prepared statements cause behind a pooler. Other errors pass unchanged.
 func Explain(err error) error {
 	refusal, ok := errors.AsType[*pgconn.PgError](err)
-	if !ok || refusal.Code != "42P05" && refusal.Code != "26000" || errors.Is(err, errNamedStatements) {
+	if !ok || refusal.Code != pgerrcode.DuplicatePreparedStatement && refusal.Code != pgerrcode.InvalidSQLStatementName || errors.Is(err, errNamedStatements) {
 		return err
 	}
 	return fmt.Errorf("%w; %w", err, errNamedStatements) // the statement already exists, or does not exist

@@ -3,6 +3,7 @@ package readcommitted
 import (
 	"errors"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -54,7 +55,7 @@ func ResetIfReadOnly(pool *pgxpool.Pool, err error) {
 	if err == nil {
 		return
 	}
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == "25006" { // SQLSTATE read_only_sql_transaction
+	if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.ReadOnlySQLTransaction {
 		pool.Reset()
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/anydriver"
@@ -43,7 +44,7 @@ func (t *Tx[T]) Run(ctx context.Context, fn func(T) error) error {
 	if errors.Is(err, context.Canceled) && ctx.Err() != nil && !errors.Is(err, ctx.Err()) { // the interruption hides a deadline
 		err = fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	if t.held != nil && anydriver.SQLState(err) == "25006" { // read_only_sql_transaction: only a new session finds the new primary
+	if t.held != nil && anydriver.SQLState(err) == pgerrcode.ReadOnlySQLTransaction { // only a new session finds the new primary
 		anydriver.Discard(t.held)
 	}
 	return err
@@ -72,7 +73,7 @@ func (e ender[T]) Commit(ctx context.Context) error {
 	confirms := e.held != nil && e.xid != ""
 	if !confirms {
 		hasID, err := e.Conn.Exec(ctx, `select 1 where pg_current_xact_id_if_assigned() is not null`)
-		if anydriver.SQLState(err) == "25P02" { // in_failed_sql_transaction
+		if anydriver.SQLState(err) == pgerrcode.InFailedSQLTransaction {
 			return pgx.ErrTxCommitRollback
 		}
 		if err == nil && hasID == 0 && e.xid != "" { // a statement has ended it

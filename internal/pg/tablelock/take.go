@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/anydriver"
 )
 
@@ -94,7 +96,7 @@ func Take(sql string) string {
 // Busy reports whether a statement failed because another session holds a lock.
 func Busy(err error) bool {
 	code := anydriver.SQLState(err)
-	return code == "55P03" || code == "40P01" // lock_not_available, deadlock_detected
+	return code == pgerrcode.LockNotAvailable || code == pgerrcode.DeadlockDetected
 }
 
 // retry gives up in the end, because migration tools show nothing while they wait. The end of a failed block releases

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -13,7 +14,7 @@ const Probe = `select case when not pg_is_in_recovery() then pg_walfile_name(pg_
 
 // passing lists the SQLSTATEs and classes that say nothing about a statement's functions: connections, transactions,
 // resources, locks and timeouts.
-var passing = []string{"08", "25", "26", "40", "42P05", "53", "55P03", "57", "58"}
+var passing = []string{"08", "25", "26", "40", pgerrcode.DuplicatePreparedStatement, "53", pgerrcode.LockNotAvailable, "57", "58"}
 
 // Refused reports whether a statement with WAL functions failed because the server does not offer them. Servers use
 // different codes for that, so every lasting error counts.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -282,7 +283,7 @@ func TestDeadlockEndsWithinASecond(t *testing.T) {
 			}()
 		}
 		err := errors.Join(<-results, <-results)
-		if err == nil || strings.Count(err.Error(), "40P01") != 1 || time.Since(start) > time.Second {
+		if err == nil || strings.Count(err.Error(), pgerrcode.DeadlockDetected) != 1 || time.Since(start) > time.Second {
 			t.Errorf("got %v after %s, want one deadlock within 1s", err, time.Since(start))
 		}
 	})
@@ -333,6 +334,6 @@ func TestClockSurvivesTheEndOfAllSessions(t *testing.T) {
 			where datname = current_database() and pid <> pg_backend_pid() and backend_type = 'client backend'`)
 		time.Sleep(time.Minute)
 		wantTime(t, pool, `select clock_timestamp()`, time.Now())
-		wantResult(t, victim, `select 1`, 0, "57P01")
+		wantResult(t, victim, `select 1`, 0, pgerrcode.AdminShutdown)
 	})
 }

@@ -3,6 +3,7 @@ package faketime
 import (
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgproto3"
 )
 
@@ -27,11 +28,9 @@ type statement struct {
 
 type expiry struct{ code, message string }
 
-const queryCanceled = "57014"
-
 var (
-	lockTimeout      = &expiry{"55P03", "canceling statement due to lock timeout"}
-	statementTimeout = &expiry{queryCanceled, "canceling statement due to statement timeout"}
+	lockTimeout      = &expiry{pgerrcode.LockNotAvailable, "canceling statement due to lock timeout"}
+	statementTimeout = &expiry{pgerrcode.QueryCanceled, "canceling statement due to statement timeout"}
 )
 
 // waitUntil takes what [database.lockWait] says about a silent backend, and returns until when time may pass. It
@@ -79,7 +78,7 @@ func (t *timeouts) waitUntil(lockWait string, deadlocked bool) (until time.Time,
 func (t *timeouts) explain(message []byte) []byte {
 	var failure pgproto3.ErrorResponse
 	why := t.statement.expired
-	if why == nil || failure.Decode(message[5:]) != nil || failure.Code != queryCanceled {
+	if why == nil || failure.Decode(message[5:]) != nil || failure.Code != pgerrcode.QueryCanceled {
 		return message
 	}
 	failure.Code, failure.Message = why.code, why.message

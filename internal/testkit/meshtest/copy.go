@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/url"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -31,7 +32,7 @@ func (e *Env) Copy() *Env {
 	e.Pool.Reset()
 	Await(e.tb, "the database to be copied", func() bool {
 		err := do(e.Context(), `create database `+pgx.Identifier{name}.Sanitize()+` template `+pgx.Identifier{original}.Sanitize())
-		if used := (*pgconn.PgError)(nil); errors.As(err, &used) && used.Code == "55006" { // a connection is still closing
+		if used := (*pgconn.PgError)(nil); errors.As(err, &used) && used.Code == pgerrcode.ObjectInUse { // a connection is still closing
 			return false
 		}
 		if err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/gather"
@@ -186,7 +187,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 			return true, nil
 		case !noted && errors.Is(err, errSomeNoted):
 			insert = insertEach[Tx]
-		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // see [DB.once]
+		case !noted && try < maxInsertTries && store.SQLState(err) == pgerrcode.SerializationFailure: // see [DB.once]
 		case !noted && errors.As(err, new(*mesh.PostponedError)):
 			return false, err
 		case !noted:

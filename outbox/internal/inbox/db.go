@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
@@ -150,7 +151,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 			return errStillNoted
 		case err == nil && !call.ended, known: // an earlier run has committed, whatever becomes of this transaction
 			return nil
-		case !noted && try < maxInsertTries && store.SQLState(err) == "40001": // serialization failure
+		case !noted && try < maxInsertTries && store.SQLState(err) == pgerrcode.SerializationFailure:
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case !noted:
 			return db.beforeHandler(ctx, err)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/compat"
@@ -161,5 +162,5 @@ func (n Note) askHome(ctx context.Context, tx anydriver.Conn) (home string, last
 		names.Store(identity.InboxName(n.Schema, home), database+"."+string(n.Schema))
 	}
 	_, err = tx.Exec(ctx, end)
-	return home, failure == nil || store.SQLState(failure) == "42501", err // insufficient_privilege
+	return home, failure == nil || store.SQLState(failure) == pgerrcode.InsufficientPrivilege, err
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
@@ -25,7 +27,7 @@ const (
 
 // refusals are the SQLSTATEs with which a database refuses every note: it is read-only or full, a grant is missing, or
 // the database, schema, table, column or function does not exist.
-var refusals = []string{"25006", "53100", "42501", "3D000", "3F000", "42P01", "42703", "42883"}
+var refusals = []string{pgerrcode.ReadOnlySQLTransaction, pgerrcode.DiskFull, pgerrcode.InsufficientPrivilege, pgerrcode.InvalidCatalogName, pgerrcode.InvalidSchemaName, pgerrcode.UndefinedTable, pgerrcode.UndefinedColumn, pgerrcode.UndefinedFunction}
 
 // errWithdrawn ends an attempt that has waited for its note, which a hung handler held.
 var errWithdrawn = mesh.Postpone(outagePostponement, fmt.Errorf("%w, because an operator has intervened", sibling.ErrNotCalled))

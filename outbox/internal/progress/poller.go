@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/outbox/internal/store"
 )
 
@@ -136,7 +138,7 @@ func (p *poller) poll(look Lookup, waiters []*waiter) (pause time.Duration, left
 	ctx, cancel := context.WithTimeout(context.Background(), pollTimeout)
 	defer cancel()
 	events, err := look(ctx, slices.Compact(ids))
-	lasting := strings.HasPrefix(store.SQLState(err), "42") || store.SQLState(err) == "3F000" // a missing grant, table or schema
+	lasting := strings.HasPrefix(store.SQLState(err), "42") || store.SQLState(err) == pgerrcode.InvalidSchemaName // a missing grant, table or schema
 
 	mu.Lock()
 	defer mu.Unlock()

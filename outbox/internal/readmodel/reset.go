@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/consume"
@@ -142,7 +144,7 @@ func (m *Model) reset(ctx context.Context, tx anydriver.Conn, mesh consume.ReadM
 		return r, err
 	}
 	err = m.emptyAllRows(ctx, tx, empty)
-	if anydriver.SQLState(err) == "55P03" { // lock_not_available
+	if anydriver.SQLState(err) == pgerrcode.LockNotAvailable {
 		return r, fmt.Errorf("%w: %w", errBlocked, err)
 	}
 	if err != nil {
@@ -164,7 +166,7 @@ func (m *Model) emptyAllRows(ctx context.Context, tx anydriver.Conn, empty func(
 		return err
 	}
 	err := empty()
-	if anydriver.SQLState(err) == "42501" { // insufficient_privilege
+	if anydriver.SQLState(err) == pgerrcode.InsufficientPrivilege {
 		return fmt.Errorf("%w; OnReset must reach all rows: under row-level security use truncate, and grant it", err)
 	}
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -51,7 +53,7 @@ func (r *recovery) releaseDebounced(ctx context.Context, sent sentMessages) erro
 	}
 	for _, release := range []string{releaseWritten, releasePublished} {
 		_, err := r.db.Exec(ctx, r.cfg.Schema.SQL(release), ids, sent.unsearched)
-		if err != nil && anydriver.SQLState(err) != "42501" { // a relay without the grant has never moved such an event
+		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // a relay without the grant has never moved such an event
 			return fmt.Errorf("release debounced events: %w", err)
 		}
 	}

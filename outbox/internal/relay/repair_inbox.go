@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/identity"
 	"jetmesh/outbox/internal/store"
@@ -134,7 +136,7 @@ func (r *recovery) missingNotes(ctx context.Context, inbox string, outcomes []*w
 	}
 	schema, _, _ := strings.Cut(inbox, "@")
 	rows, err := find(store.Schema(schema).SQL(inboxRowExists), missingRows)
-	if state := store.SQLState(err); state == "42501" || state == "42P01" { // insufficient_privilege, undefined_table
+	if state := store.SQLState(err); state == pgerrcode.InsufficientPrivilege || state == pgerrcode.UndefinedTable {
 		// The inbox cannot be read, so redeliver all events. The handler skips those that it has already handled.
 		return find("null", missingRows)
 	}

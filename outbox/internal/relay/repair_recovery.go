@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
@@ -170,7 +171,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	// Recreate the lost events of recurring schedules first, so that their outcomes find a row.
 	for due := 1; due > 0; {
 		// 42501 is insufficient_privilege. A relay without the grant has never created such an event, so none was lost.
-		if due, err = r.recurrer.makeEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != "42501" {
+		if due, err = r.recurrer.makeEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return 0, err
 		}
 	}
@@ -179,7 +180,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 	// now, because the checks below compare a failure record only with an outbox row.
 	for moved := 1; moved > 0; {
 		due, err := r.moveDue(ctx, true)
-		if err != nil && anydriver.SQLState(err) != "42501" { // likewise, a relay without the grant has never moved an event
+		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // likewise, a relay without the grant has never moved an event
 			return 0, fmt.Errorf("move the scheduled events that are due: %w", err)
 		}
 		moved = due.moved

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/obs/measure"
 	"jetmesh/outbox/internal/store"
 )
@@ -79,4 +81,4 @@ func (s *settler) markedUpTo() int64 {
 }
 
 // isLockTimeout reports whether a statement failed by lock_timeout.
-func isLockTimeout(err error) bool { return store.SQLState(err) == "55P03" }
+func isLockTimeout(err error) bool { return store.SQLState(err) == pgerrcode.LockNotAvailable }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/tenant"
@@ -27,8 +28,7 @@ const (
 const (
 	// checkPeriod is how long after a unique violation the copying statements look up ids and keys before they insert.
 	// Retrying after each violation would be noisy, because Postgres logs every violation as an error.
-	checkPeriod     = 10 * time.Minute
-	uniqueViolation = "23505"
+	checkPeriod = 10 * time.Minute
 )
 
 // keyPrefix starts a copy's key. Consumers have no "." in their names, so no two consumers or runs share a prefix.
@@ -170,7 +170,7 @@ func copyStatements(consumers string) map[bool]string {
 func (l *Log) commitCopies(ctx context.Context, build func(check bool) *pgx.Batch) error {
 	if at := l.collidedAt.Load(); at == nil || time.Since(*at) > checkPeriod {
 		err := l.commit(ctx, build(false))
-		if store.SQLState(err) != uniqueViolation {
+		if store.SQLState(err) != pgerrcode.UniqueViolation {
 			return err
 		}
 		l.collidedAt.Store(new(time.Now()))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgerrcode"
+
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/anydriver"
@@ -49,7 +51,7 @@ func (l *Log) EndMissedRuns(ctx context.Context) {
 
 // mayPass reports whether an error comes from an outage or a lock.
 func mayPass(err error) bool {
-	return bus.Unreachable(err) || anydriver.IsUnreachable(err) || store.SQLState(err) == "55P03" // lock_not_available
+	return bus.Unreachable(err) || anydriver.IsUnreachable(err) || store.SQLState(err) == pgerrcode.LockNotAvailable
 }
 
 func (l *Log) endRunsIfUnlisted(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/compat"
@@ -95,7 +96,7 @@ var tupleID = regexp.MustCompile(`[(][0-9]+, ?[0-9]+[)]`)
 // it would lose its place in the order.
 func keyInUse(err error) bool {
 	pg, ok := errors.AsType[*pgconn.PgError](err)
-	return ok && (pg.Code == "23505" || pg.Code == "55P03" && tupleID.MatchString(pg.Where)) // unique_violation, lock_not_available
+	return ok && (pg.Code == pgerrcode.UniqueViolation || pg.Code == pgerrcode.LockNotAvailable && tupleID.MatchString(pg.Where))
 }
 
 // step moves one batch, and reports whether more events may be due.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
@@ -74,7 +75,7 @@ func TestRelayAndInTxLeaveReadOnlyConnections(t *testing.T) {
 	if write() == nil {
 		t.Fatal("wrote to a read-only database")
 	}
-	meshtest.Await(t, "the relay to be refused", func() bool { return log.Has("25006") })
+	meshtest.Await(t, "the relay to be refused", func() bool { return log.Has(pgerrcode.ReadOnlySQLTransaction) })
 
 	pgtest.Alter(t, env.Pool, "default_transaction_read_only = off")
 	if err := write(); err != nil {

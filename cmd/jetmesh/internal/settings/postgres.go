@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -42,19 +43,13 @@ func (s *Settings) Pool(ctx context.Context, minSize int32) (*pgxpool.Pool, erro
 	return openPool(ctx, cfg, minSize)
 }
 
-// Postgres errors after which a later connection may succeed.
-const (
-	codeStartingUp         = "57P03"
-	codeTooManyConnections = "53300"
-)
-
 // LazyPool is like Pool, but also returns a pool while Postgres is unreachable or starting up. It still fails if the
 // server rejects the login.
 func (s *Settings) LazyPool(ctx context.Context, minSize int32, log zerolog.Logger) (*pgxpool.Pool, error) {
 	pool, err := s.Pool(ctx, minSize)
 	refusal := (*pgconn.PgError)(nil)
 	if err == nil || ctx.Err() != nil || IsUsageError(err) || errors.Is(err, errNoDatabase) ||
-		errors.As(err, &refusal) && refusal.Code != codeStartingUp && refusal.Code != codeTooManyConnections {
+		errors.As(err, &refusal) && refusal.Code != pgerrcode.CannotConnectNow && refusal.Code != pgerrcode.TooManyConnections {
 		return pool, err
 	}
 	log.Warn().Err(err).Msg("Postgres does not answer yet, waiting")
