@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,7 +17,6 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/pg/anydriver"
 )
 
 // The roles of a [Report] that readers tell apart.
@@ -181,10 +181,14 @@ func remedyFor(err error) string {
 		return "give its database user the grants that `jetmesh migrate grants` prints"
 	case strings.HasPrefix(state, "28"):
 		return "Postgres refuses its login: check the user, the password and pg_hba.conf"
-	case state == "" && (anydriver.IsConnectError(err) || strings.Contains(text, "failed to connect to")), strings.HasPrefix(state, "57P"), state == "53300":
+	case state == "" && pgxConnectFailure.MatchString(text), strings.HasPrefix(state, "57P"), state == "53300":
 		return "see that Postgres runs, has a free connection, and can be reached from this process"
 	case state == "25006":
 		return "make the database writable, or point the process to the primary"
 	}
 	return "fix what the error names; if the process still fails after that, restart it"
 }
+
+// pgxConnectFailure matches the errors of pgx's Connect and Connect2. This package imports neither pgx nor pgerrcode,
+// because mesh must not depend on them.
+var pgxConnectFailure = regexp.MustCompile(`failed to connect to|connect( \S+){1,2} \(\w+\): `)
