@@ -3,8 +3,11 @@ package recurring
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/obs/advice"
 )
 
 // A Group is the schedules that have the same trouble. Schedule is the first by name.
@@ -24,14 +27,23 @@ func Troubles(ctx context.Context, tx pgx.Tx, schema Schema) ([]Group, error) {
 	rows, _ := tx.Query(ctx, schema.SQL(`select `+scheduleColumns+`, t.n from (
 		select min(name) as name, count(*) as n from (select name, `+troubleSQL+` as trouble from {{schema}}.recurring r) r where trouble <> '' group by trouble
 	) t join {{schema}}.recurring r using (name) order by name`)) // CollectRows returns the error
-	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
+	groups, err := pgx.CollectRows(rows, func(row pgx.CollectableRow) (g Group, err error) {
 		g.Schedule, err = scanSchedule(row, &g.Count)
 		return g, err
 	})
+	return slices.DeleteFunc(groups, func(g Group) bool { return g.Trouble == Contested && advice.ReplacedSchedule.Ignored() }), err
 }
 
 // Explain says what is wrong with a schedule, as the rest of a sentence about it, and what to do.
-func (s Schedule) Explain() (what, advice string) {
+func (s Schedule) Explain() (what, remedy string) { return s.explain("") }
+
+// Remedy is that of Explain, with a flag that selects the outbox of its trace.
+func (s Schedule) Remedy(outboxFlag string) string {
+	_, remedy := s.explain(outboxFlag)
+	return remedy
+}
+
+func (s Schedule) explain(outboxFlag string) (what, remedy string) {
 	switch s.Trouble {
 	case Wrong:
 		return "makes no events: " + s.Problem, "declare it again with the correct times"
@@ -39,7 +51,7 @@ func (s Schedule) Explain() (what, advice string) {
 		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active and reaches NATS, and that no transaction has locked the table recurring"
 	case Skipping:
 		return fmt.Sprintf("has skipped %d of its times, because event %s is unsettled", s.Skipped, s.LastEventID),
-			"see `jetmesh trace " + s.LastEventID + "`, and replay or skip the unsettled events that it lists"
+			"see `jetmesh trace " + s.LastEventID + outboxFlag + "`, and replay or skip the unsettled events that it lists"
 	case Undeclared:
 		return "still makes events, but no process declares it", "start its service, or run `jetmesh recurring rm " + s.Name + "`"
 	case Contested:

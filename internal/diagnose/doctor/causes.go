@@ -12,54 +12,89 @@ import (
 	"jetmesh/internal/pg/pgrights"
 )
 
-// causes are the checks whose errors stop the flow of events. Each may be the cause of the later ones.
-var causes = []string{
-	"postgres.connection", "postgres.version", "postgres.disk", "postgres.standby", "postgres.locks", "postgres.row_security", "schema.migrations",
-	"nats.connection", "nats.server", "streams.writes", "streams.replicas", "streams.configuration", "nats.storage", "streams.state", "process.failing",
+// A harm is a set of things that an error does to the rest of the mesh.
+type harm uint8
+
+const (
+	delaysEvents harm = 1 << iota
+	endsLease         // a relay that only waits for room keeps its lease
+	failsProcesses
+	holdsLocks
+	hidesMigrations
+
+	stopsRelay = delaysEvents | endsLease
+)
+
+// A cause is a check whose error may explain the findings of others.
+type cause struct {
+	check string
+	harm  harm // of each of its errors; a finding may add its own
 }
 
-// consequences are the checks that also fail if one of the causes does.
-var consequences = []string{"relay.lease", "outbox.unpublished", "outbox.unsettled", "outbox.stalled", "outbox.scheduled", "topics.waiting", "outboxes.unread"}
+// causes are in the order in which they may explain one another.
+var causes = []cause{
+	{"postgres.connection", stopsRelay},
+	{"postgres.version", stopsRelay},
+	{"postgres.disk", stopsRelay},
+	{"postgres.standby", stopsRelay | holdsLocks},
+	{"postgres.locks", stopsRelay},
+	{"postgres.row_security", hidesMigrations},
+	{"schema.migrations", stopsRelay},
+	{"nats.connection", stopsRelay},
+	{"nats.server", stopsRelay | failsProcesses},
+	{"streams.writes", stopsRelay | failsProcesses},
+	{"streams.replicas", stopsRelay},
+	{"streams.configuration", stopsRelay},
+	{"nats.storage", delaysEvents},
+	{"streams.state", delaysEvents},
+	{"process.failing", 0},
+}
+
+// symptoms has the harm that each check may show.
+var symptoms = map[string]harm{
+	"schema.migrations":  hidesMigrations,
+	"postgres.locks":     holdsLocks,
+	"process.failing":    failsProcesses,
+	"relay.lease":        endsLease,
+	"outbox.unpublished": delaysEvents,
+	"outbox.unsettled":   delaysEvents,
+	"outbox.stalled":     delaysEvents,
+	"outbox.scheduled":   delaysEvents,
+	"topics.waiting":     delaysEvents,
+	"outboxes.unread":    delaysEvents,
+}
+
+func causeIndex(check string) int {
+	return slices.IndexFunc(causes, func(c cause) bool { return c.check == check })
+}
 
 // causeRank is lower for the finding that may explain another. It is len(causes) for a finding that explains none.
 func causeRank(f Finding) int {
-	if i := slices.Index(causes, f.Check); i >= 0 && f.Level == Error {
+	if i := causeIndex(f.Check); i >= 0 && f.Level == Error {
 		return i
 	}
 	return len(causes)
+}
+
+// isDoneBy reports whether a finding does any of the harm.
+func (h harm) isDoneBy(f Finding) bool {
+	i := causeRank(f)
+	return i < len(causes) && (causes[i].harm|f.harm)&h != 0
 }
 
 // putCausesFirst moves the causes to the top, and refers their consequences to the first.
 func putCausesFirst(findings []Finding) {
 	slices.SortStableFunc(findings, func(a, b Finding) int { return cmp.Compare(causeRank(a), causeRank(b)) })
 	for i, f := range findings {
-		first := slices.IndexFunc(findings, func(cause Finding) bool { return explains(cause, f) })
-		if first >= 0 {
-			findings[i].Advice = "see " + findings[first].Check + " first: this may be its consequence"
+		if first := slices.IndexFunc(findings, symptoms[f.Check].isDoneBy); first >= 0 && f.Level != OK {
+			findings[i].cause = findings[first].Check
 		}
 	}
 }
 
-func explains(cause, f Finding) bool {
-	switch {
-	case causeRank(cause) == len(causes) || f.Level == OK:
-		return false
-	case cause.Check == "postgres.row_security":
-		return f.Check == "schema.migrations"
-	case f.Check == "postgres.locks":
-		return cause.Check == "postgres.standby"
-	case f.Check == "process.failing":
-		return cause.Check == "nats.server" || cause.Check == "streams.writes" || cause.Facts["missing"] == true
-	case cause.Check == "process.failing":
-		return cause.Facts["role"] == lasterror.Relay && slices.Contains(consequences, f.Check)
-	}
-	return slices.Contains(consequences, f.Check) && (f.Check != "relay.lease" || StopsRelay(cause.Check))
-}
-
-// StopsRelay reports whether an error of a check leaves an outbox without an active relay. A relay that only waits for
-// room keeps its lease.
+// StopsRelay reports whether every error of a check leaves an outbox without an active relay.
 func StopsRelay(check string) bool {
-	return slices.Contains(causes, check) && !slices.Contains([]string{"streams.state", "nats.storage", "postgres.row_security"}, check)
+	return endsLease.isDoneBy(Finding{Check: check, Level: Error})
 }
 
 // Outages runs the few checks that find outages which the overview cannot see itself. Its report has only such findings,
@@ -68,15 +103,15 @@ func Outages(ctx context.Context, cfg Config) Report {
 	e := &examination{Config: cfg.withDefaults(), onlyOutages: true}
 	defer e.close()
 	findings := slices.DeleteFunc(e.servers(ctx), func(f Finding) bool {
-		return !f.outage && f.Facts["unanswered"] == nil && (f.unchecked || causeRank(f) == len(causes))
+		return !f.outage && !f.unanswered && (f.unchecked || causeRank(f) == len(causes))
 	})
 	putCausesFirst(findings)
-	return newReport(findings)
+	return newReport(findings, "")
 }
 
 // findsOutages reports whether [Outages] runs a check.
 func findsOutages(c check) bool {
-	return slices.Contains(causes, c.name) || slices.Contains([]string{"admin.backup", "postgres.grants", "outbox.skipped", "outbox.tenant_header", "sagas", "subscription.programs", "subscription.change", "jobs.stalled"}, c.name)
+	return causeIndex(c.name) >= 0 || slices.Contains([]string{"admin.backup", "postgres.grants", "outbox.skipped", "outbox.tenant_header", "sagas", "subscription.programs", "subscription.change", "jobs.stalled"}, c.name)
 }
 
 // IsOfNATS reports whether a check is about NATS, which all outboxes share.
@@ -98,6 +133,9 @@ var checkFailingProcesses = check{"process.failing", func(ctx context.Context, e
 	}
 	for _, r := range lasterror.Fold(reports) {
 		f := ok("%s", r.Text()).level(Error, "%s", r.Remedy).fact("instance", r.Instance).fact("role", r.Role).fact("error", r.Error).fact("since", r.Since)
+		if r.Role == lasterror.Relay {
+			f.harm = stopsRelay
+		}
 		if r.Role == lasterror.Relay && e.db != nil && !r.IsRelayOf(health.OutboxOf(e.db, e.Schema)) {
 			f.Level = Warning // the exit code covers one outbox
 		}

@@ -95,8 +95,8 @@ type examination struct {
 
 	topics *topicwatch.Mesh // the topics' state in NATS; set by checkSubscribers
 
-	noJetStream bool // NATS is connected, but JetStream does not answer
-	sharesMesh  bool // other outboxes use the mesh
+	noJetStream bool   // NATS is connected, but JetStream does not answer
+	outboxFlag  string // " --outbox ID" if other outboxes use the mesh; set by checkOutboxes
 }
 
 // Run runs all checks and returns their findings. Each check has a timeout, so Run returns even if a server hangs.
@@ -126,10 +126,9 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkUnownedEvents)...)
 		e.nameStarvedRelay(ctx, findings)
 		e.nameReplacement(ctx, findings)
-		e.nameOutbox(findings)
 	}
 	putCausesFirst(findings)
-	return newReport(append([]Finding{programVersion()}, findings...))
+	return newReport(append([]Finding{programVersion()}, findings...), e.outboxFlag)
 }
 
 // servers runs the checks of each server, and compares the two.
@@ -221,6 +220,7 @@ func (e *examination) run(ctx context.Context, c check) []Finding {
 		f.unchecked = true
 		if ctx.Err() != nil {
 			f = f.fact("unanswered", true)
+			f.unanswered = true
 		}
 		findings = append(findings, f)
 	}

@@ -34,8 +34,11 @@ var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Fin
 	}
 	failovers, err := store.Failovers(ctx)
 	for _, o := range failovers {
-		f := ok("%d flows were open in a failover %s ago, and have checked their steps: see `jetmesh sagas flows --state %s --name %s`",
-			o.Flows, formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition).fact("count", o.Flows)
+		f := Finding{Level: OK}.fact("count", o.Flows)
+		f.found = func(flag string) string {
+			return fmt.Sprintf("%d flows were open in a failover %s ago, and have checked their steps: see `jetmesh sagas flows --state %s --name %s%s`",
+				o.Flows, formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition, flag)
+		}
 		f.Check = "flows.failover"
 		f.Subject = o.Definition
 		findings = append(findings, f)
@@ -69,7 +72,9 @@ func flowFinding(g flowstore.Group) Finding {
 		found += ", the first of " + first.Problem
 		advice = "fix the cause and retry the flows, or finish their work by hand and resolve them"
 	}
-	f := ok("%s", found).fact("count", g.Count).fact("flowId", first.ID).level(Warning, "see `jetmesh %s`: %s", g.Command(), advice)
+	f := ok("%s", found).fact("count", g.Count).fact("flowId", first.ID).warn(func(flag string) string {
+		return "see `jetmesh " + g.Command() + flag + "`: " + advice
+	})
 	f.Check = "flows." + g.Condition
 	f.Subject = first.Definition
 	return f

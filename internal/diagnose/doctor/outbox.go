@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -66,8 +65,8 @@ func (e *examination) nameReplacement(ctx context.Context, findings []Finding) {
 			f.Found = "an adopted copy has replaced this database, so relays refuse it"
 			findings[i] = f.level(Error, "use the copy's URL, and stop the services that still write here; to go back, stop the copy's relay and run `jetmesh outbox adopt` here").
 				fact("replaced", true)
-		} else if f.Level != OK && slices.Contains(consequences, f.Check) {
-			findings[i].Advice = "see " + checkLease.name + " first: this may be its consequence"
+		} else if f.Level != OK && symptoms[f.Check] == delaysEvents {
+			findings[i].cause = checkLease.name
 		}
 	}
 }

@@ -37,9 +37,36 @@ type Finding struct {
 
 	Runbook string `json:"runbook,omitempty"` // link to the manual; empty if Level is OK
 
-	code      advice.Code // set if the finding is about a possible mistake
-	outage    bool        // work has stopped, although the level may be only a warning
-	unchecked bool        // the check could not be carried out
+	code        advice.Code // set if the finding is about a possible mistake
+	outage      bool        // work has stopped, although the level may be only a warning
+	unchecked   bool        // the check could not be carried out
+	unanswered  bool        // because its time ran out
+	relaySilent bool        // a relay holds the lease, but reports no topics
+
+	harm  harm   // beyond that of its check; see causes
+	cause string // the check that may explain this finding; the advice then refers to it
+
+	found, advice outboxText // replace Found and Advice
+}
+
+// An outboxText has a command that looks into one outbox. Only a late check finds out whether that command needs a flag
+// to reach the outbox through any admin server. flag is "", or begins with a space.
+type outboxText func(flag string) string
+
+// finish words the parts that depend on other checks.
+func (f *Finding) finish(outboxFlag string) {
+	if f.found != nil {
+		f.Found = f.found(outboxFlag)
+	}
+	switch {
+	case f.cause != "":
+		f.Advice = "see " + f.cause + " first: this may be its consequence"
+	case f.advice != nil:
+		f.Advice = f.advice(outboxFlag)
+	}
+	if f.Level != OK {
+		f.Runbook = runbook(f.Check)
+	}
 }
 
 // A Report holds the findings, in the order of the checks. Errors that may explain others come first.
@@ -49,12 +76,10 @@ type Report struct {
 	Warnings int       `json:"warnings"`
 }
 
-func newReport(findings []Finding) Report {
+func newReport(findings []Finding, outboxFlag string) Report {
 	r := Report{Findings: findings}
 	for i, f := range findings {
-		if f.Level != OK {
-			findings[i].Runbook = runbook(f.Check)
-		}
+		findings[i].finish(outboxFlag)
 		switch f.Level {
 		case Error:
 			r.Errors++
@@ -123,6 +148,13 @@ func (f Finding) level(l, remedy string, args ...any) Finding {
 	return f
 }
 
+// warn is level for a warning whose remedy is an [outboxText].
+func (f Finding) warn(remedy outboxText) Finding {
+	f.Level = Warning
+	f.advice = remedy
+	return f
+}
+
 // advises gives a warning about a possible mistake the code by which a user turns it off.
 func (f Finding) advises(code advice.Code) Finding {
 	f.code = code
@@ -133,6 +165,7 @@ func (f Finding) advises(code advice.Code) Finding {
 func (f *Finding) excuse() {
 	f.Level = OK
 	f.Advice = ""
+	f.advice = nil
 }
 
 // stopsWork marks a finding for the overview; see [Outages].

@@ -61,10 +61,13 @@ var checkSagas = check{"sagas", func(ctx context.Context, e *examination) ([]Fin
 	case failing.id != "":
 		age := time.Duration(failing.seconds * float64(time.Second))
 		f.Found += fmt.Sprintf("; %s %s began %s ago, and relays fail to undo its step %s", failing.name, failing.id, formatAge(age), failing.code)
-		f = f.level(Warning, "see `jetmesh sagas show %s`: fix the failing compensation, or after \"no handler\" run the service that has the action, under its former Service name", failing.id).
-			fact("sagaId", failing.id).stopsWork()
+		f = f.warn(func(flag string) string {
+			return "see `jetmesh sagas show " + failing.id + flag + "`: fix the failing compensation, or after \"no handler\" run the service that has the action, under its former Service name"
+		}).fact("sagaId", failing.id).stopsWork()
 	case dead > 0:
-		f = f.level(Warning, "see `jetmesh sagas ls --outcome dead`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them")
+		f = f.warn(func(flag string) string {
+			return "see `jetmesh sagas ls --outcome dead" + flag + "`: fix the failing compensation and replay the sagas, or undo the steps by hand and skip them"
+		})
 	}
 	return []Finding{f}, nil
 }}

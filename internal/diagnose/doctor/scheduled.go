@@ -13,10 +13,17 @@ import (
 	"jetmesh/internal/recurring"
 )
 
-var overdueAdvice = map[string]string{
-	overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel`, and write it again with a new key",
-	overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
-	overdue.NotMoved: "run a relay of 0.3 or newer, with the grants that `jetmesh migrate grants` prints; or end the transaction that moves or cancels the event",
+func overdueAdvice(groups []overdue.Group, flag string) string {
+	byReason := map[string]string{
+		overdue.KeyTaken: "cancel the event with `jetmesh scheduled cancel" + flag + "`, and write it again with a new key",
+		overdue.KeyHeld:  "end the transaction: see postgres.oldest_transaction",
+		overdue.NotMoved: "run a relay of 0.3 or newer, with the grants that `jetmesh migrate grants` prints; or end the transaction that moves or cancels the event",
+	}
+	var remedies []string
+	for _, g := range groups {
+		remedies = append(remedies, byReason[g.Reason])
+	}
+	return strings.Join(remedies, "; ")
 }
 
 // checkScheduled reports overdue scheduled events. A relay of release 0.1 ignores scheduled events without
@@ -30,16 +37,15 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	if err != nil || len(groups) == 0 {
 		return nil, err
 	}
-	var found, advice, ids []string
+	var found, ids []string
 	var late time.Duration
 	for _, g := range groups {
 		found = append(found, fmt.Sprintf("%s has been due for %s: %s", g.Subject(), formatAge(g.Late), g.Why()))
-		advice = append(advice, overdueAdvice[g.Reason])
 		ids = append(ids, g.ID)
 		late = max(late, g.Late)
 	}
 	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
-		level(Warning, "%s", strings.Join(advice, "; "))}, nil
+		warn(func(flag string) string { return overdueAdvice(groups, flag) })}, nil
 }}
 
 // maxMisleading bounds the findings if each customer has a schedule.
@@ -56,8 +62,11 @@ var checkRecurring = check{"outbox.recurring", func(ctx context.Context, e *exam
 		return err
 	})
 	for _, g := range groups {
-		_, advice := g.Explain()
-		findings = append(findings, ok("%s", g.Text()).fact("trouble", g.Trouble).fact("name", g.Name).fact("count", g.Count).level(Warning, "%s", advice))
+		f := ok("%s", g.Text()).fact("trouble", g.Trouble).fact("name", g.Name).fact("count", g.Count).warn(g.Remedy)
+		if g.Trouble == recurring.Contested {
+			f = f.advises(advice.ReplacedSchedule)
+		}
+		findings = append(findings, f)
 	}
 	for _, m := range misleading[:min(len(misleading), maxMisleading)] {
 		findings = append(findings, ok("recurring event %s has the misleading expression %q", m.Name, m.Cron).

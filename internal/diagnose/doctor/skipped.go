@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -37,7 +38,9 @@ func scanHandledSkips(row pgx.CollectableRow) (Finding, error) {
 	var events int64
 	err := row.Scan(&consumer, &events, &id)
 	f := ok("%d skipped or replaced events were handled all the same, such as %s", events, id).
-		level(Warning, "undo their effects in %s: `jetmesh events show %s` lists the success. This warning ends a day after it", consumer, id).
+		warn(func(flag string) string {
+			return fmt.Sprintf("undo their effects in %s: `jetmesh events show %s%s` lists the success. This warning ends a day after it", consumer, id, flag)
+		}).
 		fact("events", events).fact("eventId", id)
 	f.Subject = consumer
 	return f.stopsWork(), err

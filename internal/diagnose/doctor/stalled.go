@@ -72,7 +72,9 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 	if retry {
 		f.Found = fmt.Sprintf("the retry of event %s has been due for %s", id, formatAge(since))
 	}
-	return f.level(Warning, "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace %s` and `jetmesh subs ls`", id), nil
+	return f.warn(func(flag string) string {
+		return "its handler may hang or be slow, or its subscription may be paused or not running: see `jetmesh trace " + id + flag + "` and `jetmesh subs ls`"
+	}), nil
 }
 
 // excuseLongRuns takes back the warnings about consumers whose handlers are still at work, within their Timeout.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/upkeep"
 )
@@ -21,8 +20,8 @@ const countOnceTransactions = `select count(*) from pg_locks where locktype = 'r
 // nameStarvedRelay rewrites the findings that would call a relay killed or outdated, if it is more likely waiting for a
 // connection behind the handlers of its own process. Such a relay reports nothing, so the signs are indirect.
 func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) {
-	expired := e.lease.Holder != "" && !e.lease.Held() && !slices.ContainsFunc(findings, func(f Finding) bool { return explains(f, Finding{Check: checkLease.name, Level: Error}) })
-	silent := slices.IndexFunc(findings, func(f Finding) bool { return f.Facts["reason"] == topicwatch.OldRelay })
+	expired := e.lease.Holder != "" && !e.lease.Held() && !slices.ContainsFunc(findings, endsLease.isDoneBy)
+	silent := slices.IndexFunc(findings, func(f Finding) bool { return f.relaySilent })
 	if !expired && silent < 0 {
 		return
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -134,8 +133,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 		return f
 	}
 	for _, c := range h.Conditions {
-		unhandled := c.Remedy == subhealth.HandlerRemedy
-		if c.Endpoint != "" || !unhandled && !slices.Contains(lagStates, c.State) {
+		if c.Endpoint != "" || !c.Unhandled && !slices.Contains(lagStates, c.State) {
 			continue
 		}
 		f.Found += "; it " + c.Evidence
@@ -220,7 +218,9 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			findings = append(findings, f)
 		}
 	}
-	e.sharesMesh = others+silent > 0
+	if others+silent > 0 {
+		e.outboxFlag = " --outbox " + own
+	}
 	f := ok("this outbox is %s; relays of %d other outboxes use this mesh", own, others).fact("source", own).fact("others", others).fact("silent", silent).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
@@ -228,22 +228,6 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	}
 	return append([]Finding{f}, findings...), nil
 }}
-
-// outboxCommand matches the advised commands that look into one outbox, up to their closing quote.
-var outboxCommand = regexp.MustCompile("`jetmesh (sagas|scheduled|events show|trace) [^`]*")
-
-// nameOutbox makes advised commands reach this outbox through any admin server of the mesh.
-func (e *examination) nameOutbox(findings []Finding) {
-	if !e.sharesMesh {
-		return
-	}
-	withFlag := "${0} --outbox " + e.sources.Source
-	for i := range findings {
-		f := &findings[i]
-		f.Found = outboxCommand.ReplaceAllString(f.Found, withFlag)
-		f.Advice = outboxCommand.ReplaceAllString(f.Advice, withFlag)
-	}
-}
 
 // unreadAdvice returns the remedy for unread outcomes under a source id.
 func (e *examination) unreadAdvice(source string) string {

@@ -131,5 +131,7 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 }}
 
 func problemFinding(p topicwatch.Problem) Finding {
-	return ok("%s", p.Text).fact("reason", p.Reason).fact("events", p.Events).level(Warning, "%s", p.Advice)
+	f := ok("%s", p.Text).fact("reason", p.Reason).fact("events", p.Events).level(Warning, "%s", p.Advice)
+	f.relaySilent = p.Reason == topicwatch.OldRelay
+	return f
 }

@@ -221,6 +221,7 @@ func (s *subject) retries() {
 		c.Since = since
 		c.Evidence += "; no process has a handler for some"
 		c.Remedy = HandlerRemedy
+		c.Unhandled = true
 	}
 	s.add(c)
 }

@@ -29,9 +29,10 @@ type Condition struct {
 	Since    time.Time `json:"since,omitzero"`
 	State    string    `json:"state"`
 
-	Outage   bool           `json:"-"` // events wait, and none can be handled
-	Endpoint string         `json:"-"` // the id of the webhook endpoint whose state this is
-	Facts    map[string]any `json:"-"` // for doctor's JSON
+	Outage    bool           `json:"-"` // events wait, and none can be handled
+	Unhandled bool           `json:"-"` // events wait for a handler of their type
+	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
+	Facts     map[string]any `json:"-"` // for doctor's JSON
 }
 
 // The states. Causes come before their consequences.
@@ -48,7 +49,7 @@ const (
 	Crashing       = "crashing"        // its processes keep dying soon after they start
 	Starved        = "starved"         // transactional handlers get no database connection
 	Hung           = "hung"            // a handler has ignored its timeout
-	Stalled        = "stalled"         // for 90 s no waiting event has been finished, or one handler has run
+	Stalled        = "stalled"         // for 90 s no waiting event has been finished, and no handler is at work
 	Failing        = "failing"         // events are exhausted
 	Missed         = "missed"          // it is a tap, and events were trimmed before it read them
 	NoRelay        = "no-relay"        // no outbox has an active relay, so nothing new arrives
