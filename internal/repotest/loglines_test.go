@@ -6,6 +6,7 @@ import (
 	"go/token"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -92,4 +93,20 @@ func manual(t *testing.T) (text []byte) {
 		text = append(text, page...)
 	}
 	return text
+}
+
+func TestManualExplainsEveryCodeOfAdvice(t *testing.T) {
+	source, err := os.ReadFile("../obs/advice/codes.go")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page, codes := string(manual(t)), regexp.MustCompile(`Code = "(.+)"`).FindAllSubmatch(source, -1)
+	for _, code := range codes {
+		if !strings.Contains(page, "| `"+string(code[1])+"` |") {
+			t.Errorf("the manual lacks %s", code[1])
+		}
+	}
+	if len(codes) == 0 {
+		t.Error("no codes were found")
+	}
 }

@@ -51,6 +51,7 @@ func TestServiceLogsFailedCommandsAndEachOutageOnce(t *testing.T) {
 		return log.Has(`"warn"`, id, `"attempt":1`, "next_try", "bank is closed") && log.Has("the command is exhausted", id, `"attempt":2`, "no such account")
 	})
 
+	e.Mesh.Conn().Close() // it has another logger, which must not get the outage
 	server.Kill()
 	meshtest.Await(t, "several retries", func() bool { return strings.Count(log.String(), "cannot pull command hints") >= 3 })
 	if err := server.Restart(t.Context()); err != nil {

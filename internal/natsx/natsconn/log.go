@@ -20,9 +20,10 @@ const connectGrace = time.Second
 type connLog struct {
 	hookOnce sync.Once
 
-	mu     sync.Mutex
-	log    zerolog.Logger // the outage logger; unset until a mesh supplies one
-	outage *outage        // nil unless the connection is lost
+	mu        sync.Mutex
+	log       zerolog.Logger // the outage logger; unset until a mesh supplies one
+	lostAt    time.Time
+	endOutage func() // nil unless this connection has logged the current outage
 }
 
 func (c *connLog) logger() *zerolog.Logger {
@@ -60,29 +61,35 @@ func (c *connLog) hook(nc *nats.Conn) {
 		}
 	})
 	nc.SetReconnectHandler(runBefore(nc.ReconnectHandler(), func() {
-		if o := c.takeOutage(); o.leave() {
-			c.logger().Info().Fields(server).Dur("after", time.Since(o.began).Round(time.Millisecond)).Msg("NATS is back")
+		if lostAt := c.noteEnd(); !lostAt.IsZero() {
+			c.logger().Info().Fields(server).Dur("after", time.Since(lostAt).Round(time.Millisecond)).Msg("NATS is back")
 		}
 	}))
-	nc.SetClosedHandler(runBefore(nc.ClosedHandler(), func() { c.takeOutage().leave() }))
+	nc.SetClosedHandler(runBefore(nc.ClosedHandler(), func() { c.noteEnd() }))
 }
 
 // noteLoss reports whether the connection is the first to meet an outage. One that logs no warnings does not count.
 func (c *connLog) noteLoss(address string) (first bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.outage == nil && c.log.GetLevel() <= zerolog.WarnLevel {
-		c.outage, first = joinOutage(address)
+	if c.endOutage != nil || c.log.GetLevel() > zerolog.WarnLevel {
+		return false
 	}
-	return first
+	c.lostAt = time.Now()
+	c.endOutage = logging.BeginNATSOutage(address)
+	return c.endOutage != nil
 }
 
-func (c *connLog) takeOutage() *outage {
+// noteEnd returns the start of the outage that this connection has logged, or zero.
+func (c *connLog) noteEnd() (lostAt time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	o := c.outage
-	c.outage = nil
-	return o
+	if c.endOutage == nil {
+		return time.Time{}
+	}
+	c.endOutage()
+	c.endOutage = nil
+	return c.lostAt
 }
 
 func runBefore(next nats.ConnHandler, first func()) nats.ConnHandler {

@@ -70,3 +70,20 @@ func TestSlogReceivesFieldsAndDecidesTheLevel(t *testing.T) {
 		t.Errorf("got %s, want a DEBUG entry with the message sent and the fields app, ok, seq and to", out.String())
 	}
 }
+
+func TestHandlerKeepsFailingOnlyIfARetryOrManyEventsFail(t *testing.T) {
+	for _, c := range []struct {
+		attempts []int
+		warns    bool
+	}{{[]int{1, 1}, false}, {[]int{1, 2}, true}, {[]int{1, 1, 1, 1, 1, 1}, true}} {
+		var log logtest.Log
+		flood := FailureLimiter{Log: zerolog.New(&log)}
+		for _, attempt := range c.attempts {
+			flood.First(Failure{Subscription: "mail", Attempt: attempt, Text: "timeout"})
+		}
+		flood.Flush()
+		if log.Has(`"warn"`) != c.warns || !log.Has(`"failures"`) {
+			t.Errorf("after the attempts %v, the log is %q", c.attempts, &log)
+		}
+	}
+}

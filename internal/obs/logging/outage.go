@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -15,29 +16,28 @@ import (
 // aftermath is how long after an outage its requests may still time out.
 const aftermath = 12 * time.Second
 
-var natsOutages struct {
-	sync.Mutex
-	open    int
-	endedAt time.Time
-}
+var (
+	natsAway sync.Map                  // the addresses that have an outage
+	natsBack atomic.Pointer[time.Time] // when the latest outage ended
+)
 
-// NATSAway tells [Retry] that a connection of this process is lost, until back is called.
-func NATSAway() (back func()) {
-	natsOutages.Lock()
-	defer natsOutages.Unlock()
-	natsOutages.open++
-	return sync.OnceFunc(func() {
-		natsOutages.Lock()
-		defer natsOutages.Unlock()
-		natsOutages.open--
-		natsOutages.endedAt = time.Now()
-	})
+// BeginNATSOutage records an outage until end is called. It returns nil if the process knows of the outage already.
+func BeginNATSOutage(address string) (end func()) {
+	if _, known := natsAway.LoadOrStore(address, true); known {
+		return nil
+	}
+	return func() {
+		natsBack.Store(new(time.Now()))
+		natsAway.Delete(address)
+	}
 }
 
 func natsWasAway() bool {
-	natsOutages.Lock()
-	defer natsOutages.Unlock()
-	return natsOutages.open > 0 || time.Since(natsOutages.endedAt) < aftermath
+	for range natsAway.Range {
+		return true
+	}
+	back := natsBack.Load()
+	return back != nil && time.Since(*back) < aftermath
 }
 
 var (
