@@ -106,7 +106,8 @@ func Outages(ctx context.Context, cfg Config) Report {
 		return !f.outage && !f.unanswered && (f.unchecked || causeRank(f) == len(causes))
 	})
 	putCausesFirst(findings)
-	return newReport(findings, "")
+	finish(findings, "")
+	return newReport(findings)
 }
 
 // findsOutages reports whether [Outages] runs a check.

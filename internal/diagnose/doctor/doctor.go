@@ -128,7 +128,8 @@ func Run(ctx context.Context, cfg Config) Report {
 		e.nameReplacement(ctx, findings)
 	}
 	putCausesFirst(findings)
-	return newReport(append([]Finding{programVersion()}, findings...), e.outboxFlag)
+	finish(findings, e.outboxFlag)
+	return newReport(append([]Finding{programVersion()}, findings...))
 }
 
 // servers runs the checks of each server, and compares the two.

@@ -53,19 +53,18 @@ type Finding struct {
 // to reach the outbox through any admin server. flag is "", or begins with a space.
 type outboxText func(flag string) string
 
-// finish words the parts that depend on other checks.
-func (f *Finding) finish(outboxFlag string) {
-	if f.found != nil {
-		f.Found = f.found(outboxFlag)
-	}
-	switch {
-	case f.cause != "":
-		f.Advice = "see " + f.cause + " first: this may be its consequence"
-	case f.advice != nil:
-		f.Advice = f.advice(outboxFlag)
-	}
-	if f.Level != OK {
-		f.Runbook = runbook(f.Check)
+// finish words the parts of findings that depend on other checks.
+func finish(findings []Finding, outboxFlag string) {
+	for i, f := range findings {
+		if f.found != nil {
+			findings[i].Found = f.found(outboxFlag)
+		}
+		switch {
+		case f.cause != "":
+			findings[i].Advice = "see " + f.cause + " first: this may be its consequence"
+		case f.advice != nil:
+			findings[i].Advice = f.advice(outboxFlag)
+		}
 	}
 }
 
@@ -76,10 +75,12 @@ type Report struct {
 	Warnings int       `json:"warnings"`
 }
 
-func newReport(findings []Finding, outboxFlag string) Report {
+func newReport(findings []Finding) Report {
 	r := Report{Findings: findings}
 	for i, f := range findings {
-		findings[i].finish(outboxFlag)
+		if f.Level != OK {
+			findings[i].Runbook = runbook(f.Check)
+		}
 		switch f.Level {
 		case Error:
 			r.Errors++
