@@ -27,7 +27,6 @@ var packages = []string{
 
 	// Postgres and JetStream
 	"internal/pg/anydriver",
-	"internal/pg/pgoutage",
 	"internal/pg/lazytx",
 	"internal/pg/sqltx",
 	"internal/pg/tablelock",
@@ -37,6 +36,7 @@ var packages = []string{
 	"internal/pg/wal",
 	"internal/pg/ownpool",
 	"internal/pg/readcommitted",
+	"internal/pg/pgoutage",
 	"internal/natsx/natsrights",
 	"internal/natsx/natsconn",
 	"internal/natsx/floors",

@@ -49,11 +49,13 @@ func TestServiceWarnsOnceOfEachOutage(t *testing.T) {
 
 	server.Stop()
 	meshtest.Await(t, "the outage of NATS", func() bool { return log.Has(`"warn"`, "NATS is away") })
+	natstest.Run(t, place)
+	meshtest.Await(t, "the relay's next session", func() bool { return strings.Count(log.String(), "relay works") >= 2 })
+	handleOne()
 	if err := pg.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	meshtest.Await(t, "several tries", func() bool { return strings.Count(log.String(), "connect to Postgres") >= 3 })
-	natstest.Run(t, place)
 	if err := pg.Restart(t.Context()); err != nil {
 		t.Fatal(err)
 	}

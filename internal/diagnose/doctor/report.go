@@ -104,8 +104,8 @@ func (r Report) Write(w io.Writer) error {
 		if f.Advice != "" {
 			fmt.Fprintf(t, "\t\t-> %s\n", oneLine(f.Advice))
 		}
-		if f.code != "" {
-			fmt.Fprintf(t, "\t\t-> if this is intended, add %s to %s\n", f.code, advice.Variable)
+		if code := f.Facts[codeFact]; code != nil { // the report may have come as JSON
+			fmt.Fprintf(t, "\t\t-> if this is intended, add %s to %s\n", code, advice.Variable)
 		}
 		if f.Runbook != "" {
 			fmt.Fprintf(t, "\t\t-> %s\n", f.Runbook)
@@ -156,10 +156,12 @@ func (f Finding) warn(remedy outboxText) Finding {
 	return f
 }
 
+const codeFact = "adviceCode"
+
 // advises gives a warning about a possible mistake the code by which a user turns it off.
 func (f Finding) advises(code advice.Code) Finding {
 	f.code = code
-	return f.fact("adviceCode", string(code))
+	return f.fact(codeFact, string(code))
 }
 
 // excuse takes back a warning or an error that a later check has explained.

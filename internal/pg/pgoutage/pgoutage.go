@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/readcommitted"
 )
 
 const (
@@ -89,6 +90,9 @@ type address struct {
 }
 
 func serverOf(pool any) any {
+	if db, ok := pool.(readcommitted.DB); ok {
+		pool = db.Pool
+	}
 	if p, ok := pool.(*pgxpool.Pool); ok && p != nil {
 		cfg := p.Config().ConnConfig
 		return address{cfg.Host, int(cfg.Port)}

@@ -20,6 +20,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/failover"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -164,6 +165,8 @@ func (r *Relay) Run(ctx context.Context) error {
 		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 			b.Pause = 2 * time.Second
 			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
+		} else if errors.Is(err, failover.ErrReconnected) {
+			r.log.Info().Err(err).Msg("relay restarting")
 		} else {
 			pgoutage.Retry(r.log, r.appPool, err).Dur("pause", b.Pause).Msg("relay restarting")
 		}
