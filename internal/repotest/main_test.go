@@ -24,7 +24,7 @@ func TestPackagesWithServersWatchForHangs(t *testing.T) {
 	for line := range strings.Lines(strings.ReplaceAll(string(out), version.Module+"/internal/testkit/", "")) {
 		fields := strings.Fields(line)
 		has := func(name string) bool { return slices.Contains(fields[1:], name) }
-		if has("leaktest") {
+		if has("leaktest") || callsWatchingMain(fields[0]) {
 			watched++
 		} else if slices.ContainsFunc([]string{"meshtest", "natstest", "pgtest"}, has) {
 			t.Errorf("%s: run its tests by leaktest.Run or leaktest.Watch in TestMain", fields[0])
@@ -33,4 +33,10 @@ func TestPackagesWithServersWatchForHangs(t *testing.T) {
 	if watched == 0 {
 		t.Error("no package with tests was found")
 	}
+}
+
+// callsWatchingMain reports whether a package leaves its TestMain to one of the kits that call leaktest.
+func callsWatchingMain(importPath string) bool {
+	source, _ := os.ReadFile("../.." + strings.TrimPrefix(importPath, version.Module) + "/main_test.go") // most packages have none
+	return strings.Contains(string(source), "fixture.Main(m") || strings.Contains(string(source), "clitest.Main(m")
 }
