@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
 )
 
@@ -94,8 +95,8 @@ func serverOf(pool any) any {
 		pool = db.Pool
 	}
 	if p, ok := pool.(*pgxpool.Pool); ok && p != nil {
-		cfg := p.Config().ConnConfig
-		return address{cfg.Host, int(cfg.Port)}
+		at := pooler.Target(p)
+		return address{at.Host, int(at.Port)}
 	}
 	if pool != nil && !reflect.ValueOf(pool).Comparable() {
 		return reflect.TypeOf(pool)
@@ -109,7 +110,7 @@ func isAway(pool any, err error) bool {
 	if code := anydriver.SQLState(err); code != "" {
 		return strings.HasPrefix(code, "08") || strings.HasPrefix(code, "57P") // a connection exception, a shutdown or a start
 	}
-	if errors.As(err, new(*pgconn.ConnectError)) {
+	if anydriver.IsConnectError(err) {
 		return true
 	}
 	if broken, ok := errors.AsType[*net.OpError](err); ok {
