@@ -5,11 +5,14 @@ package doctor_test
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
@@ -131,4 +134,34 @@ func TestProcessAtTheLimitOfConsumersIsReportedAndObeysASkip(t *testing.T) {
 	if n := runs.Load(); n != 2 {
 		t.Errorf("%d of 3 events ran, though one was skipped", n)
 	}
+
+	config := env.Pool.Config()
+	config.MaxConns = 1
+	pool, err := pgxpool.NewWithConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(pool.Close)
+	var first atomic.Value
+	skippedWaiting, free := context.WithCancel(t.Context())
+	defer free()
+	env.Handle(outbox.Handle(outbox.New(pool), mesh.RawRoute("mail", mesh.AnyType), func(_ context.Context, _ pgx.Tx, d mesh.Delivery[[]byte]) error {
+		if !first.CompareAndSwap(nil, d.ID) {
+			t.Error("an event ran that was skipped while it waited for a connection")
+		}
+		<-skippedWaiting.Done()
+		return nil
+	}))
+	rows = env.Write(meshtest.Event("mail"), meshtest.Event("mail"))
+	env.AwaitCount(outbox.StatusDispatching, 2)
+	meshtest.Await(t, "the first mail", func() bool { return first.Load() != nil })
+	waiting := slices.IndexFunc(rows, func(w outbox.Written) bool { return w.Row.ID != first.Load() })
+	if _, err := op.Skip(t.Context(), rows[waiting].Row.ID, outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	free()
+	meshtest.Await(t, "both messages to be answered", func() bool {
+		durables, err := op.Mesh.Durables(t.Context())
+		return err == nil && !slices.ContainsFunc(durables, func(d mesh.Durable) bool { return d.Lag() > 0 })
+	})
 }

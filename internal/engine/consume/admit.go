@@ -441,7 +441,7 @@ func (d *delivery) releasePermit() {
 
 // connect waits until the event's batch is ready and the handler has its database connection, if the handler needs
 // either. Heartbeats keep the message alive during the wait, and the attempt and its Timeout begin afterwards. connect
-// returns false if the wait was cancelled. The caller must then put the message back.
+// returns false if the wait was cancelled or overtaken by a decision. The caller must then put the message back.
 func (d *delivery) connect(handlers context.Context) bool {
 	db := d.r.sub.database(&d.event)
 	if db == nil && d.r.gatherer == nil {
@@ -463,7 +463,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 	if slow && got {
 		d.r.starvation.gotConnection()
 	}
-	return got
+	return got && !w.missedDecision(ctx)
 }
 
 // joinBatch adds the event to a batch, and returns its seat in that batch. An event whose handler takes single events

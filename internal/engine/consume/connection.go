@@ -129,6 +129,11 @@ func (w *connectionWait) isNewlyDecided() bool {
 	return !w.decided && w.d.r.pool.decided.Has(w.d.r.sub.Name, w.d.event.ID)
 }
 
+// missedDecision reads the event's record if the watcher may not know of a decision during the wait.
+func (w *connectionWait) missedDecision(ctx context.Context) bool {
+	return w.d.r.pool.decided.Lags() && w.d.mayBeSuperseded(ctx)
+}
+
 // AwaitRate implements [sibling.Recall]. Only a repeated run can have waited for an earlier one's note.
 func (w *connectionWait) AwaitRate(ctx context.Context) {
 	if d := w.d; d.permit != nil && d.mayHaveRun() {
@@ -138,5 +143,5 @@ func (w *connectionWait) AwaitRate(ctx context.Context) {
 
 // IsWithdrawn implements [sibling.Recall]. A handler that starts promptly counts as running, and needs no second look.
 func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
-	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.d.r.gate.closed(ctx))
+	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.missedDecision(ctx) || w.d.r.gate.closed(ctx))
 }

@@ -45,8 +45,11 @@ func (d *DecisionWatcher) Has(subscription, eventID string) bool {
 
 // MayHave reports whether the event's record must be read before its handler starts.
 func (d *DecisionWatcher) MayHave(subscription, eventID string) bool {
-	return d.polling.Load() || d.Has(subscription, eventID)
+	return d.Lags() || d.Has(subscription, eventID)
 }
+
+// Lags reports whether Has may miss the latest decisions.
+func (d *DecisionWatcher) Lags() bool { return d.polling.Load() }
 
 func (d *DecisionWatcher) setPolling(polling bool) {
 	d.polling.Store(polling)
