@@ -107,6 +107,44 @@ func TestLongJobsWithAQueueAreStalledOnlyOnceTheyTimeOut(t *testing.T) {
 	})
 }
 
+func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		for consumer, slots := range map[string]int{"full": 1, "roomy": 9} {
+			sub := mesh.Handle(mesh.RawRoute(consumer, mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+				select {
+				case <-ctx.Done():
+				case <-time.After(100 * time.Second):
+				}
+				return errors.New("the report is empty")
+			})
+			sub.Concurrency = slots
+			o.Handle(sub)
+			o.write(consumer, 4)
+		}
+		stalled := func() (consumers []string) {
+			for _, f := range look[client.DoctorReport](o, "/doctor").Findings {
+				if f.Check == "outbox.stalled" && f.Level != "ok" {
+					consumers = append(consumers, f.Subject)
+				}
+			}
+			return consumers
+		}
+		time.Sleep(80 * time.Second)
+		if got := stalled(); len(got) > 0 {
+			t.Errorf("doctor calls %v stalled while their jobs run", got)
+		}
+		time.Sleep(50 * time.Second)
+		o.expectHealth("full", "retrying notice")
+
+		runStatements(t, o.Env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, next_retry_at, updated_at)
+			values (gen_random_uuid(), 'roomy', 't', 'a', '1', '{}', 'application/json', 't', 'failed', now() - interval '4 minutes', now() - interval '4 minutes')`)
+		if got := strings.Join(stalled(), " "); got != "roomy" {
+			t.Errorf("doctor calls %q stalled, want the consumer whose retry waits beside free slots", got)
+		}
+	})
+}
+
 func TestRelayThatCannotMoveScheduledEventsTellsWhy(t *testing.T) {
 	incident(t, func(t *testing.T, o *onCall) {
 		runStatements(t, o.Env, `create function broken() returns trigger language plpgsql as 'begin raise exception ''no such luck''; end'`,

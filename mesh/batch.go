@@ -37,7 +37,7 @@ func (d BatchDelivery[T]) Fail(err error) {
 			Msg("Fail(nil) has removed a failure, so the event counts as handled: call Fail only with an error")
 	}
 	if err != nil && d.state.seat.HasResult() {
-		advice.BatchFailLate.Warn(d.state.log).Str("event_id", d.ID).Err(err).Msg("Fail came after the batch's handler had returned, and does not count: wait for your goroutines")
+		d.state.log.Error().Str("event_id", d.ID).Err(err).Msg("Fail came after the batch's handler had returned, and does not count: wait for your goroutines")
 	}
 	d.state.seat.Fail(err)
 }

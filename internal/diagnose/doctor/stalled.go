@@ -79,13 +79,18 @@ func scanStalled(row pgx.CollectableRow) (Finding, error) {
 
 // excuseLongRuns takes back the warnings about consumers whose handlers are still at work, within their Timeout.
 func (e *examination) excuseLongRuns(findings []Finding) {
-	for _, s := range e.subscriptions {
-		run := e.health.LongRun(s.Name)
-		if run == "" || s.Kind != mesh.KindOwner {
+	for i := range findings {
+		f := &findings[i]
+		if f.Check != checkStalledEvents.name {
 			continue
 		}
-		for i := range findings {
-			if f := &findings[i]; f.Check == checkStalledEvents.name && slices.Contains(s.Consumers, f.Subject) {
+		id, _ := f.Facts["eventId"].(string)
+		secs, _ := f.Facts["stalledSeconds"].(float64)
+		for _, s := range e.subscriptions {
+			if s.Kind != mesh.KindOwner || !slices.Contains(s.Consumers, f.Subject) {
+				continue
+			}
+			if run := e.health.LongRunBefore(s.Name, id, time.Duration(secs)*time.Second); run != "" {
 				f.Found = run + ", which is within its Timeout"
 				f.excuse()
 			}

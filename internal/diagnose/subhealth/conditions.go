@@ -130,13 +130,13 @@ func (s *subject) pause() {
 	}
 }
 
+// maxDeployGrace keeps repeated restarts from hiding a stall. It outlasts a run of the default Timeout.
+const maxDeployGrace = 12 * time.Minute
+
 // stall needs a person only if events queue up. Requests to endpoints time out soon, so their stalls show as failures.
 func (s *subject) stall() {
 	if s.LongRun(s.sub.Name) != "" {
 		return // the Timeout says how long a handler may take
-	}
-	if s.Now.Sub(s.servedSince[s.sub.Name]) < stalledAfter {
-		return // after a deploy, long runs are not reported yet
 	}
 	d, since := s.sub.Durable, s.backlogSince()
 	if d == nil || since.IsZero() || IsWebhooks(s.sub) || d.Ordered && s.failures.Retrying > 0 && d.Pending == 0 {
@@ -144,6 +144,9 @@ func (s *subject) stall() {
 	}
 	if d.AckedAt.After(since) {
 		since = d.AckedAt
+	}
+	if s.Now.Sub(s.servedSince[s.sub.Name]) < stalledAfter && s.Now.Sub(since) < maxDeployGrace {
+		return // after a deploy, long runs are not reported yet
 	}
 	if still := s.Now.Sub(since); still >= stalledAfter {
 		s.add(Condition{

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
@@ -137,9 +138,21 @@ func (s *subject) hungHandlers() {
 // LongRun describes a handler of the subscription that has run for long, but is within its Timeout. It returns "" if there
 // is none.
 func (f *Facts) LongRun(subscription string) string {
+	return f.describeRun(subscription, func(roster.Busy) bool { return true })
+}
+
+// LongRunBefore is [Facts.LongRun] for a run that explains an event's wait: its own, one that is as old as the wait, or one
+// that leaves the event no slot.
+func (f *Facts) LongRunBefore(subscription, eventID string, waited time.Duration) string {
+	return f.describeRun(subscription, func(b roster.Busy) bool {
+		return b.Full || b.EventID == eventID || waited-f.Now.Sub(b.Since) < roster.BusyAfter
+	})
+}
+
+func (f *Facts) describeRun(subscription string, counts func(roster.Busy) bool) string {
 	for _, p := range f.troubled[subscription] {
 		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
-			if b.Subscription == subscription {
+			if b.Subscription == subscription && counts(b) {
 				return fmt.Sprintf("process %s has been handling event %s for %s", p.Instance, b.EventID, minutes(f.Now.Sub(b.Since)))
 			}
 		}

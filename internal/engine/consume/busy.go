@@ -18,17 +18,28 @@ func (pool *Pool) busyHandlers() (list []roster.Busy) {
 	return list
 }
 
-// noteBusy finds the long runs among the deliveries.
+// noteBusy finds the oldest run among the deliveries. It counts if it is long, or follows a long one: if that has failed,
+// NATS has still seen no ack.
 func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
-	var busy *roster.Busy
+	busy := roster.Busy{Subscription: r.sub.Name}
+	running := 0
 	for _, d := range deliveries {
-		id, began, running := d.longRun(now)
-		if !running {
+		id, began, found := d.currentRun()
+		if !found {
 			continue
 		}
-		if busy == nil || began.Before(busy.Since) {
-			busy = &roster.Busy{Subscription: r.sub.Name, EventID: id, Since: began.UTC()}
+		running++
+		if now.Sub(began) >= roster.BusyAfter {
+			r.sawLongRun = now
+		}
+		if running == 1 || began.Before(busy.Since) {
+			busy.EventID, busy.Since = id, began.UTC()
 		}
 	}
-	r.busy.Store(busy)
+	if running == 0 || now.Sub(r.sawLongRun) > 2*roster.BusyAfter {
+		r.busy.Store(nil)
+		return
+	}
+	busy.Full = running >= r.sub.Concurrency
+	r.busy.Store(&busy)
 }

@@ -266,10 +266,9 @@ func (d *delivery) reportWorking(now time.Time) {
 	}
 }
 
-func (d *delivery) longRun(now time.Time) (eventID string, began time.Time, found bool) {
+func (d *delivery) currentRun() (eventID string, began time.Time, found bool) {
 	limit := d.deadline.Load()
-	began = d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter)
-	if limit == 0 || now.Sub(began) < roster.BusyAfter {
+	if limit == 0 {
 		return "", began, false
 	}
 	d.mu.Lock()
@@ -277,7 +276,7 @@ func (d *delivery) longRun(now time.Time) (eventID string, began time.Time, foun
 	if d.settling || d.deadline.Load() != limit { // see reportWorking
 		return "", began, false
 	}
-	return d.event.ID, began, true
+	return d.event.ID, d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter), true
 }
 
 // abandon settles a delivery as timed out when its handler does not return. A goroutine cannot be stopped, so the

@@ -69,6 +69,7 @@ type runner struct {
 	budget     budgetShare
 	hung       hungHandlers
 	busy       atomic.Pointer[roster.Busy]
+	sawLongRun time.Time // only noteBusy uses it
 	starvation starvation
 	delayed    delayedMessages
 

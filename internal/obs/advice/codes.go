@@ -5,7 +5,6 @@ type Code string
 
 // The codes, which docs/reference/advice.md explains.
 const (
-	BatchFailLate      Code = "batch-fail-late"
 	BatchFailNil       Code = "batch-fail-nil"
 	BatchHeader        Code = "batch-header"
 	ConvertedField     Code = "converted-field"
