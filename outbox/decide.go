@@ -45,7 +45,7 @@ func (o Operator) lookUp(ctx context.Context, todo []*targetState) (checkedOpera
 	if err != nil {
 		return checkedOperator{}, err
 	}
-	checked, stored, err := o.check(ctx)
+	checked, stored, err := o.checkAllowingCopy(ctx)
 	if err != nil {
 		return checkedOperator{}, err
 	}

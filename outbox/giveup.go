@@ -114,12 +114,9 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 	if err := d.require(ctx, "outbox", "select", "update"); err != nil {
 		return done, err
 	}
-	checked, stored, err := o.check(ctx)
+	checked, err := o.check(ctx, "give up "+u.Consumer)
 	if err != nil {
 		return done, err
-	}
-	if stored.Unadopted() {
-		return done, fmt.Errorf("outbox: cannot give up %s: %s", u.Consumer, unadoptedReason)
 	}
 	if err := o.checkNoOpenFlow(ctx, u); err != nil {
 		return done, err

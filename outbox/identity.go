@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -76,8 +77,18 @@ const replacedReason = "an adopted copy has replaced this database, and sends ev
 // Only the functions below make one.
 type checkedOperator struct{ Operator }
 
-// check returns [ErrReplaced] if the database has lost a source id. It also returns the identities that it has read.
-func (o Operator) check(ctx context.Context) (checkedOperator, identity.Outbox, error) {
+// check refuses a replaced database and an unadopted copy. action names the operation for the error.
+func (o Operator) check(ctx context.Context, action string) (checkedOperator, error) {
+	checked, stored, err := o.checkAllowingCopy(ctx)
+	if err == nil && stored.Unadopted() {
+		return checkedOperator{}, fmt.Errorf("outbox: cannot %s: %s", action, unadoptedReason)
+	}
+	return checked, err
+}
+
+// checkAllowingCopy returns [ErrReplaced] if the database has lost a source id. It is for the operations that a release
+// has allowed in a copy, or that refuse a copy event by event.
+func (o Operator) checkAllowingCopy(ctx context.Context) (checkedOperator, identity.Outbox, error) {
 	stored, err := identity.Read(ctx, o.db(), o.schema())
 	if err != nil {
 		return checkedOperator{}, stored, err
@@ -92,7 +103,7 @@ func (o Operator) check(ctx context.Context) (checkedOperator, identity.Outbox, 
 	return checkedOperator{o}, stored, nil
 }
 
-// checkIfReadable is check for an operation that may need no table meta, or reports its lack in its own words.
+// checkIfReadable is checkAllowingCopy for an operation that may need no table meta, or reports its lack in its own words.
 func (o Operator) checkIfReadable(ctx context.Context) (checkedOperator, error) {
 	if o.DB == nil || o.Mesh == nil {
 		return checkedOperator{o}, nil
@@ -100,7 +111,7 @@ func (o Operator) checkIfReadable(ctx context.Context) (checkedOperator, error) 
 	if err := o.schema().Check(); err != nil {
 		return checkedOperator{}, err
 	}
-	checked, _, err := o.check(ctx)
+	checked, _, err := o.checkAllowingCopy(ctx)
 	if identity.Unreadable(err) {
 		return checkedOperator{o}, nil
 	}
