@@ -15,7 +15,6 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/event"
