@@ -27,8 +27,8 @@ import (
 	"jetmesh/outbox/service"
 )
 
+// It is not parallel, because other tests' connections would stay up.
 func TestServiceWarnsOnceOfEachOutage(t *testing.T) {
-	t.Parallel()
 	place := natsd.Config{Port: freeport.Take(), StoreDir: t.TempDir()}
 	server, pg := natstest.Run(t, place), meshtest.NewPostgres(t)
 	nc, err := mesh.Connect(server.URL())

@@ -49,8 +49,10 @@ func LogOutages(nc *nats.Conn, log zerolog.Logger) {
 
 func (c *connLog) hook(nc *nats.Conn) {
 	server := serverFields(&nc.Opts)
+	state := logging.AddNATSConn()
 	next, nextOld := nc.DisconnectErrHandler(), nc.Opts.DisconnectedCB
 	nc.SetDisconnectErrHandler(func(nc *nats.Conn, err error) {
+		state.Lost()
 		if err != nil && c.noteLoss(server["address"].(string)) { // err is nil when the program itself closes or reconnects
 			c.logger().Warn().Fields(server).Err(err).Msg("NATS is away")
 		}
@@ -61,11 +63,15 @@ func (c *connLog) hook(nc *nats.Conn) {
 		}
 	})
 	nc.SetReconnectHandler(runBefore(nc.ReconnectHandler(), func() {
+		state.Back()
 		if lostAt := c.noteEnd(); !lostAt.IsZero() {
 			c.logger().Info().Fields(server).Dur("after", time.Since(lostAt).Round(time.Millisecond)).Msg("NATS is back")
 		}
 	}))
-	nc.SetClosedHandler(runBefore(nc.ClosedHandler(), func() { c.noteEnd() }))
+	nc.SetClosedHandler(runBefore(nc.ClosedHandler(), func() {
+		state.Close()
+		c.noteEnd()
+	}))
 }
 
 // noteLoss reports whether the connection is the first to meet an outage. One that logs no warnings does not count.

@@ -17,8 +17,8 @@ import (
 const aftermath = 12 * time.Second
 
 var (
-	natsAway sync.Map                  // the addresses that have an outage
-	natsBack atomic.Pointer[time.Time] // when the latest outage ended
+	natsAway    sync.Map // the addresses that have an outage
+	connections sync.Map // each open *NATSConn
 )
 
 // BeginNATSOutage records an outage until end is called. It returns nil if the process knows of the outage already.
@@ -26,18 +26,44 @@ func BeginNATSOutage(address string) (end func()) {
 	if _, known := natsAway.LoadOrStore(address, true); known {
 		return nil
 	}
-	return func() {
-		natsBack.Store(new(time.Now()))
-		natsAway.Delete(address)
-	}
+	return func() { natsAway.Delete(address) }
 }
 
-func natsWasAway() bool {
-	for range natsAway.Range {
-		return true
+// A NATSConn tells [Retry] whether a connection is lost.
+type NATSConn struct {
+	lost   atomic.Bool
+	backAt atomic.Pointer[time.Time]
+}
+
+// AddNATSConn registers a connection until Close.
+func AddNATSConn() *NATSConn {
+	c := new(NATSConn)
+	connections.Store(c, true)
+	return c
+}
+
+// Lost notes the start of an outage.
+func (c *NATSConn) Lost() { c.lost.Store(true) }
+
+// Back notes its end.
+func (c *NATSConn) Back() {
+	c.backAt.Store(new(time.Now()))
+	c.lost.Store(false)
+}
+
+// Close forgets the connection.
+func (c *NATSConn) Close() { connections.Delete(c) }
+
+// natsWasAway needs all connections to be lost. A timeout does not name its connection, and may be news of another server.
+func natsWasAway() (away bool) {
+	for key := range connections.Range {
+		c := key.(*NATSConn)
+		away = c.lost.Load() || c.backAt.Load() != nil && time.Since(*c.backAt.Load()) < aftermath
+		if !away {
+			break
+		}
 	}
-	back := natsBack.Load()
-	return back != nil && time.Since(*back) < aftermath
+	return away
 }
 
 var (
