@@ -22,6 +22,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/hookqueue"
+	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
@@ -137,8 +138,8 @@ func TestLongJobExplainsOnlyTheWaitsThatItCauses(t *testing.T) {
 		time.Sleep(50 * time.Second)
 		o.expectHealth("full", "retrying notice")
 
-		runStatements(t, o.Env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, next_retry_at, updated_at)
-			values (gen_random_uuid(), 'roomy', 't', 'a', '1', '{}', 'application/json', 't', 'failed', now() - interval '4 minutes', now() - interval '4 minutes')`)
+		runStatements(t, o.Env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, tracked_status, next_retry_at, updated_at)
+			values (gen_random_uuid(), 'roomy', 't', 'a', '1', '{}', 'application/json', 't', 'failed', 'failed', now() - interval '4 minutes', now() - interval '4 minutes')`)
 		if got := strings.Join(stalled(), " "); got != "roomy" {
 			t.Errorf("doctor calls %q stalled, want the consumer whose retry waits beside free slots", got)
 		}
@@ -364,6 +365,22 @@ func TestOneStuckProcessBesideAWorkingOneIsNamed(t *testing.T) {
 		}
 		unlock()
 		o.awaitCalm()
+	})
+}
+
+func TestProcessWithALongJobIsNotStuckWhenAnotherFinishesItsOwn(t *testing.T) {
+	incident(t, func(t *testing.T, o *onCall) {
+		o.Relay(outbox.RelayConfig{PollInterval: time.Minute})
+		for _, takes := range []time.Duration{5 * time.Minute, 90 * time.Second} {
+			sub := mesh.Handle(mesh.RawRoute("export", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error { return retry.Sleep(ctx, takes) })
+			sub.Concurrency = 1
+			o.Handle(sub)
+		}
+		o.write("export", 8)
+		time.Sleep(115 * time.Second)
+		if verdict := look[client.Overview](o, "/overview").Verdict; verdict != "Everything works." {
+			t.Errorf("the overview says: %s", verdict)
+		}
 	})
 }
 

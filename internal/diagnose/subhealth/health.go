@@ -49,7 +49,7 @@ const (
 	Crashing       = "crashing"        // its processes keep dying soon after they start
 	Starved        = "starved"         // transactional handlers get no database connection
 	Hung           = "hung"            // a handler has ignored its timeout
-	Stalled        = "stalled"         // for 90 s no waiting event has been finished, and no handler is at work
+	Stalled        = "stalled"         // for 90 s no waiting event has been finished, and no handler is at work; or one process stands still
 	Failing        = "failing"         // events are exhausted
 	Missed         = "missed"          // it is a tap, and events were trimmed before it read them
 	NoRelay        = "no-relay"        // no outbox has an active relay, so nothing new arrives

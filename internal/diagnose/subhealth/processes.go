@@ -135,6 +135,36 @@ func (s *subject) hungHandlers() {
 	}
 }
 
+// stuckProcesses finds a process that stands still while the others finish events quickly. Slow jobs would keep those busy too.
+func (s *subject) stuckProcesses() {
+	if d := s.sub.Durable; d == nil || IsWebhooks(s.sub) || s.Now.Sub(d.AckedAt) > roster.BusyAfter {
+		return
+	}
+	quickSlots := s.handlers[s.sub.Name]
+	var stuck []Condition
+	for _, p := range s.troubled[s.sub.Name] {
+		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
+			if b.Subscription != s.sub.Name {
+				continue
+			}
+			slots := p.Subscription(s.sub.Name).Concurrency
+			quickSlots -= slots
+			if b.Stuck {
+				stuck = append(stuck, Condition{
+					State: Stalled, Level: attentionIf(s.waiting-s.retryingInNATS() > slots), Since: b.Since,
+					Evidence: fmt.Sprintf("has been handling event %s in process %s for %s", b.EventID, p.Instance, minutes(s.Now.Sub(b.Since))),
+					Remedy:   slowRemedy + "; or restart that process",
+				})
+			}
+		}
+	}
+	for _, c := range stuck {
+		if quickSlots > 0 && s.Now.Sub(c.Since) >= stalledAfter {
+			s.add(c)
+		}
+	}
+}
+
 // LongRun describes a handler of the subscription that has run for long, but is within its Timeout. It returns "" if there
 // is none.
 func (f *Facts) LongRun(subscription string) string {
@@ -152,7 +182,7 @@ func (f *Facts) LongRunBefore(subscription, eventID string, waited time.Duration
 func (f *Facts) describeRun(subscription string, counts func(roster.Busy) bool) string {
 	for _, p := range f.troubled[subscription] {
 		for _, b := range slices.Concat(p.Busy, p.FormerBusy) {
-			if b.Subscription == subscription && counts(b) {
+			if b.Subscription == subscription && b.EventID != "" && counts(b) {
 				return fmt.Sprintf("process %s has been handling event %s for %s", p.Instance, b.EventID, minutes(f.Now.Sub(b.Since)))
 			}
 		}

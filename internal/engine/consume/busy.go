@@ -22,7 +22,7 @@ func (pool *Pool) busyHandlers() (list []roster.Busy) {
 // NATS has still seen no ack.
 func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 	busy := roster.Busy{Subscription: r.sub.Name}
-	running := 0
+	var running, long int
 	for _, d := range deliveries {
 		id, began, found := d.currentRun()
 		if !found {
@@ -30,16 +30,18 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 		}
 		running++
 		if now.Sub(began) >= roster.BusyAfter {
+			long++
 			r.sawLongRun = now
 		}
 		if running == 1 || began.Before(busy.Since) {
 			busy.EventID, busy.Since = id, began.UTC()
 		}
 	}
-	if running == 0 || now.Sub(r.sawLongRun) > 2*roster.BusyAfter {
+	if now.Sub(r.sawLongRun) > 2*roster.BusyAfter {
 		r.busy.Store(nil)
 		return
 	}
 	busy.Full = running >= r.sub.Concurrency
+	busy.Stuck = long >= r.sub.Concurrency
 	r.busy.Store(&busy)
 }
