@@ -3,6 +3,7 @@
 package admin_test
 
 import (
+	"context"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -131,6 +132,50 @@ func TestDataOfOpenFlowsIsTried(t *testing.T) {
 	w.awaitCheck(checking(flowFile(renamed)), "breaks", lacks+" [1 in shop]")
 	renamed.Definition.Convert = func(json.RawMessage) (inAmount, error) { return inAmount{}, nil }
 	w.awaitCheck(checking(flowFile(renamed)), "cannot_tell", lacks+", and leaves that to its Convert [1 in shop]")
+}
+
+func TestVersionsOfOpenFlowsAreCompared(t *testing.T) {
+	w := newContractWorld(t)
+	first := ordering(w, flow.Sleep[inCents](time.Hour))
+	first.Definition.Version = 1
+	startFlow(w, first, inCents{1})
+	const data = "the data of open flows: flow-order "
+	next := ordering(w, flow.Sleep[inAmount](time.Hour))
+	w.awaitCheck(checking(flowFile(next)), "breaks", data+"has version 0, so flows of version 1 would wait for newer code [1 in shop]")
+	next.Definition.Version = 1
+	w.awaitCheck(checking(flowFile(next)), "cannot_tell",
+		data+`lacks the stored "cents", and reads "amount", which is not stored: if that field was renamed, raise the Version [1 in shop]`)
+	next.Definition.Version = 2
+	w.awaitCheck(checking(flowFile(next)), "breaks", data+"has no Upgrade from version 1 to 2, so they would stall [1 in shop]")
+	next.Definition.Upgrade = func(int, json.RawMessage) (inAmount, error) { return inAmount{}, nil }
+	w.awaitCheck(checking(flowFile(next)), "safe")
+}
+
+func TestRenameThatOnlyLateMayReadIsAWarning(t *testing.T) {
+	w := newContractWorld(t)
+	paying := ordering(w, flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"}))
+	paying.Late = func(context.Context, pgx.Tx, flow.Flow[inCents], flow.Late) error { return nil }
+	withoutLate := ordering(w, flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"}))
+	withoutLate.Definition.Name = "other"
+	w.deploy(paying.Subscription(), withoutLate.Subscription())
+	w.push(fileOf("bank", nil, writerOf[inCents]("paid")))
+	wantWarnings := func(f shape.File, want ...string) {
+		t.Helper()
+		var got []string
+		for _, warning := range w.awaitCheck(checking(f), "safe").Warnings {
+			got = append(got, warning.Detail)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("got the warnings %q, want %q", got, want)
+		}
+	}
+	wantWarnings(fileOf("bank", nil, writerOf[inBoth]("paid")))
+	wantWarnings(fileOf("bank", nil, writerOf[inAmount]("paid")),
+		`paid: flow-order reads "cents" (integer), which would no longer be written, if its Late decodes the event`)
+
+	renamed := ordering(w, flow.Await[inCents](mesh.Topic[inAmount]{Type: "paid"}))
+	renamed.Late = paying.Late
+	wantWarnings(flowFile(renamed), `paid: flow-order reads "amount" (integer), which is not written, if its Late decodes the event`)
 }
 
 func TestMoreOpenFlowsThanAreTriedCannotTell(t *testing.T) {

@@ -3380,7 +3380,7 @@ components:
         problem:
           type: string
           description: >-
-            Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased.
+            Why it is stalled or dead: unknown_step, code_failed, data_changed, newer_data, undo_timed_out, undo_refused, undo_too_old, no_return or erased.
             Why a finished flow is flagged: late_answer or mismatch
         error: {type: string, description: explains the problem}
         createdAt: {type: string, format: date-time}
@@ -3424,7 +3424,7 @@ components:
           type: string
           description: >-
             Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled,
-            not_needed, sleeping, no_return, cancel, late_call, agreed, flagged, failover.
+            not_needed, sleeping, no_return, cancel, updated, late_call, agreed, flagged, failover.
             Ignored messages: duplicate, late, foreign, skipped. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
         step: {type: string}
         summary: {type: string}
@@ -3919,6 +3919,7 @@ components:
         knownWriters: {type: integer, description: 'the writers that were compared with the changed readers'}
         history: {type: array, description: 'handled events that would fail if they were delivered again; no part of the verdict', items: {$ref: '#/components/schemas/ContractFinding'}}
         existing: {type: array, description: 'breaks that the base causes too; no part of the verdict', items: {$ref: '#/components/schemas/ContractFinding'}}
+        warnings: {type: array, description: 'what may go wrong, depending on code that the check cannot see; no part of the verdict', items: {$ref: '#/components/schemas/ContractFinding'}}
         leftOut: {type: array, description: 'what was not compared or tried, as sentences', items: {type: string}}
     ContractTrial:
       type: object

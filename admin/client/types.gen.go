@@ -1531,6 +1531,9 @@ type ContractCheck struct {
 	// Waiting those of them that still wait; the others are a sample of the handled ones
 	Waiting int `json:"waiting,omitempty,omitzero"`
 
+	// Warnings what may go wrong, depending on code that the check cannot see; no part of the verdict
+	Warnings []ContractFinding `json:"warnings,omitempty,omitzero"`
+
 	// Writers the file's writers
 	Writers int `json:"writers"`
 }
@@ -2368,7 +2371,7 @@ type Flow struct {
 	// Overdue dueAt passed more than 5 minutes ago
 	Overdue bool `json:"overdue,omitempty,omitzero"`
 
-	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
+	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, newer_data, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
 	Problem string `json:"problem,omitempty,omitzero"`
 
 	// Since when it began to wait for its step or undo, died, or finished
@@ -2427,7 +2430,7 @@ type FlowDetail struct {
 	// Payload the flow's data
 	Payload json.RawMessage `json:"payload,omitempty,omitzero"`
 
-	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
+	// Problem Why it is stalled or dead: unknown_step, code_failed, data_changed, newer_data, undo_timed_out, undo_refused, undo_too_old, no_return or erased. Why a finished flow is flagged: late_answer or mismatch
 	Problem string `json:"problem,omitempty,omitzero"`
 
 	// Since when it began to wait for its step or undo, died, or finished
@@ -2455,7 +2458,7 @@ type FlowEntry struct {
 	// EventId the reply or awaited event
 	EventId string `json:"eventId,omitempty,omitzero"`
 
-	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled, not_needed, sleeping, no_return, cancel, late_call, agreed, flagged, failover. Ignored messages: duplicate, late, foreign, skipped. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
+	// Kind Progress: started, asked, awaiting, replied, arrived, kept, refused, timed_out, undo_asked, undo_replied, stalled, not_needed, sleeping, no_return, cancel, updated, late_call, agreed, flagged, failover. Ignored messages: duplicate, late, foreign, skipped. Operators: retry, undo, skip, resolve, erased. Ends: done, undone, dead, resolved
 	Kind    string `json:"kind"`
 	Step    string `json:"step,omitempty,omitzero"`
 	Summary string `json:"summary"`

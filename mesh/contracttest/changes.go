@@ -30,8 +30,7 @@ func changes(committed, now shape.File) (lines []string) {
 	}
 	for _, r := range now.Readers {
 		for _, old := range committed.Readers {
-			same := r.Type == old.Type && r.Consumer == old.Consumer && r.Reply == old.Reply && r.Subscription == old.Subscription
-			if same && !has(committed.Readers, r) {
+			if sameHandler(old, r) && !has(committed.Readers, r) {
 				lines = append(lines, readerChanges(old, r)...)
 			}
 		}
@@ -46,18 +45,46 @@ func changes(committed, now shape.File) (lines []string) {
 	return lines
 }
 
-// dataChanges returns the changes of a flow's data type that may stall open flows. It assumes that their data has the
-// committed type.
+// dataChanges returns the changes of a flow's data type that may stall or misread open flows. It assumes that their data
+// has the committed type.
 func dataChanges(old, now shape.Reader) []string {
-	lines := describe("data of "+now.Consumer, "the type", shape.CompareStored(old.Shape, now.Shape))
+	name := "data of " + now.Consumer
+	converts := now.Unknown == shape.Upcast
+	switch {
+	case now.DataVersion < old.DataVersion:
+		return []string{fmt.Sprintf("%s: its Version would fall from %d to %d, so open flows would wait for newer code", name, old.DataVersion, now.DataVersion)}
+	case now.DataVersion > old.DataVersion && !converts:
+		return []string{fmt.Sprintf("%s: its Version would rise to %d, so open flows would stall unless the definition has an Upgrade", name, now.DataVersion)}
+	case now.DataVersion > old.DataVersion:
+		return nil
+	}
+	lines := describe(name, "the type", shape.CompareStored(old.Shape, now.Shape))
 	switch {
 	case len(lines) == 0:
-	case now.Unknown == shape.Upcast:
+	case converts && now.DataVersion == 0:
 		lines[len(lines)-1] += "; make sure that the definition's Convert handles this"
 	default:
-		lines[len(lines)-1] += "; open flows would stall unless the definition has a Convert"
+		lines[len(lines)-1] += fmt.Sprintf("; set the definition's Version to %d, and convert open flows in its Upgrade", now.DataVersion+1)
 	}
 	return lines
+}
+
+// lateChanges returns the changes of awaited events that matter only if a flow's Late decodes them.
+func lateChanges(committed, now shape.File) (lines []string) {
+	for _, r := range now.Readers {
+		for _, old := range committed.Readers {
+			if r.Late && (old.Late || !old.Ignores) && sameHandler(old, r) {
+				for _, line := range readerChanges(old.OfLate(), r.OfLate()) {
+					lines = append(lines, line+", if its Late decodes the event")
+				}
+			}
+		}
+	}
+	return lines
+}
+
+func sameHandler(a, b shape.Reader) bool {
+	return a.Type == b.Type && a.Consumer == b.Consumer && a.Reply == b.Reply && a.Subscription == b.Subscription
 }
 
 func has[T interface{ Hash() string }](entries []T, entry T) bool {
@@ -110,7 +137,7 @@ func unknowns(f shape.File) (lines []string) {
 		}
 		lines = append(lines, describe(title(w.Type, w.Consumer, w.Reply), who, found)...)
 	}
-	for _, r := range f.Readers {
+	for _, r := range f.AsOfRelease05().Readers { // a Late may not read at all
 		found := shape.Compare(shape.Writer{Shape: r.Shape}, shape.Reader{Shape: r.Shape, Unknown: r.Unknown})
 		lines = append(lines, describe(title(r.Type, "", r.Reply), r.Subscription, found)...)
 	}

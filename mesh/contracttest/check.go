@@ -71,6 +71,9 @@ func Check(t testing.TB, path string, s Service) {
 		t.Fatalf("contracttest: %s belongs to the service %q, not %q. Give each service its own file. "+
 			"After a rename, run the test with JETMESH_CONTRACTS=accept.", path, committed.Service, now.Service)
 	}
+	for _, line := range lateChanges(committed, now) {
+		t.Log("warning: " + line)
+	}
 	if problems := strings.Join(changes(committed, now), "\n  "); problems != "" && accept {
 		t.Logf("accepted:\n  %s", problems)
 	} else if problems != "" {
@@ -79,7 +82,8 @@ func Check(t testing.TB, path string, s Service) {
 			"Then jetmesh contracts check %s shows whom it breaks.", path, problems, path)
 	}
 	if ci := os.Getenv("CI"); ci != "" && ci != "false" && ci != "0" && !accept {
-		if bytes.Equal(committed.Encode(), now.AsOfRelease04().Encode()) || bytes.Equal(committed.Encode(), now.AsOfRelease03().Encode()) {
+		isCommitted := func(f shape.File) bool { return bytes.Equal(committed.Encode(), f.Encode()) }
+		if isCommitted(now.AsOfRelease05()) || isCommitted(now.AsOfRelease04()) || isCommitted(now.AsOfRelease03()) {
 			t.Logf("%s lacks what this release adds. Run the test without the variable CI, and commit the file.", path)
 			return
 		}

@@ -2,8 +2,10 @@ package contracttest_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/jsonx/shape"
+	"jetmesh/internal/testkit/fataltest"
 	"jetmesh/mesh"
 	"jetmesh/mesh/contracttest"
 	"jetmesh/outbox"
@@ -85,4 +88,67 @@ func TestFileWithoutTheStepsOfFlowsPassesInCI(t *testing.T) {
 	}
 	t.Setenv("CI", "true")
 	contracttest.Check(t, path, service)
+}
+
+// stores returns a service whose flow has the data S.
+func stores[S any](def flow.Definition[S]) contracttest.Service {
+	def.Name = "nap"
+	def.Steps = []flow.Step[S]{flow.Sleep[S](time.Hour)}
+	return contracttest.Service{Name: "shop", Writes: publishes[order]().Writes, Handles: []mesh.Subscription{flow.New(outbox.New(nil), def).Subscription()}}
+}
+
+func TestChangedDataOfAFlowNeedsANewVersion(t *testing.T) {
+	upgrade := func(int, json.RawMessage) (renamed, error) { return renamed{}, nil }
+	convert := func(json.RawMessage) (renamed, error) { return renamed{}, nil }
+	unversioned, first := stores(flow.Definition[order]{}), stores(flow.Definition[order]{Version: 1})
+	for want, c := range map[string][2]contracttest.Service{
+		"set the definition's Version to 1":     {unversioned, stores(flow.Definition[renamed]{})},
+		"set the definition's Version to 2":     {first, stores(flow.Definition[renamed]{Version: 1, Upgrade: upgrade})},
+		"the definition's Convert handles this": {unversioned, stores(flow.Definition[renamed]{Convert: convert})},
+		"unless the definition has an Upgrade":  {unversioned, first},
+		"its Version would fall from 1 to 0":    {first, unversioned},
+		`which is written as number`:            {stores(flow.Definition[retyped]{}), unversioned},
+	} {
+		catch := &fataltest.T{TB: t}
+		path := commit(t, c[0])
+		catch.Fails(want, func() { contracttest.Check(catch, path, c[1]) })
+	}
+	path := commit(t, unversioned)
+	contracttest.Check(t, path, stores(flow.Definition[renamed]{Version: 1, Upgrade: upgrade}))
+	if got := string(content(t, path)); !strings.Contains(got, `"dataVersion": 1`) {
+		t.Errorf("the file lacks the new version:\n%s", got)
+	}
+}
+
+// awaits returns a service whose flow awaits an event that only its Late may decode.
+func awaits[T any](hasLate bool) contracttest.Service {
+	r := flow.New(outbox.New(nil), flow.Definition[order]{Name: "pay", Steps: []flow.Step[order]{flow.Await[order](mesh.Topic[T]{Type: "paid"})}})
+	if hasLate {
+		r.Late = func(context.Context, pgx.Tx, flow.Flow[order], flow.Late) error { return nil }
+	}
+	return contracttest.Service{Name: "shop", Handles: []mesh.Subscription{r.Subscription()}}
+}
+
+// A logged keeps what a test logs.
+type logged struct {
+	testing.TB
+	text string
+}
+
+func (l *logged) Log(args ...any) { l.text += fmt.Sprintln(args...) }
+
+func TestRenameThatOnlyLateMayReadWarns(t *testing.T) {
+	for _, hasLate := range []bool{true, false} {
+		log := &logged{TB: t}
+		contracttest.Check(log, commit(t, awaits[order](hasLate)), awaits[renamed](hasLate))
+		if warns := strings.Contains(log.text, `reads "amount" (integer), which is not written, if its Late decodes`); warns != hasLate {
+			t.Errorf("with Late: %t; got the log %q", hasLate, log.text)
+		}
+	}
+}
+
+func TestFileWithoutWhatLateReadsPassesInCI(t *testing.T) {
+	path := commit(t, awaits[order](false)) // as release 0.5 writes it for both
+	t.Setenv("CI", "true")
+	contracttest.Check(t, path, awaits[order](true))
 }

@@ -42,7 +42,7 @@ func (d Definition[S]) readIn(ctx context.Context, data json.RawMessage, blank [
 			warnOfForgottenField[S](ctx, d.Name, drift, blank, data)
 		}
 	case renamed != "":
-		return nil, nil, fmt.Errorf("the type of the flow's data %s: if the field was renamed, give the definition a Convert", renamed)
+		return nil, nil, fmt.Errorf("the type of the flow's data %s: give the definition a Version and an Upgrade, or a Convert", renamed)
 	case unreadable != nil || len(drift.Added(blank)) == 0:
 		return data, blank, nil
 	case drift.Surplus:
@@ -90,24 +90,30 @@ func applier[S, A any](step string, fn func(*S, A), decode func(flowstate.Answer
 		if err != nil {
 			return nil, fmt.Errorf("decode the answer: %w", err)
 		}
-		s, err := decodeData[S](data)
-		if err != nil {
-			return nil, err
+		data, s, err := changeData(data, func(s *S) { fn(s, answer) })
+		if err == nil && a.Inspect != nil {
+			a.Inspect(step, s)
 		}
-		known, err := json.Marshal(&s)
-		if err != nil {
-			return nil, err
-		}
-		fn(&s, answer)
-		changed, err := json.Marshal(&s)
-		if err != nil {
-			return nil, err
-		}
-		if a.Inspect != nil {
-			a.Inspect(step, &s)
-		}
-		return keepUnknown(data, known, changed), nil
+		return data, err
 	}
+}
+
+// changeData applies fn to stored data, and returns the result as JSON and as a value.
+func changeData[S any](data json.RawMessage, fn func(*S)) (json.RawMessage, *S, error) {
+	s, err := decodeData[S](data)
+	if err != nil {
+		return nil, nil, err
+	}
+	known, err := json.Marshal(&s)
+	if err != nil {
+		return nil, nil, err
+	}
+	fn(&s)
+	changed, err := json.Marshal(&s)
+	if err != nil {
+		return nil, nil, err
+	}
+	return keepUnknown(data, known, changed), &s, nil
 }
 
 func decodeData[S any](data json.RawMessage) (s S, err error) {

@@ -42,11 +42,19 @@ type Definition[S any] struct {
 	BarrierRetention time.Duration
 	// AggregateType is the aggregate type of the requests; default Name.
 	AggregateType string
-	// Convert makes an S from data that an earlier version of the type has stored. It runs if the data does not decode,
-	// or if a field may have been renamed: the data has a non-empty field that S lacks, and lacks a field that S has.
-	// Without Convert such a flow stalls. Convert may clear a field. But after later changes of S it gets data that is
-	// converted already, so the flow then stalls unless Convert keeps the fields of data that has the shape of S.
-	// It may run more than once, and must have no side effects.
+	// Version is the version of S, and is stored with the data. Raise it when a field changes its name, type or meaning.
+	// Code with a lower version, as after a rollback, leaves such a flow waiting for newer code. Every program that handles
+	// or reads the flows needs release 0.6 before you set it.
+	Version int
+	// Upgrade makes an S from the data of an earlier Version; from is 0 for a flow that was stored without one. The
+	// result is stored when the flow next moves on. Without Upgrade such a flow stalls. It may run more than once for
+	// the same stored data, and must have no side effects. It does not change requests that were sent, or their undos.
+	Upgrade func(from int, stored json.RawMessage) (S, error)
+	// Convert is for a definition without a Version, and has to guess when to run; prefer Version and Upgrade.
+	// It makes an S from stored data that does not decode, or in which a field may have been renamed: the data has a
+	// non-empty field that S lacks, and lacks a field that S has. Without Convert such a flow stalls. Convert may clear a
+	// field. But after later changes of S it gets data that is converted already, so the flow then stalls unless Convert
+	// keeps the fields of data that has the shape of S. It may run more than once, and must have no side effects.
 	Convert func(stored json.RawMessage) (S, error)
 
 	// Deprecated: use the Done and Undone of a [Runner].
@@ -68,7 +76,7 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	def := &flowstate.Definition{
 		Name: d.Name, AggregateType: cmp.Or(d.AggregateType, d.Name), MaxAttempts: cmp.Or(d.MaxAttempts, 20),
 		Retention: cmp.Or(d.Retention, saga.DefaultRetention), BarrierRetention: cmp.Or(d.BarrierRetention, 4*saga.DefaultRetention),
-		Read: d.read, Blank: blankFields[S], Converts: d.Convert != nil,
+		DataVersion: d.Version, Upgrade: d.upgrade, Read: d.read, Blank: blankFields[S], Converts: d.Convert != nil,
 	}
 	errs := []error{checkDuration("Retention", def.Retention), checkDuration("BarrierRetention", def.BarrierRetention)}
 	errs = append(errs, check.Retention("Retention", def.Retention), check.Retention("BarrierRetention", def.BarrierRetention))
@@ -81,6 +89,9 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	require(len(d.AggregateType) <= 255 && !bounds.HasControl(d.AggregateType), "AggregateType must be a line of at most 255 bytes")
 	require(len(d.Steps) >= 1 && len(d.Steps) <= maxSteps, "Steps must have 1 to %d steps, not %d", maxSteps, len(d.Steps))
 	require(def.MaxAttempts >= 1, "MaxAttempts must be positive, not %d", d.MaxAttempts)
+	require(d.Version >= 0, "Version must not be negative, but is %d", d.Version)
+	require(d.Version != 0 || d.Upgrade == nil, "Upgrade needs a Version: set it to 1")
+	require(d.Version == 0 || d.Convert == nil, "Convert does not run with a Version: move its work to Upgrade")
 	names := map[string]bool{}
 	var undoable string   // the first step with an undo
 	var age time.Duration // the age of that step's request when the last deadline passes

@@ -3,7 +3,8 @@
 //
 // A flow is a row in the service's own database. Its requests and replies are events, and its deadlines are scheduled
 // events. [New] joins a [Definition] to an outbox client. [Runner.Start] then begins a flow in the caller's transaction,
-// and [Runner.Subscription] moves it on. A participant answers with [Handle] and [HandleUndo].
+// and [Runner.Subscription] moves it on. A participant answers with [Handle] and [HandleUndo], or with
+// [HandleUndoAlways] if it calls an outside system.
 //
 //   - A flow starts if, and only if, its transaction commits, and once for each id until it is purged.
 //   - Every flow ends as done, undone or dead. Each step and each undo has a deadline.

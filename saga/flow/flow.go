@@ -15,10 +15,14 @@ var ErrExists = errors.New("flow: a flow with this id exists")
 // ErrNotFound is returned by [Runner.Get] for a flow that never started, or was purged.
 var ErrNotFound = flowstore.ErrNotFound
 
-// ErrTooLate is returned by [Runner.Cancel] for a flow that can no longer be undone, and by [Answer] for a request that
-// was undone or already has a different answer. The call has sent nothing, so roll back the work that your transaction
-// did for it.
-var ErrTooLate = errors.New("flow: too late")
+// ErrTooLate is returned by [Runner.Cancel] for a flow that can no longer be undone, by [Runner.Update] for one that can
+// no longer be changed, and by [Answer] for a request that was undone or already has a different answer. The call has
+// sent nothing, so roll back the work that your transaction did for it.
+var ErrTooLate = flowstate.ErrTooLate
+
+// ErrNewerData is returned by [Runner.Get] and [Runner.Update] if the flow's data has a higher version than the
+// [Definition], as during a deploy or after a rollback.
+var ErrNewerData = flowstate.ErrNewerData
 
 // A State is where a flow stands.
 type State string

@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/tenant"
@@ -81,8 +82,21 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 		return err
 	}
 	warnOfDistantDeadline(ctx, &result.Flow)
+	if result.Stalled {
+		logStall(ctx, &result.Flow)
+	}
 	ctx = context.WithValue(ctx, callingFlowKey{}, &result.Flow)
 	return h.call(mesh.WithTraceID(ctx, row.TraceID), own, a, result)
+}
+
+func logStall(ctx context.Context, f *flowstate.Flow) {
+	entry := logging.From(ctx).Warn().Str("definition", f.Definition).Str("flow_id", f.ID).Str("trace_id", f.TraceID).
+		Str("step", f.Step()).Str("problem", f.Problem).Str("error", f.Error)
+	if f.Problem == flowstate.NewerData {
+		entry.Msg("a flow waits for newer code")
+	} else {
+		entry.Msg("a flow has stalled")
+	}
 }
 
 // next applies a message to a flow. Any message may leave it undone, so only the result tells whether to look for a gap in

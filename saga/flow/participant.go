@@ -54,17 +54,45 @@ var ErrReplyLater = errors.New("flow: the reply follows later")
 //
 // If fn returns a [Refusal], its changes are rolled back, and the flow undoes its earlier steps. Any other error is
 // retried as usual, while the flow waits for its deadline. See also [ErrReplyLater].
+//
+// A rollback does not take back a call to an outside system. If fn makes one, send [Caller].Key as its idempotency key,
+// and undo it with [HandleUndoAlways]. Refuse only if no attempt can have had an effect, because no undo follows.
 func Handle[Tx, Q, R any](box outbox.Client[Tx], r Request[Q, R], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) (R, error)) mesh.Subscription {
-	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: r.Consumer, Type: r.Type}, participate(box, false, fn))
+	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: r.Consumer, Type: r.Type}, participate(box, asRequest, fn))
 	return meshaccess.Private.WithShapes(sub.Invalid(checkSchema(box, r.Schema)), r.shapes)
 }
 
-// HandleUndo makes the participant's subscription for an undo. fn runs once, and only if the request had its effect; the
-// flow gets its reply in any case. If fn returns a [Refusal], its changes are rolled back, and the flow is dead.
+// HandleUndo makes the participant's subscription for the undo of a request that changes only the client's database. fn
+// runs once, and only if the request has committed; the flow gets its reply in any case. If fn returns a [Refusal], its
+// changes are rolled back, and the flow is dead.
 func HandleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
-	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, true, withoutData(fn)))
+	return handleUndo(box, u, asUndo, fn)
+}
+
+// HandleUndoAlways is [HandleUndo] for a request that calls an outside system, such as a payment gateway. That call may
+// have had its effect although the request's handler failed, so fn also runs if the request has never committed. It does
+// not run for a refused request, or again after it has succeeded.
+//
+// fn must cancel the call by [Caller].Key, and must not rely on rows that the request writes. It never runs at the same
+// time as the request's transaction, but a call that timed out may still be on its way. So if the system does not know the
+// key, return nil only if it will also refuse that call. Otherwise repeat the call with the key, and cancel that.
+func HandleUndoAlways[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
+	return handleUndo(box, u, asUndoAlways, fn)
+}
+
+func handleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], as role, fn func(context.Context, Tx, mesh.Delivery[Q]) error) mesh.Subscription {
+	sub := outbox.Handle(box, mesh.Route[Q]{Consumer: u.Consumer, Type: u.Type}, participate(box, as, withoutData(fn)))
 	return sub.Invalid(checkSchema(box, u.Schema))
 }
+
+// A role says what a participant's handler takes.
+type role int
+
+const (
+	asRequest role = iota
+	asUndo
+	asUndoAlways
+)
 
 func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error) func(context.Context, Tx, mesh.Delivery[Q]) (None, error) {
 	if fn == nil {
@@ -75,11 +103,12 @@ func withoutData[Q, Tx any](fn func(context.Context, Tx, mesh.Delivery[Q]) error
 
 // participate wraps a participant's handler with the barrier and the reply. It returns nil if fn is nil, so that the
 // mesh reports the missing handler.
-func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
+func participate[Q, R, Tx any](box outbox.Client[Tx], as role,
 	fn func(context.Context, Tx, mesh.Delivery[Q]) (R, error)) func(context.Context, Tx, mesh.Delivery[Q]) error {
 	if fn == nil {
 		return nil
 	}
+	undo := as != asRequest
 	return func(ctx context.Context, own Tx, d mesh.Delivery[Q]) error {
 		c, err := CallerOf(d)
 		if err != nil {
@@ -103,11 +132,22 @@ func participate[Q, R, Tx any](box outbox.Client[Tx], undo bool,
 				return err
 			}
 		}
-		first, err := c.passBarrier(ctx, tx, undo, d.Headers[flowstate.HeaderExpires])
+		expires := d.Headers[flowstate.HeaderExpires]
+		if as == asUndoAlways {
+			recorded, err := c.assumeRequest(ctx, tx, expires)
+			if err != nil {
+				return err
+			}
+			if !recorded { // an earlier undo may have been purged with it
+				return c.refuse(ctx, tx, "the request has expired, and the barrier has no record of it: check its effect by hand")
+			}
+		}
+		first, err := c.passBarrier(ctx, tx, undo, expires)
 		switch {
 		case err != nil:
 			return err
 		case !first && undo:
+			d.Note("no effect: the undo is a duplicate, or its request was refused or has never committed")
 			return c.confirmUndo(ctx, tx)
 		case !first:
 			d.Note("no effect: the request is a duplicate, was undone, or has expired")

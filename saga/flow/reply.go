@@ -226,3 +226,16 @@ func (c Caller) passBarrier(ctx context.Context, tx flowstore.Tx, undo bool, exp
 	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectBarrier), []any{c.Key, string(op), expires}, &first)
 	return first, flowstore.Explain("pass the barrier", err)
 }
+
+const selectRecorded = `select exists (select from {{schema}}.barrier where key = $1 and op = 'forward')`
+
+// assumeRequest records the request in the barrier as if it had committed, unless it is there already. It waits for a
+// request that is running. It returns false if the request is not recorded, and has expired.
+func (c Caller) assumeRequest(ctx context.Context, tx flowstore.Tx, expires string) (recorded bool, err error) {
+	recorded, err = c.passBarrier(ctx, tx, false, expires)
+	if recorded || err != nil {
+		return recorded, err
+	}
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectRecorded), []any{c.Key}, &recorded)
+	return recorded, flowstore.Explain("read the barrier", err)
+}

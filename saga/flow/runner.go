@@ -151,7 +151,50 @@ func (r Runner[S, Tx]) Cancel(ctx context.Context, tx Tx, id, reason string) err
 	return t.Save(ctx, row, flowstate.Next(nil, row.Flow, flowstate.Message{Now: row.Now, Action: flowstate.ActionCancel, Reason: reason}))
 }
 
-// Get reads a flow, or returns [ErrNotFound]. The data of an erased flow is the zero value.
+// Update changes a running flow's data if the caller's transaction commits, as when a customer moves an appointment. If
+// the waiting step has an Until, its deadline follows; one in the past is due at once. A request that was sent keeps its
+// payload, and so does its undo.
+//
+// It returns [ErrTooLate] if the flow is not running, or if a step would get older than BarrierRetention by the new
+// deadline. It may also return [ErrNotFound] or [ErrNewerData]. The transaction then stays usable.
+//
+// Update locks the flow, as [Runner.Cancel] does. Call it before you change rows that Done, Undone or Late change.
+func (r Runner[S, Tx]) Update(ctx context.Context, tx Tx, id string, change func(data *S)) error {
+	t, err := open(r.Outbox, r.Definition.Schema, tx)
+	if err != nil {
+		return err
+	}
+	def, err := r.Definition.compile()
+	if err != nil {
+		return err
+	}
+	if change == nil {
+		return fmt.Errorf("flow: %w", &mesh.FieldError{Field: "change", Reason: "is nil: pass a function that changes the data"})
+	}
+	row, err := t.Lock(ctx, def.Name, id)
+	if err == nil {
+		err = checkTenant(&row.Flow, r.tenant(ctx))
+	}
+	if err != nil {
+		return err
+	}
+	ctx = outboxaccess.Private.Advised(ctx, r.Outbox)
+	result, err := flowstate.Update(r.Definition.advised(ctx, *def), row.Flow, row.Now, func(stored json.RawMessage) (json.RawMessage, error) {
+		data, value, err := changeData(stored, change)
+		if err != nil {
+			return nil, err
+		}
+		warnOfLoss(ctx, def.Name, value)
+		_, err = decodeData[S](data) // every later step reads it back
+		return data, err
+	})
+	if err != nil {
+		return fmt.Errorf("flow: update %s %.80q: %w", def.Name, id, err)
+	}
+	return t.Save(ctx, row, result)
+}
+
+// Get reads a flow, or returns [ErrNotFound] or [ErrNewerData]. The data of an erased flow is the zero value.
 func (r Runner[S, Tx]) Get(ctx context.Context, id string) (f Flow[S], err error) {
 	err = r.Outbox.InTx(sibling.OwnTransaction(ctx), func(ctx context.Context, tx Tx) error {
 		f, err = r.GetTx(ctx, tx, id)
@@ -180,7 +223,8 @@ func get[S any](ctx context.Context, db anydriver.Querier, schema outbox.Schema,
 	if err != nil {
 		return f, err
 	}
-	if row.Data, _, err = def.readIn(ctx, row.Data, row.Blank); err == nil {
+	reader := def.advised(ctx, flowstate.Definition{DataVersion: def.Version, Upgrade: def.upgrade}) // Get needs no steps
+	if err = reader.ReadData(&row.Flow); err == nil {
 		f, err = view[S](&row.Flow)
 	}
 	if err != nil {

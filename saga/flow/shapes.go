@@ -10,17 +10,22 @@ import (
 
 // shapes returns the payloads that the flow's steps read and write, and the shape of its data. They replace the reader
 // that the subscription's raw handler would report.
-func (d Definition[S]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
+func (h *handler[S, Tx]) shapes([]shape.Reader) (readers []shape.Reader, writers []shape.Writer) {
 	var steps []shape.Step
-	def, _ := d.compile() // it has compiled before
+	d := h.Definition
 	for i, step := range d.Steps {
-		steps = append(steps, outline(def.Steps[i]))
+		steps = append(steps, outline(h.def.Steps[i]))
 		r, w := step.shapes(flowstate.Consumer(d.Name))
 		readers = append(readers, r...)
 		writers = append(writers, w...)
 	}
-	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S](), Steps: &steps}
-	if d.Convert != nil {
+	if h.Late == nil {
+		for i, r := range readers {
+			readers[i] = r.WithoutLate()
+		}
+	}
+	data := shape.Reader{Type: shape.FlowData, Consumer: flowstate.Consumer(d.Name), Shape: dataShape[S](), Steps: &steps, DataVersion: d.Version}
+	if d.Upgrade != nil || d.Convert != nil {
 		data.Unknown = shape.Upcast
 	}
 	return append(readers, data), writers
@@ -49,21 +54,21 @@ func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shap
 	return readers, writers
 }
 
-// shapes returns a reader for each awaited event. An event without Apply and Check is never decoded, so its reader
-// ignores the payload.
+// shapes returns a reader for each awaited event. Without Apply and Check, only the runner's Late may decode it.
 func (s AwaitStep[S, T]) shapes(consumer string) ([]shape.Reader, []shape.Writer) {
 	r := shape.Reader{Type: s.topic.Type, Consumer: consumer, From: shape.FromNow}
-	switch {
-	case s.event.Apply == nil && s.event.Refuses == nil:
-		// Release 0.3 does not know Ignores, so give it an empty shape instead.
-		r.Ignores = true
-		r.Shape = shape.OfReader(reflect.TypeFor[None]())
-	case s.topic.Codec != nil:
-		w, _ := meshaccess.Private.TopicShape(s.topic)
-		r.Unknown = shape.Codec
-		r.ContentType = w.ContentType
-	default:
+	r.Ignores = s.event.Apply == nil && s.event.Refuses == nil
+	r.Late = r.Ignores
+	if s.topic.Codec == nil {
 		r.Shape = shape.OfReader(reflect.TypeFor[T]())
+	} else {
+		w, _ := meshaccess.Private.TopicShape(s.topic)
+		r.ContentType = w.ContentType
+		r.Unknown = shape.Codec
+	}
+	if r.Ignores && r.Unknown != "" { // an unknown shape would change the verdict on a dropped type
+		r.Unknown = ""
+		r.Shape = shape.OfReader(reflect.TypeFor[None]())
 	}
 	readers := []shape.Reader{r}
 	for _, other := range s.or {

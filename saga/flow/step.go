@@ -59,8 +59,9 @@ func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 // included.
 func (s AskStep[S, Q, R]) Within(d time.Duration) AskStep[S, Q, R] { s.def.Within = d; return s }
 
-// Until takes the step's deadline from the flow's data, when the step begins. If fn returns the zero time, Within applies.
-// If the time has passed, the request is not sent. After [NoReturn] it is sent, and the flow is dead until the reply comes.
+// Until takes the step's deadline from the flow's data, when the step begins and at each [Runner.Update]. If fn returns
+// the zero time, Within applies. If the time has passed when the step begins, the request is not sent. After [NoReturn] it
+// is sent, and the flow is dead until the reply comes.
 func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 	s.def.Until = ofData(fn)
 	return s

@@ -30,7 +30,7 @@ func (r Runner[S, Tx]) Subscription() mesh.Subscription {
 		return sub.Invalid(err)
 	}
 	sub = sub.Invalid(checkSchema(r.Outbox, d.Schema)).Invalid(h.adoptCallbacks())
-	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverDeadLetter), d.shapes)
+	sub = meshaccess.Private.WithShapes(meshaccess.Private.Around(sub, neverDeadLetter), h.shapes)
 	sub.Title = "Runs the flows of " + d.Name
 	h.def.HasLate = r.Late != nil
 	for _, s := range h.def.Steps {

@@ -51,11 +51,11 @@ func (f *Flows[S]) Start(id string, data S) {
 const (
 	stalledFlows = `from {{schema}}.flow where definition = $1 and problem is not null and state in ('running', 'undoing')`
 	skipPauses   = `with skipped as (update {{schema}}.scheduled set not_before = now() where id in (select timer_id ` + stalledFlows + `))
-		select count(*) ` + stalledFlows
+		select count(*) ` + stalledFlows + ` and problem <> '` + flowstate.NewerData + `'`
 )
 
-// Settle settles the events, until each flow waits for an answer, has finished or is dead. A flow whose code fails is
-// tried again without a pause. To let deadlines pass, call [outboxtest.Env.Advance] first.
+// Settle settles the events, until each flow waits for an answer or newer code, has finished or is dead. A flow whose code
+// fails is tried again without a pause. To let deadlines pass, call [outboxtest.Env.Advance] first.
 func (f *Flows[S]) Settle() {
 	f.tb.Helper()
 	// One clear round is not enough: a pause may end by itself just before the count.

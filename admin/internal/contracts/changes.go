@@ -101,6 +101,7 @@ func (c *check) mayGetHistory(r shape.Reader, isNew bool) bool {
 }
 
 func (c *check) compareWithWriter(ch *change, w writer) {
+	c.warnOfLate(ch.Reader, func(late shape.Reader) shape.Result { return shape.Compare(w.Writer, late) })
 	for _, f := range shape.Compare(w.Writer, ch.Reader) {
 		switch {
 		case f.Reason == ch.Unknown: // checkTriable says this once, for all writers

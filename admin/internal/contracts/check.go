@@ -136,7 +136,7 @@ func (c *check) result() client.ContractCheck {
 		return cmp.Or(cmp.Compare(a.Verdict, b.Verdict), cmp.Compare(a.Detail, b.Detail), cmp.Compare(a.Consumer, b.Consumer), cmp.Compare(a.Outbox, b.Outbox))
 	}
 	out := c.out
-	for _, list := range []*[]client.ContractFinding{&out.Findings, &out.History, &out.Existing} {
+	for _, list := range []*[]client.ContractFinding{&out.Findings, &out.History, &out.Existing, &out.Warnings} {
 		slices.SortStableFunc(*list, order) // "breaks" sorts before "cannot_tell"
 		*list = slices.CompactFunc(*list, func(a, b client.ContractFinding) bool { return order(a, b) == 0 && a.Handled == b.Handled })
 	}

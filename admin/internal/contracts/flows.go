@@ -47,21 +47,12 @@ func (h *Handlers) tryOpenFlows(ctx context.Context, data shape.Reader, result *
 		return err
 	}
 	t := trial{reader: data, hidden: h.HiddenFrom(actor)}
-	converts := data.Unknown == shape.Upcast
-	data.Unknown = ""
 	steps := shape.Reader{Type: flowSteps, Consumer: data.Consumer, Subscription: data.Subscription}
 	tried := 0
 	err := h.Flows().EachOpenFlow(ctx, strings.TrimPrefix(data.Consumer, flowstate.Consumer("")), maxFlows, func(f *flowstate.Flow) {
 		tried++
 		stored, _ := t.hide(f.Data)
-		found := slices.DeleteFunc(shape.Try(data, stored), func(f shape.Finding) bool { return f.Kind != shape.Mismatch })
-		if renamed := shape.DriftOf(data.Shape, f.Data).Renamed(f.Blank); renamed != "" {
-			found = append(found, shape.Finding{Verdict: shape.Breaks, Reason: renamed})
-		}
-		if converts {
-			found = doubted(found, ", and leaves that to its Convert")
-		}
-		t.findings.add(t.reader, f.ID, found, false)
+		t.findings.add(t.reader, f.ID, tryData(data, f, stored), false)
 		if data.Steps != nil {
 			t.findings.add(steps, f.ID, trySteps(*data.Steps, f), false)
 		}
@@ -73,6 +64,45 @@ func (h *Handlers) tryOpenFlows(ctx context.Context, data shape.Reader, result *
 	result.Waiting += tried
 	result.Findings = append(result.Findings, t.findings.list...)
 	return err
+}
+
+// tryData returns the reasons why a definition may not read an open flow's data. visible is that data without hidden values.
+func tryData(data shape.Reader, f *flowstate.Flow, visible []byte) shape.Result {
+	converts := data.Unknown == shape.Upcast
+	data.Unknown = ""
+	breaks := func(format string, args ...any) shape.Result {
+		return shape.Result{{Verdict: shape.Breaks, Reason: fmt.Sprintf(format, args...)}}
+	}
+	switch {
+	case f.DataVersion > data.DataVersion:
+		return breaks("has version %d, so flows of version %d would wait for newer code", data.DataVersion, f.DataVersion)
+	case f.DataVersion < data.DataVersion && !converts:
+		return breaks("has no Upgrade from version %d to %d, so they would stall", f.DataVersion, data.DataVersion)
+	case f.DataVersion < data.DataVersion:
+		return nil
+	}
+	found := slices.DeleteFunc(shape.Try(data, visible), func(f shape.Finding) bool { return f.Kind != shape.Mismatch })
+	switch renamed := shape.DriftOf(data.Shape, f.Data).Renamed(f.Blank); {
+	case renamed == "":
+	case data.DataVersion > 0: // the flow would go on, which is right if one field was removed and another added
+		found = append(found, doubted(breaks("%s", renamed), ": if that field was renamed, raise the Version")...)
+	default:
+		found = append(found, breaks("%s", renamed)...)
+	}
+	if converts && data.DataVersion == 0 {
+		return doubted(found, ", and leaves that to its Convert")
+	}
+	return found
+}
+
+// warnOfLate adds a warning for each break of a reader that matters only if a flow's Late decodes the event.
+func (c *check) warnOfLate(r shape.Reader, judge func(shape.Reader) shape.Result) {
+	if !r.Late {
+		return
+	}
+	for _, f := range doubted(judge(r.OfLate()).Breaks(), ", if its Late decodes the event") {
+		c.out.Warnings = append(c.out.Warnings, findingOf(r, f))
+	}
 }
 
 // trySteps returns a break for each step that an open flow needs, and the definition lacks.

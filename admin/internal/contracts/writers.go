@@ -53,6 +53,7 @@ func (c *check) checkWriter(w shape.Writer) {
 		if w.Reaches(r.Reader) {
 			reached = append(reached, r.Reader)
 			c.addUnlessExisting(w, r.Reader, func(w shape.Writer) shape.Result { return shape.CompareChange(shape.Writer{}, w, r.Reader) })
+			c.warnOfLate(r.Reader, func(late shape.Reader) shape.Result { return shape.CompareChange(shape.Writer{}, w, late) })
 		}
 	}
 	c.out.Readers += len(reached)

@@ -33,6 +33,8 @@ func waitsFor(f *flowstate.Flow) string {
 	switch {
 	case f.State == flowstate.Dead:
 		return "an operator"
+	case f.Problem == flowstate.NewerData:
+		return "newer code"
 	case s.Status != flowstate.StepWaiting && s.Status != flowstate.StepUndoing:
 		return "consumer " + flowstate.Consumer(f.Definition)
 	case s.Kind == flowstate.KindSleep:
@@ -110,6 +112,11 @@ func Describe(e flowstate.Entry) string {
 		phrase = "the undo of " + e.Step + " was requested"
 	case flowstate.EntryUndoDone:
 		phrase = e.Step + " was undone"
+		if e.Text == flowstate.NoRequestRecorded {
+			phrase = "the undo of " + e.Step + " found nothing to undo"
+		}
+	case flowstate.EntryUpdated:
+		phrase = "the service changed the flow's data"
 	case flowstate.EntryNotNeeded:
 		phrase = e.Step + " was not needed"
 	case flowstate.EntrySleeping:

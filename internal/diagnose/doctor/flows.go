@@ -57,8 +57,11 @@ func flowFinding(g flowstore.Group) Finding {
 		found += ": something has happened that their result does not account for"
 		advice = "settle what each flow's error names, then resolve it"
 	case first.Problem == flowstate.DataChanged:
-		found += ": a field of their data may have been renamed"
-		advice = "give the definition a Convert that keeps the stored fields, or go back to the earlier type; then retry the flows"
+		found += ": their data does not fit its type, or a field may have been renamed"
+		advice = "give the definition a Version and an Upgrade, correct its Upgrade or Convert, or go back to the earlier type; then retry the flows"
+	case first.Problem == flowstate.NewerData:
+		found += ": newer code has stored their data"
+		advice = fmt.Sprintf("deploy a definition whose Version is at least %d: the flows wait for it", first.DataVersion)
 	case first.Problem == flowstate.UnknownStep:
 		found += ": no process knows step " + first.Step()
 		advice = "run a process whose definition has the step, or undo the flows"

@@ -111,7 +111,9 @@ func (t *transition) erase() {
 		s.Digest = 0
 	}
 	for i := range t.History {
-		t.History[i].Text = ""
+		if e := &t.History[i]; e.Text != NoRequestRecorded {
+			e.Text = ""
+		}
 	}
 	if t.Cause != nil {
 		t.Cause = &Cause{Kind: t.Cause.Kind, Step: t.Cause.Step}

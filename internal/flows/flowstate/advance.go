@@ -35,32 +35,6 @@ func (t *transition) advance() {
 	}
 }
 
-// readData converts the flow's data to the definition's type, and reports whether that worked. If not, it stalls the
-// flow.
-func (t *transition) readData() bool {
-	if t.read || t.def.Read == nil {
-		return true
-	}
-	data, blank, err := t.def.Read(t.Data, t.Blank)
-	if err != nil {
-		t.stall(DataChanged, err.Error())
-		return false
-	}
-	if t.def.Converts && string(data) != string(t.Data) {
-		t.Format = 1
-	}
-	t.Data = data
-	t.Blank = blank
-	t.read = true
-	return true
-}
-
-func (t *transition) noteBlank() {
-	if t.def.Blank != nil {
-		t.Blank = t.def.Blank(t.Data, t.Blank)
-	}
-}
-
 // runStep begins a step or applies its answer, and reports whether the flow can move on at once.
 func (t *transition) runStep(i int) (goOn bool) {
 	s := &t.Steps[i]
@@ -175,17 +149,8 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 
 func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 	s := &t.Steps[i]
-	if def.Until != nil {
-		if s.Until, err = def.Until(t.Data); err != nil {
-			return err
-		}
-		if s.Until.After(t.m.Now.AddDate(10, 0, 0)) {
-			s.Until = time.Time{}
-			return errors.New("the function of Until must return a time within 10 years")
-		}
-		if !s.Until.IsZero() { // JSON cannot hold every early time
-			s.Until = slices.MaxFunc([]time.Time{s.Until, time.Unix(0, 0)}, time.Time.Compare).UTC()
-		}
+	if s.Until, err = t.until(def); err != nil {
+		return err
 	}
 	s.StartedAt = t.m.Now
 	s.Within = def.Within
@@ -209,6 +174,21 @@ func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
 		t.DueAt = t.m.Now
 	}
 	return nil
+}
+
+// until returns the deadline that a step takes from the flow's data, or the zero time.
+func (t *transition) until(def *StepDefinition) (time.Time, error) {
+	if def.Until == nil {
+		return time.Time{}, nil
+	}
+	until, err := def.Until(t.Data)
+	switch {
+	case err != nil, until.IsZero():
+		return time.Time{}, err
+	case until.After(t.m.Now.AddDate(10, 0, 0)):
+		return time.Time{}, errors.New("the function of Until must return a time within 10 years")
+	}
+	return slices.MaxFunc([]time.Time{until, time.Unix(0, 0)}, time.Time.Compare).UTC(), nil // JSON cannot hold every early time
 }
 
 // ask puts a step into the waiting status and sets its deadline. If the step has a request, ask also sends it.

@@ -130,15 +130,19 @@ func (t *transition) handleUndoReply() {
 		t.noteFirstOfType(s)
 	default:
 		replied := slices.ContainsFunc(t.History, func(e Entry) bool { return e.Kind == EntryReplied && e.Step == s.Name })
-		if replied && string(t.m.Answer.Payload) == UndoneWithoutRequest {
+		foundNothing := string(t.m.Answer.Payload) == UndoneWithoutRequest
+		if replied && foundNothing {
 			t.addLooseEnd(LooseEnd{Step: s.Name, Mismatch: fmt.Sprintf("step %s had succeeded, but consumer %s has no record of it, and has undone nothing: "+
 				"check its effect, and that the undo uses the request's database", s.Name, s.To.Consumer)})
 		}
-		if string(t.m.Answer.Payload) != UndoneWithoutRequest {
+		entry := Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID}
+		if foundNothing {
+			entry.Text = NoRequestRecorded
+		} else {
 			t.flagRenamedField(s)
 		}
 		s.Status = StepUndone
-		t.log(Entry{Kind: EntryUndoDone, Step: s.Name, EventID: t.m.EventID})
+		t.log(entry)
 		t.advance()
 	}
 }
@@ -150,11 +154,7 @@ func (t *transition) flagRenamedField(s *Step) {
 	if def == nil || def.Renamed == nil {
 		return
 	}
-	data := t.Data
-	if t.def.Read != nil {
-		data, _, _ = t.def.Read(data, t.Blank)
-	}
-	current, _ := def.Request(data) // the check also works without it
+	current, _ := def.Request(t.peekData()) // the check also works without it
 	if renamed := def.Renamed(s.Request, current); renamed != "" {
 		t.addLooseEnd(LooseEnd{Step: s.Name, Key: "renamed " + s.Name, Mismatch: fmt.Sprintf("step %s was undone with its old payload, but the request's type %s: "+
 			"check whether consumer %s has read an empty value", s.Name, renamed, s.To.Consumer)})

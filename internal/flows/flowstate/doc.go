@@ -22,7 +22,7 @@
 //
 // A flow stalls if the process does not know its step, cannot read its data, or if a function of the application fails.
 // A stalled flow keeps the answers that it has received, and tries again when its timer fires. After MaxAttempts it is
-// dead.
+// dead, unless it only waits for the code that knows its data's version.
 //
 // A flow stores the names of all its steps when it starts, so a deploy cannot change their order. It stores each
 // request together with its undo when it sends the request, so undoing needs no definition.

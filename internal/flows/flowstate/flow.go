@@ -28,11 +28,12 @@ func States() []State { return []State{Running, Undoing, Done, Undone, Dead, Res
 func (s State) Finished() bool { return s == Done || s == Undone || s == Resolved }
 
 // Problems say why a flow is stalled, dead or flagged. UnknownStep, CodeFailed and DataChanged first stall a flow,
-// which dies after MaxAttempts.
+// which dies after MaxAttempts. NewerData stalls it for as long as it takes.
 const (
 	UnknownStep  = "unknown_step"   // no process knows the step
 	CodeFailed   = "code_failed"    // a function of the definition or its runner fails
-	DataChanged  = "data_changed"   // the stored data has other fields than the definition's type
+	DataChanged  = "data_changed"   // the stored data does not fit the definition's type, and cannot be converted
+	NewerData    = "newer_data"     // the stored data has a higher version than the definition
 	UndoTimedOut = "undo_timed_out" // an undo got no reply
 	UndoRefused  = "undo_refused"
 	UndoTooOld   = "undo_too_old" // the participant's barrier may have forgotten the request
@@ -50,6 +51,8 @@ type Flow struct {
 	Format int `json:"format,omitempty"`
 	// Revision is 1 once the flow uses a feature that release 0.4 lacks. It must directly follow Format, for the same reason.
 	Revision int `json:"revision,omitempty"`
+	// DataVersion is the version of Data, which release 0.5 does not know. It must directly follow Revision.
+	DataVersion int `json:"dataVersion,omitempty"`
 
 	ID          string          `json:"-"` // a UUID
 	Definition  string          `json:"-"`
@@ -278,6 +281,9 @@ type Entry struct {
 	Actor   string    `json:"actor,omitempty"`   // the operator
 }
 
+// NoRequestRecorded is the text of an [EntryUndoDone] whose undo found nothing to undo.
+const NoRequestRecorded = "its participant has no record of the request"
+
 // The kinds of entries. The last three record messages that did not move the flow.
 const (
 	EntryStarted   = "started"
@@ -291,6 +297,7 @@ const (
 	EntryUndoAsked = "undo_asked"
 	EntryUndoDone  = "undo_replied"
 	EntryStalled   = "stalled"
+	EntryUpdated   = "updated" // the service has changed the data
 	EntryErased    = "erased"
 	EntryNotNeeded = "not_needed"
 	EntrySleeping  = "sleeping"

@@ -63,6 +63,10 @@ type Definition struct {
 	Retention, BarrierRetention time.Duration
 	// Inspect sees the data that a step's Apply has made, as a Go value. It is optional.
 	Inspect func(step string, data any)
+	// DataVersion is the version of the definition's type. If it is not 0, Upgrade replaces Read and Blank.
+	DataVersion int
+	// Upgrade converts stored data of DataVersion or an earlier one to the form of the definition's type.
+	Upgrade func(from int, data json.RawMessage) (json.RawMessage, error)
 	// Read converts stored data to the form of the definition's type, and returns it with the new value of
 	// [Flow.Blank]. It fails if a field may have been renamed. It is optional.
 	Read func(data json.RawMessage, blank []string) (json.RawMessage, []string, error)
@@ -222,6 +226,7 @@ type Result struct {
 	Flow    Flow
 	Changed bool       // store Flow
 	Purge   bool       // delete the row
+	Stalled bool       // the flow has begun to stall
 	Call    State      // Done or Undone: call the definition's function of that name
 	Late    []LooseEnd // then call the runner's Late for each
 	Send    []Send

@@ -68,7 +68,7 @@ func (t *transition) mayOweEvent(s *Step) bool {
 	if e == nil || e.Refuses == nil {
 		return true
 	}
-	refuses, _, err := e.Refuses(t.Data, *t.answer())
+	refuses, _, err := e.Refuses(t.peekData(), *t.answer())
 	return !refuses || err != nil
 }
 

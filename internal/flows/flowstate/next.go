@@ -25,6 +25,7 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.State = Running
 	f.StartedAt = now
 	f.Version = 1
+	f.DataVersion = def.DataVersion
 	f.GuardsNames = true
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
@@ -100,6 +101,7 @@ type transition struct {
 	m        Message
 	starting bool
 	read     bool // Data is known to fit the definition's type
+	stalled  bool
 	call     State
 	late     []LooseEnd
 	send     []Send
@@ -114,10 +116,13 @@ func newTransition(def *Definition, f Flow, m Message) *transition {
 }
 
 func (t *transition) result() Result {
+	if t.DataVersion > 0 {
+		t.Revision = 1
+	}
 	if len(t.LooseEnds) > 0 || t.Ended != "" || t.Revision > 0 {
 		t.Format = 1
 	}
-	return Result{Flow: t.Flow, Changed: true, Call: t.call, Late: t.late, Send: t.send}
+	return Result{Flow: t.Flow, Changed: true, Stalled: t.stalled, Call: t.call, Late: t.late, Send: t.send}
 }
 
 func (t *transition) handleTimer() {
@@ -148,14 +153,19 @@ func (t *transition) wait(d time.Duration) {
 	t.setTimer(d)
 }
 
-// stall schedules another attempt after 1 s, 2 s, 4 s and so on, or gives up.
+// stall schedules another attempt after 1 s, 2 s, 4 s and so on, or gives up. The wait for newer code is no failure, so
+// it never gives up on that, and counts its attempts apart.
 func (t *transition) stall(problem, text string) {
+	if (problem == NewerData) != (t.Problem == NewerData) {
+		t.Attempts = 0
+	}
 	t.Attempts++
-	if t.Attempts >= t.def.MaxAttempts {
+	t.stalled = t.Attempts == 1
+	if t.Attempts >= t.def.MaxAttempts && problem != NewerData {
 		t.die(problem, text)
 		return
 	}
-	if t.Attempts == 1 {
+	if t.stalled {
 		t.log(Entry{Kind: EntryStalled, Step: t.Step(), Text: text})
 	}
 	t.Problem = problem

@@ -54,6 +54,7 @@ type Reader struct {
 	RefuseUnknown bool   `json:"refuseUnknown,omitempty"`
 	RequireFields bool   `json:"requireFields,omitempty"`
 	Ignores       bool   `json:"ignoresPayload,omitempty"` // it never decodes the payload, whatever Shape says
+	Late          bool   `json:"lateMayRead,omitempty"`    // with Ignores: but a flow's Late may decode it as Shape
 	ContentType   string `json:"contentType,omitempty"`    // set if a codec reads only this content type
 	From          string `json:"from,omitempty"`           // a From constant; empty in files of release 0.3
 	Reset         bool   `json:"reset,omitempty"`          // its consumer has OnReset; not in files of release 0.4, nor in the hash
@@ -61,6 +62,28 @@ type Reader struct {
 	Shape         Shape  `json:"schema,omitzero"`
 	// Steps is set for [FlowData], except in files of release 0.4. The pointer keeps a Reader comparable.
 	Steps *[]Step `json:"steps,omitempty"`
+	// DataVersion is the Version of the flow's definition, for [FlowData].
+	DataVersion int `json:"dataVersion,omitempty"`
+}
+
+// OfLate returns the reader that a flow's Late would be, if it decodes the payload.
+func (r Reader) OfLate() Reader {
+	r.Ignores = false
+	r.Late = false
+	if r.ContentType != "" {
+		r.Unknown = Codec
+	}
+	return r
+}
+
+// WithoutLate returns the reader of a flow that has no Late.
+func (r Reader) WithoutLate() Reader {
+	if r.Late {
+		r.Late = false
+		r.ContentType = ""
+		r.Shape = OfReader(reflect.TypeFor[struct{}]()) // release 0.3 does not know Ignores
+	}
+	return r
 }
 
 // A Step has the parts of a flow's step by which an open flow finds it in the definition.
@@ -114,7 +137,7 @@ type File struct {
 	Writers []Writer `json:"writers"`
 	Readers []Reader `json:"readers"`
 	// Flows has a reader of the type FlowData for each flow definition. Its Unknown is Upcast if the definition
-	// converts old data.
+	// has an Upgrade or a Convert.
 	Flows []Reader `json:"flows,omitempty"`
 }
 
@@ -149,9 +172,18 @@ func (f File) Encode() []byte {
 	return append(data, '\n')
 }
 
+// AsOfRelease05 returns the file as release 0.5 would have written it, without what Late may read.
+func (f File) AsOfRelease05() File {
+	f.Readers = slices.Clone(f.Readers)
+	for i, r := range f.Readers {
+		f.Readers[i] = r.WithoutLate()
+	}
+	return f
+}
+
 // AsOfRelease04 returns the file as release 0.4 would have written it, without resets and the steps of flows.
 func (f File) AsOfRelease04() File {
-	f.Readers = slices.Clone(f.Readers)
+	f = f.AsOfRelease05()
 	for i := range f.Readers {
 		f.Readers[i].Reset = false
 	}
@@ -164,8 +196,8 @@ func (f File) AsOfRelease04() File {
 
 // AsOfRelease03 returns the file as release 0.3 would have written it, without the fields that were added later.
 func (f File) AsOfRelease03() File {
+	f = f.AsOfRelease05()
 	f.Flows = nil
-	f.Readers = slices.Clone(f.Readers)
 	for i := range f.Readers {
 		r := &f.Readers[i]
 		r.Ignores = false

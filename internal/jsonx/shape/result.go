@@ -52,6 +52,11 @@ func (r Result) Verdict() Verdict {
 	return Safe
 }
 
+// Breaks returns the findings that are certain.
+func (r Result) Breaks() Result {
+	return slices.DeleteFunc(slices.Clone(r), func(f Finding) bool { return f.Verdict != Breaks })
+}
+
 func (r *Result) add(kind Kind, path, format string, args ...any) {
 	f := Finding{Breaks, kind, path, fmt.Sprintf(format, args...)}
 	if kind == Opaque {

@@ -48,6 +48,10 @@ create trigger flow_revision before update on {{schema}}.flow for each row
     when (old.progress::text like '{"format":1,"revision":%' and new.progress::text not like '{"format":1,"revision":%'
         or new.history::text like '%"kind":"foreign","text":"flow.skipped"%')
     execute function {{schema}}.flow_refuse_old_format();
+-- Release 0.5 would read the data of any version as its own.
+create trigger flow_data_version before update on {{schema}}.flow for each row
+    when (old.progress::text like '{"format":1,"revision":1,"dataVersion":%' and new.progress::text not like '{"format":1,"revision":1,"dataVersion":%')
+    execute function {{schema}}.flow_refuse_old_format();
 
 -- An awaited event that finds no flow is scheduled again, as flow.kept. The transaction that starts the flow makes it due as it
 -- commits, and so does the one that keeps the event if it finds the flow by then. The lock makes one of them see the other.

@@ -29,7 +29,7 @@ readers are compared with the writers of pushed files, and tried on every payloa
 Nothing is changed, and no value is printed.
 
 The command fails if a reader would break. Whatever lacks evidence is listed as "cannot tell",
-and fails it only with --strict.`,
+and fails it only with --strict. Warnings never fail it.`,
 		Example: "  jetmesh contracts check contracts.json   # before the deploy\n  jetmesh contracts push contracts.json    # after it"}
 	base := cmd.Flags().String("base", "", "contracts `file` of the deployed version; breaks that its writers cause too do not fail the check")
 	strict := cmd.Flags().Bool("strict", false, `fail on "cannot tell" too`)
@@ -107,6 +107,7 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 	}
 	section("Breaks:", check.Findings[:breaks])
 	section("Cannot tell:", check.Findings[breaks:])
+	section("Warnings:", check.Warnings)
 	section("Broken already by the base:", check.Existing)
 	section("History, which matters only to a replay or a rebuild:", check.History)
 	summary := fmt.Sprintf("Compared %s with %s, and tried %s on %s.", operate.Count(check.Writers, "writer", "writers"),
@@ -114,6 +115,8 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 		operate.Count(check.Payloads, "stored payload", "stored payloads"))
 	switch {
 	case check.Verdict != client.ContractSafe:
+	case len(check.Warnings) > 0:
+		summary = "No certain breaks, but read the warnings. " + summary
 	case len(check.Existing) > 0:
 		summary = "No new breaks. " + summary
 	default:
