@@ -20,6 +20,7 @@ func startFlow(w *world, l line) bool {
 	r, state := &flowRecord{mark: l.target(), order: cmp.Or(l.arg("order"), "1"), script: l.arg("script"), began: time.Now()}, stateOf[flowState](w)
 	lag, _ := time.ParseDuration(l.arg("lag")) // of the handler that starts the flow
 	r.caused = r.began.Add(-lag)
+	r.napEnds = r.began.Add(nap)
 	r.reusesID = slices.ContainsFunc(state.flows, func(earlier *flowRecord) bool { return earlier.order == r.order })
 	version := w.settings
 	if l.arg("by") == "canary" {
@@ -27,16 +28,19 @@ func startFlow(w *world, l line) bool {
 	}
 	r.steps = version["steps"]
 	state.flows = append(state.flows, r)
-	exists, data := false, shipment{Mark: r.mark, Script: r.script, Began: r.began, Cents: price}
+	exists, data := false, shipment{Mark: r.mark, Script: r.script, Card: l.arg("card"), Began: r.began, Cents: price}
 	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
 		ctx = mesh.WithTraceID(ctx, r.mark)
 		if lag > 0 {
 			ctx = lineage.Handling(ctx, lineage.Cause{}, lineage.Origin{ID: r.mark, Age: time.Since(r.caused)})
 		}
-		if version["field"] != "cents" {
-			err = shipping[renamed](w.databases[0].pool, version).Start(ctx, tx, r.order, renamed(data))
-		} else {
-			err = shipping[shipment](w.databases[0].pool, version).Start(ctx, tx, r.order, data)
+		switch pool := w.databases[0].pool; version["field"] {
+		case "cents":
+			err = shipping[shipment](pool, version).Start(ctx, tx, r.order, data)
+		case "mills":
+			err = shipping[mills](pool, version).Start(ctx, tx, r.order, inMills(data))
+		default:
+			err = shipping[renamed](pool, version).Start(ctx, tx, r.order, renamed(data))
 		}
 		exists = errors.Is(err, flow.ErrExists)
 		if exists {
@@ -78,6 +82,31 @@ func cancelFlow(w *world, l line) bool {
 		}
 	})
 	return mark != ""
+}
+
+// extendNap is a customer who wants the parcel later. That may reach a later flow of the same order.
+func extendNap(w *world, l line) bool {
+	state := stateOf[flowState](w)
+	i := slices.IndexFunc(state.flows, func(r *flowRecord) bool { return r.mark == l.target() })
+	if i < 0 || w.settings["field"] != "cents" {
+		return false
+	}
+	runner, order := shipping[shipment](w.databases[0].pool, w.settings), state.flows[i].order
+	var moved flow.Flow[shipment]
+	w.transact(l, func(ctx context.Context, tx pgx.Tx) (err error) {
+		// A refusal, such as of a flow that has ended, leaves the transaction usable.
+		if runner.Update(ctx, tx, order, func(s *shipment) { s.Began = s.Began.Add(nap) }) == nil {
+			moved, err = runner.GetTx(ctx, tx, order)
+		}
+		return err
+	}, func() {
+		for _, r := range state.flows {
+			if r.mark == moved.Data.Mark && moved.Step != shipped.Type && moved.Step != invoice.Type && moved.Step != "" {
+				r.napEnds = moved.Data.Began.Add(nap)
+			}
+		}
+	})
+	return moved.ID != ""
 }
 
 // mislay publishes that the parcel of an order is lost.

@@ -26,6 +26,7 @@ type flowRecord struct {
 	caused              time.Time // when the event happened whose handler starts it, or else began
 	reusesID            bool      // an earlier flow may have had the parcels since then
 	retried             time.Time
+	napEnds             time.Time
 	cancelled, tooLate  bool // what Cancel has answered
 }
 
@@ -78,6 +79,8 @@ func checkFlows(w *world, f *facts) {
 		case done+undone > 1 || stock != done || money != done*owed || f.balance("invoice", r.mark) != done*invoices:
 			f.expect("books", "flow", "%s was done %d and undone %d times, with the stock %d, the money %d and %d invoices", r.mark, done, undone, stock, money,
 				f.balance("invoice", r.mark))
+		case w.settings["gateway"] == "yes" && stateOf[gateway](w).balance(r.mark) != done*price:
+			f.expect("books", "gateway", "%s was done %d times, and the gateway has kept %d cents", r.mark, done, stateOf[gateway](w).balance(r.mark))
 		case (r.cancelled || r.tooLate) && w.checks("cancel", false, r.mark) && (r.cancelled && done > 0 || r.tooLate && undone > 0):
 			w.fail("cancel", "flow", "%s was done %d times, although Cancel has said that it was too late: %t", r.mark, done, r.tooLate)
 		default:
@@ -108,6 +111,8 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 		return (r.script == "unbilled" || waited) && unrepaired
 	case "data_changed":
 		return f.hasRunOtherThan("field", "cents") && unrepaired
+	case "newer_data":
+		return f.hasRun("field", "mills") && unrepaired
 	case "unknown_step":
 		return mixed && unrepaired
 	case "erased":
@@ -143,7 +148,7 @@ func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 		if w.checks("foreign-event", unclear, r.mark) && !shippedBetween(r.caused, e.At.Add(time.Millisecond)) {
 			w.fail("foreign-event", "flow", "%s was done at %s, but its order has not been shipped since it began", r.mark, w.clock(e.At))
 		}
-		if r.script == "nap" && r.steps == "all" && w.checks("sleep", w.history.has("skew"), r.mark) && e.At.Before(r.began.Add(nap)) {
+		if r.script == "nap" && r.steps == "all" && w.checks("sleep", w.history.has("skew"), r.mark) && e.At.Before(r.napEnds) {
 			w.fail("sleep", "flow", "%s was done at %s, before the end of its sleep", r.mark, w.clock(e.At))
 		}
 	}

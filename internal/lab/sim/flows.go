@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"sync"
@@ -21,17 +22,21 @@ var flows = feature{
 	name: "flows",
 	words: map[string]string{
 		"subscription": "flow-ship depot payments", "consumer": "flow-ship depot payments", "order": "1 2 3",
-		"change":       "steps=all steps=plain field=converted field=amount",
+		"change":       "steps=all steps=plain field=converted field=amount field=mills",
 		"steps-asking": "handler:commit handler:commit handler:outcome handler:ack relay:event relay:commit", "steps-ship": "handler:commit relay:commit relay:event",
 	},
 	settings: map[string]string{
-		"field": "cents", // the name of the amount in the flow's data; "converted" is "amount" with a Convert
-		"steps": "plain all",
-		"late":  "flag call",
+		// field is the name of the amount in the flow's data. "converted" is "amount" with a Convert, and "mills" is "cents"
+		// in another unit, with a Version.
+		"field":   "cents",
+		"steps":   "plain all",
+		"late":    "flag call",
+		"gateway": "no yes", // the flow first charges a card
 	},
 	ops: []op{
-		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},
+		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled} card={|lost|lost|mute|slow|declined} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},
 		{"cancel-flow {mark} tx={tx}", 2, cancelFlow},
+		{"extend-nap {mark} tx={tx}", 1, extendNap},
 		{"mislay {order} in={outbox}", 1, mislay},
 		{"ship {order} of={|||return} in={outbox} tx={tx}", 5, ship},
 		{"answer {mark} with={reply|refusal}", 3, answerLater},
@@ -45,17 +50,20 @@ var flows = feature{
 		{"restore-payments {mark}", 1, restorePayments},
 		{"rename-field", 1, func(w *world, _ line) bool { return w.deploy("field", "amount") }},
 		{"convert-field", 1, func(w *world, _ line) bool { return w.deploy("field", "converted") }},
+		{"upgrade-field", 1, func(w *world, _ line) bool { return w.deploy("field", "mills") }},
 	},
 	situations: []situation{
 		{name: "asking", lines: "flow {new} order={order} script=later; until {mark} paid"},
 		{name: "awaiting", lines: "flow {new} order={order} script={||nap|unbilled} by={|canary}; until {mark} paid; wait 300ms"},
 		{name: "undoing", lines: "flow {new} order={order} script={keep|keep|}; until {mark} paid; cancel-flow {mark}; wait {10ms|300ms}"},
+		{name: "charging", lines: "flow {new} order={order} card={lost|mute|slow}; wait {300ms|3s}"},
 		{name: "unheard", lines: "pause flow-ship; wait 2s; flow {new} order={order}; wait 1s; ...; resume flow-ship"},
 		{name: "shipped", lines: "ship {order} in={outbox}; wait {1s|3s|11s}; flow {new} order={order} lag={||5s|90s}"},
 	},
 	next: map[string]string{
-		"asking": "ship ship answer cancel-flow undo-flow", "awaiting": "ship ship mislay cancel-flow undo-flow rebuild-flow restore-payments",
-		"undoing": "ship answer retry-flow", "ship": "ship answer cancel-flow", "unhandled": "shipped shipped asking", "unrelayed": "shipped", "deploying": "asking awaiting awaiting",
+		"asking": "ship ship answer cancel-flow undo-flow", "awaiting": "ship ship mislay cancel-flow undo-flow rebuild-flow restore-payments extend-nap",
+		"charging": "cancel-flow cancel-flow undo-flow ship",
+		"undoing":  "ship answer retry-flow", "ship": "ship answer cancel-flow", "unhandled": "shipped shipped asking", "unrelayed": "shipped", "deploying": "asking awaiting awaiting",
 	},
 	states: map[string]func(*world, string) bool{"paid": func(w *world, mark string) bool {
 		time.Sleep(90 * time.Millisecond) // it takes a query
@@ -72,16 +80,20 @@ var flows = feature{
 		}
 		pauses.repair(w) // of a rebuild
 		launched := w.observe()
-		if launched.hasRunOtherThan("field", "cents") { // these versions understand all others' flows
+		if launched.hasRun("field", "mills") { // these versions understand all others' flows
+			w.deploy("field", "mills")
+		} else if launched.hasRunOtherThan("field", "cents") {
 			w.deploy("field", "converted")
 		}
 		if launched.hasRunOtherThan("steps", "plain") {
 			w.deploy("steps", "all")
 		}
 		api := w.admin(w.databases[0])
-		list, _ := all(api.Flows(call(), client.ListFlowsParams{State: client.FlowsDead})) // the next round tries again
+		list, _ := all(api.Flows(call())) // the next round tries again
 		for _, f := range list {
-			_, _ = api.RetryFlow(call(), f.Id, client.Action{})
+			if f.State == client.FlowDead || f.Problem == "newer_data" {
+				_, _ = api.RetryFlow(call(), f.Id, client.Action{})
+			}
 		}
 	},
 	atRest: checkFlows,
@@ -93,19 +105,37 @@ const (
 	nap        = 20 * time.Second
 )
 
-// shipment is the flow's data. In renamed, a deploy has renamed a field.
+// shipment is the flow's data. In renamed, a deploy has renamed a field. In mills, it has changed that field's unit.
 type (
 	shipment struct {
-		Mark, Script string
-		Began        time.Time
-		Cents        int `json:"cents"`
+		Mark, Script, Card string
+		Began              time.Time
+		Cents              int `json:"cents"`
 	}
 	renamed struct {
-		Mark, Script string
-		Began        time.Time
-		Cents        int `json:"amount"`
+		Mark, Script, Card string
+		Began              time.Time
+		Cents              int `json:"amount"`
 	}
+	mills shipment
+
+	flowData interface{ shipment | renamed | mills }
 )
+
+const millsPerCent = 10
+
+func inCents[S flowData](data S) shipment {
+	s := shipment(data)
+	if _, ok := any(data).(mills); ok {
+		s.Cents /= millsPerCent
+	}
+	return s
+}
+
+func inMills(s shipment) mills {
+	s.Cents *= millsPerCent
+	return mills(s)
+}
 
 var (
 	reserve = flow.Request[shipment, flow.None]{Consumer: "depot", Type: "stock.reserve"}
@@ -118,8 +148,8 @@ var (
 )
 
 // shipping returns the runner of the flow, whose ends leave effects.
-func shipping[S shipment | renamed](pool *pgxpool.Pool, settings map[string]string) flow.Runner[S, pgx.Tx] {
-	request := func(s S) shipment { return shipment(s) }
+func shipping[S flowData](pool *pgxpool.Pool, settings map[string]string) flow.Runner[S, pgx.Tx] {
+	request := inCents[S]
 	r := flow.New(outbox.New(pool), flow.Definition[S]{Name: "ship", AggregateType: "order", MaxAttempts: maxAttempts, Retention: time.Minute, Steps: []flow.Step[S]{
 		flow.Ask(reserve, request).Within(stepWithin).Undo(release).UndoWithin(stepWithin),
 		flow.Ask(collect, request).Within(stepWithin).Undo(refund).UndoWithin(stepWithin),
@@ -135,6 +165,22 @@ func shipping[S shipment | renamed](pool *pgxpool.Pool, settings map[string]stri
 			flow.Await[S](shipped).Or(flow.Await[S](mislaid).Check(refuse)).Within(stepWithin),
 			flow.NoReturn[S](),
 			flow.Ask(invoice, request).Within(stepWithin),
+		}
+	}
+	if settings["gateway"] == "yes" {
+		charging := flow.Ask(chargeCard, request).Within(stepWithin).Undo(refundCard).UndoWithin(stepWithin)
+		r.Definition.Steps = append([]flow.Step[S]{charging}, r.Definition.Steps...)
+	}
+	if settings["field"] == "mills" {
+		r.Definition.Version = 1
+		r.Definition.Upgrade = func(_ int, stored json.RawMessage) (S, error) {
+			var old struct {
+				shipment
+				Amount int `json:"amount"`
+			}
+			err := json.Unmarshal(stored, &old)
+			old.Cents = cmp.Or(old.Amount, old.Cents)
+			return S(inMills(old.shipment)), err
 		}
 	}
 	if settings["field"] == "converted" {
@@ -204,8 +250,14 @@ func flowSubscriptions(w *world, i *instance) []mesh.Subscription {
 			return flow.None{}, book(ctx, tx, "invoice", d.Data, 1)
 		}),
 	}
-	if i.settings["field"] != "cents" {
+	switch i.settings["field"] {
+	case "amount", "converted":
 		subs[0] = shipping[renamed](i.pools[w.databases[0]], i.settings).Subscription()
+	case "mills":
+		subs[0] = shipping[mills](i.pools[w.databases[0]], i.settings).Subscription()
+	}
+	if i.settings["gateway"] == "yes" {
+		subs = append(subs, cardSubscriptions(w, box)...)
 	}
 	for n := range subs[1:] {
 		subs[n+1].MaxAttempts = maxAttempts

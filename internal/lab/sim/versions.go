@@ -68,3 +68,7 @@ func (w *world) settingsOf(p *process) settings {
 func (f *facts) hasRunOtherThan(name, value string) bool {
 	return slices.ContainsFunc(f.launches, func(s serviceStart) bool { return s.settings[name] != value })
 }
+
+func (f *facts) hasRun(name, value string) bool {
+	return slices.ContainsFunc(f.launches, func(s serviceStart) bool { return s.settings[name] == value })
+}
