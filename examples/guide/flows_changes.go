@@ -1,0 +1,45 @@
+package guide
+
+import (
+	"context"
+	"encoding/json"
+	"math"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/flow"
+)
+
+// Arrived says that a customer has come to the appointment.
+var Arrived = mesh.Topic[struct{}]{Type: "customer.arrived", AggregateType: "appointment"}
+
+type Visit struct {
+	At    time.Time
+	Price int64 // in cents; in euros before version 1
+}
+
+var Appointment = flow.Definition[Visit]{
+	Name: "appointment", Version: 1, Upgrade: upgradeVisit,
+	Steps: []flow.Step[Visit]{
+		flow.Ask(CollectPayment, func(v Visit) Payment { return Payment{v.Price} }).Undo(Refund),
+		flow.Await[Visit](Arrived).Until(func(v Visit) time.Time { return v.At }),
+	},
+}
+
+func upgradeVisit(from int, stored json.RawMessage) (Visit, error) {
+	var old struct {
+		At    time.Time
+		Price float64
+	}
+	err := json.Unmarshal(stored, &old)
+	return Visit{At: old.At, Price: int64(math.Round(old.Price * 100))}, err
+}
+
+func MoveAppointment(ctx context.Context, box outbox.Client[pgx.Tx], id string, to time.Time) error {
+	return box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		return flow.New(box, Appointment).Update(ctx, tx, id, func(v *Visit) { v.At = to })
+	})
+}
