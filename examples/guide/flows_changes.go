@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"math"
 	"time"
 
@@ -23,6 +24,7 @@ type Visit struct {
 
 var Appointment = flow.Definition[Visit]{
 	Name: "appointment", Version: 1, Upgrade: upgradeVisit,
+	BarrierRetention: 366 * 24 * time.Hour, // for how long the payment can be refunded
 	Steps: []flow.Step[Visit]{
 		flow.Ask(CollectPayment, func(v Visit) Payment { return Payment{v.Price} }).Undo(Refund),
 		flow.Await[Visit](Arrived).Until(func(v Visit) time.Time { return v.At }),
@@ -30,6 +32,9 @@ var Appointment = flow.Definition[Visit]{
 }
 
 func upgradeVisit(from int, stored json.RawMessage) (Visit, error) {
+	if from != 0 {
+		return Visit{}, fmt.Errorf("no upgrade from version %d", from)
+	}
 	var old struct {
 		At    time.Time
 		Price float64

@@ -11,7 +11,8 @@ import (
 	"jetmesh/saga/flow"
 )
 
-// A Gateway is the client of a payment provider, which charges and refunds at most once for each key.
+// A Gateway is the client of a payment provider, which charges and refunds at most once for each key. Refund must find a
+// charge of any age.
 type Gateway interface {
 	Charge(ctx context.Context, key string, cents int64) (receipt string, err error)
 	Refund(ctx context.Context, key string) error

@@ -194,3 +194,36 @@ func TestFlowGoesOnAfterATwinWasAppendedButNotInserted(t *testing.T) {
 		t.Errorf("stored by 0.5: got %q, want %q", got, stalls)
 	}
 }
+
+func (s *script) update(data string) {
+	result, err := flowstate.Update(s.def, s.flow, time.Now(), func(json.RawMessage) (json.RawMessage, error) { return []byte(data), nil })
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.store(result)
+}
+
+func TestSecondPaymentIsNotDroppedBecauseOfAnUpdate(t *testing.T) {
+	s := startScript(t, await("paid").Check(func(b booking, cents int) error {
+		if cents != b.Cents {
+			return Refused("the wrong amount")
+		}
+		return nil
+	}), await("shipped"))
+	s.play("paid:100 paid:100")
+	s.update(`{"Cents":150}`)
+	if got := s.play("cancel"); got != "undone mismatch" {
+		t.Errorf("got %q, want a flagged flow", got)
+	}
+}
+
+func TestUpdatedFlowRecognizesItsStepBesideAnAppendedTwin(t *testing.T) {
+	now := time.Now()
+	paid := await("paid").Until(func(b booking) time.Time { return now.AddDate(0, 0, b.Cents) })
+	s := startScript(t, paid)
+	s.deploy(paid, await("paid").Named("balance"))
+	s.update(`{"Cents":150}`)
+	if got := s.play("paid:1"); got != "done" {
+		t.Errorf("got %q, want done", got)
+	}
+}

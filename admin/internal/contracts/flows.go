@@ -74,6 +74,8 @@ func tryData(data shape.Reader, f *flowstate.Flow, visible []byte) shape.Result 
 		return shape.Result{{Verdict: shape.Breaks, Reason: fmt.Sprintf(format, args...)}}
 	}
 	switch {
+	case data.Steps != nil && len(*data.Steps) == 0 && f.DataVersion > 0: // the definition is dropped; trySteps says that
+		return nil
 	case f.DataVersion > data.DataVersion:
 		return breaks("has version %d, so flows of version %d would wait for newer code", data.DataVersion, f.DataVersion)
 	case f.DataVersion < data.DataVersion && !converts:

@@ -43,10 +43,7 @@ func (t *transition) runStep(i int) (goOn bool) {
 		t.log(Entry{Kind: EntryNoReturn, Step: s.Name})
 		return true
 	}
-	def, lacks := t.def.match(s)
-	if lacks == "" && !t.mayRun(s, def) {
-		lacks = describeTwin(s)
-	}
+	def, lacks := t.definitionOf(s)
 	if lacks != "" {
 		t.stall(UnknownStep, fmt.Sprintf("definition %s lacks %s: run a process that has it, or undo the flow", t.Definition, lacks))
 		return false

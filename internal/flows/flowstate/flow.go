@@ -71,6 +71,7 @@ type Flow struct {
 	Attempts      int    `json:"attempts,omitempty"` // failed attempts of a stalled flow
 	Omitted       int    `json:"omitted,omitempty"`  // the number of entries left out of History
 	Erased        bool   `json:"erased,omitempty"`
+	Updated       bool   `json:"updated,omitempty"` // [Update] has changed Data
 
 	// Headers are those that travelled to Start. Every request and undo carries them.
 	Headers map[string]string `json:"headers,omitempty"`

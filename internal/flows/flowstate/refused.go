@@ -62,8 +62,11 @@ func (t *transition) refusesUndoneStep(l LooseEnd) bool {
 	return refuses && err == nil
 }
 
-// dataDiffersAt reports whether an Apply lies between a step and the place where the flow has stopped.
+// dataDiffersAt reports whether an update or an Apply may lie between a step and the place where the flow has stopped.
 func (t *transition) dataDiffersAt(step string) bool {
+	if t.Updated {
+		return true
+	}
 	var at, last int
 	for i, s := range t.Steps {
 		if s.Name == step {

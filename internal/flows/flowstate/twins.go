@@ -46,6 +46,30 @@ func (t *transition) mayRun(s *Step, def *StepDefinition) bool {
 	return !def.readsAnswer() || !slices.ContainsFunc(twins, hasDigest) // a digest cannot show what Apply and Check do
 }
 
+// definitionOf is [Definition.match], but does not take a step's twin for the step.
+func (t *transition) definitionOf(s *Step) (def *StepDefinition, lacks string) {
+	def, lacks = t.def.match(s)
+	if lacks == "" && !t.mayRun(s, def) {
+		return nil, describeTwin(s)
+	}
+	return def, lacks
+}
+
+// recognizedSteps returns the unfinished steps that have a digest and may run, with their definitions.
+func (t *transition) recognizedSteps() map[*Step]*StepDefinition {
+	found := map[*Step]*StepDefinition{}
+	for i := range t.Steps {
+		s := &t.Steps[i]
+		if s.Digest == 0 || s.Status == StepDone {
+			continue
+		}
+		if def, lacks := t.definitionOf(s); lacks == "" {
+			found[s] = def
+		}
+	}
+	return found
+}
+
 // noteDigests covers the steps from i on. A step's functions get only the data that the step will have, so it has no
 // digest while an earlier Apply is still to run.
 func (t *transition) noteDigests(i int) {

@@ -21,13 +21,17 @@ func Update(def *Definition, f Flow, now time.Time, change func(json.RawMessage)
 	if err := def.ReadData(&t.Flow); err != nil {
 		return Result{}, err
 	}
+	recognized := t.recognizedSteps()
 	if t.Data, err = change(t.Data); err != nil {
 		return Result{}, err
 	}
+	t.Updated = true
 	t.noteBlank()
+	for s, def := range recognized {
+		s.Digest = def.digest(t.Data)
+	}
 	entry := Entry{Kind: EntryUpdated, Step: t.Step()}
 	if i := t.Current(); i >= 0 {
-		t.noteDigests(i)
 		if err := t.followUntil(&t.Steps[i]); err != nil {
 			return Result{}, err
 		}
@@ -44,7 +48,7 @@ func (t *transition) followUntil(s *Step) error {
 	if s.Status != StepWaiting {
 		return nil
 	}
-	def, lacks := t.def.match(s)
+	def, lacks := t.definitionOf(s)
 	if lacks != "" {
 		return fmt.Errorf("the definition lacks %s, so its deadline is unknown", lacks)
 	}
