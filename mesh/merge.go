@@ -15,7 +15,8 @@ import (
 )
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
-func merge(subs []Subscription) ([]*consume.Subscription, error) {
+// retryFor is [Config].RetryFor.
+func merge(subs []Subscription, retryFor time.Duration) ([]*consume.Subscription, error) {
 	errs := []error{checkTasks(subs)}
 	var models []*readModel
 	byName := map[string]*merged{}
@@ -34,7 +35,7 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 		}
 		into := byName[s.Name]
 		if into == nil {
-			into = &merged{consume.Subscription{Name: s.Name, Tap: s.tap, Routes: map[consume.Route]consume.Handler{}}}
+			into = &merged{Subscription: consume.Subscription{Name: s.Name, Tap: s.tap, Routes: map[consume.Route]consume.Handler{}}}
 			byName[s.Name] = into
 		}
 		if into.Tap != s.tap {
@@ -46,6 +47,9 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name]
 		list = append(list, &s.Subscription)
+		if s.MaxRetries == 0 && s.hasUserHandlers {
+			s.RetryFor = cmp.Or(s.RetryFor, retryFor)
+		}
 		errs = append(errs, s.complete())
 		if s.Tap {
 			continue
@@ -67,7 +71,10 @@ func merge(subs []Subscription) ([]*consume.Subscription, error) {
 }
 
 // merged is the engine's form of the subscriptions of one name, while merge builds it.
-type merged struct{ consume.Subscription }
+type merged struct {
+	consume.Subscription
+	hasUserHandlers bool // jetmesh's own handlers have their own rules for retries
+}
 
 // add adds other's handlers and settings to s.
 func (s *merged) add(other Subscription) error {
@@ -93,6 +100,7 @@ func (s *merged) add(other Subscription) error {
 	if other.Payloads.VersionHeader != "" && other.Payloads.Upcast == nil {
 		errs = append(errs, check.Errorf("payloads.versionHeader", "of subscription %s is for Upcast, which is not set", s.Name))
 	}
+	s.hasUserHandlers = s.hasUserHandlers || !other.builtIn
 	s.Title = cmp.Or(s.Title, other.Title)
 	s.Until = cmp.Or(s.Until, other.until)
 	s.Budget = cmp.Or(s.Budget, other.budget)
@@ -103,6 +111,7 @@ func (s *merged) add(other Subscription) error {
 	} else {
 		mergeSetting(&errs, s.Name, "maxRetries", &s.MaxRetries, other.MaxRetries)
 	}
+	mergeSetting(&errs, s.Name, "retryFor", &s.RetryFor, other.RetryFor)
 	mergeSetting(&errs, s.Name, "concurrency", &s.Concurrency, other.Concurrency)
 	mergeSetting(&errs, s.Name, "limit", &s.Limit, other.Limit)
 	mergeSetting(&errs, s.Name, "timeout", &s.Timeout, other.Timeout)
@@ -169,6 +178,7 @@ func (s *merged) complete() error {
 	require(bounds.ValidName(s.Name, bounds.MaxConsumer), "name", "1 to 64 of A-Z a-z 0-9 _ -", fmt.Sprintf("%.80q", s.Name))
 	require(len(s.Title) <= 200 && !bounds.HasControl(s.Title), "title", "a line of at most 200 bytes", fmt.Sprintf("%.80q", s.Title))
 	require(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
+	require(s.RetryFor >= 0 && s.RetryFor <= bounds.MaxWait, "retryFor", "positive, at most 1000h", s.RetryFor)
 	require(s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, "concurrency", "between 1 and 10,000", s.Concurrency)
 	require(consume.ValidLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)

@@ -66,6 +66,9 @@ type Config struct {
 	MetricEventTypes int
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
+	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
+	// MaxAttempts; default none.
+	RetryFor time.Duration
 }
 
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
@@ -82,6 +85,7 @@ type Mesh struct {
 	startup  *startup.Signal
 
 	middleware []Middleware
+	retryFor   time.Duration
 
 	buckets sync.Map // *kv.Bucket by name, shared by [Documents] values
 
@@ -122,6 +126,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
 	}
+	if cfg.RetryFor < 0 || cfg.RetryFor > bounds.MaxWait {
+		return nil, check.Errorf("retryFor", "must be positive, at most 1000h, not %s", cfg.RetryFor)
+	}
 	if err := checkMiddleware(cfg.Middleware); err != nil {
 		return nil, err
 	}
@@ -137,6 +144,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.middleware = slices.Clone(cfg.Middleware)
+	m.retryFor = cfg.RetryFor
 	m.registry = registry.New(b, m.ledger)
 	m.dead = deadletter.New(b, m.registry)
 	m.pool = consume.New(b, m.topology, m.ledger, m.registry, m.dead, consume.Config{
@@ -191,7 +199,7 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return errors.New("mesh: Run called twice")
 	}
 	m.running = true
-	subs, err := merge(withMiddleware(m.subs, m.middleware))
+	subs, err := merge(withMiddleware(m.subs, m.middleware), m.retryFor)
 	m.mu.Unlock()
 	defer func() {
 		m.startup.Ended(err)

@@ -25,7 +25,7 @@ func (private) Layers(m *Mesh) engine.Layers {
 }
 
 func (private) Check(subs []Subscription) error {
-	_, err := merge(subs)
+	_, err := merge(subs, 0)
 	return err
 }
 

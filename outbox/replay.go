@@ -46,11 +46,13 @@ func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.
 	r.DecisionID = a.ID
 	r.NextRetryAt = time.Time{}
 	r.Exhausted = false
+	r.WaitsInOutbox = false
 	switch op {
 	case OpReplay:
 		r.Status = mesh.RecordReplaying
 		if a.ResetRetries {
 			r.RetriesBefore = r.RetryCount
+			r.FailingSince = time.Time{}
 		}
 	case OpSkip:
 		r.Status = mesh.RecordSkipped

@@ -38,6 +38,8 @@ type Record struct {
 	Starts         int       `json:"starts,omitempty"`        // handler starts since the last outcome, not counting the first delivery
 	RetriesBefore  int       `json:"retriesBefore,omitempty"` // RetryCount at the last reset; these failures do not count toward MaxRetries
 	NextRetryAt    time.Time `json:"nextRetryAt,omitzero"`
+	FailingSince   time.Time `json:"failingSince,omitzero"`   // when the subscription's RetryFor began to run; zero without one
+	WaitsInOutbox  bool      `json:"waitsInOutbox,omitempty"` // the message is acked, and the relay sends the retry
 	ErrorCode      string    `json:"errorCode,omitempty"`
 	ErrorMessage   string    `json:"errorMessage,omitempty"`
 	Attempts       []Attempt `json:"attempts"`            // the latest 20 attempts
@@ -64,6 +66,7 @@ func (r *Record) Fail(code, message string) {
 func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	r.Status = RecordFailed
 	r.Marked = false
+	r.WaitsInOutbox = false
 	r.RetryCount++
 	r.ErrorCode = f.Code
 	r.ErrorMessage = bounds.Clip(f.Text, bounds.MaxErrorText)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
@@ -34,6 +35,9 @@ type Config struct {
 	NATSOptions   []nats.Option // for NATSURL, such as the result of [mesh.KeyFrom]
 	Subscriptions []mesh.Subscription
 	Middleware    []mesh.Middleware // runs around every handler, the first outermost
+	// RetryFor is how long a failing event is retried, such as a day, by the subscriptions that set neither RetryFor nor
+	// MaxAttempts; see [mesh.Subscription]. By default an event is exhausted after 10 attempts, or about 4 minutes.
+	RetryFor time.Duration
 
 	// Relay runs the outbox's relay in this process, in place of `jetmesh serve`. Every instance may set it: one relay
 	// is active and the others stand by. Missing streams are then created, if the NATS user may create them.
@@ -71,6 +75,7 @@ func (cfg *Config) prepare() error {
 	cfg.Mesh.Logger = cfg.Logger
 	cfg.Mesh.Slog = nil
 	cfg.Mesh.Middleware = slices.Concat(cfg.Middleware, cfg.Mesh.Middleware)
+	cfg.Mesh.RetryFor = cmp.Or(cfg.RetryFor, cfg.Mesh.RetryFor)
 
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)
 	cfg.RelayConfig.Schema = cmp.Or(cfg.RelayConfig.Schema, cfg.Schema)

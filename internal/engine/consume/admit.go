@@ -272,6 +272,9 @@ func (d *delivery) resendOutcome(ctx context.Context) {
 	if last.Instance == d.r.bus.Instance || last.ErrorCode != rec.ErrorCode || last.ErrorMessage != rec.ErrorMessage {
 		return // this process stored the outcome, or the latest failure was not an attempt
 	}
+	if rec.WaitsInOutbox && last.Number <= d.event.LastAttempt {
+		return // the row has sent this message because of that outcome
+	}
 	d.r.pool.outcomes.add(ctx, settlement{source: d.source(), outcome: d.outcomeOf(rec)})
 }
 

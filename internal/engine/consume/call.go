@@ -24,6 +24,7 @@ import (
 
 // call runs the handler and stores its result in d.failure.
 func (d *delivery) call(handlers context.Context) {
+	d.spared = d.withinRetryFor()
 	if f := d.r.pool.tooLarge(&d.event); f != nil {
 		d.failure = f
 		return
@@ -85,13 +86,17 @@ func (pool *Pool) tooLarge(e *event.Event) *invoke.Failure {
 }
 
 // lastAttempt returns the number of the attempt whose failure exhausts the event. A postponed run has a number too, but
-// does not count towards the limit.
+// does not count towards the limit. Within RetryFor, the last attempt is the next one at the earliest.
 func (d *delivery) lastAttempt() int {
 	failures := d.event.Failures
 	if d.record != nil {
 		failures = d.currentRecord().RetryCount
 	}
-	return d.attempt + max(d.r.sub.retries(&d.event)-failures-1, 0)
+	left := max(d.r.sub.retries(&d.event)-failures-1, 0)
+	if d.spared {
+		left = max(left, 1)
+	}
+	return d.attempt + left
 }
 
 // mayHaveRun reports whether a handler may have been called for the event before.

@@ -43,6 +43,7 @@ type delivery struct {
 	inbox      atomic.Pointer[string] // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
 	half       *gather.Half           // set once the event's batch was split
 	passedOver bool                   // no handler ran, so the aggregate's next event need not wait for the ack
+	spared     bool                   // the run began within RetryFor, so its failure does not exhaust the event
 	counted    bool                   // in the prefetch; the slots' mutex guards it
 
 	mu              sync.Mutex

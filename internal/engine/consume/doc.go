@@ -40,6 +40,7 @@
 //	pull prefetch slots worker budget    fetching messages, and giving them to goroutines
 //	suspects hung                        handlers that may kill their process, or do not return
 //	delivery admit call settle           one message, and its three phases
+//	retryfor                             retries after the last attempt
 //	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions

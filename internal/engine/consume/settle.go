@@ -94,10 +94,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
 				d.logFailure(handlers, tried)
-				o := d.outcomeOf(tried)
-				// Without a failure record, only the outcome carries the earlier attempts.
-				o.Earlier = wire.EarlierFailures(tried.Attempts)
-				d.waitInRow(handlers, o)
+				d.retryFromRow(handlers, tried)
 				return
 			}
 			// The row and the dead letter keep the final result.
@@ -195,7 +192,14 @@ func (d *delivery) recordAfter(f *invoke.Failure, took time.Duration) *meshtype.
 			rec.Inbox = *inbox
 		}
 	}
+	if f != nil {
+		rec.FailingSince = d.failingSince(rec)
+	}
 	ledger.Conclude(rec, attempt, f, d.r.sub.Backoff)
+	if f != nil && !f.Permanent && d.spared {
+		d.keepRetrying(rec, f)
+	}
+	rec.WaitsInOutbox = d.shouldWaitInRow(rec)
 	return rec
 }
 
@@ -268,12 +272,37 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 	return o
 }
 
-// retry stores the failed outcome, and naks the message with a delay until the record's next retry time.
+// hasRow reports whether the event can wait in its outbox row. An ordered event cannot, because it would lose its place.
+func (d *delivery) hasRow() bool { return d.source() != "" && d.ordered == nil }
+
+// shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours.
+func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
+	return d.hasRow() && ledger.InOvertime(rec)
+}
+
+// retry stores the failed outcome, and has the event delivered again at the record's next retry time.
 func (d *delivery) retry(ctx context.Context) {
+	// If the row has sent this message after the failure, it would ignore that outcome now.
+	if d.record.WaitsInOutbox && d.hasRow() && ledger.LastAttempt(d.record) > d.event.LastAttempt {
+		d.retryFromRow(ctx, d.record)
+		return
+	}
 	at := d.record.NextRetryAt
 	d.finish(ctx, settlement{source: d.source(), outcome: d.outcomeOf(d.record), answer: func(msg message) error {
 		return d.nakAfter(max(at.Sub(d.r.bus.Now()), 0))(msg)
 	}})
+}
+
+// retryFromRow lets the row schedule the retry of a counted failure. The relay logs only the Earlier attempts of such
+// an outcome. The surplus failures of a long outage are left out, since there would be hundreds for each event.
+func (d *delivery) retryFromRow(ctx context.Context, rec *meshtype.Record) {
+	o := d.outcomeOf(rec)
+	o.Counted = true
+	o.Earlier = nil
+	if ledger.SurplusFailures(rec) <= 0 {
+		o.Earlier = wire.EarlierFailures(rec.Attempts)
+	}
+	d.waitInRow(ctx, o)
 }
 
 // postpone delays the event without counting an attempt.
@@ -295,14 +324,13 @@ func (d *delivery) postpone(ctx context.Context, f *invoke.Failure, took time.Du
 // waitInRow acks the message and lets the outbox row schedule the retry, because an unacked message blocks trimming. If
 // the event has no row, or its subscription is ordered, the message stays unacked instead.
 func (d *delivery) waitInRow(ctx context.Context, o wire.Outcome) {
-	source := d.source()
-	if source == "" || d.ordered != nil {
+	if !d.hasRow() {
 		d.logPostponement(o)
 		d.finish(ctx, settlement{answer: d.nakAfter(o.RetryIn)})
 		return
 	}
 	o.Postponed = true
-	d.finish(ctx, settlement{source: source, outcome: o, answer: message.Ack})
+	d.finish(ctx, settlement{source: d.source(), outcome: o, answer: message.Ack})
 }
 
 // deadLetter stores the exhausted event's dead letter and outcome, and terminates the message.

@@ -19,6 +19,7 @@ import (
 type Subscription struct {
 	Name, Title  string
 	MaxRetries   int
+	RetryFor     time.Duration
 	Concurrency  int
 	Limit        meshtype.Limit
 	Timeout      time.Duration

@@ -24,6 +24,15 @@ func Superseded(r *meshtype.Record, attempt int, instance string) bool {
 		slices.ContainsFunc(r.Attempts, func(a meshtype.Attempt) bool { return a.Number == attempt && a.Instance == instance })
 }
 
+// SurplusFailures returns how often the event has failed since its last attempt was spent. It is negative while attempts
+// are left.
+func SurplusFailures(r *meshtype.Record) int { return r.RetryCount - r.RetriesBefore - r.MaxRetries }
+
+// InOvertime reports whether the event has no attempts left, and is still retried because of RetryFor.
+func InOvertime(r *meshtype.Record) bool {
+	return r.Status == meshtype.RecordFailed && !r.Exhausted && !r.FailingSince.IsZero() && SurplusFailures(r) >= 0
+}
+
 // NewRecord makes the record of an event that has not failed yet.
 func NewRecord(e *event.Event, subscription string, now time.Time) *meshtype.Record {
 	return &meshtype.Record{
@@ -40,7 +49,10 @@ func Conclude(r *meshtype.Record, a meshtype.Attempt, f *invoke.Failure, b event
 	r.ErrorCode = ""
 	r.ErrorMessage = ""
 	r.Exhausted = false
-	if f != nil {
+	r.WaitsInOutbox = false
+	if f == nil {
+		r.FailingSince = time.Time{}
+	} else {
 		r.FailWith(f, b)
 		a.ErrorCode, a.ErrorMessage = r.ErrorCode, r.ErrorMessage
 	}

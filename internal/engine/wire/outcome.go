@@ -24,7 +24,8 @@ type Outcome struct {
 	RetryCount int           `json:"retries,omitempty"` // the event's failures, including this one
 	Exhausted  bool          `json:"exh,omitempty"`
 	RetryIn    time.Duration `json:"in,omitempty"`    // nanoseconds until the next attempt
-	Postponed  bool          `json:"later,omitempty"` // no attempt was counted and the message is acked; the relay republishes the row
+	Postponed  bool          `json:"later,omitempty"` // the message is acked, and the relay republishes the row
+	Counted    bool          `json:"cnt,omitempty"`   // although Postponed is set, the run was a failed attempt
 
 	// Working marks a progress report from a handler that is still running. A relay of release 0.1 reads the report as a
 	// postponed attempt 0, which changes nothing.

@@ -21,7 +21,7 @@ type meters struct {
 // outcome counts a received outcome, whether or not it changes its row.
 func (m *meters) outcome(o *wire.Outcome) {
 	switch {
-	case o.Postponed: // a postponed event does not count as an attempt
+	case o.Postponed && !o.Counted: // a postponed event does not count as an attempt
 	case o.Succeeded():
 		m.succeeded.Add(1)
 	case o.Exhausted:
