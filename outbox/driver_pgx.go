@@ -69,6 +69,11 @@ func (t begunPgx) Insert(ctx context.Context, n inbox.Note) (bool, string, error
 // Noted needs no id, because pgx reads the answer to COMMIT.
 func (begunPgx) Noted(string) {}
 
+func (t begunPgx) FailedToBegin() bool {
+	lazy, ok := t.Tx.(*lazytx.Tx)
+	return ok && lazy.FailedToBegin()
+}
+
 func (t begunPgx) AnyDriver() anydriver.Conn { return anydriver.Pgx{DB: t.Tx} }
 
 func (t begunPgx) Run(ctx context.Context, fn func(pgx.Tx) error) error {

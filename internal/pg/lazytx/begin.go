@@ -89,6 +89,8 @@ func (s *session) handleBeginFailure(ctx context.Context, err error) error {
 		return nil
 	case answered: // do not resend: the error may be a timeout
 		s.abort(ctx)
+		// pgx prepares a batch before it sends BEGIN. The statement is at fault then, if abort could begin.
+		s.beginFailed = !early || s.conn.IsClosed()
 		return err
 	case !s.conn.IsClosed(): // nothing was sent
 		return nil
@@ -102,6 +104,9 @@ func (s *session) handleBeginFailure(ctx context.Context, err error) error {
 	}
 	return err
 }
+
+// FailedToBegin reports whether the first statement has failed because the server refused to begin a transaction.
+func (tx *Tx) FailedToBegin() bool { return tx.beginFailed }
 
 // abort starts a transaction and makes it fail, so that a caller who ignores the first statement's error commits
 // nothing.

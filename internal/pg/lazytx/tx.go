@@ -26,6 +26,7 @@ type session struct {
 	config *connConfig
 
 	begun, ended bool
+	beginFailed  bool
 	savepoints   int
 	afterCommit  string // SQL set by AfterCommit
 	native       pgx.Tx // pgx's own transaction; nil unless LargeObjects was called
@@ -70,6 +71,7 @@ func (tx *Tx) ensureBegun(ctx context.Context) error {
 	}
 	_, err := tx.conn.Exec(ctx, "begin")
 	tx.begun = err == nil
+	tx.beginFailed = err != nil
 	if err != nil && !pgconn.SafeToRetry(err) {
 		_ = tx.conn.Close(ctx) // later statements must not commit without this one
 	}

@@ -191,7 +191,7 @@ func (db *DB[Tx]) onceAll(ctx context.Context, notes []Note, fn func(Tx, anydriv
 		case !noted && errors.As(err, new(*mesh.PostponedError)):
 			return false, err
 		case !noted:
-			return true, db.beforeHandler(ctx, err)
+			return true, db.beforeNote(ctx, t, err)
 		case call.ended, done && isClosed(err):
 			lost, err := db.resultOfEnded(ctx, call.note, call.failure)
 			return !lost, err

@@ -33,6 +33,8 @@ type Transaction[Tx any] interface {
 	Run(ctx context.Context, fn func(Tx) error) error
 	// Ended reports whether a statement has ended the transaction, if Run would take that for a commit.
 	Ended() bool
+	// FailedToBegin reports whether BEGIN has failed, if it was sent with the first statement.
+	FailedToBegin() bool
 	// Rollback ends a transaction that was not run.
 	Rollback(ctx context.Context) error
 }
@@ -154,7 +156,7 @@ func (db *DB[Tx]) once(ctx context.Context, n Note, log func(string), fn func(Tx
 		case !noted && try < maxInsertTries && store.SQLState(err) == pgerrcode.SerializationFailure:
 			// Above read committed, a concurrent transaction's inbox row is invisible. The next try sees it.
 		case !noted:
-			return db.beforeHandler(ctx, err)
+			return db.beforeNote(ctx, t, err)
 		case call.ended, done && isClosed(err):
 			_, err = db.resultOfEnded(ctx, n, call.failure)
 			return err
@@ -222,7 +224,7 @@ func (db *DB[Tx]) Acquire(ctx context.Context) sibling.Connection {
 func (db *DB[Tx]) take(ctx context.Context) (Transaction[Tx], error) {
 	c := acquired[Tx](ctx)
 	if c == nil || c.tx == nil && c.err == nil {
-		return db.Begin(ctx)
+		return db.begin(ctx)
 	}
 	tx, err := c.tx, c.err
 	c.tx, c.err = nil, nil

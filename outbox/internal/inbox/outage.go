@@ -40,10 +40,25 @@ func (db *DB[Tx]) Outage() string {
 	return ""
 }
 
+// A beginError arose while getting a connection or beginning a transaction. No event has a part in that, so its SQLSTATE
+// does not matter: proxies refuse logins with all kinds of codes.
+type beginError struct{ error }
+
+func (e beginError) Unwrap() error { return e.error }
+
+// begin is Begin with its errors marked.
+func (db *DB[Tx]) begin(ctx context.Context) (Transaction[Tx], error) {
+	t, err := db.Begin(ctx)
+	if err != nil {
+		return nil, beginError{err}
+	}
+	return t, nil
+}
+
 // noteOutage reports whether err means that no event can be handled now, and remembers that. A single connection is
 // never replaced, so waiting would not bring it back.
 func (db *DB[Tx]) noteOutage(ctx context.Context, err error) bool {
-	away := !db.Shared() && anydriver.IsUnreachable(err)
+	away := !db.Shared() && (errors.As(err, new(beginError)) || anydriver.IsUnreachable(err))
 	if ctx.Err() != nil || !away && !slices.Contains(refusals, anydriver.SQLState(err)) {
 		return false
 	}
@@ -64,11 +79,12 @@ func (db *DB[Tx]) mayWarn() bool {
 // awaitBegin begins a transaction. While Postgres is out of reach it tries again, until ctx ends.
 func (db *DB[Tx]) awaitBegin(ctx context.Context) (Transaction[Tx], error) {
 	for try := 1; ; try++ {
-		t, err := db.Begin(ctx)
+		t, err := db.begin(ctx)
 		checked := err == nil && db.Outage() != ""
 		if checked { // a pooler accepts connections without Postgres, and BEGIN may be unsent
 			if _, err = t.AnyDriver().Exec(ctx, `select 1`); err != nil {
 				_ = t.Rollback(ctx)
+				err = beginError{err}
 			}
 		}
 		if !db.noteOutage(ctx, err) {
@@ -82,6 +98,14 @@ func (db *DB[Tx]) awaitBegin(ctx context.Context) (Transaction[Tx], error) {
 			return nil, err
 		}
 	}
+}
+
+// beforeNote is [DB.beforeHandler] for a transaction that has failed before it had its notes.
+func (db *DB[Tx]) beforeNote(ctx context.Context, t Transaction[Tx], err error) error {
+	if t.FailedToBegin() {
+		err = beginError{err}
+	}
+	return db.beforeHandler(ctx, err)
 }
 
 // beforeHandler returns the result of a run that failed before it called the handler. An outage costs no attempt,

@@ -29,3 +29,6 @@ func IsNoted(ctx context.Context, tx anydriver.SQL) bool {
 	c, ok := ctx.Value(connectionKey{}).(interface{ given() anydriver.Conn })
 	return ok && reflect.ValueOf(tx).Comparable() && c.given() == anydriver.Conn(tx)
 }
+
+// FailedToBegin is false, because database/sql sends BEGIN by itself.
+func (SQL[Tx]) FailedToBegin() bool { return false }
