@@ -47,7 +47,7 @@ func merge(subs []Subscription, retryFor time.Duration) ([]*consume.Subscription
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name]
 		list = append(list, &s.Subscription)
-		if s.MaxRetries == 0 && s.hasUserHandlers {
+		if s.MaxRetries == 0 && s.hasUserHandlers && !s.Tap {
 			s.RetryFor = cmp.Or(s.RetryFor, retryFor)
 		}
 		errs = append(errs, s.complete())

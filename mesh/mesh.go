@@ -67,7 +67,7 @@ type Config struct {
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
-	// MaxAttempts; default none.
+	// MaxAttempts, except taps; default none.
 	RetryFor time.Duration
 }
 

@@ -23,7 +23,8 @@ type Subscription struct {
 	// RetryFor keeps retrying an event that has no attempts left, until this long after its first failure. Set it to
 	// outlast an outage, such as a day; at most 1000 h. Operators are alerted when the attempts run out, and the further
 	// retries are at most Backoff.Cap apart. It does not apply to a [Permanent] error, a crash loop, or an event with its
-	// own MaxAttempts. Default: [Config].RetryFor, unless MaxAttempts is set.
+	// own MaxAttempts. Default: [Config].RetryFor, unless MaxAttempts is set. A [Tap] has no default, because the stream
+	// keeps its events only for the relay's StreamRetention.
 	RetryFor time.Duration
 	// MaxAttempts is how often a handler may fail before its event is exhausted; default 10, at most 1000. An event's
 	// own MaxAttempts overrides it.

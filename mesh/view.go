@@ -46,7 +46,7 @@ func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]DeadLetter,
 	return v.records.DeadLettersOf(ctx, eventID)
 }
 
-// Parked counts, by subscription, the failed events that wait for their next attempt.
+// Parked counts, by subscription, the failed events that wait in NATS for their next attempt.
 func (v *View) Parked() map[string]int { return v.records.Parked() }
 
 // IsTap reports whether a subscription is, or last was, a tap.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/nats-io/nats.go"
@@ -31,6 +32,7 @@ type Config struct {
 
 	Subscriptions []mesh.Subscription
 	Middleware    []mesh.Middleware                         // see [service.Config]
+	RetryFor      time.Duration                             // see [service.Config]
 	Workers       []func(context.Context, *mesh.Mesh) error // see [service.Config]
 	Commands      bool                                      // see [service.Config]
 
@@ -111,7 +113,7 @@ func (cfg *Config) admin(m *mesh.Mesh) admin.Config {
 func (cfg *Config) service(handlerURL, relayURL string) service.Config {
 	return service.Config{
 		DB: cfg.DB, Schema: cfg.Schema, NATSURL: handlerURL, RelayNATSURL: relayURL, NATSOptions: noReconnect, RelayNATSOptions: noReconnect,
-		Subscriptions: cfg.Subscriptions, Middleware: cfg.Middleware, Workers: cfg.Workers, Commands: cfg.Commands,
+		Subscriptions: cfg.Subscriptions, Middleware: cfg.Middleware, RetryFor: cfg.RetryFor, Workers: cfg.Workers, Commands: cfg.Commands,
 		RelayConfig: cfg.RelayConfig, Mesh: cfg.Mesh, Logger: cfg.Logger,
 	}
 }

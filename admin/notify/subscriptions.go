@@ -106,6 +106,11 @@ func (s *survey) healthProblems(context.Context) (found surveyResult, err error)
 			Key: sub.Name, Name: sub.Name, ID: c.State, Consumers: sub.Consumers, Early: s.now.Sub(since) < unhealthyAfter, Advice: c.Remedy + ".",
 			Cause: Cause{Text: shortLine("It " + c.Evidence + "."), Count: h.Waiting, Since: since, Link: s.link(nil, "subscriptions", sub.Name)},
 		}
+		if c.Overtime { // the events have used their attempts, which has taken long enough
+			p.Early = false
+			p.Since = c.Since
+			p.Count = max(h.Waiting, h.Retrying)
+		}
 		if id, isEndpoint := endpoints.IDOf(sub.Name); isEndpoint {
 			created, err := s.endpoints()
 			if err != nil {

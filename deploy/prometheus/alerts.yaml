@@ -134,6 +134,16 @@ groups:
           summary: 'Exhausted events in {{ $labels.job }}/{{ $labels.schema }}: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh events summary`.'
           runbook_url: docs/operating/runbook.md#failed-events
 
+      # With RetryFor, this alert takes the place of the one above. The window outlasts the default Backoff.Cap.
+      - alert: JetmeshEventsKeepFailing
+        expr: sum by (cluster, namespace, subscription) (increase(jetmesh_overtime_failures_total[12m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Events of {{ $labels.subscription }} keep failing, and are retried until its RetryFor ends. Fix the cause that `jetmesh overview` shows.'
+          runbook_url: docs/operating/runbook.md#failed-events
+
       # Dead letters of owners are counted by the alert above, as failed events.
       - alert: JetmeshDeadLetters
         expr: max by (cluster, namespace, subscription) (jetmesh_durable_dead_letters{kind="tap"}) > 0

@@ -36,6 +36,7 @@ tests:
       - {series: 'jetmesh_outbox_exhausted_events{job="orders", schema="mesh"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_durable_dead_letters{job="orders", schema="mesh", subscription="slow", kind="owner"}', values: '5x240'}
       - {series: 'jetmesh_durable_dead_letters{job="orders", schema="mesh", subscription="hook_1", kind="tap"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_overtime_failures_total{job="orders", subscription="slow"}', values: '0x59 1+1x59 60x120'}
       - {series: 'jetmesh_exhausted_commands{job="admin"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="dead"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="running"}', values: '5x240'}
@@ -60,6 +61,7 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSubscriptionLags", subscription="slow", kind="owner"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshStreamFull", stream="MESH_EVENTS"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsExhausted", job="orders", schema="mesh"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshEventsKeepFailing", subscription="slow"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshDeadLetters", subscription="hook_1"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsExhausted"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasDead", job="checkout"}'}

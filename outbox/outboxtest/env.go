@@ -27,8 +27,9 @@ import (
 // Config configures an [Env]. Zero values mean the documented defaults.
 type Config struct {
 	Schema outbox.Schema // default "mesh"; any other schema is migrated for each test
-	// RealDelays keeps the subscriptions' Backoff, AwaitHandler and BatchWait. By default a failed event is retried at
-	// once, an event without a handler fails at once, unless a tap passes it over, and a batch waits at most 100 ms.
+	// RealDelays keeps the subscriptions' Backoff, RetryFor, AwaitHandler and BatchWait. By default a failed event is
+	// retried at once until its attempts are used, an event without a handler fails at once, unless a tap passes it over,
+	// and a batch waits at most 100 ms.
 	RealDelays bool
 	// FailOnAdvice fails the test at a warning about a possible mistake, such as a value that does not survive JSON. By
 	// default such advice is only logged. JETMESH_IGNORE_ADVICE exempts codes; see docs/reference/advice.md.
@@ -134,6 +135,7 @@ func (e *Env) Handle(subs ...mesh.Subscription) {
 	for _, s := range subs {
 		if !e.cfg.RealDelays {
 			s.Backoff = mesh.Backoff{Base: time.Millisecond, Cap: time.Millisecond}
+			s.RetryFor = 0
 			s.BatchWait = min(s.BatchWait, 100*time.Millisecond)
 			if !meshaccess.Private.PassesOver(s) {
 				s.AwaitHandler = time.Millisecond

@@ -71,7 +71,8 @@ func (f *folded) add(c client.Cause) {
 	f.n++
 }
 
-// causesOf returns one cause for events that stand still, and one each for a pause, a division and missed events.
+// causesOf returns one cause for events that stand still, and one each for a pause, a division, missed events and
+// lasting failures.
 func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client.Cause) {
 	if d := sub.Durable; d.Paused {
 		causes = append(causes, client.Cause{
@@ -83,6 +84,11 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 		if c, found := h.Find(state); found && c.Endpoint == "" { // webhookCauses reports the endpoints
 			causes = append(causes, conditionCause(sub.Name, &subhealth.Health{}, c))
 		}
+	}
+	if c, found := h.Find(subhealth.Retrying, subhealth.Blocked); found && c.Overtime {
+		cause := conditionCause(sub.Name, &subhealth.Health{}, c)
+		cause.Count = h.Retrying
+		causes = append(causes, cause)
 	}
 	for _, c := range h.Conditions {
 		idle := c.State == subhealth.NoProcess && c.Level != subhealth.Attention

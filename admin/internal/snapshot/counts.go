@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -19,6 +20,7 @@ type Tally struct {
 	rows     failureCounts            // totals of this outbox's rows
 	ofType   map[typeKey]client.TypeFailures
 	retrying []retryingGroup
+	overtime map[string]view.Overtime
 	Blocked  map[string][]mesh.BlockedKey
 	stale    bool // the failure records may be out of date
 }
@@ -61,8 +63,9 @@ func (s *Snapshot) Tally(failures *mesh.View) *Tally {
 	}
 	records, fresh := failures.GroupsBeside(mesh.RecordFilter{}, s.OwnSources)
 	t.stale = fresh.Stale
+	t.overtime = failures.Overtime()
 	for _, g := range records {
-		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, 0)
+		add(typeKey{g.Subscription, g.Source, g.Consumer, g.EventType}, g.Status, g.Total, g.Retryable, g.InOutbox)
 		if g.Retryable > 0 {
 			t.retrying = append(t.retrying, retryingGroup{g.Subscription, g.ErrorCode, g.FirstSeenAt})
 		}

@@ -133,7 +133,7 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 		return f
 	}
 	for _, c := range h.Conditions {
-		if c.Endpoint != "" || !c.Unhandled && !slices.Contains(lagStates, c.State) {
+		if c.Endpoint != "" || !c.Unhandled && !c.Overtime && !slices.Contains(lagStates, c.State) {
 			continue
 		}
 		f.Found += "; it " + c.Evidence

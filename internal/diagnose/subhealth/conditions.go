@@ -219,6 +219,13 @@ func (s *subject) retries() {
 		c.Evidence += "; later events of the same aggregate wait"
 		c.Remedy = fmt.Sprintf("fix or skip the failing events that `jetmesh subs show %s` lists", s.sub.Name)
 	}
+	if o := s.failures.Overtime; o.Events > 0 { // without RetryFor, exhausted events would now call for a person
+		c.Level = Attention
+		c.Since = o.Since
+		c.Evidence = fmt.Sprintf("has been failing for %s, and %s", minutes(s.Now.Sub(o.Since)), c.Evidence)
+		c.Remedy = "fix the cause that `jetmesh overview` shows; the events are retried until RetryFor ends, and need no replay"
+		c.Overtime = true
+	}
 	if since := s.failures.UnhandledSince; LacksHandler(since, s.Now) {
 		c.Level = Attention
 		c.Since = since

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
@@ -43,9 +44,10 @@ type Facts struct {
 // Failures counts a subscription's failed events.
 type Failures struct {
 	Retrying, Exhausted int
-	Postponed           int       // among the retrying ones; they wait in Postgres
-	TimedOut            bool      // some are retrying after a timeout
-	UnhandledSince      time.Time // since when events have waited for a handler of their type
+	Postponed           int           // among the retrying ones; they wait in Postgres
+	Overtime            view.Overtime // among the retrying ones; they have no attempts left
+	TimedOut            bool          // some are retrying after a timeout
+	UnhandledSince      time.Time     // since when events have waited for a handler of their type
 }
 
 // NoteRetrying notes the error code of events that have been retrying since a time.

@@ -31,6 +31,7 @@ type Condition struct {
 
 	Outage    bool           `json:"-"` // events wait, and none can be handled
 	Unhandled bool           `json:"-"` // events wait for a handler of their type
+	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 }

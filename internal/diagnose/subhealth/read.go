@@ -109,6 +109,10 @@ func (f *Facts) readFailures(ctx context.Context, from Sources) (err error) {
 		} else if r.Status == mesh.RecordFailed {
 			n.Retrying++
 			n.NoteRetrying(r.ErrorCode, r.CreatedAt)
+			n.Overtime.Add(r)
+			if r.WaitsInOutbox {
+				n.Postponed++
+			}
 		}
 		f.Failures[r.Subscription] = n
 	})
@@ -125,7 +129,9 @@ func failureRows(ctx context.Context, from Sources) ([]outbox.FailureGroup, erro
 	return groups, err
 }
 
+// addPostponed adds the events that wait in their rows, as far as they outnumber those whose records say so.
 func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.SubscriptionState) {
+	inRows := map[string]int{}
 	for _, g := range groups {
 		if g.Postponed == 0 {
 			continue
@@ -135,8 +141,10 @@ func (f *Facts) addPostponed(groups []outbox.FailureGroup, subs []mesh.Subscript
 		}
 		if i := slices.IndexFunc(subs, owns); i >= 0 {
 			n := f.Failures[subs[i].Name]
-			n.Retrying += g.Postponed
-			n.Postponed += g.Postponed
+			inRows[subs[i].Name] += g.Postponed
+			unrecorded := max(inRows[subs[i].Name]-n.Postponed, 0)
+			n.Retrying += unrecorded
+			n.Postponed += unrecorded
 			n.NoteRetrying(g.ErrorCode, g.FirstSeenAt)
 			f.Failures[subs[i].Name] = n
 		}
@@ -152,10 +160,13 @@ func isMissingOrDenied(err error) bool {
 // CountFailures counts the failure records in a view. If the view is stale, it also returns an error.
 func CountFailures(view *mesh.View) (map[string]Failures, error) {
 	all := map[string]Failures{}
+	overtime := view.Overtime()
 	groups, fresh := view.GroupsBeside(mesh.RecordFilter{Status: mesh.RecordFailed}, nil)
 	for _, g := range groups {
 		n := all[g.Subscription]
 		n.Retrying += g.Retryable
+		n.Postponed += g.InOutbox
+		n.Overtime = overtime[g.Subscription]
 		if g.Retryable > 0 {
 			n.NoteRetrying(g.ErrorCode, g.FirstSeenAt)
 		}

@@ -35,6 +35,7 @@ type meters struct {
 	duration                       *prometheus.HistogramVec
 	outcomes                       *prometheus.CounterVec
 	deliveries, redeliveries, dead *prometheus.CounterVec
+	overtime                       *prometheus.CounterVec
 	passed, batchSplits            *prometheus.CounterVec
 	batchSize                      *prometheus.HistogramVec
 
@@ -58,6 +59,7 @@ func newMeters() meters {
 		deliveries:   counter("jetmesh_deliveries_total", "Messages received for handling. An ordered subscription counts each attempt.", "subscription"),
 		redeliveries: counter("jetmesh_redeliveries_total", "Repeated deliveries of a message: retries, and redeliveries after a crash.", "subscription"),
 		dead:         counter("jetmesh_dead_letters_total", "Dead letters stored by this process.", "subscription"),
+		overtime:     counter("jetmesh_overtime_failures_total", "Failures that would have exhausted their event without the subscription's RetryFor.", "subscription"),
 		passed:       counter("jetmesh_passed_over_total", "Events that a tap passed over, because it has never handled their type.", "subscription"),
 		batchSplits:  counter("jetmesh_handler_batch_splits_total", "Batches that failed or were rolled back, and whose events ran again in two halves.", "subscription"),
 		batchSize: prometheus.NewHistogramVec(prometheus.HistogramOpts{
@@ -69,7 +71,7 @@ func newMeters() meters {
 }
 
 func (m *meters) all() []prometheus.Collector {
-	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.passed, m.batchSize, m.batchSplits}
+	return []prometheus.Collector{m.duration, m.outcomes, m.deliveries, m.redeliveries, m.dead, m.overtime, m.passed, m.batchSize, m.batchSplits}
 }
 
 // foldEventTypes bounds the number of series. Starting with the subscription that has the most event types, it merges
@@ -101,6 +103,7 @@ type subscriptionMeters struct {
 	routes                         map[Route]*routeMeters
 	other                          *routeMeters // for events without a registered handler
 	deliveries, redeliveries, dead prometheus.Counter
+	overtime                       prometheus.Counter // nil without RetryFor
 	passed                         prometheus.Counter // counts skipped events; nil unless the tap skips unhandled types
 }
 
@@ -114,6 +117,9 @@ func (m *meters) forSubscription(sub *Subscription) subscriptionMeters {
 		routes:     map[Route]*routeMeters{},
 		other:      m.route(sub.Name, noHandlerLabel),
 		deliveries: m.deliveries.WithLabelValues(sub.Name), redeliveries: m.redeliveries.WithLabelValues(sub.Name), dead: m.dead.WithLabelValues(sub.Name),
+	}
+	if sub.RetryFor > 0 {
+		s.overtime = m.overtime.WithLabelValues(sub.Name)
 	}
 	if sub.typeFilter != nil {
 		s.passed = m.passed.WithLabelValues(sub.Name)

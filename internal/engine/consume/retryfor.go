@@ -64,3 +64,9 @@ func (d *delivery) keepRetrying(rec *meshtype.Record, f *invoke.Failure) {
 	rec.Exhausted = false
 	rec.NextRetryAt = rec.UpdatedAt.Add(delay)
 }
+
+func (d *delivery) countOvertime(rec *meshtype.Record) {
+	if d.spared && ledger.InOvertime(rec) {
+		d.r.meters.overtime.Inc()
+	}
+}

@@ -93,6 +93,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 		if result == storeFull {
 			if f != nil && !tried.Exhausted {
 				d.count(attemptFailed)
+				d.countOvertime(tried)
 				d.logFailure(handlers, tried)
 				d.retryFromRow(handlers, tried)
 				return
@@ -138,6 +139,7 @@ func (d *delivery) settle(handlers context.Context, f *invoke.Failure) {
 	case d.record.Exhausted:
 		d.deadLetter(handlers)
 	default:
+		d.countOvertime(d.record)
 		d.logFailure(handlers, d.record)
 		d.retry(handlers)
 	}
@@ -275,9 +277,11 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 // hasRow reports whether the event can wait in its outbox row. An ordered event cannot, because it would lose its place.
 func (d *delivery) hasRow() bool { return d.source() != "" && d.ordered == nil }
 
-// shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours.
+// shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
+// only the relay can give tenants their turns.
 func (d *delivery) shouldWaitInRow(rec *meshtype.Record) bool {
-	return d.hasRow() && ledger.InOvertime(rec)
+	takesTurns := d.r.sub.FairBy != "" && !rec.NextRetryAt.IsZero()
+	return d.hasRow() && (takesTurns || ledger.InOvertime(rec))
 }
 
 // retry stores the failed outcome, and has the event delivered again at the record's next retry time.

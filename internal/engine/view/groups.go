@@ -18,6 +18,7 @@ type FailureGroup struct {
 	Error                                      string // the error with numbers, ids and quoted values replaced by asterisks
 	Fingerprint                                string // hash of the fields above, except Subscription, Source and Status
 	Total, Retryable                           int
+	InOutbox                                   int // among the retryable ones; their messages are acked
 	FirstSeenAt, LastSeenAt                    time.Time
 	NextRetryAt                                time.Time // earliest scheduled retry; zero if none
 	Sample                                     string    // id of the event that failed last in the largest variant
@@ -128,6 +129,9 @@ func (g *FailureGroup) add(r *meshtype.Record) {
 	g.Total++
 	if r.Status == meshtype.RecordFailed && !r.Exhausted {
 		g.Retryable++
+		if r.WaitsInOutbox {
+			g.InOutbox++
+		}
 		if g.NextRetryAt.IsZero() || r.NextRetryAt.Before(g.NextRetryAt) {
 			g.NextRetryAt = r.NextRetryAt
 		}

@@ -222,14 +222,14 @@ func (v *View) Of(eventID string) ([]meshtype.Record, meshtype.Freshness) {
 	return list, v.freshness()
 }
 
-// Parked counts, by subscription, the failed events that wait for their next attempt.
+// Parked counts, by subscription, the failed events that wait in NATS for their next attempt.
 func (v *View) Parked() map[string]int {
 	now := v.bus.Now()
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	parked := map[string]int{}
 	for _, r := range v.mirror.Data().records {
-		if r.Status == meshtype.RecordFailed && r.NextRetryAt.After(now) {
+		if r.Status == meshtype.RecordFailed && !r.WaitsInOutbox && r.NextRetryAt.After(now) {
 			parked[r.Subscription]++
 		}
 	}

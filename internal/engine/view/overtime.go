@@ -1,0 +1,40 @@
+package view
+
+import (
+	"time"
+
+	"jetmesh/internal/engine/ledger"
+	"jetmesh/mesh/meshtype"
+)
+
+// Overtime describes a subscription's events that only its RetryFor keeps from being exhausted.
+type Overtime struct {
+	Events int
+	Since  time.Time // the first failure of the oldest
+}
+
+// Add counts a record, if its event is one of them.
+func (o *Overtime) Add(r *meshtype.Record) {
+	if !ledger.InOvertime(r) {
+		return
+	}
+	if o.Events == 0 || r.FailingSince.Before(o.Since) {
+		o.Since = r.FailingSince
+	}
+	o.Events++
+}
+
+// Overtime returns the overtime of each subscription that has some.
+func (v *View) Overtime() map[string]Overtime {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	all := map[string]Overtime{}
+	for _, r := range v.mirror.Data().records {
+		if ledger.InOvertime(&r.Record) {
+			o := all[r.Subscription]
+			o.Add(&r.Record)
+			all[r.Subscription] = o
+		}
+	}
+	return all
+}
