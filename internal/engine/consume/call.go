@@ -120,6 +120,10 @@ func (d *delivery) noteStart() {
 	d.counted = true
 	s.started++
 	s.prefetch.handled++
+	if d.inRetrySlot {
+		s.retries.unstarted--
+		s.r.order.wakeRetries()
+	}
 	if s.hasRoomLocked() {
 		s.signalFreed()
 	}
@@ -296,7 +300,7 @@ func (d *delivery) abandon(handlers context.Context) {
 	if d.seat != nil {
 		d.seat.Abandon()
 	}
-	if d.r.slots.abandonSlot(handlers) {
+	if d.r.slots.abandonSlot(handlers, d) {
 		d.slotState = abandonedHandler
 	}
 	d.r.log.Error().Str("event_id", d.event.ID).Str("type", d.event.Type).

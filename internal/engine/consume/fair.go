@@ -50,13 +50,15 @@ func (s *Subscription) usualRequest() int {
 // have not started. It returns 0 until a request is worth its cost.
 func (s *slots) fairRoomLocked() int {
 	least := s.r.sub.leastAhead()
-	ahead := max(int(s.prefetch.recent), least)
-	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started - s.askingNATS
+	ahead := s.fairAheadLocked()
+	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started - s.askingNATS - s.retries.unstarted
 	if unstarted >= max(least, ahead*3/4) {
 		return 0
 	}
 	return ahead - unstarted
 }
+
+func (s *slots) fairAheadLocked() int { return max(int(s.prefetch.recent), s.r.sub.leastAhead()) }
 
 func (s *slots) addAskingNATS(n int) {
 	s.mu.Lock()

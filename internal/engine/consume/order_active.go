@@ -41,6 +41,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	e, err := event.ParseMessage(h.header, h.data)
 	if err == nil {
 		h.id = e.ID
+		h.tenant = o.r.sub.tenantOf(&e)
 		h.key = aggregateKey{e.AggregateType, e.AggregateID}
 	} else {
 		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
@@ -99,6 +100,10 @@ func (o *order) promoteLocked(ln *aggregateQueue) {
 		return
 	}
 	ln.ready = true
+	if h := ln.queue[0]; h.tries > 0 && o.r.sub.FairBy != "" {
+		o.lanes.due.add(h.tenant, ln)
+		return
+	}
 	o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
 }
 

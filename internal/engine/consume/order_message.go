@@ -27,6 +27,7 @@ type orderedMsg struct {
 	incarnation   uint64    // changes when the durable is recreated; see [recall.Member.Incarnation]
 	deliverySeq   uint64    // the durable's delivery number when the message first reached this process
 	id            string    // event id
+	tenant        string    // the value of the header FairBy
 	size          int       // bytes of memory, with its content
 
 	arrival atomic.Pointer[latestDelivery]

@@ -26,6 +26,7 @@ type slots struct {
 	abandoned  int         // handlers that ignored their timeout and still run, without a slot
 	started    int         // of those three, the deliveries whose handler has started; counted only with FairBy
 	askingNATS int         // of the others, those that wait for their failure record; counted only with FairBy
+	retries    retrySlots
 	stopped    bool
 	workers    workers
 	prefetch   prefetch
@@ -84,16 +85,20 @@ func (s *slots) startLocked(handlers context.Context) {
 // fillSlotsLocked turns waiting deliveries into tasks. The caller must wake a worker.
 func (s *slots) fillSlotsLocked(handlers context.Context) {
 	s.r.suspects.nextLocked()
-	for len(s.waiting) > 0 && s.hasSlotLocked() {
+	for (len(s.waiting) > 0 || s.mayStartRetryLocked()) && s.hasSlotLocked() {
 		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.holdsLeaseLocked()) {
 			return
 		}
-		t := task{popFront(&s.waiting), handlers}
+		t := task{s.nextLocked(), handlers}
 		if s.r.order != nil {
 			t.handlers = s.r.order.assignNextLocked(t.d)
 			if t.handlers == nil {
 				continue
 			}
+		}
+		if t.d.inRetrySlot {
+			s.retries.taken++
+			s.retries.unstarted++
 		}
 		s.busy++
 		s.r.running.Add(1)
@@ -138,6 +143,7 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 	case abandonedHandler:
 		s.abandoned--
 	}
+	s.leaveRetrySlotLocked(t.d)
 	if t.d.counted {
 		s.started--
 	} else {
@@ -178,9 +184,10 @@ func (s *slots) handBack(keep int, waited time.Duration) {
 
 // abandonSlot frees the slot of a handler that does not return. It returns false, and leaves the slot taken, if
 // Concurrency handlers already run without one.
-func (s *slots) abandonSlot(handlers context.Context) bool {
+func (s *slots) abandonSlot(handlers context.Context, d *delivery) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.leaveRetrySlotLocked(d)
 	if s.abandoned == s.r.sub.Concurrency {
 		return false
 	}

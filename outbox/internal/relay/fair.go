@@ -13,6 +13,8 @@ import (
 // keeps only a short window of undelivered messages in the stream. The other rows stay pending, and their seqs wait in
 // memory, in one queue for each tenant. To the reader a queued row is as good as sent.
 //
+// An unordered owner's retries and postponed events wait in their rows, and join their tenant's queue when they are due.
+//
 // The queues are only a cache of the table. Whenever a consumer's waiting rows are read again, as in a new session or
 // after a lost message, its queues are dropped and that read refills them. If they are full, further rows wait in the
 // table as those of a lagging owner do, and enter the queues in seq order.
@@ -88,9 +90,36 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 		return sendNow
 	}
 	l.turns.add(it, tenant, ordered)
-	l.full = l.turns.size >= f.tuning.MaxFairEvents || len(l.turns.byTenant) >= maxFairTenants
+	l.full = l.turns.unsent() >= f.tuning.MaxFairEvents || len(l.turns.byTenant) >= maxFairTenants
 	l.watch.Send()
 	return queued
+}
+
+// queueRetry queues a due redelivery to a fair owner, and reports whether the row is one.
+func (f *fairness) queueRetry(it *item) bool {
+	p, _ := f.routes.pacerOf(it.event.Consumer)
+	if p.fairBy == "" || it.tracked != store.TrackRedeliver {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	l := f.laneOf(it.event.Consumer)
+	l.window.hooked = p.hooked
+	l.turns.addRetry(it.seq, p.tenantOf(it))
+	l.watch.Send()
+	return true
+}
+
+// withoutQueuedRetries removes the seqs that wait for their turn. Every scan finds their rows again.
+func (f *fairness) withoutQueuedRetries(seqs []int64) []int64 {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, l := range f.lanes {
+		if len(l.turns.retries) > 0 {
+			seqs = slices.DeleteFunc(seqs, func(seq int64) bool { return l.turns.retries[seq] })
+		}
+	}
+	return seqs
 }
 
 func (f *fairness) laneOf(consumer string) *lane {
@@ -124,7 +153,7 @@ func (f *fairness) take(l *lane, limit int) []int64 {
 	defer f.mu.Unlock()
 	l.window.dropUnsent()
 	seqs := l.turns.take(min(l.window.room(), limit), l.window.leavesOut)
-	l.full = l.full && (10*l.turns.size > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
+	l.full = l.full && (10*l.turns.unsent() > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
 	return seqs
 }
 
@@ -189,6 +218,7 @@ func (r *reader) admitTurns(l *lane, items []*item) (due []*item) {
 		case r.routes.admit(it.event.Consumer, len(it.event.Payload)):
 			it.waitedItsTurn = true
 			due = append(due, it)
+		case r.isUnorderedRedelivery(it): // the next scan finds it again
 		default:
 			r.pass(it)
 		}

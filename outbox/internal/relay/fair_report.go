@@ -64,12 +64,14 @@ func (f *fairness) report(ctx context.Context) (map[string]mesh.FairQueue, error
 	return report, nil
 }
 
-// summarize also returns the lane's lowest seq, and the longest queues by their highest seq.
+// summarize also returns the lane's lowest seq, and the longest queues by their highest seq. It leaves out retries,
+// which are counted as failed events.
 func (f *fairness) summarize(l *lane) (q mesh.FairQueue, oldest int64, newest map[int64]*tenantQueue) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	q = mesh.FairQueue{Events: l.turns.size, Overflows: l.full}
+	q = mesh.FairQueue{Events: l.turns.unsent(), Overflows: l.full}
 	queues := slices.SortedFunc(maps.Values(l.turns.byTenant), func(a, b *tenantQueue) int { return len(b.seqs) - len(a.seqs) })
+	queues = slices.DeleteFunc(queues, func(q *tenantQueue) bool { return len(q.seqs) == 0 })
 	newest = map[int64]*tenantQueue{}
 	for _, queue := range queues[:min(len(queues), subscribers.MaxListedTenants)] {
 		q.Tenants = append(q.Tenants, mesh.TenantEvents{Tenant: strings.ToValidUTF8(queue.tenant, ""), Events: len(queue.seqs)})

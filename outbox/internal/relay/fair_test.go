@@ -138,3 +138,17 @@ func TestOnlyTheTenantThatFillsTheLagIsLeftOut(t *testing.T) {
 		t.Errorf("took %d rows, want the 200 of the healthy tenant", len(got))
 	}
 }
+
+func TestRetriesAlternateWithTheirTenantsNewRowsAndAreQueuedOnce(t *testing.T) {
+	var queues turns
+	for _, seq := range []int64{3, 1, 3, 2} {
+		queues.addRetry(seq, "a")
+	}
+	queues.add(&item{seq: 10}, "a", false)
+	queues.add(&item{seq: 11}, "a", false)
+	queues.add(&item{seq: 12}, "b", false)
+	got := queues.take(10, func(*tenantQueue) bool { return false })
+	if want := []int64{10, 12, 3, 11, 1, 2}; !slices.Equal(got, want) {
+		t.Errorf("the rows were served as %v, want %v", got, want)
+	}
+}

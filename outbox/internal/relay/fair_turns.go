@@ -12,6 +12,7 @@ import (
 type turns struct {
 	byTenant map[string]*tenantQueue
 	size     int
+	retries  map[int64]bool // the seqs in all queues' retries
 
 	current, next, newcomers []*tenantQueue // not served yet in this turn; served; and new
 	newcomerIsNext           bool
@@ -23,8 +24,28 @@ type turns struct {
 
 type tenantQueue struct {
 	tenant string
-	seqs   []int64 // sorted, and never empty while it is in turns
+	seqs   []int64 // sorted
 	served uint64  // rows that were taken since it was last empty
+
+	// retries are the rows that are due again, in the order in which they were found. They alternate with seqs, since a
+	// postponed event may be waiting for a later one.
+	retries     []int64
+	retryIsNext bool
+}
+
+// size is never 0 while the queue is in turns.
+func (q *tenantQueue) size() int { return len(q.seqs) + len(q.retries) }
+
+func (q *tenantQueue) take() int64 {
+	from := &q.seqs
+	if len(q.seqs) == 0 || q.retryIsNext && len(q.retries) > 0 {
+		from = &q.retries
+	}
+	q.retryIsNext = from == &q.seqs
+	q.served++
+	seq := (*from)[0]
+	*from = (*from)[1:]
+	return seq
 }
 
 func (q *tenantQueue) has(seq int64) bool {
@@ -55,12 +76,10 @@ func (t *turns) queueOfAggregate(it *item) *tenantQueue {
 
 // add queues a row, unless it is queued already.
 func (t *turns) add(it *item, tenant string, ordered bool) {
-	if t.size == 0 {
-		*t = turns{byTenant: map[string]*tenantQueue{}, aggregates: map[uint64]lastRow{}}
-	}
+	t.prepare()
 	q, last := t.queueOfAggregate(it), it.seq
 	if q == nil {
-		q = t.queueOfTenant(tenant[:min(len(tenant), maxTenantName)])
+		q = t.queueOfTenant(tenant)
 	} else {
 		last = max(last, t.aggregates[it.aggregateHash()].seq)
 	}
@@ -73,7 +92,29 @@ func (t *turns) add(it *item, tenant string, ordered bool) {
 	}
 }
 
+// addRetry queues a row that is due again, unless it is queued already.
+func (t *turns) addRetry(seq int64, tenant string) {
+	if t.retries[seq] {
+		return
+	}
+	t.prepare()
+	q := t.queueOfTenant(tenant)
+	q.retries = append(q.retries, seq)
+	t.retries[seq] = true
+	t.size++
+}
+
+func (t *turns) prepare() {
+	if t.size == 0 {
+		*t = turns{byTenant: map[string]*tenantQueue{}, retries: map[int64]bool{}, aggregates: map[uint64]lastRow{}}
+	}
+}
+
+// unsent counts the rows that are no retries.
+func (t *turns) unsent() int { return t.size - len(t.retries) }
+
 func (t *turns) queueOfTenant(tenant string) *tenantQueue {
+	tenant = tenant[:min(len(tenant), maxTenantName)]
 	q := t.byTenant[tenant]
 	if q == nil {
 		q = &tenantQueue{tenant: strings.Clone(tenant)} // the original shares its memory with all headers of the row
@@ -90,13 +131,13 @@ func (t *turns) take(n int, leavesOut func(*tenantQueue) bool) (seqs []int64) {
 		if leavesOut(q) {
 			leftOut++
 		} else {
-			seqs = append(seqs, q.seqs[0])
-			q.seqs = q.seqs[1:]
+			seq := q.take()
+			seqs = append(seqs, seq)
+			delete(t.retries, seq)
 			leftOut = 0
-			q.served++
 			t.size--
 		}
-		if len(q.seqs) > 0 {
+		if q.size() > 0 {
 			t.next = append(t.next, q)
 		} else {
 			delete(t.byTenant, q.tenant)
@@ -130,10 +171,13 @@ func (t *turns) release(it *item) {
 	}
 }
 
+// lowest leaves out retries.
 func (t *turns) lowest() int64 {
 	lowest := int64(math.MaxInt64)
 	for _, q := range t.byTenant {
-		lowest = min(lowest, q.seqs[0])
+		if len(q.seqs) > 0 {
+			lowest = min(lowest, q.seqs[0])
+		}
 	}
 	return lowest
 }

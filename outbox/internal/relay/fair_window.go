@@ -60,7 +60,7 @@ func (w *window) size() int {
 }
 
 func (w *window) leavesOut(q *tenantQueue) bool {
-	return len(q.seqs) > shortQueue && (w.resting || w.floodFrom > 0 && q.served >= w.floodFrom)
+	return q.size() > shortQueue && (w.resting || w.floodFrom > 0 && q.served >= w.floodFrom)
 }
 
 func (w *window) room() int {

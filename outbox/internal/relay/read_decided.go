@@ -31,7 +31,8 @@ func (r *reader) readDecided(ctx context.Context) (found bool, err error) {
 				// was postponed before its owner became ordered.
 				r.routes.rereadWaiting([]string{it.event.Consumer})
 			}
-			if !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID) {
+			ready := !again && !r.waitsForRetry(it) && r.routes.accepts(it.event.Consumer) && !r.lacksOwner(it) && !r.publisher.inFlight(it.event.ID)
+			if ready && !r.fair.queueRetry(it) {
 				due = append(due, it)
 			}
 		}
@@ -128,6 +129,9 @@ const rowsBySeq = `unnest($2::bigint[]) as due (n) cross join lateral (select * 
 func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more bool, err error) {
 	began := time.Now()
 	last, more, due := c.last, c.more, c.due
+	if c.state == store.TrackRedeliver {
+		due = r.fair.withoutQueuedRetries(due)
+	}
 	if len(due) > 0 {
 		var truncated bool
 		items, truncated, err = r.query(ctx, rowsBySeq, due)

@@ -1,0 +1,89 @@
+package consume
+
+import (
+	"strings"
+
+	"jetmesh/mesh/event"
+)
+
+// The retries of an ordered subscription stay in the process, so the relay cannot give them turns. With FairBy the
+// process does: due retries wait in a queue for each tenant, alternate with first attempts, and get at most half of the
+// slots. The other half is free for the events that the relay sends in turn. The slots' mutex guards all of this.
+
+// dueRetries holds the aggregates whose retry is due.
+type dueRetries struct {
+	byTenant map[string][]*aggregateQueue
+	turn     []string // the keys of byTenant, the next one first
+}
+
+func (q *dueRetries) add(tenant string, ln *aggregateQueue) {
+	if q.byTenant == nil {
+		q.byTenant = map[string][]*aggregateQueue{}
+	}
+	if q.byTenant[tenant] == nil {
+		q.turn = append(q.turn, tenant)
+	}
+	q.byTenant[tenant] = append(q.byTenant[tenant], ln)
+}
+
+func (q *dueRetries) take() *aggregateQueue {
+	tenant := popFront(&q.turn)
+	queue := q.byTenant[tenant]
+	ln := popFront(&queue)
+	if len(queue) == 0 {
+		delete(q.byTenant, tenant)
+		return ln
+	}
+	q.byTenant[tenant] = queue
+	q.turn = append(q.turn, tenant)
+	return ln
+}
+
+// retrySlots counts the slots that retries from [dueRetries] have.
+type retrySlots struct {
+	taken     int
+	unstarted int  // of those, the retries that wait for their record, a permit, a connection or a batch
+	wentLast  bool // a retry got the latest slot
+}
+
+// tenantOf ignores the case of the header's name, as the relay does.
+func (s *Subscription) tenantOf(e *event.Event) string {
+	for name, value := range e.Headers {
+		if strings.EqualFold(name, s.FairBy) {
+			return value
+		}
+	}
+	return ""
+}
+
+func (s *slots) hasDueRetriesLocked() bool {
+	return s.r.order != nil && len(s.r.order.lanes.due.turn) > 0
+}
+
+// mayStartRetryLocked reports whether a due retry may have a free slot. Few may wait in their slots, because a first
+// attempt would have to wait behind them.
+func (s *slots) mayStartRetryLocked() bool {
+	return s.hasDueRetriesLocked() && s.retries.taken < max(s.r.sub.Concurrency/2, 1) && s.retries.unstarted < s.fairAheadLocked()
+}
+
+// nextLocked takes the delivery whose turn it is. One must be waiting, or a retry must be allowed to start.
+func (s *slots) nextLocked() *delivery {
+	retry := s.mayStartRetryLocked() && (len(s.waiting) == 0 || !s.retries.wentLast)
+	s.retries.wentLast = retry
+	if !retry {
+		return popFront(&s.waiting)
+	}
+	return &delivery{r: s.r, lane: s.r.order.lanes.due.take(), inRetrySlot: true}
+}
+
+// leaveRetrySlotLocked stops counting a delivery in [retrySlots], if it was counted.
+func (s *slots) leaveRetrySlotLocked(d *delivery) {
+	if !d.inRetrySlot {
+		return
+	}
+	d.inRetrySlot = false
+	s.retries.taken--
+	if !d.counted {
+		s.retries.unstarted--
+	}
+}

@@ -1,0 +1,88 @@
+//go:build full
+
+package relay_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// In each subscription, the calls of the tenant "slow" take 15 s. Those of the subscription "successes" succeed.
+func TestQuietTenantWaitsNoLongerBehindRetriesThanBehindSuccesses(t *testing.T) {
+	for name, ordered := range map[string]bool{"unordered": false, "ordered": true} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) { s.compareRetriesWithSuccesses(ordered) })
+		})
+	}
+}
+
+func (s *shop) compareRetriesWithSuccesses(ordered bool) {
+	errDown := errors.New("the tenant's server does not answer")
+	results := map[string]error{"successes": nil, "failures": errDown, "postponements": mesh.Postpone(time.Second, errDown)}
+	longest := map[string]time.Duration{}
+	var mended atomic.Bool
+	write := func(consumer, tenant string, n int) {
+		events := make([]mesh.Event, n)
+		for i := range events {
+			s.written++
+			events[i] = placed.New(fmt.Sprint(s.written), s.written)
+			events[i].Consumer = consumer
+			events[i].Headers = map[string]string{"tenant": tenant}
+		}
+		s.Write(events...)
+	}
+	for consumer, result := range results {
+		sub := mesh.Handle(placed.For(consumer), func(_ context.Context, d mesh.Delivery[int]) error {
+			if d.Headers["tenant"] == "slow" && !mended.Load() {
+				time.Sleep(15 * time.Second)
+				return result
+			}
+			if d.Headers["tenant"] == "quiet" {
+				s.mu.Lock()
+				defer s.mu.Unlock()
+				longest[consumer] = max(longest[consumer], time.Since(d.Time))
+			}
+			return nil
+		})
+		sub.FairBy = "tenant"
+		sub.Ordered = ordered
+		s.start(sub)
+	}
+	s.Relay(outbox.RelayConfig{})
+	time.Sleep(5 * time.Second) // an ordered subscription pulls all that it gets until it has taken over
+	write("successes", "slow", 300) // as many calls as the others make
+	write("failures", "slow", 100)
+	write("postponements", "slow", 100)
+	for range 6 {
+		time.Sleep(25 * time.Second)
+		for consumer := range results {
+			write(consumer, "quiet", 1)
+		}
+	}
+	time.Sleep(time.Minute)
+	mended.Store(true)
+	time.Sleep(30 * time.Second)
+	s.AwaitCount(outbox.StatusDispatched, s.written)
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.t.Logf("the longest waits: %v", longest)
+	for consumer, wait := range longest {
+		if wait > longest["successes"]+time.Second {
+			s.t.Errorf("the quiet tenant has waited for %s behind %s, and for %s behind successes", wait, consumer, longest["successes"])
+		}
+	}
+	var failures, logged int
+	const count = `select sum(retry_count), (select count(*) from mesh.outbox_attempt where error_code <> '') from mesh.outbox`
+	s.must(s.Pool.QueryRow(s.Context(), count).Scan(&failures, &logged))
+	if failures <= 100 || logged != failures {
+		s.t.Errorf("the rows count %d failures, and the delivery log has %d; want the same, over 100", failures, logged)
+	}
+}
