@@ -56,7 +56,7 @@ func (s *shop) compareRetriesWithSuccesses(ordered bool) {
 		s.start(sub)
 	}
 	s.Relay(outbox.RelayConfig{})
-	time.Sleep(5 * time.Second) // an ordered subscription pulls all that it gets until it has taken over
+	time.Sleep(5 * time.Second)     // an ordered subscription pulls all that it gets until it has taken over
 	write("successes", "slow", 300) // as many calls as the others make
 	write("failures", "slow", 100)
 	write("postponements", "slow", 100)

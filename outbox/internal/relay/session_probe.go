@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
 
@@ -36,7 +38,7 @@ const (
 
 const probeSQL = `
 select sequence.*, (` + nextDue + ` < 1) is true,
-	exists (select from unnest(array['replay', 'retry', 'republish', 'redeliver']) t (status) where (
+	array(select status from unnest(array['replay', 'retry', 'republish', 'redeliver']) t (status) where (
 		select seq from {{schema}}.outbox r where (r.tracked_status, r.seq) > (t.status, 0) and r.tracked_status <= t.status
 		order by r.tracked_status, r.seq limit 1) is not null),` + topiclog.ProbeColumns + `
 from ` + sequenceState + `, ` + dueTimes
@@ -44,6 +46,7 @@ from ` + sequenceState + `, ` + dueTimes
 // findings say which loops may have work.
 type findings struct {
 	rows     bool // new rows, or rows to be sent again
+	retries  bool // retries or postponed events wait in their rows; no writer notifies when they are due
 	due      bool // a scheduled or recurring event is due within a second
 	sequence bool // the sequence was reset
 	topics   topiclog.Findings
@@ -65,7 +68,7 @@ func (p *prober) listenLoop(ctx context.Context) error {
 		if poll {
 			p.polledAt = time.Now()
 		}
-		if poll && found.rows {
+		if poll && found.rows || found.retries {
 			p.wake.signal()
 		}
 		if found.due {
@@ -88,7 +91,7 @@ func (p *prober) probe(ctx context.Context) (findings, error) {
 	progress := p.stranded.progress.Load()
 	var f findings
 	var q sequence
-	var again bool
+	var again []string
 	began := time.Now()
 	err := p.ask(ctx, &q.last, &q.highest, &q.filenode, &f.due, &again, &f.topics.Unnumbered, &f.topics.TypesVersion, &f.topics.Due)
 	if took := time.Since(began) - p.toPostgres.roundTrip(); err != nil || took > slowProbe {
@@ -101,7 +104,8 @@ func (p *prober) probe(ctx context.Context) (findings, error) {
 		p.log.Debug().Err(err).Msg("the probe failed; each loop asks for itself")
 		return unknown, nil
 	}
-	f.rows = again || q.highest > progress
+	f.rows = len(again) > 0 || q.highest > progress
+	f.retries = slices.Contains(again, store.TrackRedeliver)
 	f.sequence = p.stranded.wasReset(q, progress)
 	return f, nil
 }
