@@ -66,6 +66,9 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		}
 	case p.Script == heavyScript:
 		time.Sleep(heavyTime)
+	case p.Script == heavyFailureScript && earlier < maxAttempts-1:
+		time.Sleep(heavyTime)
+		return err
 	case p.Script == "slow":
 		time.Sleep(2 * time.Second)
 	}

@@ -69,7 +69,7 @@ func flood(w *world, l line) bool {
 	time.Sleep(max(time.Until(state.deployed.Add(fairDelay)), paceMemory))
 
 	began, db := time.Now(), w.database(l.arg("in"))
-	consumer := strings.TrimPrefix(cmp.Or(l.arg("to"), "orders"), "all")
+	consumer := recipientOfFlood(l)
 	write := func(suffix string, args ...string) {
 		w.write(append(line{"write", l.target() + suffix}, args...), consumer)
 	}
@@ -96,6 +96,8 @@ func flood(w *world, l line) bool {
 	}
 	return w.settings.fairBy() != ""
 }
+
+func recipientOfFlood(l line) string { return strings.TrimPrefix(cmp.Or(l.arg("to"), "orders"), "all") }
 
 // promisesTurns reports whether FairBy has been in force, and within its bounds, since a time.
 func (w *world) promisesTurns(since time.Time) bool {

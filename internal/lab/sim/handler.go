@@ -29,6 +29,7 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 	for _, kind := range eventTypes {
 		s := i.handler(reader, i.route(reader, consumer, kind), once)
 		s.MaxAttempts = maxAttempts
+		s.RetryFor = i.settings.retryFor(reader)
 		s.Timeout = handlerTimeout
 		s.AckWait = i.settings.duration("ack-wait")
 		s.Concurrency = 2
@@ -44,7 +45,7 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 }
 
 func (i *instance) handler(reader string, route mesh.Route[payload], once bool) mesh.Subscription {
-	pool := i.home()
+	pool := cmp.Or(i.proxied, i.home())
 	switch {
 	case once && i.settings["driver"] == "sql":
 		return handleOnce(i, outbox.NewSQL(stdlib.OpenDBFromPool(pool)), reader, route, func(ctx context.Context, tx *sql.Tx, args ...any) error {
@@ -205,5 +206,8 @@ func (r *run) end(ctx context.Context, script string, err error) {
 		r.again = 24 * time.Hour
 	case r.attempt < r.last:
 		r.again = maxBackoff
+		if r.settings.fairBy() != "" || r.settings.retryFor(r.reader) > 0 {
+			r.again += time.Second // the retry waits in its row, for which the relay looks once a second
+		}
 	}
 }

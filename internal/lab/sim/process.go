@@ -38,6 +38,7 @@ type instance struct {
 	cancel   context.CancelFunc
 	done     chan struct{}
 	pools    map[*database]*pgxpool.Pool
+	proxied  *pgxpool.Pool // of transactional handlers, if the history refuses logins
 
 	crashed atomic.Pointer[span] // its absence, since a trap has killed it
 	serving atomic.Value         // an admin server's http.Handler, or a relay's prometheus.Collector
@@ -86,6 +87,9 @@ func (w *world) newInstance(name string) *instance {
 			return i.wire.dial(postgresProtocol, func() (net.Conn, error) { return dial(ctx, network, address) })
 		}
 		i.pools[db] = must(pgxpool.NewWithConfig(context.Background(), cfg))
+	}
+	if w.history.has("refuse-logins") {
+		i.proxied = w.behindProxy(i.home())
 	}
 	return i
 }
