@@ -3133,7 +3133,7 @@ components:
         total: {type: integer}
         retryable: {type: integer}
         exhausted: {type: integer}
-        postponed: {type: integer, description: 'of retryable: they wait without an attempt'}
+        postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastUpdatedAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}
@@ -3171,7 +3171,7 @@ components:
         total: {type: integer}
         retryable: {type: integer, description: 'of total: they go on by themselves'}
         exhausted: {type: integer, description: 'of total: they wait for a person'}
-        postponed: {type: integer, description: 'of retryable: they wait without an attempt, since the handler or endpoint takes nothing now'}
+        postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastSeenAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}

@@ -25,7 +25,7 @@ type FailureGroup struct {
 	Total         int       // number of events
 	Retryable     int       // events that have another attempt planned
 	Exhausted     int       // events that wait for an operator
-	Postponed     int       // Retryable events whose handler asked for a later delivery
+	Postponed     int       // Retryable events that wait in their rows: postponed ones, and retries of FairBy or RetryFor
 	FirstSeenAt   time.Time // the first failure of an event that is in the group now
 	LastSeenAt    time.Time
 	NextRetryAt   *time.Time // the earliest planned retry

@@ -2140,7 +2140,7 @@ type EventGroup struct {
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
-	// Postponed of retryable: they wait without an attempt
+	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
 	Postponed int    `json:"postponed"`
 	Retryable int    `json:"retryable"`
 	Status    string `json:"status"`
@@ -2272,7 +2272,7 @@ type FailureGroup struct {
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
 
-	// Postponed of retryable: they wait without an attempt, since the handler or endpoint takes nothing now
+	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
 	Postponed int `json:"postponed"`
 
 	// Retryable of total: they go on by themselves
