@@ -29,8 +29,7 @@ func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.
 			}
 			return err // any other error is retried
 		})
-	sub.MaxAttempts = 20
-	sub.Backoff = mesh.Backoff{Base: 5 * time.Second, Cap: time.Hour}
+	sub.RetryFor = 24 * time.Hour
 	sub.Timeout = 30 * time.Second
 	return sub
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/signal"
 	"syscall"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -35,6 +36,7 @@ func Run(ctx context.Context) error {
 		DB:            db,
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: []mesh.Subscription{Loyalty(box)},
+		RetryFor:      24 * time.Hour,
 		Slog:          slog.Default(),
 	})
 }
@@ -44,9 +46,10 @@ func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {
 		DatabaseURL:   os.Getenv("JETMESH_DATABASE_URL"),
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: subs,
+		RetryFor:      24 * time.Hour,
 	})
 }
 
 func RunAlone(ctx context.Context, db *pgxpool.Pool, subs []mesh.Subscription) error {
-	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
+	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs, RetryFor: 24 * time.Hour})
 }

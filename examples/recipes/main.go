@@ -84,7 +84,7 @@ func run(ctx context.Context, recipe, databaseURL, natsURL string) (points int64
 	go func() {
 		loyalty := shop.Loyalty()
 		loyalty.Concurrency = 2 // each running handler holds a connection, and the pool may have only 4
-		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}})
+		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}, RetryFor: 24 * time.Hour})
 		stop()
 		stopped <- err
 	}()
