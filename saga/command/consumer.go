@@ -40,14 +40,15 @@ type consumerRunner struct {
 	inFlight        sync.WaitGroup
 
 	mu        sync.Mutex
-	abandoned int // handlers that ignored their timeout and are still running
+	abandoned int                  // handlers that ignored their timeout and are still running
+	unhandled map[string]time.Time // when each type without a handler first came
 }
 
 func newConsumerRunner(x *Executor, consumer string) *consumerRunner {
 	return &consumerRunner{
 		executor: x, consumer: consumer, log: x.log.With().Str("consumer", consumer).Logger(),
 		handlers: map[string]Handler{}, meters: map[string]*typeMeters{}, noHandlerMeters: x.meters.forType(consumer, noHandler),
-		slots: make(chan struct{}, max(x.cfg.Concurrency, 1)),
+		slots: make(chan struct{}, max(x.cfg.Concurrency, 1)), unhandled: map[string]time.Time{},
 	}
 }
 
@@ -153,7 +154,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 	for msg := range batch.Messages() {
 		free--
 		s.inFlight.Add(1)
-		go s.handleHint(handling, msg)
+		go s.handleHint(ctx, handling, msg)
 	}
 	err = batch.Error()
 	if denied := (*mesh.PermissionError)(nil); errors.As(context.Cause(pulling), &denied) {
@@ -167,7 +168,7 @@ func (s *consumerRunner) pull(ctx, handling context.Context) error {
 
 // handleHint claims and executes the command that a wake-up message names, if it is due. It then acks or naks the
 // message.
-func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg) {
+func (s *consumerRunner) handleHint(ctx, handling context.Context, msg jetstream.Msg) {
 	defer s.inFlight.Done()
 	slot := true
 	defer func() {
@@ -176,8 +177,20 @@ func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg)
 		}
 	}()
 	id := string(msg.Data())
-	cmd, revision, err := s.claim(handling, id)
+	cmd, revision, err := s.claim(handling, id, false)
+	if errors.Is(err, errNeedsTurn) {
+		slot = s.awaitTurn(ctx, msg)
+		if !slot {
+			s.logAckError(msg.Nak())
+			return
+		}
+		defer s.endTurn()
+		cmd, revision, err = s.claim(handling, id, true)
+	}
+	var waiting awaitsHandler
 	switch {
+	case errors.As(err, &waiting):
+		s.logAckError(msg.NakWithDelay(waiting.delay))
 	case errors.Is(err, ErrNotFound):
 		s.logAckError(msg.Ack())
 	case err != nil:
@@ -195,7 +208,8 @@ func (s *consumerRunner) handleHint(handling context.Context, msg jetstream.Msg)
 }
 
 // claim claims the command if it is due. It returns revision 0 if this process must not execute the command now.
-func (s *consumerRunner) claim(ctx context.Context, id string) (Command, uint64, error) {
+// It claims a suspect of a crash only if the caller has the turn.
+func (s *consumerRunner) claim(ctx context.Context, id string, hasTurn bool) (Command, uint64, error) {
 	for range 10 {
 		cmd, revision, err := s.executor.store.get(ctx, id)
 		if err != nil {
@@ -210,7 +224,13 @@ func (s *consumerRunner) claim(ctx context.Context, id string) (Command, uint64,
 		}
 		next := cmd.claim(s.executor.m.Instance(), at, s.executor.lifetimes.claim)
 		_, meters, ok := s.handler(cmd.Type)
+		if next.Status == StatusRunning && ok && next.isSuspect() && !hasTurn {
+			return cmd, 0, errNeedsTurn
+		}
 		if next.Status == StatusRunning && !ok {
+			if err := s.awaitHandler(&cmd, at); err != nil {
+				return cmd, 0, err
+			}
 			f := invoke.Failed(mesh.CodeNoHandler, "the executors of consumer %s have no handler for command type %s", cmd.Consumer, cmd.Type)
 			next = next.withResult(f, 0, at, s.executor.cfg.Backoff, s.executor.lifetimes.retention)
 		}

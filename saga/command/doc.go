@@ -31,8 +31,10 @@
 // handler may still have had its effect, so handlers must be idempotent by the command's key.
 //
 // A lease that expires without a result counts as a failure with the code [CodeClaimExpired]. The fifth in a row
-// exhausts the command, since it probably crashes its process. All times in documents come from the NATS server's
-// clock, see [mesh.Mesh.Now], and are compared only with that clock.
+// exhausts the command, since it probably crashes its process. An executor runs the commands whose last lease expired
+// one at a time, so a command that keeps crashing costs each other command at most one attempt.
+//
+// All times in documents come from the NATS server's clock, see [mesh.Mesh.Now], and are compared only with that clock.
 //
 // # Hints
 //

@@ -34,6 +34,10 @@ type ExecutorConfig struct {
 	// renewed after each third of it while the handler runs. Default 10 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
 	Backoff      mesh.Backoff // delay between attempts
+	// AwaitHandler is how long a due command waits, without an attempt, for an executor that has a handler for its type,
+	// as during a deploy. Then the attempt fails, and the next one waits as long. Default 0: attempts fail at once. At
+	// most 1000 h.
+	AwaitHandler time.Duration
 	// AckWait is how long the server waits for an ack or heartbeat before it redelivers a hint; default 30 s, at least
 	// 1 s. All processes of one consumer must use the same value.
 	AckWait       time.Duration
@@ -46,7 +50,7 @@ type ExecutorConfig struct {
 
 // An Executor executes the commands of the consumers for which it has handlers. Any number of processes may serve the
 // same consumer. Each needs handlers for all of that consumer's command types, because a command without a handler
-// fails.
+// fails; see [ExecutorConfig].AwaitHandler.
 type Executor struct {
 	m         *mesh.Mesh
 	store     store
@@ -56,6 +60,8 @@ type Executor struct {
 	logErr    error // Logger and Slog are both set; Run reports it
 	flood     logging.FailureLimiter
 	meters    meters
+
+	suspectTurn chan struct{} // full while a suspect of a crash runs, whatever its consumer
 
 	mu         sync.Mutex
 	handlers   []Handler
@@ -74,7 +80,10 @@ func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	if !logging.IsZero(own) {
 		log = own.With().Str("instance", m.Instance()).Logger()
 	}
-	return &Executor{m: m, store: store{m}, cfg: cfg, log: log, logErr: logErr, flood: logging.FailureLimiter{Log: log}, meters: newMeters(), executions: map[string]*execution{}}
+	return &Executor{
+		m: m, store: store{m}, cfg: cfg, log: log, logErr: logErr, flood: logging.FailureLimiter{Log: log}, meters: newMeters(),
+		suspectTurn: make(chan struct{}, 1), executions: map[string]*execution{},
+	}
 }
 
 // Handle adds handlers. [Executor.Run] reports all invalid handlers at once. It panics when Run was
@@ -160,6 +169,7 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	check(cfg.Timeout > 0 && cfg.Timeout <= maxDuration, "timeout", "positive, at most 1000h", cfg.Timeout)
 	check(cfg.AckWait >= time.Second && cfg.AckWait <= maxDuration, "ackWait", "between 1s and 1000h", cfg.AckWait)
 	check(cfg.SweepInterval >= 10*time.Millisecond && cfg.SweepInterval <= maxDuration, "sweepInterval", "between 10ms and 1000h", cfg.SweepInterval)
+	check(cfg.AwaitHandler >= 0 && cfg.AwaitHandler <= maxDuration, "awaitHandler", "between 0 and 1000h", cfg.AwaitHandler)
 	check(cfg.DrainTimeout > 0, "drainTimeout", "positive", cfg.DrainTimeout)
 	errs = append(errs, cfg.Backoff.Validate())
 	by := map[string]*consumerRunner{}
