@@ -3338,6 +3338,7 @@ components:
             epoch: {type: integer, format: int64, description: raised by whoever takes it over}
             withheld: {type: string, description: 'the permission without which cause and errors are left out'}
             steps: {type: array, items: {$ref: '#/components/schemas/SagaStep'}}
+            replayWarning: {type: string, description: 'present if the saga is not yet undone, and so old that its undo may find nothing'}
     SagaPage:
       type: object
       required: [items]

@@ -22,8 +22,9 @@ const (
 // for aggregates of type A, and the external system answers with a T. An Action holds no state and is registered once.
 // The saga log stores R and T as JSON, so Compensate sees only the fields that JSON preserves.
 type Action[A, R, T any] struct {
-	// Code identifies the action in the saga log, so that another process can compensate it. Keep it stable. It is 1 to
-	// 128 bytes long, and is stored with Config.Service as its prefix.
+	// Code identifies the action in the saga log, so that another process can compensate it. It is also the version of R
+	// and T: to change them, add an action with a new Code, and keep this one until its sagas have ended. It is 1 to 128
+	// bytes long, and is stored with Config.Service as its prefix.
 	Code string
 	// Forward calls the external system, passing k as the idempotency key. See [NotApplied] for how its errors are
 	// treated.

@@ -27,7 +27,10 @@ type AggregateRoot struct {
 }
 
 // Raise collects events. They are written to the outbox in the transaction that saves the aggregate.
-func (c *AggregateRoot) Raise(events ...mesh.Event) { c.events = append(c.events, events...) }
+func (c *AggregateRoot) Raise(events ...mesh.Event) {
+	noteChangers()
+	c.events = append(c.events, events...)
+}
 
 // AllSubscribers as the consumer of a collected event means that the event is published, not written. An [Aggregate]
 // that does not embed [AggregateRoot] sets it itself.
@@ -36,6 +39,7 @@ const AllSubscribers = "*"
 // RaisePublished collects events for a topic's subscribers. They have no consumer, and are published in the transaction
 // that saves the aggregate; see outbox.Client.Publish.
 func (c *AggregateRoot) RaisePublished(events ...mesh.Event) {
+	noteChangers()
 	for _, e := range events {
 		e.Consumer = AllSubscribers + e.Consumer // keep a consumer that was set, so that validation refuses the event
 		c.events = append(c.events, e)
@@ -60,6 +64,7 @@ func asPublished(e mesh.Event) (_ mesh.Event, published bool) {
 // Require queues calls to external systems. Each requirement must have a type that an [Action] is registered for. The
 // actions run in the order given.
 func (c *AggregateRoot) Require(requirements ...any) {
+	noteChangers()
 	c.requirements = append(c.requirements, requirements...)
 }
 

@@ -90,6 +90,7 @@ func barrierForward(ctx context.Context, tx anydriver.Conn, schema outbox.Schema
 	if undone {
 		return false, ErrCompensated
 	}
+	warnOfSecondCall(key)
 	return false, nil
 }
 

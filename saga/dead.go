@@ -37,14 +37,18 @@ type DeadEventStep struct {
 
 // markDead marks a saga and its unfinished steps as dead and writes the DeadEventType event, in one transaction.
 func (r *Relay) markDead(ctx context.Context, c *claim) error {
+	var notes relayNotes
+	if r.cfg.BarrierRetention > 0 && r.cfg.BarrierRetention < defaultBarrierRetention {
+		notes.BarrierRetention = r.cfg.BarrierRetention
+	}
 	return outbox.InTx(ctx, r.cfg.Pool, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `set transaction isolation level read committed; `+readcommitted.Settings); err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}
 		d := DeadEvent{ID: c.ID, Name: c.name}
 		rows, err := tx.Query(ctx, r.cfg.Schema.SQL(`
-			update {{schema}}.saga set outcome = 'dead', owner = '', settled_at = now(), updated_at = now()
-			where id = $1::uuid and outcome = 'aborting' and epoch = $2 returning coalesce(cause, ''), attempts, created_at`), c.ID, c.Epoch)
+			update {{schema}}.saga set outcome = 'dead', owner = '', settled_at = now(), updated_at = now(), result = $3::json
+			where id = $1::uuid and outcome = 'aborting' and epoch = $2 returning coalesce(cause, ''), attempts, created_at`), c.ID, c.Epoch, nullIfEmpty(notes.addTo(c.undoState)))
 		if err != nil {
 			return fmt.Errorf("saga: give up a saga: %w", err)
 		}

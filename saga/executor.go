@@ -31,6 +31,8 @@ const (
 	DefaultRulesTimeout    = 10 * time.Minute
 )
 
+const defaultName = "saga"
+
 // Size limits of a saga. They keep the DeadEventType event small enough for one NATS message.
 const (
 	maxSteps     = 100
@@ -117,7 +119,7 @@ func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
 	cfg.Logger = logging.Or(log, logging.Default())
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
-	cfg.Name = cmp.Or(cfg.Name, "saga")
+	cfg.Name = cmp.Or(cfg.Name, defaultName)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
 	cfg.Lease = cmp.Or(cfg.Lease, DefaultLease)
 	cfg.RollbackTimeout = cmp.Or(cfg.RollbackTimeout, DefaultRollbackTimeout)

@@ -55,6 +55,10 @@ type StepStatus struct {
 type Detail struct {
 	Saga
 	StepList []StepStatus
+	// ReplayWarning is set if a saga that is not yet undone is older than the barrier's retention, so that its undo may
+	// find nothing. The retention is taken as 28 days, or as the RelayConfig.BarrierRetention of the relay that gave the
+	// saga up if that is shorter.
+	ReplayWarning string
 }
 
 // A Filter selects sagas; fields that are set must all match.
@@ -214,7 +218,8 @@ func (o Operator) readDetail(ctx context.Context, tx pgx.Tx, id string) (d Detai
 	if d.StepList, err = pgx.CollectRows(rows, pgx.RowToStructByPos[StepStatus]); err != nil {
 		return d, fmt.Errorf("saga: read its steps: %w", err)
 	}
-	return d, nil
+	d.ReplayWarning, err = o.replayWarning(ctx, tx, &d.Saga)
+	return d, err
 }
 
 // Died returns up to limit sagas that became dead at or after from, in the order in which they died.

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/lazytx"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/outbox"
@@ -48,10 +49,11 @@ type Decision struct {
 // It returns the updated saga. The error is [ErrNotFound], [ErrStaleDecision], or a [*StateError] if the saga is
 // neither dead nor waiting for its next pass.
 //
-// A participant that has purged the call's key answers with success and undoes nothing; see [Participant.Purge].
+// A participant that has purged the call's key answers with success and undoes nothing; see [Participant.Purge]. If the
+// saga is old enough for that, Replay logs a warning, and the result has a ReplayWarning, as has that of [Operator.Get].
 func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, error) {
 	o.Schema = cmp.Or(o.Schema, outbox.DefaultSchema)
-	return o.modifyIdleSaga(ctx, "replay", id, d, func(tx pgx.Tx, _ Saga) error {
+	replayed, err := o.modifyIdleSaga(ctx, "replay", id, d, func(tx pgx.Tx, _ Saga) error {
 		if _, err := tx.Exec(ctx, o.Schema.SQL(`
 			update {{schema}}.saga set attempts = case when outcome = 'dead' then 0 else attempts end,
 				outcome = 'aborting', epoch = epoch + 1, owner = '', due_at = now(), settled_at = null, updated_at = now() where id = $1::uuid`), id); err != nil {
@@ -60,6 +62,11 @@ func (o Operator) Replay(ctx context.Context, id string, d Decision) (Detail, er
 		_, err := tx.Exec(ctx, o.Schema.SQL(`update {{schema}}.saga_step set state = 'FAILED', updated_at = now() where saga_id = $1::uuid and state = 'DEAD'`), id)
 		return err
 	})
+	if err == nil && replayed.ReplayWarning != "" {
+		advice.TooOldToUndo.Warn(advice.Logger(advice.On(ctx, o.DB))).Ctx(ctx).Str("saga_id", id).Str("name", replayed.Name).
+			Msg("a replayed saga is older than the barrier's retention, so its undo may find nothing: check the called systems")
+	}
+	return replayed, err
 }
 
 // SkipStep marks a step as needing no compensation, because an operator has undone it by hand or accepts its effect. If

@@ -128,5 +128,5 @@ func (p Participant) Purge(ctx context.Context, retention time.Duration) (int64,
 	if err := db.QueryRow(ctx, `select to_regclass($1) is not null`, p.schema().SQL(`{{schema}}.saga`)).Scan(&hasSagas); err != nil {
 		return 0, fmt.Errorf("saga: purge the barrier: %w", err)
 	}
-	return purge(ctx, db, p.schema().SQL(purgeBarrier(hasSagas)), cmp.Or(retention, 4*DefaultRetention))
+	return purge(ctx, db, p.schema().SQL(purgeBarrier(hasSagas)), cmp.Or(retention, defaultBarrierRetention))
 }

@@ -102,6 +102,7 @@ func (x *Executor) requestOf(entries []anyWork) (found request, err error) {
 // ids picks the winner.
 func (r *run) executeOnce(ctx context.Context) (repeated bool, err error) {
 	r.warnOfUnlistedTenant(ctx)
+	r.warnOfUnnamedWork(ctx)
 	first, err := r.findRequest(ctx)
 	if err != nil {
 		return false, err

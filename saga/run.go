@@ -50,6 +50,7 @@ func (r *run) run(ctx context.Context) (err error) {
 	} else {
 		repeated, err = r.executeOnce(ctx)
 	}
+	r.warnOfCopiedAggregates(ctx)
 	r.x.countExecution(repeated, err)
 	if r.hasDurableSteps() {
 		r.x.warnWithoutRelay(ctx, err)
@@ -265,6 +266,7 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 // call runs the step's Forward and keeps the outcome in r.lastCall.
 func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
 	warnOfLoss(ctx, s.Code, q.value)
+	defer watchCall(ctx, Key{r.header.ID, s.Seq}, s.Code)()
 	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)

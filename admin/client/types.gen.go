@@ -3312,11 +3312,14 @@ type SagaDetail struct {
 	Outcome SagaOutcome `json:"outcome"`
 
 	// Owner who works on it
-	Owner     string     `json:"owner,omitempty,omitzero"`
-	SettledAt time.Time  `json:"settledAt,omitempty,omitzero"`
-	StepCount int        `json:"stepCount"`
-	Steps     []SagaStep `json:"steps"`
-	TraceId   string     `json:"traceId,omitempty,omitzero"`
+	Owner string `json:"owner,omitempty,omitzero"`
+
+	// ReplayWarning present if the saga is not yet undone, and so old that its undo may find nothing
+	ReplayWarning string     `json:"replayWarning,omitempty,omitzero"`
+	SettledAt     time.Time  `json:"settledAt,omitempty,omitzero"`
+	StepCount     int        `json:"stepCount"`
+	Steps         []SagaStep `json:"steps"`
+	TraceId       string     `json:"traceId,omitempty,omitzero"`
 
 	// UndoError of a dead saga: the last error of the step that could not be undone
 	UndoError string    `json:"undoError,omitempty,omitzero"`

@@ -44,9 +44,11 @@ func NewExecutor(db *pgxpool.Pool, cards Cards) (*saga.Executor, error) {
 	return saga.New(saga.Config{Pool: db, Service: "shop", Durable: true, Actions: saga.Actions{charge}})
 }
 
+func (s *Sale) Pay(cents int64) { s.Require(Charge{Cents: cents}) }
+
 func Sell(ctx context.Context, x *saga.Executor, requestID string, o Order) (receipt string, err error) {
 	sale := new(Sale)
-	sale.Require(Charge{Cents: o.Cents})
+	sale.Pay(o.Cents)
 	err = saga.Execute(ctx, x, saga.Work[*Sale]{
 		Name: "sell", ID: requestID, Aggregate: sale, Result: &sale.Receipt,
 		Save: func(ctx context.Context, tx pgx.Tx, s *Sale) error { // if this fails, the card is refunded
@@ -55,4 +57,28 @@ func Sell(ctx context.Context, x *saga.Executor, requestID string, o Order) (rec
 		},
 	})
 	return sale.Receipt, err
+}
+
+// Gateway is a later client of the payment provider, which takes a currency.
+type Gateway interface {
+	ChargeIn(ctx context.Context, key, currency string, amount int64) (receipt string, err error)
+	Refund(ctx context.Context, key string) error
+}
+
+type ChargeV2 struct {
+	Currency string
+	Amount   int64
+}
+
+func BothCharges(old saga.Action[*Sale, Charge, string], cards Gateway) saga.Actions {
+	return saga.Actions{old, saga.Action[*Sale, ChargeV2, string]{
+		Code: "charge-card-v2",
+		Forward: func(ctx context.Context, key saga.Key, _ *Sale, c ChargeV2) (string, error) {
+			return cards.ChargeIn(ctx, key.String(), c.Currency, c.Amount)
+		},
+		Apply: old.Apply,
+		Compensate: func(ctx context.Context, key saga.Key, _ ChargeV2, _ *string) error {
+			return cards.Refund(ctx, key.String())
+		},
+	}}
 }

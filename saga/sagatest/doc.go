@@ -6,6 +6,9 @@
 //	s := sagas.Require("place-order", saga.OutcomeCompensated)
 //	sagas.RequireStep(s, "reserve-stock", saga.StepCompensated)
 //
+// The kit logs mistakes that lose money without an error, such as arguments that do not survive JSON. Set FailOnAdvice
+// in [outboxtest.Config] to fail the test instead; docs/reference/advice.md lists them.
+//
 // [Flows] does the same for package flow. Deadlines pass with [outboxtest.Env.Advance]:
 //
 //	flows := sagatest.RunFlows(t, env, flow.New(env.Outbox, CreateOrder))

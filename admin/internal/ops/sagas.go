@@ -84,7 +84,7 @@ func sagaDetailOf(d *saga.Detail) client.SagaDetail {
 	to := client.SagaDetail{
 		Id: d.ID, Name: d.Name, Outcome: client.SagaOutcome(d.Outcome), TraceId: d.TraceID, Cause: d.Cause, UndoError: d.UndoError, Attempts: d.Attempts, Owner: d.Owner, StepCount: d.Saga.Steps,
 		CreatedAt: render.UTC(d.CreatedAt), UpdatedAt: render.UTC(d.UpdatedAt), SettledAt: render.UTC(d.SettledAt), DueAt: render.UTC(d.DueAt), Epoch: d.Epoch,
-		Steps: make([]client.SagaStep, len(d.StepList)),
+		Steps: make([]client.SagaStep, len(d.StepList)), ReplayWarning: d.ReplayWarning,
 	}
 	for i, s := range d.StepList {
 		to.Steps[i] = client.SagaStep{

@@ -26,6 +26,7 @@ const (
 	ReplacedSchedule   Code = "replaced-schedule"
 	RetriesDiffer      Code = "retries-differ"
 	ReusedAggregate    Code = "reused-aggregate"
+	SecondCall         Code = "second-call"
 	SeveralDatabases   Code = "several-databases"
 	SeveralOutboxes    Code = "several-outboxes"
 	SeveralServices    Code = "several-services"
@@ -34,6 +35,8 @@ const (
 	TenantHeader       Code = "tenant-header"
 	TooOldToUndo       Code = "too-old-to-undo"
 	UnlistedTenant     Code = "unlisted-tenant"
+	UnnamedWork        Code = "unnamed-work"
+	ValueReceiver      Code = "value-receiver"
 	WebhooksOff        Code = "webhooks-off"
 	WrittenOnly        Code = "written-only"
 )

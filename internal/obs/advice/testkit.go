@@ -3,6 +3,7 @@ package advice
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 
 	"github.com/rs/zerolog"
 )
@@ -19,6 +20,8 @@ type testKey struct{}
 
 var tests sync.Map // *Test by database
 
+var anyTest atomic.Bool
+
 // Context returns a context whose advice goes to the test.
 func (t *Test) Context(ctx context.Context) context.Context {
 	return context.WithValue(ctx, testKey{}, t)
@@ -26,6 +29,7 @@ func (t *Test) Context(ctx context.Context) context.Context {
 
 // Watch gives the test the advice about calls on a pool, until stop.
 func (t *Test) Watch(pool any) (stop func()) {
+	anyTest.Store(true)
 	tests.Store(pool, t)
 	return func() { tests.Delete(pool) }
 }
@@ -40,6 +44,9 @@ func On(ctx context.Context, pool any) context.Context {
 
 // InTest reports whether a call belongs to a [Test].
 func InTest(ctx context.Context) bool { return testOf(ctx) != nil }
+
+// AnyTest reports whether the process has had a [Test]. It is for calls that have neither a context nor a pool.
+func AnyTest() bool { return anyTest.Load() }
 
 // TestLoggerOr returns the logger of the call's [Test], or else log.
 func TestLoggerOr(ctx context.Context, log *zerolog.Logger) *zerolog.Logger {

@@ -42,7 +42,7 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   const header = (key: string) => ({ 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) });
   const replay = () => act({
     title: `Retry undoing ${saga.name}?`, button: 'Retry undo',
-    text: `The compensation for ${list(stuck.map((s) => s.code))} runs again, and its retries are reset. Steps that are already undone are not affected.`,
+    text: `The compensation for ${list(stuck.map((s) => s.code))} runs again, and its retries are reset. Steps that are already undone are not affected.${saga.replayWarning ? ` ${saga.replayWarning}` : ''}`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/replay', { params: { path: { id: saga.id }, header: header(key) }, body: reason ? { reason } : {} })),
     done: { text: `Retrying the undo of ${saga.name}` }, after,
   });

@@ -51,6 +51,13 @@ func TestSagasAreOperated(t *testing.T) {
 		t.Errorf("want illegal_transition for the compensated saga, got %+v", p)
 	}
 
+	old := o.Shop().Sell(t.Context(), "old")
+	if _, err := o.Pool.Exec(t.Context(), `update mesh.saga set created_at = now() - interval '29 days'`); err != nil {
+		t.Fatal(err)
+	}
+	o.expect(exitOK, "older than the barrier's retention", "", "sagas show "+other)
+	o.expect(exitOK, "is aborting", "older than the barrier's retention", "sagas replay "+old)
+
 	o.expect(operate.ExitNotFound, "", "step 3", "sagas skip-step "+other+" 3")
 	o.expect(exitOK, "saga "+other+" is dead, 1 step to undo", "", "sagas skip-step "+other+" 2 --reason", "paid back by hand")
 	o.expect(exitOK, "saga "+other+" is compensated, 0 steps to undo", "", "sagas skip-step "+other+" 1")

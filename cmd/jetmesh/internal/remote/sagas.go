@@ -18,7 +18,8 @@ var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "
 
 func newSagas(s *settings.Settings) *cobra.Command {
 	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actionFlags{hasIfMatch: true},
-		do: recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody), describe: describeSaga}
+		do: recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody), describe: describeSaga,
+		warn: func(answer any) string { return answer.(client.SagaDetail).ReplayWarning }}
 	show := newShow(s, sagaResource, "Show sagas or flows in full, with their steps", getSagaOrFlow, showSagaOrFlow)
 	commands := []*cobra.Command{newSagasList(s), show, newAction(s, sagaResource, replay), newSagasSkipStep(s), newFlowsList(s)}
 	return newGroup(s, "sagas", "Inspect sagas and flows, and repair the dead ones", append(commands, newFlowActions(s)...)...)
@@ -74,6 +75,9 @@ func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 	t.Field("updated", d.UpdatedAt)
 	t.Field("settled", d.SettledAt)
 	t.Field("due", d.DueAt)
+	if d.ReplayWarning != "" {
+		t.Field("warning", d.ReplayWarning)
+	}
 	for _, s := range d.Steps {
 		text := fmt.Sprintf("%d, %s, %s", s.Step, s.Code, s.State)
 		if !s.Answered {
