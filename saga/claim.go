@@ -34,6 +34,7 @@ func (r *Relay) mayHaveWork(ctx context.Context) (due bool) {
 type claim struct {
 	Ref
 	name, traceID string
+	age           time.Duration
 	attempts      int // compensation passes so far, including this one
 	exhausted     bool
 	undoState     string // see [sagaHeader]
@@ -55,7 +56,7 @@ with c as (
 update {{schema}}.saga h set outcome = 'aborting', epoch = epoch + 1, owner = $1, due_at = now() + $2::interval, updated_at = now(),
 	attempts = least(attempts + 1, $3), cause = coalesce(cause, 'its process did not finish it')
 from c where h.id = c.id
-returning h.id::text, h.epoch, h.name, h.trace_id, coalesce(h.result::text, ''), h.attempts, c.spent`
+returning h.id::text, h.epoch, h.name, h.trace_id, coalesce(h.result::text, ''), now() - h.created_at, h.attempts, c.spent`
 
 func (r *Relay) claim(ctx context.Context) (*claim, error) {
 	orphan := r.cfg.OrphanAfter
@@ -65,7 +66,7 @@ func (r *Relay) claim(ctx context.Context) (*claim, error) {
 	fault("claim")
 	var c claim
 	err := r.log.db.QueryRow(ctx, r.cfg.Schema.SQL(claimSaga), r.cfg.Instance, r.cfg.Lease, MaxPasses, orphan, r.actions.acceptedCodes()).
-		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.undoState, &c.attempts, &c.exhausted)
+		Scan(&c.ID, &c.Epoch, &c.name, &c.traceID, &c.undoState, &c.age, &c.attempts, &c.exhausted)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil, nil
 	}

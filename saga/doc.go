@@ -78,7 +78,8 @@
 //   - The relay ([Executor.Run]) claims a saga whose lease has expired, increments its epoch, and compensates its steps
 //     in reverse order. This is called a pass. The claim counts the pass, so a compensation that kills the process
 //     counts too. After the fifth failed pass the saga is dead and a mesh.saga.dead event is written.
-//     [Operator.Replay] restarts the compensation.
+//     [Operator.Replay] restarts the compensation. Within RelayConfig.RetryFor, a pass that fails but ends sets the
+//     count back to one.
 //   - The executor's immediate rollback and the relay run the same Compensate, with the stored request and result.
 //     Leases and delays use only the database's clock.
 //

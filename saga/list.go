@@ -25,7 +25,7 @@ type Saga struct {
 	Outcome   string
 	TraceID   string
 	Cause     string // the error that started the rollback; "" if there was none
-	Attempts  int    // compensation passes by a relay since the saga began or was replayed from dead
+	Attempts  int    // compensation passes by a relay since the saga began or was replayed from dead; those within RetryFor count as one
 	Epoch     int64
 	Owner     string // the process that holds the lease; "" if there is none
 	CreatedAt time.Time

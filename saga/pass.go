@@ -57,6 +57,10 @@ func (r *Relay) pass(ctx context.Context, c *claim, log zerolog.Logger, s *Stats
 			s.Compensated++
 			log.Info().Msg("a saga was compensated")
 		}
+	case r.withinRetryFor(ctx, c, failures):
+		if err = r.keepRetrying(ctx, c); err == nil {
+			s.Failed++
+		}
 	case c.attempts >= MaxPasses:
 		if err = r.markDead(ctx, c); err == nil {
 			s.Dead++
@@ -98,7 +102,7 @@ func (r *Relay) postpone(ctx context.Context, c *claim) error {
 		where id = $1::uuid and outcome = 'aborting' and epoch = $2`, c.ID, c.Epoch, r.backoff(c.attempts))
 }
 
-// backoff returns the delay after the given number of failed passes, with 10% jitter either way.
+// backoff returns the delay after the given number of failed passes.
 func (r *Relay) backoff(attempts int) time.Duration {
 	d := r.cfg.Backoff
 	for range attempts - 1 {
@@ -107,6 +111,10 @@ func (r *Relay) backoff(attempts int) time.Duration {
 			break
 		}
 	}
-	d = min(d, r.cfg.MaxBackoff)
+	return withJitter(min(d, r.cfg.MaxBackoff))
+}
+
+// withJitter changes a delay by up to 10% either way.
+func withJitter(d time.Duration) time.Duration {
 	return d - d/10 + time.Duration(rand.Int64N(int64(d/5)+1))
 }

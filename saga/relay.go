@@ -24,7 +24,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// MaxPasses is the number of failed relay passes after which a saga is dead.
+// MaxPasses is the number of failed relay passes after which a saga is dead. See also RelayConfig.RetryFor.
 const MaxPasses = 5
 
 // Defaults of [RelayConfig].
@@ -61,6 +61,11 @@ type RelayConfig struct {
 	// Backoff is the delay after a saga's first failed pass. It quadruples with each further pass, up to MaxBackoff.
 	// Defaults 30 s and 10 min, so the five passes span 20 min.
 	Backoff, MaxBackoff time.Duration
+	// RetryFor keeps retrying a failing compensation until the saga is this old, and only then counts toward
+	// [MaxPasses]. Set it to outlast an outage, such as a day, and below the participants' BarrierRetention. Operators
+	// are alerted after 5 min. It does not apply to a [mesh.Permanent] error, or to a compensation that keeps killing its
+	// process. Default 0: only passes count.
+	RetryFor time.Duration
 	// OrphanAfter is how long the relay leaves a due saga to other processes if some of its actions are not in
 	// Registry. After that the relay claims it, compensates the steps it knows, and marks the others as failed. Default
 	// 10 min; a negative value means never.
@@ -111,6 +116,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, DefaultDrainTimeout)
 	cfg.DeadConsumer = cmp.Or(cfg.DeadConsumer, DefaultDeadConsumer)
 	errs := []error{logErr, check.Retention("Retention", cfg.Retention), check.Retention("BarrierRetention", cfg.BarrierRetention)}
+	errs = append(errs, check.Retention("RetryFor", cfg.RetryFor))
 	cfg.Retention = cmp.Or(cfg.Retention, DefaultRetention)
 	cfg.BarrierRetention = cmp.Or(cfg.BarrierRetention, 4*cfg.Retention)
 	bad := func(is bool, text string) {
@@ -123,6 +129,7 @@ func NewRelay(cfg RelayConfig) (*Relay, error) {
 	bad(cfg.Interval < 0, "Interval is negative")
 	bad(cfg.Concurrency < 0, "Concurrency is negative")
 	bad(cfg.Backoff < 0 || cfg.MaxBackoff < cfg.Backoff, "Backoff must lie between 0 and MaxBackoff")
+	bad(cfg.RetryFor < 0, "RetryFor is negative")
 	bad(cfg.DrainTimeout < 0, "DrainTimeout is negative")
 	errs = append(errs, cfg.Schema.Check(), checkDeadConsumer(cfg.DeadConsumer), checkService(cfg.Service), checkText("Instance", cfg.Instance, maxTextBytes))
 	if err := errors.Join(errs...); err != nil {

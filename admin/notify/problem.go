@@ -63,6 +63,12 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 		w = flowWording
 		shown = definition
 	}
+	retried, retrying := strings.CutPrefix(oneLine(name), retriesPrefix)
+	retrying = retrying && retryWordings[a.Source] != alertWording{}
+	if retrying {
+		w = retryWordings[a.Source]
+		shown = retried
+	}
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
 		a.Advice = "It started on " + formatTime(a.Since) + ". No action is needed."
@@ -93,7 +99,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 	}
 	a.MoreCauses = len(problems) - len(listed)
 	a.Advice = "What to do: " + listed[0].Advice
-	if a.State == AlertWaiting {
+	if a.State == AlertWaiting && !retrying {
 		a.Advice = "It has stopped growing, but will not resolve on its own.\n" + a.Advice
 	}
 }

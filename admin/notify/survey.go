@@ -189,6 +189,7 @@ func (s *survey) commandProblems(context.Context) (found surveyResult, err error
 	if s.cfg.Commands.Freshness().Stale {
 		return found, errors.New("the commands have not been read from NATS")
 	}
+	found.problems = s.failingCommandProblems()
 	for _, g := range s.cfg.Commands.Exhausted() {
 		c := &g.Latest
 		found.problems = append(found.problems, problem{

@@ -20,6 +20,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -41,7 +42,7 @@ func main() {
 	must(0, stock.Add(ctx, db, "tea", 1000))
 	must(0, cards.Add(ctx, db, "ada", 10_000))
 	must(0, cards.Add(ctx, db, "cleo", 10_000))
-	s := must(shop.New(db, shop.Services{Stock: serve(stock.Handler(db)), Cards: serve(cards.Handler(db)), Shipping: serve(shipping.Handler(db))}, saga.RelayConfig{}))
+	s := must(shop.New(db, shop.Services{Stock: serve(stock.Handler(db)), Cards: serve(cards.Handler(db)), Shipping: serve(shipping.Handler(db))}, saga.RelayConfig{RetryFor: 24 * time.Hour}))
 	go func() { must(0, s.Run(ctx)) }()
 
 	id := rand.Text()[:8]

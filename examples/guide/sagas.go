@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -41,7 +42,10 @@ func NewExecutor(db *pgxpool.Pool, cards Cards) (*saga.Executor, error) {
 			return cards.Refund(ctx, key.String())
 		},
 	}
-	return saga.New(saga.Config{Pool: db, Service: "shop", Durable: true, Actions: saga.Actions{charge}})
+	return saga.New(saga.Config{
+		Pool: db, Service: "shop", Durable: true, Actions: saga.Actions{charge},
+		Relay: saga.RelayConfig{RetryFor: 24 * time.Hour},
+	})
 }
 
 func (s *Sale) Pay(cents int64) { s.Require(Charge{Cents: cents}) }

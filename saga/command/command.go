@@ -54,7 +54,7 @@ type Command struct {
 	TraceParent string `json:"traceParent,omitempty"`
 	TraceState  string `json:"traceState,omitempty"`
 	// MaxAttempts is how often the handler may fail before the command is exhausted; default 10, at most 1000. Enqueuing
-	// moves the value to MaxRetries.
+	// moves the value to MaxRetries. If it is set, [ExecutorConfig].RetryFor does not apply.
 	MaxAttempts int `json:"-"`
 	// MaxRetries is the older name of MaxAttempts, and also counts the first attempt. It is the field in which a stored
 	// command has its limit. [mesh.NoRetries] is stored as 1.
@@ -66,6 +66,8 @@ type Command struct {
 	// The following fields are set by this package, not by the caller.
 
 	Status string `json:"status"`
+	// MaxRetriesGiven is true if MaxRetries comes from the writer, and is not just the default.
+	MaxRetriesGiven bool `json:"maxRetriesGiven,omitempty"`
 	// RetryCount is the number of failures so far, and never decreases. RetriesBefore is its value when an operator
 	// last reset the retry budget; those failures do not count against MaxRetries.
 	RetryCount    int       `json:"retryCount"`
@@ -74,6 +76,11 @@ type Command struct {
 	NextRetryAt   time.Time `json:"nextRetryAt,omitzero"`
 	ErrorCode     string    `json:"errorCode,omitempty"` // code of the last failure
 	ErrorMessage  string    `json:"errorMessage,omitempty"`
+
+	// FailingSince is the time of the first failure since the retry budget was last reset. Before RetryUntil, a command
+	// without attempts left is still retried. Both are set only under [ExecutorConfig].RetryFor.
+	FailingSince time.Time `json:"failingSince,omitzero"`
+	RetryUntil   time.Time `json:"retryUntil,omitzero"`
 
 	// Epoch grows with each claim and each operator decision. An executor that holds an older epoch can no longer
 	// write.
@@ -157,11 +164,12 @@ func prepare(ctx context.Context, c Command) (Command, error) {
 	if e.Payload == nil {
 		e.Payload = []byte{}
 	}
+	limit := cmp.Or(e.MaxAttempts, e.MaxRetries)
 	return Command{
 		ID: e.ID, Consumer: e.Consumer, Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID,
 		IdempotencyKey: e.IdempotencyKey, Payload: e.Payload, ContentType: e.ContentType, Headers: withOutboxes(e.Headers, nil),
-		TraceID: e.TraceID, TraceParent: e.TraceParent, TraceState: e.TraceState, MaxRetries: max(mesh.MaxRetries(cmp.Or(e.MaxAttempts, e.MaxRetries)), 1),
-		NotBefore: e.NotBefore.UTC(),
+		TraceID: e.TraceID, TraceParent: e.TraceParent, TraceState: e.TraceState, MaxRetries: max(mesh.MaxRetries(limit), 1),
+		MaxRetriesGiven: limit != 0, NotBefore: e.NotBefore.UTC(),
 	}, nil
 }
 

@@ -222,6 +222,7 @@ func (s *consumerRunner) claim(ctx context.Context, id string, hasTurn bool) (Co
 		if ctx.Err() != nil {
 			return cmd, 0, ctx.Err()
 		}
+		cmd.planRetries(s.executor.cfg.RetryFor, at)
 		next := cmd.claim(s.executor.m.Instance(), at, s.executor.lifetimes.claim)
 		_, meters, ok := s.handler(cmd.Type)
 		if next.Status == StatusRunning && ok && next.isSuspect() && !hasTurn {

@@ -34,6 +34,11 @@ type ExecutorConfig struct {
 	// renewed after each third of it while the handler runs. Default 10 min, from 1 s to 1000 h.
 	ClaimTimeout time.Duration
 	Backoff      mesh.Backoff // delay between attempts
+	// RetryFor keeps retrying a command that has no attempts left, until this long after its first failure. Set it to
+	// outlast an outage, such as a day; at most 1000 h. Operators are alerted when the attempts run out, and the further
+	// retries are at most Backoff.Cap apart. It does not apply to a [mesh.Permanent] error, a crash loop, or a command
+	// with its own MaxAttempts. Default 0: only attempts count.
+	RetryFor time.Duration
 	// AwaitHandler is how long a due command waits, without an attempt, for an executor that has a handler for its type,
 	// as during a deploy. Then the attempt fails, and the next one waits as long. Default 0: attempts fail at once. At
 	// most 1000 h.
@@ -158,7 +163,7 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, defaultSweepInterval)
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 30*time.Second)
 	x.lifetimes = lifetimes{cfg.ClaimTimeout, cfg.Retention}
-	errs := []error{x.lifetimes.normalize()}
+	errs := []error{x.lifetimes.normalize(), check.Retention("retryFor", cfg.RetryFor), check.Retention("awaitHandler", cfg.AwaitHandler)}
 	check := func(ok bool, field, want string, got any) {
 		if !ok {
 			errs = append(errs, &mesh.FieldError{Field: field, Reason: fmt.Sprintf("must be %s, not %v", want, got)})
@@ -169,6 +174,7 @@ func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	check(cfg.Timeout > 0 && cfg.Timeout <= maxDuration, "timeout", "positive, at most 1000h", cfg.Timeout)
 	check(cfg.AckWait >= time.Second && cfg.AckWait <= maxDuration, "ackWait", "between 1s and 1000h", cfg.AckWait)
 	check(cfg.SweepInterval >= 10*time.Millisecond && cfg.SweepInterval <= maxDuration, "sweepInterval", "between 10ms and 1000h", cfg.SweepInterval)
+	check(cfg.RetryFor >= 0 && cfg.RetryFor <= maxDuration, "retryFor", "between 0 and 1000h", cfg.RetryFor)
 	check(cfg.AwaitHandler >= 0 && cfg.AwaitHandler <= maxDuration, "awaitHandler", "between 0 and 1000h", cfg.AwaitHandler)
 	check(cfg.DrainTimeout > 0, "drainTimeout", "positive", cfg.DrainTimeout)
 	errs = append(errs, cfg.Backoff.Validate())

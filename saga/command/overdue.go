@@ -20,22 +20,28 @@ const (
 	hintBudget = 200
 )
 
-// An OverdueGroup describes the commands of one consumer and type that have been due for over 5 minutes: no executor
-// runs, or the executors are behind.
+// An OverdueGroup describes unfinished commands of one consumer and type; see [View.Overdue] and [View.Failing].
 type OverdueGroup struct {
-	Total  int       // 0 from [Commands.Overdue], which does not count
-	Since  time.Time // when Sample became due
+	Total  int       // 0 from [Commands], which does not count
+	Since  time.Time // when Sample became due, or first failed
 	Sample Command
 }
 
-func (c *Command) overdue(now time.Time) bool {
-	due := c.dueAt()
-	return !due.IsZero() && now.Sub(due) > overdueAfter
+// A trouble returns since when a command has had it, or zero.
+type trouble func(c *Command, now time.Time) time.Time
+
+func (c *Command) overdueSince(now time.Time) time.Time {
+	if due := c.dueAt(); now.Sub(due) > overdueAfter {
+		return due
+	}
+	return time.Time{}
 }
 
-// Overdue groups the overdue commands by consumer and type. Each sample is the one that has been due longest, without
-// its payload.
-func (v *View) Overdue() []OverdueGroup {
+// Overdue groups, by consumer and type, the commands that have been due for over 5 minutes: no executor has their
+// handler, or the executors are behind. Each sample is the one that has been due longest, without its payload.
+func (v *View) Overdue() []OverdueGroup { return v.groupOpen((*Command).overdueSince) }
+
+func (v *View) groupOpen(troubledSince trouble) []OverdueGroup {
 	now := now(v.store.m)
 	v.mu.RLock()
 	defer v.mu.RUnlock()
@@ -43,14 +49,15 @@ func (v *View) Overdue() []OverdueGroup {
 	groups := map[[2]string]OverdueGroup{}
 	for id := range l.open {
 		c := l.byID[id]
-		if !c.overdue(now) {
+		since := troubledSince(&c.Command, now)
+		if since.IsZero() {
 			continue
 		}
 		key := [2]string{c.Consumer, c.Type}
 		g := groups[key]
 		g.Total++
-		if due := c.dueAt(); g.Total == 1 || due.Before(g.Since) {
-			g.Since = due
+		if g.Total == 1 || since.Before(g.Since) {
+			g.Since = since
 			g.Sample = c.Command
 		}
 		groups[key] = g
@@ -64,6 +71,10 @@ func (v *View) Overdue() []OverdueGroup {
 // misses a command without a hint, such as a delayed one whose consumer never had an executor. It needs the NATS
 // permissions of the role admin.
 func (c Commands) Overdue(ctx context.Context) ([]OverdueGroup, error) {
+	return c.sampleOpen(ctx, (*Command).overdueSince)
+}
+
+func (c Commands) sampleOpen(ctx context.Context, troubledSince trouble) ([]OverdueGroup, error) {
 	hints, err := c.Mesh.Open(ctx, c.Mesh.Names.CommandsStream())
 	if err != nil {
 		return nil, err
@@ -76,20 +87,20 @@ func (c Commands) Overdue(ctx context.Context) ([]OverdueGroup, error) {
 	var groups []OverdueGroup
 	for _, subject := range slices.Sorted(maps.Keys(counts)) {
 		budget := uint64(max(hintBudget/len(counts), 2))
-		cmd, err := store{c.Mesh}.findOverdue(ctx, hints, subject, counts[subject], budget)
+		cmd, err := store{c.Mesh}.findTroubled(ctx, hints, subject, counts[subject], budget, troubledSince)
 		if err != nil {
-			return groups, fmt.Errorf("command: look for overdue commands: %w", err)
+			return groups, fmt.Errorf("command: sample unfinished commands: %w", err)
 		}
 		if cmd != nil {
-			groups = append(groups, OverdueGroup{Since: cmd.dueAt(), Sample: *cmd})
+			groups = append(groups, OverdueGroup{Since: troubledSince(cmd, now(c.Mesh)), Sample: *cmd})
 		}
 	}
 	return groups, nil
 }
 
-// findOverdue returns an overdue command that one of a subject's count hints names, or nil. Without an executor, hints
+// findTroubled returns a troubled command that one of a subject's count hints names, or nil. Without an executor, hints
 // outlive the commands that an operator settles. So it spreads its budget from the first hint to the last.
-func (s store) findOverdue(ctx context.Context, hints jetstream.Stream, subject string, count, budget uint64) (*Command, error) {
+func (s store) findTroubled(ctx context.Context, hints jetstream.Stream, subject string, count, budget uint64, troubledSince trouble) (*Command, error) {
 	last, err := hints.GetLastMsgForSubject(ctx, subject)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		return nil, nil
@@ -106,7 +117,7 @@ func (s store) findOverdue(ctx context.Context, hints jetstream.Stream, subject 
 		if err != nil && !errors.Is(err, ErrNotFound) {
 			return nil, err
 		}
-		if cmd.overdue(now(s.m)) {
+		if !troubledSince(&cmd, now(s.m)).IsZero() {
 			return &cmd, nil
 		}
 		if hint.Sequence >= last.Sequence {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -101,6 +102,7 @@ func (c Command) decide(op string, a Action, now time.Time, k lifetimes) (Comman
 		c.setPending()
 		if a.ResetRetries {
 			c.RetriesBefore = c.RetryCount
+			c.forgetFailing()
 		}
 		c.Lost = 0
 	case opSkip:
@@ -184,6 +186,7 @@ func (c *Command) setSucceeded(now time.Time, retention time.Duration) {
 	c.ErrorCode = ""
 	c.ErrorMessage = ""
 	c.Lost = 0
+	c.forgetFailing()
 	c.setSettled(now, retention)
 }
 
@@ -195,6 +198,10 @@ func (c *Command) setSettled(now time.Time, retention time.Duration) {
 // setFailed records a failure and plans the retry, by the same rules as for events.
 func (c *Command) setFailed(f *invoke.Failure, now time.Time, b mesh.Backoff) {
 	r := mesh.Record{RetryCount: c.RetryCount, RetriesBefore: c.RetriesBefore, MaxRetries: c.MaxRetries, UpdatedAt: now}
+	if now.Before(c.RetryUntil) {
+		r.MaxRetries = math.MaxInt
+		c.FailingSince = cmp.Or(c.FailingSince, now)
+	}
 	r.FailWith(f, b)
 	c.Marked = false
 	c.Status = StatusFailed

@@ -108,6 +108,9 @@ func Bridge(c Commands) mesh.Subscription {
 		if err := json.Unmarshal(d.Data, &cmd); err != nil {
 			return mesh.Undecodable(cmd, err)
 		}
+		if !cmd.hasOwnLimit() {
+			cmd.MaxRetries = 0 // Write has filled in the default
+		}
 		outbox := d.Source
 		// Write did not write this event: status reports go by command id, so they would miss its row.
 		if d.ID != cmd.ID {

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
@@ -51,7 +52,7 @@ const skipBackoff = `update {{schema}}.saga set due_at = now() where outcome = '
 
 // Settle retries failed compensations, skipping the relay's backoff, until every saga is committed, compensated or dead
 // and every event is settled. It also waits for sagas that event handlers start. After the Env's Timeout it fails the
-// test and lists the sagas.
+// test and lists the sagas. It ignores RetryFor, so a saga is dead after five failed passes.
 func (s *Sagas) Settle() {
 	s.tb.Helper()
 	ctx, cancel := context.WithTimeout(s.tb.Context(), s.env.Timeout)
@@ -65,7 +66,7 @@ func (s *Sagas) Settle() {
 		}
 		_, err := s.env.Pool.Exec(s.tb.Context(), s.env.Schema.SQL(skipBackoff))
 		s.check(err)
-		stats, err := s.Executor.Relay().RunOnce(ctx)
+		stats, err := s.Executor.Relay().RunOnce(sibling.IgnoreRetryFor(ctx))
 		if ctx.Err() != nil {
 			s.tb.Fatalf("sagatest: after %s, not all sagas have ended\n%s", s.env.Timeout, s.listing())
 		}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -28,7 +29,7 @@ func TestSagaOfAHandlerDiesAndIsReplayed(t *testing.T) {
 	t.Parallel()
 	env, spy := outboxtest.New(t, outboxtest.Config{}), &fataltest.T{TB: t}
 	var mended atomic.Bool
-	sagas := sagatest.New(spy, env, saga.Config{Service: "shop", Actions: saga.Actions{saga.Action[*sale, charge, int]{
+	sagas := sagatest.New(spy, env, saga.Config{Service: "shop", Relay: saga.RelayConfig{RetryFor: 24 * time.Hour}, Actions: saga.Actions{saga.Action[*sale, charge, int]{
 		Code: "charge", Retry: saga.Retry{Tries: 1},
 		Forward: func(context.Context, saga.Key, *sale, charge) (int, error) { return 1, nil },
 		Compensate: func(context.Context, saga.Key, charge, *int) error {

@@ -48,6 +48,7 @@ export function runbookOf(c: Cause): string {
   if (c.errorCode?.startsWith('subscription_') && c.kind === 'subscription') return root + sections['subscription-unattended'];
   if (isDoctors(c) && c.errorCode !== 'relay_behind') return root + 'docs/operating/runbook.md#' + (c.errorCode === 'process_failing' ? 'a-process-keeps-failing' : 'doctor-checks');
   if (c.errorCode === 'commands_overdue') return root + 'docs/operating/runbook.md#overdue-commands';
+  if (c.errorCode === 'commands_failing') return root + 'docs/operating/runbook.md#failing-commands';
   if (isHeld(c)) return root + 'docs/operating/runbook.md#held-events';
   return root + (isOverdue(c) ? 'docs/reference/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }

@@ -121,11 +121,19 @@ func (s *Handlers) commandCauses(ctx context.Context, o *client.Overview) {
 	if !s.CommandView.Freshness().Stale { // in a stale view, every open command becomes overdue
 		o.Causes = append(o.Causes, overdueCommandCauses(s.CommandView.Overdue())...)
 	}
-	groups := s.CommandView.Exhausted()
-	if len(groups) == 0 {
+	groups, failing := s.CommandView.Exhausted(), s.CommandView.Failing()
+	if len(groups) == 0 && len(failing) == 0 {
 		return
 	}
 	hidden := s.HiddenByOutbox(ctx).All
+	for _, g := range failing {
+		c := &g.Sample
+		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.EventsWaiting, ErrorCode: "commands_failing", NeedsPerson: true, Count: g.Total, Since: g.Since.UTC(),
+			Consumer: c.Consumer, EventType: c.Type, SampleId: c.ID, Error: hidden.Text(c.ErrorMessage),
+			Text:    fmt.Sprintf("Command %s keeps failing in %s (%d retrying).", c.Type, c.Consumer, g.Total),
+			Remedy:  sentence(doctor.FailingCommandAdvice),
+			Command: "commands ls --status failed --consumer " + c.Consumer + " --type " + c.Type})
+	}
 	for _, g := range groups {
 		o.Causes = append(o.Causes, client.Cause{Kind: "commands", Code: client.CommandsExhausted, NeedsPerson: true, Count: g.Total, Exhausted: g.Total, Since: g.Since.UTC(), Consumer: g.Latest.Consumer, EventType: g.Latest.Type,
 			ErrorCode: g.Latest.ErrorCode, Error: hidden.Text(g.Latest.ErrorMessage), SampleId: g.Latest.ID,

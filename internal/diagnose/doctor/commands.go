@@ -25,3 +25,22 @@ var checkCommands = check{"commands.overdue", func(ctx context.Context, e *exami
 	}
 	return findings, err
 }}
+
+// FailingCommandAdvice is the remedy for commands that only RetryFor keeps from being exhausted.
+const FailingCommandAdvice = "fix the cause; the commands are retried until RetryFor ends, and need no replay"
+
+// checkFailingCommands is like checkCommands, for commands that have used their attempts and are still retried.
+var checkFailingCommands = check{"commands.failing", func(ctx context.Context, e *examination) (findings []Finding, err error) {
+	if !e.mayRead(ctx, e.m.Names.CommandsStream()) {
+		return nil, nil
+	}
+	groups, err := command.Commands{Mesh: e.m}.Failing(ctx)
+	for _, g := range groups {
+		c := &g.Sample
+		f := ok("command %s (%s) has been failing for %s", c.ID, c.Type, formatAge(e.m.Now().Sub(g.Since))).level(Warning, FailingCommandAdvice).
+			fact("commandId", c.ID).fact("commandType", c.Type)
+		f.Subject = c.Consumer
+		findings = append(findings, f)
+	}
+	return findings, err
+}}

@@ -191,7 +191,7 @@ func (e *examination) nats(ctx context.Context) []Finding {
 	if e.m == nil {
 		return findings
 	}
-	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkHoldingProcesses, checkUnfinishedChange, checkDeadLetters, checkCommands, checkJobs} {
+	for _, c := range []check{checkPermissions, checkServer, checkLeafNodes, checkLimits, checkNATSClock, checkStreams, checkStreamSpace, checkStreamWrites, checkAccountSpace, checkProcessClashes, checkHoldingProcesses, checkUnfinishedChange, checkDeadLetters, checkCommands, checkFailingCommands, checkJobs} {
 		findings = append(findings, e.run(ctx, c)...)
 		if e.noJetStream { // every later check would fail for that reason
 			e.closeNATS()

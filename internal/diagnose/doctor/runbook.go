@@ -33,6 +33,8 @@ func runbook(check string) string {
 		return "docs/operating/runbook.md#held-events"
 	case "commands.overdue":
 		return "docs/operating/runbook.md#overdue-commands"
+	case "commands.failing":
+		return "docs/operating/runbook.md#failing-commands"
 	case "sagas":
 		return "docs/operating/runbook.md#dead-sagas"
 	case "flows.dead", "flows.stalled", "flows.overdue", "flows.flagged", "flows.failover":
