@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -44,6 +45,7 @@ func TestCommandsThatKeepFailingAreReportedUntilTheySucceed(t *testing.T) {
 	if f := examineMesh(t, env)["commands.failing bank"]; f.Level != doctor.Warning {
 		t.Errorf("got %+v, want a warning", f)
 	}
+	promtest.Await(t, s.admin.Collector(), map[string]float64{"jetmesh_failing_commands": 1})
 	mended.Store(true)
 	meshtest.Await(t, "the overview to drop it", func() bool { return !shown() })
 	if f, found := examineMesh(t, env)["commands.failing bank"]; found {

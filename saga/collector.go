@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"jetmesh/internal/engine/sibling"
 )
 
 // A scrape queries the saga tables at most once per sampleInterval, and waits at most sampleTimeout.
@@ -48,13 +50,14 @@ func (r *Relay) Collector() prometheus.Collector {
 		up:      prometheus.NewDesc("jetmesh_saga_up", "1 if the latest query of the saga tables succeeded (at most 5 seconds ago). If 0, the metrics read from the tables are missing.", nil, nil),
 		open:    prometheus.NewDesc("jetmesh_saga_open", "Sagas that are not done, by outcome: running, aborting, dead; at most 100,000 of each.", []string{"outcome"}, nil),
 		overdue: prometheus.NewDesc("jetmesh_saga_overdue_seconds", "Longest time that a due saga has been waiting for a relay, in seconds; 0 if no saga is due.", nil, nil),
+		failing: prometheus.NewDesc("jetmesh_saga_failing", "Sagas over 5 minutes old whose undo is retried under RetryFor; at most 100,000.", nil, nil),
 		orphans: prometheus.NewDesc("jetmesh_saga_orphans", "Sagas that are due and have an action that this relay does not know; at most 100,000.", nil, nil),
 	})
 }
 
 type tableCollector struct {
-	relay                      *Relay
-	up, open, overdue, orphans *prometheus.Desc
+	relay                               *Relay
+	up, open, overdue, failing, orphans *prometheus.Desc
 
 	mu        sync.Mutex // held during the query, so concurrent scrapes share one result
 	sampledAt time.Time
@@ -62,12 +65,13 @@ type tableCollector struct {
 	summary   Summary
 	waiting   struct {
 		overdue float64
+		failing int64
 		orphans int64
 	}
 }
 
 func (c *tableCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{c.up, c.open, c.overdue, c.orphans} {
+	for _, d := range []*prometheus.Desc{c.up, c.open, c.overdue, c.failing, c.orphans} {
 		ch <- d
 	}
 }
@@ -91,13 +95,15 @@ func (c *tableCollector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.open, float64(c.summary.Aborting), OutcomeAborting)
 	gauge(c.open, float64(c.summary.Dead), OutcomeDead)
 	gauge(c.overdue, c.waiting.overdue)
+	gauge(c.failing, float64(c.waiting.failing))
 	gauge(c.orphans, float64(c.waiting.orphans))
 }
 
 const dueSagas = `
 select coalesce(extract(epoch from now() - min(h.due_at)), 0)::float8,
 	count(*) filter (where exists (select from {{schema}}.saga_step s where s.saga_id = h.id and s.code <> all ($1::text[])
-		and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED')))
+		and s.state in ('PENDING', 'EXECUTED', 'COMPENSATING', 'FAILED'))),
+	(select count(*) from (select from {{schema}}.saga where ` + sibling.FailingSagaSQL + ` limit 100000) f)
 from (select id, due_at from {{schema}}.saga where outcome in ('running', 'aborting') and due_at <= now() order by due_at limit 100000) h`
 
 func (c *tableCollector) sample() (err error) {
@@ -107,5 +113,5 @@ func (c *tableCollector) sample() (err error) {
 	if c.summary, err = (Operator{DB: cfg.Pool, Schema: cfg.Schema}).Summary(ctx); err != nil {
 		return err
 	}
-	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), c.relay.actions.acceptedCodes()).Scan(&c.waiting.overdue, &c.waiting.orphans)
+	return c.relay.log.db.QueryRow(ctx, cfg.Schema.SQL(dueSagas), c.relay.actions.acceptedCodes()).Scan(&c.waiting.overdue, &c.waiting.orphans, &c.waiting.failing)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"net/url"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -40,10 +39,6 @@ func (s *survey) failingCommandProblems() (problems []problem) {
 	return problems
 }
 
-// sagaFailingAfter is the age at which doctor, too, warns of a saga that is not undone.
-const sagaFailingAfter = 5 * time.Minute
-
-// The redundant condition outcome <> 'committed' makes Postgres use the partial index saga_outcome.
 const retryingSagas = `
 select g.name, g.total, g.since, coalesce((
 	select 'step ' || s.code || ': ' || s.error from {{schema}}.saga_step s
@@ -51,12 +46,12 @@ select g.name, g.total, g.since, coalesce((
 ), '')
 from (
 	select name, count(*) as total, min(created_at) as since, max(id::text)::uuid as latest from {{schema}}.saga
-	where outcome <> 'committed' and ` + sibling.SagaRetryingSQL + ` and created_at < now() - $1::interval
+	where ` + sibling.FailingSagaSQL + `
 	group by name order by since limit 100
 ) g`
 
 func (s *survey) findRetryingSagas(ctx context.Context, f *findings) error {
-	rows, err := s.db().Query(ctx, s.cfg.Schema.SQL(retryingSagas), sagaFailingAfter)
+	rows, err := s.db().Query(ctx, s.cfg.Schema.SQL(retryingSagas))
 	if err != nil {
 		return fmt.Errorf("notify: count failing sagas: %w", err)
 	}

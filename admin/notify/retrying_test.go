@@ -14,6 +14,7 @@ import (
 
 	"jetmesh/admin/notify"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/saga"
 	"jetmesh/saga/command"
@@ -56,6 +57,7 @@ func TestOutageUnderRetryForIsReportedAndResolved(t *testing.T) {
 	sell("released", 0)
 	relay := sell("checkout", 24*time.Hour)
 	contains(t, awaitAlert(t, n, c, hook, "The undo keeps failing for 1 saga of checkout"), "step checkout/charge: closed", "need no replay")
+	promtest.Await(t, relay.Collector(), map[string]float64{"jetmesh_saga_failing": 1})
 
 	x := command.NewExecutor(m, command.ExecutorConfig{RetryFor: 24 * time.Hour, Backoff: mesh.Backoff{Base: time.Millisecond, Cap: 50 * time.Millisecond}})
 	x.Handle(command.OnRaw("bank", "refund", func(context.Context, command.Delivery[[]byte]) error { return bank() }))

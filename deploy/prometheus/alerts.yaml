@@ -163,6 +163,24 @@ groups:
           summary: 'Exhausted compensation commands: {{ $value }}. Fix the cause, then replay or skip them: `jetmesh commands summary`.'
           runbook_url: docs/operating/runbook.md#exhausted-commands
 
+      - alert: JetmeshCommandsKeepFailing
+        expr: max by (cluster, namespace) (jetmesh_failing_commands) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Compensation commands that keep failing: {{ $value }}. They are retried until RetryFor ends. Fix the cause that `jetmesh commands ls --status failed` shows.'
+          runbook_url: docs/operating/runbook.md#failing-commands
+
+      - alert: JetmeshSagasKeepFailing
+        expr: max by (cluster, namespace, job) (jetmesh_saga_failing) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Sagas of {{ $labels.job }} whose undo keeps failing: {{ $value }}. They are retried until RetryFor ends. Find them with `jetmesh sagas ls --outcome aborting`.'
+          runbook_url: docs/operating/runbook.md#dead-sagas
+
       - alert: JetmeshSagasDead
         expr: max by (cluster, namespace, job) (jetmesh_saga_open{outcome="dead"}) > 0
         for: 5m

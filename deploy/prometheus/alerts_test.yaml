@@ -39,6 +39,8 @@ tests:
       - {series: 'jetmesh_overtime_failures_total{job="orders", subscription="slow"}', values: '0x59 1+1x59 60x120'}
       - {series: 'jetmesh_exhausted_commands{job="admin"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="dead"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_failing_commands{job="admin"}', values: '0x59 1x59 0x120'}
+      - {series: 'jetmesh_saga_failing{job="checkout"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_saga_open{job="checkout", outcome="running"}', values: '5x240'}
       - {series: 'jetmesh_flows_open{job="admin", flow="create-order", state="dead"}', values: '0x59 1x59 0x120'}
       - {series: 'jetmesh_flows_open{job="admin", flow="create-order", state="running"}', values: '5x240'}
@@ -65,6 +67,8 @@ tests:
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshDeadLetters", subscription="hook_1"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsExhausted"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasDead", job="checkout"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshCommandsKeepFailing"}'}
+          - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasKeepFailing", job="checkout"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshSagasOverdue", job="checkout"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshFlowsDead", flow="create-order"}'}
           - {value: 1, labels: 'ALERTS{alertstate="firing", severity="warning", alertname="JetmeshFlowsStuck", flow="create-order", reason="overdue"}'}

@@ -2,9 +2,9 @@ package sibling
 
 import "context"
 
-// SagaRetryingSQL is true for a row of the table saga whose relay retries it because of RetryFor. It searches the text,
-// because the JSON operators fail on a stored \u0000.
-const SagaRetryingSQL = `outcome = 'aborting' and result::text like '%"retrying":true%'`
+// FailingSagaSQL is true for a saga that is retried under RetryFor, and old enough for an alert. It searches the text,
+// because the JSON operators fail on a stored \u0000. The redundant first condition selects the index saga_outcome.
+const FailingSagaSQL = `outcome <> 'committed' and outcome = 'aborting' and result::text like '%"retrying":true%' and created_at < now() - interval '5 minutes'`
 
 type ignoreRetryForKey struct{}
 

@@ -18,7 +18,7 @@ import (
 var commands = feature{
 	name: "commands",
 	ops: []op{
-		{"command {new} in={outbox} script={script} tx={tx}", 5, enqueue},
+		{"command {new} in={outbox} script={script} limit={|none} tx={tx}", 5, enqueue},
 		{"skip-command {mark}", 1, onCommand(func(api *client.Client, c *commandRecord) error {
 			_, err := api.SkipCommand(call(), c.id, client.Action{Reason: "the history says so"})
 			c.skipped = c.skipped || !refused(err)
@@ -31,7 +31,10 @@ var commands = feature{
 	},
 	workers: func(_ *world, i *instance, m *mesh.Mesh) []func(context.Context) error {
 		m.Handle(command.Bridge(command.Commands{Mesh: m}))
-		x := command.NewExecutor(m, command.ExecutorConfig{Timeout: handlerTimeout, ClaimTimeout: 30 * time.Second, DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: 4 * time.Second}})
+		x := command.NewExecutor(m, command.ExecutorConfig{
+			Timeout: handlerTimeout, ClaimTimeout: 30 * time.Second, DrainTimeout: 10 * time.Second, Backoff: mesh.Backoff{Cap: 4 * time.Second},
+			RetryFor: 24 * time.Hour,
+		})
 		x.Handle(command.On("refunds", "refund", func(ctx context.Context, d command.Delivery[payload]) error {
 			return i.perform(ctx, "executor", mesh.Delivery[payload]{Event: mesh.Event{ID: d.ID}, Data: d.Data}, nil)
 		}))
@@ -64,6 +67,7 @@ type commandRecord struct {
 	mark, id           string
 	outbox             *database
 	committed, skipped bool
+	limited, replayed  bool      // limited: its writer gave MaxAttempts
 	skippedAt          time.Time // zero unless it is certainly skipped
 }
 
@@ -76,10 +80,15 @@ func enqueue(w *world, l line) bool {
 	if p.Script == "bad" {
 		p.Script = "poison"
 	}
+	limit := 0
+	c.limited = l.arg("limit") != "none"
+	if c.limited {
+		limit = maxAttempts
+	}
 	return w.transact(l, func(ctx context.Context, tx pgx.Tx) error {
 		written, err := command.Write(ctx, outbox.New(nil), tx, command.Command{
 			Consumer: "refunds", Type: "refund", AggregateType: "order", AggregateID: p.Aggregate, IdempotencyKey: c.mark, TraceID: c.mark,
-			Payload: must(json.Marshal(p)), MaxAttempts: maxAttempts,
+			Payload: must(json.Marshal(p)), MaxAttempts: limit,
 		})
 		c.id = written.Command.ID
 		return err
@@ -95,6 +104,7 @@ func onCommand(act func(*client.Client, *commandRecord) error) func(*world, line
 
 func replayCommand(api *client.Client, c *commandRecord) error {
 	c.skippedAt = time.Time{}
+	c.replayed = true
 	_, err := api.ReplayCommand(call(), c.id, client.ReplayAction{ResetRetries: true})
 	return err
 }
@@ -104,10 +114,26 @@ func checkCommands(w *world, f *facts) {
 	for _, c := range filter(*stateOf[commandRecords](w), func(c *commandRecord) bool { return c.committed && !c.skipped }) {
 		succeeded := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.succeeded })
 		shown, err := w.admin(w.databases[0]).GetCommand(call(), c.id)
+		checkCommandAttempts(w, f, c, shown)
 		waits := w.lacksRelay(c.outbox) || w.phase == healed && shown.Status == client.CommandStatusFailed
 		excused := waits || w.skippedMark(c.mark) || succeeded && w.wipedSince(w.began)
 		if w.checks("lost", excused, c.mark) && (!succeeded || shown.Status != client.CommandStatusSucceeded) {
 			f.expect("lost", "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
 		}
+	}
+}
+
+// checkCommandAttempts: RetryFor keeps a command from being exhausted, unless its writer gave a limit.
+func checkCommandAttempts(w *world, f *facts, c *commandRecord, shown client.CommandDetail) {
+	if shown.Status != client.CommandStatusFailed || c.replayed || !w.checks("attempts", false, c.mark) {
+		return
+	}
+	exhausted := shown.NextRetryAt.IsZero()
+	if c.limited && !exhausted && shown.RetryCount >= maxAttempts {
+		w.fail("attempts", "executor", "the command %s is retried after %d failures, against its limit", c.mark, shown.RetryCount)
+	}
+	retriable := slices.ContainsFunc(f.runsOf("executor", c.mark), func(r run) bool { return r.Script != "poison" })
+	if !c.limited && exhausted && retriable && shown.ErrorCode != mesh.CodeCrashLoop {
+		w.fail("attempts", "executor", "the command %s is exhausted within RetryFor: %s", c.mark, shown.ErrorMessage)
 	}
 }
