@@ -63,8 +63,8 @@ func Sell(ctx context.Context, x *saga.Executor, requestID string, o Order) (rec
 	return sale.Receipt, err
 }
 
-// Gateway is a later client of the payment provider, which takes a currency.
-type Gateway interface {
+// CardsV2 is a later client of the payment provider, which takes a currency.
+type CardsV2 interface {
 	ChargeIn(ctx context.Context, key, currency string, amount int64) (receipt string, err error)
 	Refund(ctx context.Context, key string) error
 }
@@ -74,7 +74,7 @@ type ChargeV2 struct {
 	Amount   int64
 }
 
-func BothCharges(old saga.Action[*Sale, Charge, string], cards Gateway) saga.Actions {
+func BothCharges(old saga.Action[*Sale, Charge, string], cards CardsV2) saga.Actions {
 	return saga.Actions{old, saga.Action[*Sale, ChargeV2, string]{
 		Code: "charge-card-v2",
 		Forward: func(ctx context.Context, key saga.Key, _ *Sale, c ChargeV2) (string, error) {
