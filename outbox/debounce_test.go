@@ -12,7 +12,9 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/fixture"
@@ -59,6 +61,37 @@ func TestDebounceDeliversTheLastOfABurst(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestImportOfManyDebouncedEventsDelaysNoOtherSchedule(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		exec(t, env, `insert into mesh.topic_scheduled (id, not_before, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, debounce_key)
+			select gen_random_uuid(), now(), 'product.changed', 'product', n, '1', 'application/json', n, n from generate_series(1, 5000) n`)
+		importing, err := env.Pool.Begin(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer importing.Rollback(context.Background())
+		if _, err := importing.Exec(t.Context(), `update mesh.topic_scheduled set payload = '2'`); err != nil {
+			t.Fatal(err)
+		}
+		exec(t, env, `select mesh.debounce('1 ms', null, 'report.due', 'report', '1', '1')`)
+		time.Sleep(time.Second)
+
+		// On real time, each of the relay's steps takes long enough for the earliest locked events to be tried again.
+		slow := env.Pool.Config()
+		slow.PrepareConn = func(context.Context, *pgx.Conn) (bool, error) {
+			time.Sleep(100 * time.Millisecond)
+			return true, nil
+		}
+		meshtest.On(t, pgtest.Open(t, slow), env.NC).Relay(outbox.RelayConfig{})
+		time.Sleep(15 * time.Second)
+		if got := scan[string](t, env, `select coalesce(string_agg(event_type, ' '), '') from mesh.topic_event`); got != "report.due" {
+			t.Errorf("the log has %q during the import", got)
+		}
+	})
 }
 
 // Each writer already waits for the row when the one before it commits, so the relay never finds it unlocked.

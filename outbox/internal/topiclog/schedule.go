@@ -52,8 +52,9 @@ type scheduler struct {
 	pause   time.Duration        // until the next step, if the latest left nothing to do now
 }
 
+// selectDue passes over the events that open transactions have locked, however many they are.
 const selectDue = `select id::text from {{schema}}.topic_scheduled where not_before <= now() and id <> all($1::uuid[])
-	order by not_before, write_order limit $2::int`
+	order by not_before, write_order limit $2::int for update skip locked`
 
 // selectNextDue returns the seconds until the first scheduled event is due, or null.
 const selectNextDue = `(select extract(epoch from not_before - now())::float8 from {{schema}}.topic_scheduled order by not_before, write_order limit 1)`
@@ -109,6 +110,7 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	}
 	var next *float64
 	read := beginRead()
+	read.Queue(`select set_config('synchronous_commit', 'off', true)`) // the row locks need no flush
 	s.queue(read, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) })
 	s.queue(read, `select `+selectNextDue, nil, []any{&next}, nil)
 	err = s.send(ctx, read)
@@ -130,15 +132,10 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 		return true, nil
 	case err != nil:
 		return false, fmt.Errorf("move scheduled events to the log: %w", err)
-	case moved == 0 && len(ids) < s.batch:
-		// All due events are locked, so no other event waits behind them. Do not mark them as blocked: a debounced
-		// event could then be overtaken by its successor.
+	case moved == 0:
+		// Other transactions have just locked the events. Do not mark them as blocked: a debounced event could then be
+		// overtaken by its successor.
 		return false, nil
-	case moved == 0: // other transactions have locked the rows
-		for _, id := range ids {
-			s.blocked[id] = time.Now().Add(blockedPause)
-		}
-		return true, nil
 	case rekeyed > 0:
 		s.Metrics.rekeyed.Add(int64(rekeyed))
 		s.Logger.Warn().Int("events", rekeyed).Str("event_id", id).Msg("published events are delivered under digest keys: other events have their keys")
