@@ -38,10 +38,13 @@ func (t Times) Continue(former []Former, since time.Time, next *time.Time) (_ Ti
 		times, err := Timing{f.Cron, f.Zone, time.Duration(f.EveryMillis) * time.Millisecond}.Parse()
 		t.former = append(t.former, period{times, err != nil, f.Until, cmp.Or(f.Zone, "UTC")})
 	}
-	if next != nil {
-		return t, *next
+	switch {
+	case next == nil:
+		return t, t.Next(since)
+	case len(t.former) == 0:
+		return t, t.byPresentRules(*next)
 	}
-	return t, t.Next(since)
+	return t, *next
 }
 
 // Next returns the first occurrence after a time, or the zero time if the next five years have none.

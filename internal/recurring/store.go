@@ -22,6 +22,7 @@ var (
 const (
 	Wrong      = "wrong"      // the relay cannot follow its timing
 	Late       = "late"       // no relay has made an occurrence that is a minute overdue
+	Ahead      = "ahead"      // it was planned by a clock that was over a minute ahead of today's
 	Skipping   = "skipping"   // it skips occurrences, and its latest event is 10 minutes old
 	Undeclared = "undeclared" // it is from code, and no process has declared it for 10 minutes
 	Contested  = "contested"  // an hour after its latest change, processes still declare different versions
@@ -47,8 +48,16 @@ const lastIsUnsettled = `exists (select from {{schema}}.outbox o where o.id = r.
 	or exists (select from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) where e.id = r.last_event_id
 		and (not s.removed and s.place < e.position or (select status not in ('dispatched', 'skipped') from {{schema}}.outbox where id = {{schema}}.topic_copy_id(e.id, s.consumer, s.run))))`
 
+const (
+	// PlannedAhead is the SQL condition that the schedule r has passed a time that the database's clock has not reached.
+	PlannedAhead = `greatest(r.last_at, r.since) > now() + r.ahead + interval '1 minute'`
+	// LastAtNoLaterThanNow is the value of last_at for a schedule r that goes on from now.
+	LastAtNoLaterThanNow = `case when r.last_at is not null then least(r.last_at, now() + r.ahead) end`
+)
+
 const troubleSQL = `case when r.paused then '' when r.problem is not null then '` + Wrong + `'
 	when least(r.check_at, r.next_at - r.ahead) < now() - interval '1 minute' then '` + Late + `'
+	when ` + PlannedAhead + ` then '` + Ahead + `'
 	when r.skipped > 0 and r.last_at < now() - interval '10 minutes' and (` + lastIsUnsettled + `) then '` + Skipping + `'
 	when r.declared_at < now() - interval '10 minutes' then '` + Undeclared + `'
 	when r.contested_at > now() - interval '3 minutes' and r.changed_at < now() - interval '1 hour' then '` + Contested + `' else '' end`
@@ -116,7 +125,7 @@ const pausedWhileOverdue = `paused and coalesce(next_at <= (former_timings -> -1
 // Resume continues a paused schedule, and leaves out the times of the pause: they become a [Former] timing without
 // occurrences. It also has the relay try a wrong schedule again.
 func (s Store) Resume(ctx context.Context, name string) (Schedule, error) {
-	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()),
+	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()), last_at = `+LastAtNoLaterThanNow+`,
 		since = case when check_at is null then now() + ahead else since end, next_at = case when check_at is not null or `+pausedWhileOverdue+` then next_at end,
 		former_timings = former_timings || case when `+pausedWhileOverdue+` then jsonb_build_object('until', now() + ahead) else '[]' end
 		where name = $1 and `+hasEvent+` returning `+scheduleColumns, name)

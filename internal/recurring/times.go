@@ -113,6 +113,19 @@ func (t Times) next(after time.Time) (next time.Time) {
 	return next
 }
 
+// byPresentRules returns a planned time, or the later one to which new rules of the zone have moved it. Otherwise both
+// would get an event.
+func (t Times) byPresentRules(planned time.Time) time.Time {
+	if t.spec == nil || t.zone == time.UTC {
+		return planned
+	}
+	nearby := t.next(planned.Add(-maxClockChange))
+	if nearby.After(planned) && nearby.Sub(planned) <= maxClockChange {
+		return nearby
+	}
+	return planned
+}
+
 // instant returns when the zone's clocks first show a time, which is given as UTC. If they skip it, it is the moment of
 // the change, plus a few milliseconds that keep such times apart.
 func (t Times) instant(wall time.Time) (at time.Time, exists bool) {

@@ -106,3 +106,23 @@ func TestPlanAfterAnOutage(t *testing.T) {
 		}
 	}
 }
+
+// The planned times stand for those of other rules than this machine's.
+func TestNewZoneRulesDoubleNoTime(t *testing.T) {
+	times, err := Timing{Cron: "0 9 1 * *", Zone: "Asia/Tokyo"}.Parse()
+	if err != nil {
+		t.Fatal(err)
+	}
+	right := time.Date(2027, 3, 1, 0, 0, 0, 0, time.UTC)
+	for _, tt := range []struct{ planned, want time.Time }{
+		{right, right},
+		{right.Add(-time.Hour), right},
+		{right.Add(time.Hour), right.Add(time.Hour)},
+	} {
+		times, first := times.Continue(nil, time.Time{}, &tt.planned)
+		due, _, next := times.Plan(first, right.Add(2*time.Hour), MissedAll)
+		if len(due) != 1 || !due[0].At.Equal(tt.want) || next.Month() != time.April {
+			t.Errorf("planned for %s: %v, and then %s", tt.planned, due, next)
+		}
+	}
+}

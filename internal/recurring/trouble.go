@@ -49,6 +49,9 @@ func (s Schedule) explain(outboxFlag string) (what, remedy string) {
 		return "makes no events: " + s.Problem, "declare it again with the correct times"
 	case Late:
 		return "is late: no relay has made its event", "see that a relay of 0.4 or newer is active and reaches NATS, and that no transaction has locked the table recurring"
+	case Ahead:
+		return "waits for too long, because Postgres's clock was ahead or has been set back",
+			"correct the clock, then run `jetmesh recurring pause " + s.Name + outboxFlag + "` and `jetmesh recurring resume " + s.Name + outboxFlag + "`"
 	case Skipping:
 		return fmt.Sprintf("has skipped %d of its times, because event %s is unsettled", s.Skipped, s.LastEventID),
 			"see `jetmesh trace " + s.LastEventID + outboxFlag + "`, and replay or skip the unsettled events that it lists"

@@ -31,7 +31,7 @@ type conn struct {
 
 func newConn(db *database, socket net.Conn) *conn {
 	return &conn{
-		db: db, socket: socket, session: session{prepare: db.prepare, skew: db.skew},
+		db: db, socket: socket, session: session{prepare: db.prepare, skew: &db.skew},
 		readable: make(chan struct{}, 1), wake: make(chan struct{}, 1), buf: make([]byte, 32<<10),
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -55,7 +56,8 @@ func SkewedPool(tb testing.TB, skew time.Duration) *pgxpool.Pool {
 	}
 	cfg.ConnConfig.TLSConfig, cfg.ConnConfig.Fallbacks = nil, nil // a conn reads the protocol
 
-	db := &database{tb: tb, skew: skew, cfg: cfg.ConnConfig.Copy(), conns: map[*conn]bool{}, ended: make(chan struct{})}
+	db := &database{tb: tb, cfg: cfg.ConnConfig.Copy(), conns: map[*conn]bool{}, ended: make(chan struct{})}
+	db.skew.Store(int64(skew))
 	maps.Copy(db.cfg.RuntimeParams, map[string]string{ // whatever defaults the test gives the database
 		"application_name": "faketime", "default_transaction_read_only": "off", "default_transaction_isolation": "read committed",
 		"statement_timeout": "0", "lock_timeout": "0", "idle_session_timeout": "0",
@@ -68,6 +70,19 @@ func SkewedPool(tb testing.TB, skew time.Duration) *pgxpool.Pool {
 	db.setClock()
 	cfg.ConnConfig.DialFunc = db.dial
 	return pgtest.Open(tb, cfg)
+}
+
+// SetSkew makes the clock of a pool's database jump, so that it is ahead of the bubble's by skew.
+func SetSkew(pool *pgxpool.Pool, skew time.Duration) {
+	databases.Lock()
+	list := slices.Clone(databases.list)
+	databases.Unlock()
+	for _, db := range list {
+		if db.cfg.Database == pool.Config().ConnConfig.Database {
+			db.skew.Store(int64(skew))
+			db.setClock()
+		}
+	}
 }
 
 // cleanedLast puts off its cleanups until the test has closed the connections to all databases. Dropping a database
@@ -96,7 +111,7 @@ func dropDatabases() {
 // A database keeps its clock at the bubble's time, and knows the connections to it.
 type database struct {
 	tb      testing.TB
-	skew    time.Duration
+	skew    atomic.Int64 // a time.Duration
 	cfg     *pgx.ConnConfig
 	prepare uint32 // the OID of faketime.prepare
 	ended   chan struct{}
@@ -152,7 +167,7 @@ func (db *database) changed(from *conn, notified bool) {
 func (db *database) setClock() {
 	db.clockMu.Lock()
 	defer db.clockMu.Unlock()
-	if now := time.Now().Add(db.skew).UnixMicro(); now != db.clock {
+	if now := time.Now().Add(time.Duration(db.skew.Load())).UnixMicro(); now != db.clock {
 		db.query(`select setval('faketime.clock', $1)`, []any{now}, &db.clock)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"regexp"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -14,7 +15,7 @@ import (
 // answers from the client.
 type session struct {
 	prepare           uint32        // the OID of faketime.prepare
-	skew              time.Duration // of the database's clock
+	skew              *atomic.Int64 // of the database's clock
 	requests, answers []byte        // the start of an incomplete message
 
 	started       bool
@@ -95,7 +96,7 @@ func (s *session) prepareIfIdle(out []byte) []byte {
 		return out
 	}
 	s.owed = append(s.owed, kit)
-	now := time.Now().Add(s.skew).UTC().AppendFormat(nil, "2006-01-02 15:04:05.000000Z")
+	now := time.Now().Add(time.Duration(s.skew.Load())).UTC().AppendFormat(nil, "2006-01-02 15:04:05.000000Z")
 	out, _ = (&pgproto3.FunctionCall{Function: s.prepare, Arguments: [][]byte{now}}).Encode(out) // fails only above 1 GB
 	return out
 }
@@ -207,7 +208,7 @@ func (s *session) report(body []byte) bool {
 	case "notify":
 		s.notifying = true
 	case "sleep":
-		s.statement.sleepsUntil = time.UnixMicro(n).Add(-s.skew)
+		s.statement.sleepsUntil = time.UnixMicro(n).Add(-time.Duration(s.skew.Load()))
 	case "lock_timeout":
 		s.forSession.lock = d
 		s.current.lock = d

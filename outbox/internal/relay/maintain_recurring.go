@@ -30,6 +30,7 @@ type recurrer struct {
 	timeout  time.Duration
 	log      zerolog.Logger
 	meters   *meters
+	clock    clockWatch
 
 	schemaValid atomic.Bool // a session has checked the schema's version
 	scheduling  atomic.Bool // a session's scheduleLoop is running
@@ -42,15 +43,17 @@ select name, cron, zone, (extract(epoch from every) * 1000)::bigint, missed, sin
 	coalesce(last_event_id::text, ''), skipped > 0, former_timings
 from {{schema}}.recurring where check_at <= now() order by check_at limit 200 for update skip locked`
 
-// advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2.
+// advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2. After
+// missed times it moves since, which then shows if the clock was ahead, even if no event was made.
 const advanceSchedules = `
 with occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint, zone text)),
 changed as (
-	update {{schema}}.recurring r set next_at = u.next, problem = u.problem,
+	update {{schema}}.recurring r set next_at = u.next, problem = u.problem, since = coalesce(u.since, r.since),
 		check_at = case when u.undecided then now() + interval '400 ms' else u.next - r.ahead end,
 		last_at = coalesce(u.last, r.last_at), last_event_id = coalesce(u.last_id, r.last_event_id),
 		skipped = least(case when u.last is null then r.skipped else 0 end + u.skipped, 1e9)
-	from json_to_recordset($1::json) u (name text, next timestamptz, problem text, last timestamptz, last_id uuid, skipped bigint, undecided boolean)
+	from json_to_recordset($1::json) u (name text, next timestamptz, problem text, last timestamptz, last_id uuid, skipped bigint, undecided boolean,
+		since timestamptz)
 	where r.name = u.name returning r.*
 ), ` + recurring.InsertEvents + `
 select`
@@ -74,6 +77,7 @@ type dueSchedule struct {
 	Last    time.Time `json:"last,omitzero"`
 	LastID  string    `json:"last_id,omitempty"`
 	Skipped int       `json:"skipped"`
+	Since   time.Time `json:"since,omitzero"`
 	// Undecided means that the previous event looks unsettled, but its outcome may be on its way.
 	Undecided bool `json:"undecided"`
 }
@@ -102,6 +106,9 @@ func (d *dueSchedule) plan(source string, previous progress.Event, applied *appl
 	var due []recurring.Occurrence
 	if !first.IsZero() {
 		due, d.missedTimes, d.Next = times.Plan(first, d.now, d.missed)
+	}
+	if d.missedTimes > 0 {
+		d.Since = d.now
 	}
 	if d.Next.IsZero() {
 		d.Problem = "its expression has no time in the next five years"
@@ -149,6 +156,9 @@ func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appli
 		}, r.schema.SQL(selectDueSchedules))
 		if err != nil || len(schedules) == 0 {
 			return err
+		}
+		if first := schedules[0]; !first.inTest {
+			r.clock.observe(first.now)
 		}
 		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.schema, previousIDs)
 		if err != nil {
@@ -202,13 +212,13 @@ where home = {{schema}}.home() and (lease_until > now() and lease_holder <> all(
 	and (select min(check_at) from {{schema}}.recurring) <= now()`
 
 // runBetweenSessions makes recurring events while no scheduleLoop does, until stop is called. A session needs NATS,
-// also to end promptly, and the schedules do not.
+// also to end promptly, and the schedules do not. It follows the database's clock at all times.
 func (r *recurrer) runBetweenSessions(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for range retry.Every(ctx, time.Second) {
-			if err := r.makeUnattended(ctx); err != nil && ctx.Err() == nil {
+			if err := errors.Join(r.followClock(ctx), r.makeUnattended(ctx)); err != nil && ctx.Err() == nil {
 				r.log.Debug().Err(err).Msg("cannot make recurring events between sessions") // the sessions report Postgres's errors
 			}
 		}

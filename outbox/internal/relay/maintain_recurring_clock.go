@@ -1,0 +1,81 @@
+package relay
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"jetmesh/internal/recurring"
+)
+
+// A clockWatch notices when the database's clock has been ahead and has come back. Schedules that were planned meanwhile
+// would wait until the clock reaches their next time again.
+//
+// A clock that has only been set back must not count: its schedules would repeat times that have had their events. The
+// watch tells the two apart by this process's monotonic clock. Unlike [dbClock], it also works without the lease, since
+// a jump forward ends the lease.
+type clockWatch struct {
+	mu            sync.Mutex
+	dbTime, local time.Time     // of the first observation
+	highest       time.Duration // the furthest that the clock has been ahead since the latest rewind
+}
+
+// observe records the database's time, and returns how far it has moved ahead since the first observation.
+func (w *clockWatch) observe(now time.Time) (ahead time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.local.IsZero() {
+		w.dbTime, w.local = now, time.Now()
+	}
+	ahead = now.Sub(w.dbTime) - time.Since(w.local)
+	w.highest = max(w.highest, ahead)
+	return ahead
+}
+
+// state reports whether the watch has had an observation, and the furthest that the clock has been ahead.
+func (w *clockWatch) state() (started bool, highest time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.local.IsZero(), w.highest
+}
+
+func (w *clockWatch) recordRewind(ahead time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.highest = ahead
+}
+
+// rewindSchedules makes the schedules that were planned in the future go on from now. A time that has had its event
+// gets no second one, because the id is the same. So a schedule that makes an event for every missed time has nothing
+// to go on with.
+const rewindSchedules = `
+update {{schema}}.recurring r set since = now() + ahead, next_at = null, check_at = now(), former_timings = '[]', last_at = ` + recurring.LastAtNoLaterThanNow + `
+where check_at is not null and missed <> '` + recurring.MissedAll + `' and ` + recurring.PlannedAhead
+
+// followClock rewinds the schedules once a clock that was ahead has come back. It asks the database only at the start,
+// and while the clock is ahead.
+func (r *recurrer) followClock(ctx context.Context) error {
+	started, highest := r.clock.state()
+	if started && highest <= recurring.Grace {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	var now time.Time
+	if err := r.db.QueryRow(ctx, `select now()`).Scan(&now); err != nil {
+		return fmt.Errorf("read the database's clock: %w", err)
+	}
+	ahead := r.clock.observe(now)
+	cameBack := highest-ahead > recurring.Grace && ahead > -recurring.Grace
+	if !cameBack {
+		return nil
+	}
+	tag, err := r.db.Exec(ctx, r.schema.SQL(rewindSchedules))
+	if err != nil {
+		return fmt.Errorf("rewind recurring events: %w", err)
+	}
+	r.clock.recordRewind(ahead)
+	r.log.Warn().Dur("by", highest-ahead).Int64("schedules", tag.RowsAffected()).Msg("the Postgres clock was ahead: recurring events go on from now")
+	return nil
+}
