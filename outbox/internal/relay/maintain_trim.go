@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/mesh"
 )
 
 const (
@@ -33,6 +34,8 @@ const (
 // A message that an ordered owner needs must stay, or newer messages would overtake it. A replay to a tap may have to
 // stay for a while too; see forceTrim. In these cases the trimmer purges other owners' acked messages by subject,
 // oldest first. That makes the server read the whole stream and block publishes, for seconds at a few GiB.
+//
+// An ordered tap, such as a webhook endpoint, keeps its messages only while the stream has room; see orderedTaps.
 type trimmer struct {
 	s            *session
 	routes       *routes
@@ -172,8 +175,12 @@ func purgeFilters(filter string, stored map[string]uint64) (narrower []string) {
 // durables that have unacked messages in the range. shares is the result of progressBySubject.
 func (t *trimmer) firstNeeded(ctx context.Context, info *jetstream.StreamInfo, below uint64) (shares []subjectProgress, needed, held uint64, by []string, err error) {
 	shares = t.progressBySubject(info, below)
+	taps, err := t.orderedTaps(ctx, info, below)
+	if err != nil {
+		return nil, 0, 0, nil, err
+	}
 	needed, held = below, below
-	for _, s := range shares {
+	for _, s := range slices.Concat(shares, taps) {
 		from := max(s.ackedBelow, info.State.FirstSeq)
 		if from >= below {
 			continue
@@ -221,6 +228,26 @@ func (t *trimmer) progressBySubject(info *jetstream.StreamInfo, below uint64) (a
 		}
 	}
 	return all
+}
+
+// orderedTaps lists how far the ordered taps have acked, because a refill would come after their newer messages. One
+// stopped tap keeps all later messages in the stream, so none counts above the high-water mark, or for messages that
+// are older than the outbox's retention.
+func (t *trimmer) orderedTaps(ctx context.Context, info *jetstream.StreamInfo, below uint64) (all []subjectProgress, err error) {
+	taps := slices.DeleteFunc(t.routes.taps(), func(tap mesh.Durable) bool { return !tap.Ordered || t.routes.idle(tap, below) })
+	if len(taps) == 0 || aboveHighWater(info) {
+		return nil, nil
+	}
+	oldest, err := t.firstSeqSince(ctx, info, info.TimeStamp.Add(-t.s.cfg.Retention))
+	if err != nil {
+		return nil, err
+	}
+	for _, tap := range taps {
+		for _, consumer := range tap.Consumers {
+			all = append(all, subjectProgress{t.s.m.Names.ConsumerFilter(consumer), consumer, max(tap.AckFloor+1, oldest), false, tap.Name})
+		}
+	}
+	return all, nil
 }
 
 // subjectMatches reports whether a subject matches a filter that ends in ">".

@@ -219,7 +219,7 @@ func (t *routes) ackFloor(consumer string) uint64 {
 	return 0
 }
 
-// idle reports whether an owner had acked all its messages below a sequence at the latest listing.
+// idle reports whether a durable had acked all its messages below a sequence at the latest listing.
 func (t *routes) idle(d mesh.Durable, below uint64) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
