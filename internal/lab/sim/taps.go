@@ -71,13 +71,21 @@ func (w *world) mayHaveGap(f *facts, e *event) bool {
 // after its retention, for want of room, or in a wipe.
 func (w *world) mayBeDropped(f *facts, r *reader, e *event) bool {
 	drops := slices.Clone(*stateOf[wipes](w))
-	if end := w.readyAt(f, r, e, time.Now()).Add(w.settings.duration("stream-retention")); end.Before(time.Now()) {
+	if end := w.readyAt(f, r, e, time.Now()).Add(w.streamKeeps(r)); end.Before(time.Now()) {
 		drops = append(drops, end)
 	}
 	for _, full := range filter(w.troublesOf("stream"), func(s span) bool { return s.of == "stream" && s.overlaps(e.written, time.Now()) }) {
 		drops = append(drops, slices.MaxFunc([]time.Time{full.from, e.written}, time.Time.Compare))
 	}
 	return e.void == "" && slices.ContainsFunc(drops, func(at time.Time) bool { return !at.Before(e.written) && w.mayStillWait(f, r, e, at) })
+}
+
+// streamKeeps returns for how long a stream with room keeps the events that a tap or an endpoint has not handled.
+func (w *world) streamKeeps(r *reader) time.Duration {
+	if r.name == "hook" && w.settings["hook-ordered"] == "yes" {
+		return max(w.settings.duration("stream-retention"), w.settings.duration("retention"))
+	}
+	return w.settings.duration("stream-retention")
 }
 
 // mayPrecedeOwner reports whether an event's row may have been purged while its consumer had only taps.

@@ -214,7 +214,7 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 	before := w.observe()
 	_, err := api.EnableWebhookEndpoint(call(), state.id, client.Action{})
 	if err == nil || w.wipedSince(w.began) && refused(err) { // only `topology restore` brings an endpoint back
-		if r.stopped != "" && w.settings.duration("stream-retention") < time.Hour { // a refill covers whole seconds, and comes after newer events
+		if r.stopped != "" && w.hookMayBeRefilled() { // a refill covers whole seconds, and comes after newer events
 			r.holdUp().endIn(aftermath)
 			w.resend(before, r)
 			for _, e := range filter(w.events, func(e *event) bool {
@@ -229,6 +229,13 @@ func (w *world) switchEndpoint(api *client.Client, on bool) bool {
 		}
 	}
 	return err == nil
+}
+
+// hookMayBeRefilled reports whether the stream may have dropped events of a disabled endpoint. It keeps an ordered one's
+// while it has room, and the outbox has their rows.
+func (w *world) hookMayBeRefilled() bool {
+	return w.streamKeeps(w.reader("hook")) < time.Hour ||
+		w.settings.duration("stream-retention") < time.Hour && (w.shaken(w.began, time.Now(), "stream") || w.wipedSince(w.began))
 }
 
 func replayHook(w *world, l line) bool {
