@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -17,6 +19,7 @@ var rebuilds = feature{
 	words:      map[string]string{"steps-rebuild": "admin:state admin:change admin:record relay:state relay:commit"},
 	situations: []situation{{name: "rebuilding", lines: "publish {new} in={outbox}; wait 1s; rebuild force=yes; ...; finish-rebuild"}},
 	next:       map[string]string{"handled": "rebuild", "exhausted": "rebuild", "retrying": "rebuild", "rebuilding": "publish unsubscribe unrelayed", "wipe": "rebuild"},
+	heal:       noteLostResume,
 	repair: func(w *world) {
 		// A lost store may forget a resume that no relay has seen. Then the operator is asked again.
 		state := stateOf[rebuildState](w)
@@ -33,6 +36,25 @@ type rebuildState struct {
 	pending *client.TopicRebuildAction
 	from    time.Time
 	answer  client.TopicRebuild
+	resumed time.Time
+}
+
+// noteLostResume lets the read model wait for an operator if a lost store has taken a resume that no relay had read yet.
+// The overview must ask for it.
+func noteLostResume(w *world) {
+	state, r := stateOf[rebuildState](w), w.reader("report")
+	unread := func(wiped time.Time) bool {
+		return wiped.After(state.resumed) && (wiped.Sub(state.resumed) < time.Second || w.delayed(state.resumed, state.resumed.Add(time.Second), "relay-alpha"))
+	}
+	if state.resumed.IsZero() || !slices.ContainsFunc(*stateOf[wipes](w), unread) {
+		return
+	}
+	time.Sleep(aftermath)
+	overview, err := w.admin(w.databases[0]).GetOverview(call())
+	if err == nil && strings.Contains(causeTexts(overview), "waits for a resume") {
+		r.stopped = "being rebuilt"
+		w.noteStops(state.resumed)
+	}
 }
 
 func (w *world) rebuilt() bool { return stateOf[rebuildState](w).ever }
@@ -118,5 +140,6 @@ func (w *world) finishRebuild() bool {
 	w.log.Info().Msg("the read model is empty")
 	state.pending = nil
 	w.resume(r)
+	state.resumed = time.Now()
 	return true
 }
