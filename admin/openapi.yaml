@@ -2984,7 +2984,7 @@ components:
         lastAt: {type: string, format: date-time}
         lastEventId: {type: string}
         skipped: {type: integer, description: occurrences since the last event}
-        trouble: {type: string, description: 'wrong, late, skipping, undeclared or contested'}
+        trouble: {type: string, description: 'wrong, late, ahead, skipping, undeclared or contested'}
         problem: {type: string, description: the trouble in a sentence}
         advice: {type: string}
     RecurringEventPage:
@@ -3113,6 +3113,7 @@ components:
         filter: {$ref: '#/components/schemas/EventFilter', x-go-type-skip-optional-pointer: false}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun of the same kind: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
+        leaveOutOvertaken: {type: boolean, default: false, description: 'leave out the events that are overtaken now; see the field overtaken of a preview'}
         resetRetries: {type: boolean, default: false}
         reason: {type: string, maxLength: 1024}
         perSecond: {type: integer, minimum: 1, maximum: 100000, description: 'rate limit; default: none'}
@@ -3510,6 +3511,7 @@ components:
         filter: {$ref: '#/components/schemas/DeadLetterFilter', x-go-type-skip-optional-pointer: false}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun of the same kind: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
+        leaveOutOvertaken: {type: boolean, default: false, description: 'leave out the events that are overtaken now; see the field overtaken of a preview'}
         resetRetries: {type: boolean, default: false}
         reason: {type: string, maxLength: 1024}
         perSecond: {type: integer, minimum: 1, maximum: 100000}
@@ -3592,6 +3594,7 @@ components:
         total: {type: integer, description: how many are meant}
         examined: {type: integer, description: 'how many were looked at, the oldest ones; of the others some may be refused, too'}
         refusedCount: {type: integer}
+        overtaken: {type: integer, description: 'of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate'}
         refused: {type: array, description: 'ids that would be refused, the first 1,000', items: {$ref: '#/components/schemas/Refusal'}}
         preview: {type: string, description: 'to be given in place of ids and filter, for a job of just this set'}
         previewEndsAt: {type: string, format: date-time}
@@ -4350,6 +4353,7 @@ components:
         dryRun: {type: boolean}
         places: {type: array, items: {$ref: '#/components/schemas/ErasedPlace'}}
         unfinished: {type: array, description: 'ids of the first 1,000 events and commands that were not handled yet', items: {type: string}}
+        waitingFor: {type: array, description: 'the first 1,000 consumers, webhook endpoints, flows and others that had not finished them', items: {type: string}}
         otherOutboxes: {type: array, description: ids of other outboxes with events of the aggregate in NATS, items: {type: string}}
         notReached: {type: array, description: data that jetmesh cannot erase, items: {type: string}}
         warnings: {type: array, description: 'present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it', items: {type: string}}

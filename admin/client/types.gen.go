@@ -1127,6 +1127,9 @@ type BatchPreview struct {
 	// OtherOutboxes in the response to a bulk request: the outboxes whose events it leaves out
 	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
 
+	// Overtaken of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate
+	Overtaken int `json:"overtaken,omitempty,omitzero"`
+
 	// Preview to be given in place of ids and filter, for a job of just this set
 	Preview       string    `json:"preview,omitempty,omitzero"`
 	PreviewEndsAt time.Time `json:"previewEndsAt,omitempty,omitzero"`
@@ -1812,9 +1815,12 @@ type DeadLetterPage struct {
 
 // DeadLetterReplayBatch One of seqs, filter and preview
 type DeadLetterReplayBatch struct {
-	DryRun    bool              `json:"dryRun,omitempty,omitzero"`
-	Filter    *DeadLetterFilter `json:"filter,omitempty"`
-	PerSecond int               `json:"perSecond,omitempty,omitzero"`
+	DryRun bool              `json:"dryRun,omitempty,omitzero"`
+	Filter *DeadLetterFilter `json:"filter,omitempty"`
+
+	// LeaveOutOvertaken leave out the events that are overtaken now; see the field overtaken of a preview
+	LeaveOutOvertaken bool `json:"leaveOutOvertaken,omitempty,omitzero"`
+	PerSecond         int  `json:"perSecond,omitempty,omitzero"`
 
 	// Preview of a dryRun of the same kind: the job takes just the set that it has shown
 	Preview      string  `json:"preview,omitempty,omitzero"`
@@ -1900,6 +1906,9 @@ type Erasure struct {
 
 	// Unfinished ids of the first 1,000 events and commands that were not handled yet
 	Unfinished []string `json:"unfinished,omitempty,omitzero"`
+
+	// WaitingFor the first 1,000 consumers, webhook endpoints, flows and others that had not finished them
+	WaitingFor []string `json:"waitingFor,omitempty,omitzero"`
 
 	// Warnings present if the outbox knows nothing of the aggregate, as when its type is misspelt, or if several tenants have it
 	Warnings []string `json:"warnings,omitempty,omitzero"`
@@ -2191,6 +2200,9 @@ type EventReplayBatch struct {
 	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
+
+	// LeaveOutOvertaken leave out the events that are overtaken now; see the field overtaken of a preview
+	LeaveOutOvertaken bool `json:"leaveOutOvertaken,omitempty,omitzero"`
 
 	// PerSecond rate limit; default: none
 	PerSecond int `json:"perSecond,omitempty,omitzero"`
@@ -3184,7 +3196,7 @@ type RecurringEvent struct {
 	// Skipped occurrences since the last event
 	Skipped int `json:"skipped,omitempty,omitzero"`
 
-	// Trouble wrong, late, skipping, undeclared or contested
+	// Trouble wrong, late, ahead, skipping, undeclared or contested
 	Trouble string `json:"trouble,omitempty,omitzero"`
 }
 

@@ -24,6 +24,7 @@ type Batch[Filter any] struct {
 	Filter                          *Filter
 	Preview                         string
 	DryRun, ResetRetries            bool
+	LeaveOutOvertaken               bool
 	PerSecond                       int
 	Reason, ErrorCode, ErrorMessage string
 }
@@ -115,7 +116,7 @@ func handleBatch[F any](ctx context.Context, s *Handlers, kind client.JobKind, l
 	}
 	doc := jobs.Job{Kind: string(kind), Reason: b.Reason, ResetRetries: b.ResetRetries, PerSecond: b.PerSecond, ErrorCode: b.ErrorCode, ErrorMessage: b.ErrorMessage}
 	doc.Selection = describeFilter(b.Filter)
-	return s.Start(ctx, doc, Options{DryRun: b.DryRun, Preview: b.Preview}, targets)
+	return s.Start(ctx, doc, Options{DryRun: b.DryRun, Preview: b.Preview, LeaveOutOvertaken: b.LeaveOutOvertaken}, targets)
 }
 
 // JobOf converts a job for a response, without the outcomes of its replays.
@@ -218,10 +219,11 @@ func (s *Handlers) changeJob(ctx context.Context, id string, change func(context
 	return handler.Out{Body: s.jobsOf(ctx, []jobs.Job{doc})[0]}, nil
 }
 
-// Options holds a bulk request's fields dryRun and preview.
+// Options holds a bulk request's fields dryRun, preview and leaveOutOvertaken.
 type Options struct {
-	DryRun  bool
-	Preview string
+	LeaveOutOvertaken bool
+	DryRun            bool
+	Preview           string
 }
 
 // checkOneSelector returns an error unless a request selects its targets in exactly one way: by list, filter or
@@ -256,6 +258,12 @@ func (s *Handlers) Start(ctx context.Context, doc jobs.Job, opts Options, select
 	if opts.Preview != "" {
 		var err error
 		if selected, err = s.Jobs.PreviewTargets(ctx, opts.Preview, &doc, own); err != nil {
+			return handler.Out{}, err
+		}
+	}
+	if opts.LeaveOutOvertaken {
+		var err error
+		if selected, err = s.withoutOvertaken(ctx, doc.Kind, selected); err != nil {
 			return handler.Out{}, err
 		}
 	}

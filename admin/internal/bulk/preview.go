@@ -21,7 +21,7 @@ const (
 	examineMargin  = 3 * time.Second // a preview checks no further targets this close to the request's deadline
 )
 
-// preview counts a job's targets, and reports which would be refused now.
+// preview counts a job's targets, and reports which would be refused now, and how many others are overtaken.
 func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Mesh.Now().UTC()
 	var first []jobs.Target
@@ -37,6 +37,10 @@ func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Sele
 		return client.BatchPreview{}, err
 	}
 	p := client.BatchPreview{Total: total, Refused: []client.Refusal{}, Preview: id, PreviewEndsAt: now.Add(jobs.PreviewTTL)}
+	owners, err := s.readOrderedOwners(ctx, doc.Kind)
+	if err != nil && !isUnanswered(err) {
+		return client.BatchPreview{}, err
+	}
 	until := time.Now().Add(ExamineTimeout)
 	if end, bounded := ctx.Deadline(); bounded && end.Add(-examineMargin).Before(until) {
 		until = end.Add(-examineMargin)
@@ -47,8 +51,15 @@ func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Sele
 		if err != nil {
 			return client.BatchPreview{}, err
 		}
+		overtaken, err := s.findOvertaken(ctx, owners, part)
+		if err != nil {
+			return client.BatchPreview{}, err
+		}
 		p.Examined += len(part)
 		for i, why := range errs {
+			if why == nil && overtaken[i] {
+				p.Overtaken++
+			}
 			if why == nil {
 				continue
 			}

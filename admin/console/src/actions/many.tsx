@@ -65,7 +65,8 @@ interface Part {
 function sumOf(parts: readonly Part[]): Preview {
   const all = parts.flatMap((p) => p.preview ?? []);
   const sum = (field: 'count' | 'total' | 'examined' | 'refusedCount') => all.reduce((n, p) => n + p[field], 0);
-  return { count: sum('count'), total: sum('total'), examined: sum('examined'), refusedCount: sum('refusedCount'), refused: all.flatMap((p) => p.refused) };
+  return { count: sum('count'), total: sum('total'), examined: sum('examined'), refusedCount: sum('refusedCount'), refused: all.flatMap((p) => p.refused),
+    overtaken: all.reduce((n, p) => n + (p.overtaken ?? 0), 0) };
 }
 
 /** The outbox that a filter of dead letters names; '' if it covers all. */
@@ -89,6 +90,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
   const [problem, setProblem] = useState<Problem>();
   const [perSecond, setPerSecond] = useState<number | undefined>(20);
   const [resetRetries, setReset] = useState(true);
+  const [leaveOut, setLeaveOut] = useState(false);
   const [reason, setReason] = useState('');
   const [typed, setTyped] = useState('');
   const [busy, setBusy] = useState(false);
@@ -125,8 +127,11 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
   }, [parts]);
 
   const n = preview?.count ?? 0;
-  const word = !replays ? `${verb.split(' ')[0] ?? verb} ${n}` : n > typedFrom ? String(n) : '';
-  const ready = preview !== undefined && n > 0 && !busy && typed.trim().replaceAll(',', '') === word && (replays || reason.trim() !== '');
+  const overtaken = preview?.overtaken ?? 0;
+  const leaveOutOvertaken = leaveOut && overtaken > 0;
+  const taken = leaveOutOvertaken ? n - overtaken : n;
+  const word = !replays ? `${verb.split(' ')[0] ?? verb} ${n}` : taken > typedFrom ? String(taken) : '';
+  const ready = preview !== undefined && taken > 0 && !busy && typed.trim().replaceAll(',', '') === word && (replays || reason.trim() !== '');
   const run = async () => {
     if (!ready) return;
     const done = closer();
@@ -136,6 +141,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
       for (const part of parts?.filter((p) => p.preview?.count && !p.begun) ?? []) {
         const job = await send(part.outbox, {
           preview: part.preview?.preview, ...(perSecond ? { perSecond } : {}), ...(replays ? { resetRetries } : {}), ...(reason.trim() ? { reason: reason.trim() } : {}),
+          ...(leaveOutOvertaken ? { leaveOutOvertaken } : {}),
         });
         part.begun = true;
         follow(job as Job, part.outbox);
@@ -153,7 +159,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
 
   const home = noun === 'event' ? shownOutbox.value : findOutbox(sourceOf(choice));
   const where = everywhere || ofAll ? ' in all outboxes' : home ? ` in the outbox ${home.name}` : '';
-  const whole = `${capital(verb)} ${preview ? count(n, noun) : `${noun}s`}`;
+  const whole = `${capital(verb)} ${preview ? count(taken, noun) : `${noun}s`}`;
   return (
     <Dialog
       title={preview && n === 0 ? `Nothing to ${verb}` : `${whole}${which && ` ${which}`}?`}
@@ -162,13 +168,13 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
       foot={<>
         <span class="hint">{n > 0 && 'Runs as a background job. You can pause or cancel it.'}</span>
         <button class="btn" type="button" onClick={close}>{preview && n === 0 ? 'Close' : 'Cancel'}</button>
-        <button class={`btn ${replays ? 'btn-main' : 'btn-danger'}`} disabled={!ready}>{busy ? doing(verb) : capital(`${verb} ${number(n)}`)}</button>
+        <button class={`btn ${replays ? 'btn-main' : 'btn-danger'}`} disabled={!ready}>{busy ? doing(verb) : capital(`${verb} ${number(taken)}`)}</button>
       </>}
     >
       {!preview && !problem && <Loading rows={2} />}
       {preview && (n > 0 || preview.refusedCount > 0) && (
         <div class="sum">
-          {n > 0 && <><b>{number(n)}</b><span>{replays ? 'will be replayed, oldest first' : `will be ${past[verb]}`}</span></>}
+          {n > 0 && <><b>{number(taken)}</b><span>{replays ? 'will be replayed, oldest first' : `will be ${past[verb]}`}</span></>}
           {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">will be refused: {preview.refused.at(0)?.detail ?? 'their status does not allow it'}</span></>}
           {preview.examined < preview.total && <><b /><span class="dim">Only the oldest {number(preview.examined)} were checked. Others may be refused too.</span></>}
         </div>
@@ -177,6 +183,11 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
       {noun === 'event' && several.value && 'filter' in choice && (
         <label class="opt"><input class="check" type="checkbox" checked={everywhere} disabled={busy} onChange={(e) => { setParts(undefined); setEverywhere(e.currentTarget.checked); }} />
           <span>In all outboxes<small>Otherwise those of {list((outboxes.value ?? []).filter((o) => o !== shownOutbox.value).map((o) => o.name))} are left out.</small></span>
+        </label>
+      )}
+      {overtaken > 0 && (
+        <label class="opt"><input class="check" type="checkbox" checked={leaveOut} disabled={busy} onChange={(e) => setLeaveOut(e.currentTarget.checked)} />
+          <span>Leave out {count(overtaken, `overtaken ${noun}`)}<small>An ordered subscriber has handled a later event of the same aggregate, so a replay may overwrite newer state.</small></span>
         </label>
       )}
       {note && n > 0 && <p class="dim">{note}</p>}

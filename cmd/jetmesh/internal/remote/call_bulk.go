@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,6 +39,7 @@ var (
 type bulkFlags struct {
 	yes, dryRun, detach bool
 	allOutboxes         bool
+	leaveOutOvertaken   bool
 	perSecond           int
 }
 
@@ -60,8 +62,10 @@ func (b *bulkFlags) registerAllOutboxes(cmd *cobra.Command) {
 type batch struct {
 	preview func(context.Context) (client.BatchPreview, error)
 	// start starts the job. If preview is not empty, the job covers exactly the previewed records.
-	start func(ctx context.Context, key, preview string) (client.Job, error)
-	times string // flags with the absolute times of the request, which a repeat needs in place of durations
+	start       func(ctx context.Context, key, preview string) (client.Job, error)
+	repeatFlags string // what a repeat of the command needs besides, such as absolute times in place of durations
+
+	leaveOutOvertaken func() // changes both requests; only for replays of events and dead letters
 }
 
 // runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
@@ -93,14 +97,14 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 		if preview.Value.Count == 0 {
 			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete, "try again later"))
 		}
-		if err := c.confirm(batchQuestion(k, v, preview.Value)); err != nil {
+		if err := c.confirmBatch(batchQuestion(k, v, preview.Value), k, &b, preview.Value.Overtaken); err != nil {
 			return err
 		}
 		if !keyGiven {
 			previewID = preview.Value.Preview
 		}
 	}
-	repeat := "the same command with " + b.times + "--idempotency-key " + key
+	repeat := "the same command with " + b.repeatFlags + "--idempotency-key " + key
 	started, err := operate.Call(c.ctx, func(ctx context.Context) (client.Job, error) {
 		return b.start(ctx, key, previewID)
 	})
@@ -149,6 +153,7 @@ func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[clie
 		return operate.PrintJSON(c.out, preview.Body)
 	}
 	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.participle, operate.Number(refusedCount(preview.Value)))
+	printOvertaken(c.out, k, preview.Value.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(&preview.Value)
 }
 
@@ -209,9 +214,15 @@ func (c *adminCall) canPrompt() bool {
 	return ok && isTerminal(f)
 }
 
-// confirm asks a yes-or-no question, and returns an error unless the answer is yes. Ctrl-C interrupts it.
+// confirm asks a yes-or-no question, and returns an error unless the answer is yes.
 func (c *adminCall) confirm(question string) error {
-	fmt.Fprintf(c.errs, "%s [y/N] ", question)
+	_, err := c.ask(question+" [y/N]", "y", "yes")
+	return err
+}
+
+// ask returns the answer in lower case, or an error unless it is one of those that go ahead. Ctrl-C interrupts it.
+func (c *adminCall) ask(prompt string, goAhead ...string) (string, error) {
+	fmt.Fprint(c.errs, prompt, " ")
 	type line struct {
 		text string
 		err  error
@@ -225,17 +236,16 @@ func (c *adminCall) confirm(question string) error {
 	select {
 	case <-c.ctx.Done():
 		fmt.Fprintln(c.errs)
-		return operate.Interrupted("interrupted, nothing was changed")
+		return "", operate.Interrupted("interrupted, nothing was changed")
 	case answer := <-answers:
-		switch strings.ToLower(strings.TrimSpace(answer.text)) {
-		case "y", "yes":
-			return nil
-		case "":
-			if errors.Is(answer.err, io.EOF) {
-				return settings.NewUsageError(errors.New("no answer on stdin: give --yes"))
-			}
+		word := strings.ToLower(strings.TrimSpace(answer.text))
+		switch {
+		case slices.Contains(goAhead, word):
+			return word, nil
+		case word == "" && errors.Is(answer.err, io.EOF):
+			return "", settings.NewUsageError(errors.New("no answer on stdin: give --yes"))
 		}
-		return operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
+		return "", operate.Failed("not confirmed, nothing was changed", operate.ExitFailed)
 	}
 }
 
@@ -369,7 +379,7 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		if len(ids) > 0 && bulk.allOutboxes {
 			return settings.NewUsageError(errors.New("--all-outboxes needs a filter: without it, ids that are processed one by one find their outbox"))
 		}
-		if len(ids) > 0 && len(ids) <= m.maxDirectIDs && !bulk.dryRun && !bulk.detach && bulk.perSecond == 0 {
+		if len(ids) > 0 && len(ids) <= m.maxDirectIDs && !bulk.dryRun && !bulk.detach && !bulk.leaveOutOvertaken && bulk.perSecond == 0 {
 			return c.runAction(k, ids, m.single)
 		}
 		flags := m.single.flags
@@ -380,13 +390,17 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
-		return c.runBatch(k, m.verb, m.batch(c.Client, bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond}), bulk, flags.key, keyGiven)
+		request := bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond, leaveOutOvertaken: bulk.leaveOutOvertaken}
+		return c.runBatch(k, m.verb, m.batch(c.Client, request), bulk, flags.key, keyGiven)
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
 	settings.CheckEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text", "outbox")
 	if k == eventResource {
 		bulk.registerAllOutboxes(cmd)
+	}
+	if m.verb == verbReplay && (k == eventResource || k == deadLetterResource) {
+		bulk.registerLeaveOutOvertaken(cmd)
 	}
 	return cmd
 }

@@ -54,6 +54,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			p.Preview = &preview.Value
 			sum.Count += preview.Value.Count
 			sum.RefusedCount += refusedCount(preview.Value)
+			sum.Overtaken += preview.Value.Overtaken
 			sum.WithoutCopy += preview.Value.WithoutCopy
 			p.Preview.OtherOutboxes = nil
 		}
@@ -64,7 +65,8 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 		return c.printParts(k, v, parts)
 	}
 	if !bulk.yes && sum.Count > 0 {
-		if err := c.confirm(strings.TrimSuffix(batchQuestion(k, v, sum), "?") + " in all outboxes?"); err != nil {
+		question := strings.TrimSuffix(batchQuestion(k, v, sum), "?") + " in all outboxes?"
+		if err := c.confirmBatch(question, k, &b, sum.Overtaken); err != nil {
 			return err
 		}
 	}
@@ -133,6 +135,7 @@ func (c *adminCall) printPart(k resource, v verb, p *outboxPart) error {
 		return nil
 	}
 	say(fmt.Sprintf("%s to %s, %s refused", operate.Count(p.Preview.Count, k.noun, k.noun+"s"), v.infinitive, operate.Number(refusedCount(*p.Preview))))
+	printOvertaken(c.out, k, p.Preview.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(p.Preview)
 }
 

@@ -38,6 +38,8 @@ type bulkRequest struct {
 	ids       []string
 	preview   string
 	perSecond int
+
+	leaveOutOvertaken bool
 }
 
 func (r *bulkRequest) byFilter() bool { return len(r.ids) == 0 && r.preview == "" }
@@ -54,7 +56,8 @@ func batchAction[Body any, Params jobParams](preview func(*client.Client, contex
 	start func(*client.Client, context.Context, Body, ...Params) (client.Job, error), body func(*bulkRequest) Body) func(*client.Client, bulkRequest) batch {
 	return func(c *client.Client, r bulkRequest) batch {
 		return batch{
-			preview: func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
+			leaveOutOvertaken: func() { r.leaveOutOvertaken = true },
+			preview:           func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
 			start: func(ctx context.Context, key, previewID string) (client.Job, error) {
 				if previewID != "" {
 					r.ids = nil

@@ -18,7 +18,8 @@ func newEventsReplay(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "replay", flags: actionFlags{hasIfMatch: true, hasReset: true}, do: recordAction((*client.Client).ReplayEvent, (*actionFlags).replayBody)}
 	cmd := newBulkReplay(s, eventResource, bulkCommand{single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
-		return client.EventReplayBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries}
+		return client.EventReplayBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries,
+			LeaveOutOvertaken: r.leaveOutOvertaken}
 	})})
 	f.register(cmd, replayableStatuses)
 	return cmd

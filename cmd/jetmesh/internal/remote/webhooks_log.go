@@ -127,7 +127,7 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 			times += "--until " + r.To.Format(time.RFC3339Nano) + " "
 		}
 		return c.runBatch(eventResource, verbReplay, batch{
-			times: times,
+			repeatFlags: times,
 			preview: func(ctx context.Context) (client.BatchPreview, error) {
 				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
 			},

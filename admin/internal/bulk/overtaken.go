@@ -1,0 +1,132 @@
+package bulk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/jobs"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// orderedOwners has the names of the ordered subscriptions, by the consumers that they own. An event of such a consumer
+// is overtaken once its subscription has handled a later event of the same aggregate. Replaying it may then overwrite
+// newer state.
+type orderedOwners map[string]string
+
+// readOrderedOwners returns none for a job that replays no events. It leaves out flows, which expect late events. After
+// a [mesh.UnansweredError], it returns the others.
+func (s *Handlers) readOrderedOwners(ctx context.Context, jobKind string) (orderedOwners, error) {
+	if jobKind != string(client.ReplayEvents) && jobKind != string(client.ReplayDeadLetters) {
+		return nil, nil
+	}
+	durables, err := s.Mesh.Durables(ctx)
+	owners := orderedOwners{}
+	for _, d := range durables {
+		for _, consumer := range d.Consumers {
+			if d.Kind == mesh.KindOwner && d.Ordered && !flowstate.IsConsumer(consumer) {
+				owners[consumer] = d.Subscription
+			}
+		}
+	}
+	return owners, err
+}
+
+func isUnanswered(err error) bool {
+	_, is := errors.AsType[*mesh.UnansweredError](err)
+	return is
+}
+
+// selectOvertaken returns the overtaken events among $1, each with its owner. $2 and $3 are the [orderedOwners]. It reads
+// each aggregate's later events once, since all of $1 may belong to one aggregate. "offset 0" fixes the indexes.
+const selectOvertaken = `
+with owners as materialized (select * from unnest($2::text[], $3::text[]) o (consumer, subscription)),
+aggregates as (
+	select subscription, aggregate_type, aggregate_id, min(seq) as first, array_agg(id) as ids, array_agg(seq) as seqs
+	from unnest($1::uuid[]) t (id),
+		lateral (select seq, consumer, aggregate_type, aggregate_id from {{schema}}.outbox o where o.id = t.id offset 0) o
+	join owners using (consumer) group by 1, 2, 3
+)
+select e.id::text, a.subscription from aggregates a, lateral (
+	select seq from (
+		select seq, consumer, aggregate_type, status from {{schema}}.outbox o
+		where o.aggregate_id = a.aggregate_id and o.seq > a.first order by seq desc offset 0) o
+	where o.status = 'dispatched' and o.aggregate_type = a.aggregate_type
+		and o.consumer = any(array(select consumer from owners where subscription = a.subscription))
+	order by seq desc limit 1) handled, unnest(a.ids, a.seqs) e (id, seq)
+where e.seq < handled.seq`
+
+// findOvertaken reports for each target whether it is an overtaken event of this outbox, or its owner's dead letter.
+func (s *Handlers) findOvertaken(ctx context.Context, owners orderedOwners, targets []jobs.Target) ([]bool, error) {
+	overtaken := make([]bool, len(targets))
+	if len(owners) == 0 {
+		return overtaken, nil
+	}
+	var consumers, subscriptions []string
+	for consumer, subscription := range owners {
+		consumers = append(consumers, consumer)
+		subscriptions = append(subscriptions, subscription)
+	}
+	ids := make([]string, len(targets))
+	for i, t := range targets {
+		id, _ := uuid.Parse(t.ID) // any other id has no row
+		ids[i] = id.String()
+	}
+	query := cmp.Or(s.Operator.Schema, outbox.DefaultSchema).SQL(selectOvertaken)
+	rows, err := readcommitted.DB{Pool: s.Operator.DB}.Query(ctx, query, ids, consumers, subscriptions)
+	if err != nil {
+		return nil, fmt.Errorf("admin: look for overtaken events: %w", err)
+	}
+	ownerOf := map[string]string{}
+	var id, owner string
+	_, err = pgx.ForEachRow(rows, []any{&id, &owner}, func() error {
+		ownerOf[id] = owner
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("admin: look for overtaken events: %w", err)
+	}
+	for i, t := range targets {
+		owner, found := ownerOf[ids[i]]
+		overtaken[i] = found && t.Withheld == "" && cmp.Or(t.Subscription, owner) == owner
+	}
+	return overtaken, nil
+}
+
+// withoutOvertaken returns the targets that are not overtaken now.
+func (s *Handlers) withoutOvertaken(ctx context.Context, jobKind string, selected jobs.Selection) (jobs.Selection, error) {
+	owners, err := s.readOrderedOwners(ctx, jobKind)
+	if err != nil || len(owners) == 0 {
+		return selected, err
+	}
+	var all []jobs.Target // collected first, because a selection holds a connection of the pool
+	err = selected(func(t jobs.Target) error {
+		all = append(all, t)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	kept := all[:0]
+	for part := range slices.Chunk(all, examineBatch) {
+		overtaken, err := s.findOvertaken(ctx, owners, part)
+		if err != nil {
+			return nil, err
+		}
+		for i, t := range part {
+			if !overtaken[i] {
+				kept = append(kept, t)
+			}
+		}
+	}
+	return jobs.FixedSelection(kept), nil
+}
