@@ -34,6 +34,8 @@ type Erasure struct {
 	// Unfinished has the ids of events and commands that are scheduled, in flight or failed, including at taps and
 	// webhook endpoints.
 	Unfinished []string `json:"unfinished"`
+	// WaitingFor names the consumers, webhook endpoints, flows and others that have not finished them, for an operator.
+	WaitingFor []string `json:"waitingFor,omitempty"`
 	// OtherOutboxes has the source ids of other outboxes with events of the aggregate in NATS. Each needs its own
 	// erasure. The events of a retired outbox are erased with this one's.
 	OtherOutboxes []string `json:"otherOutboxes"`
@@ -54,7 +56,7 @@ type ErasedPlace struct {
 // call removes.
 func (e Eraser) Erase(ctx context.Context, aggregateType, aggregateID string) (report Erasure, err error) {
 	found, err := erase.Request(e).Erase(ctx, aggregateType, aggregateID)
-	report = Erasure{Unfinished: found.Unfinished, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached, Warnings: found.Warnings}
+	report = Erasure{Unfinished: found.Unfinished, WaitingFor: found.WaitingFor, OtherOutboxes: found.OtherOutboxes, NotReached: found.NotReached, Warnings: found.Warnings}
 	for _, place := range found.Places {
 		report.Places = append(report.Places, ErasedPlace(place))
 	}

@@ -24,6 +24,7 @@ import (
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
+	"jetmesh/webhook/endpoints"
 )
 
 // A Request holds the settings of an erasure. It has the same fields as admin.Eraser, which documents them.
@@ -48,6 +49,7 @@ var errOfOriginal = fmt.Errorf("%w, and this database is a copy, so its original
 type Report struct {
 	Places        []placeReport
 	Unfinished    []string
+	WaitingFor    []string
 	OtherOutboxes []string
 	NotReached    []string
 	Warnings      []string
@@ -76,12 +78,13 @@ type erasure struct {
 	Request
 	aggregateType, aggregateID string
 
-	outbox   bucket.OutboxID
-	listed   map[string]bool // the source ids of the mesh's outboxes
-	durables []mesh.Durable
+	outbox    bucket.OutboxID
+	listed    map[string]bool // the source ids of the mesh's outboxes
+	durables  []mesh.Durable
+	endpoints map[string]*endpoints.Endpoint // by subscription
 	// These maps are sets. ids has the aggregate's events and commands. recipients describes the subscriptions and
-	// executors that may have kept their data.
-	ids, unfinished, otherOutboxes, recipients, tenants map[string]bool
+	// executors that may have kept their data, and waitingFor whatever keeps them unfinished.
+	ids, unfinished, waitingFor, otherOutboxes, recipients, tenants map[string]bool
 	// The ids of the aggregate's events in NATS, from spared sources and from the others.
 	sparedIDs, sentIDs map[string]bool
 
@@ -105,7 +108,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	}
 	x := &erasure{Request: e, aggregateType: aggregateType, aggregateID: aggregateID,
 		ids: map[string]bool{}, unfinished: map[string]bool{}, otherOutboxes: map[string]bool{}, recipients: map[string]bool{}, tenants: map[string]bool{},
-		sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
+		waitingFor: map[string]bool{}, sparedIDs: map[string]bool{}, sentIDs: map[string]bool{}}
 	own := bucket.NewOwnOutbox(e.DB, e.Schema)
 	if x.outbox, err = own.Read(ctx); err != nil {
 		return report, err
@@ -122,6 +125,9 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	if x.durables, err = e.Mesh.Durables(ctx); err != nil {
 		return report, err
 	}
+	if x.endpoints, err = x.readEndpoints(ctx); err != nil {
+		return report, err
+	}
 	// Published events are erased first, because the relay copies them into the other tables and streams. So are
 	// flows and recurring events, because they write more.
 	sources := []place{{"recurring events", x.recurring}, {"scheduled publishes", x.scheduledPublishes}, {"published events", x.published}, {"flows", x.flows}}
@@ -135,6 +141,7 @@ func (e Request) Erase(ctx context.Context, aggregateType, aggregateID string) (
 	report.Places = slices.Concat(others, inLog)
 	sorted := func(set map[string]bool) []string { return append([]string{}, slices.Sorted(maps.Keys(set))...) }
 	report.Unfinished = sorted(x.unfinished)
+	report.WaitingFor = slices.Sorted(maps.Keys(x.waitingFor))
 	report.OtherOutboxes = sorted(x.otherOutboxes)
 	report.NotReached = append(sorted(x.recipients), unerasableData...)
 	report.Warnings, err = x.warnIfUnknown(ctx)
@@ -249,16 +256,19 @@ func (x *erasure) operator() outbox.Operator {
 }
 
 // addEvent records an event or command of the aggregate, and the subscriptions that receive it.
-func (x *erasure) addEvent(id, consumer string, unfinished bool) {
+func (x *erasure) addEvent(id, consumer string) {
 	x.ids[id] = true
-	if unfinished {
-		x.unfinished[id] = true
-	}
 	for _, d := range x.durables {
 		if slices.Contains(d.Consumers, consumer) && consumer != command.BridgeConsumer {
 			x.recipients["data that "+d.Kind+" "+d.Subscription+" has stored or sent on"] = true
 		}
 	}
+}
+
+// addUnfinished records an event or command that is not handled yet, and what it waits for.
+func (x *erasure) addUnfinished(id, waitingFor string) {
+	x.unfinished[id] = true
+	x.waitingFor[waitingFor] = true
 }
 
 func (x *erasure) scheduled(ctx context.Context) ([]func() error, error) {
@@ -329,7 +339,7 @@ func (x *erasure) findHandovers(ctx context.Context) error {
 			return err
 		}
 		if !row.Purged() {
-			x.unfinished[id] = true
+			x.addUnfinished(id, "consumer "+row.Consumer)
 		}
 	}
 	return nil
@@ -349,7 +359,13 @@ func (x *erasure) findRows(ctx context.Context, query string, erase func(id stri
 		if err := rows.Scan(&id, &consumer, &unfinished, &content); err != nil {
 			return nil, err
 		}
-		x.addEvent(id, consumer, unfinished)
+		x.addEvent(id, consumer)
+		switch {
+		case unfinished && consumer == "":
+			x.addUnfinished(id, "the subscribers of a published event")
+		case unfinished:
+			x.addUnfinished(id, "consumer "+consumer)
+		}
 		if content || unfinished {
 			steps = append(steps, func() error { return erase(id, unfinished) })
 		}

@@ -33,7 +33,10 @@ func (x *erasure) flows(ctx context.Context) (steps []func() error, err error) {
 				continue
 			}
 			x.tenants[tenant.Of(f.Headers)] = true
-			x.addEvent(f.ID, "", !f.Erased && !f.State.Finished())
+			x.addEvent(f.ID, "")
+			if !f.Erased && !f.State.Finished() {
+				x.addUnfinished(f.ID, "flow "+f.Definition)
+			}
 			if !f.Erased {
 				steps = append(steps, func() error { return x.eraseFlow(ctx, store, f.ID) })
 			}
@@ -58,7 +61,7 @@ func (x *erasure) keptEvents(ctx context.Context) (steps []func() error, err err
 		return nil, nil
 	}
 	for _, id := range ids {
-		x.addEvent(id, "", false)
+		x.addEvent(id, "")
 		steps = append(steps, func() error {
 			_, err := x.db().Exec(ctx, x.Schema.SQL(`delete from {{schema}}.flow_kept`+whereAggregate+` and event_id = $3`), x.aggregateType, x.aggregateID, id)
 			return err

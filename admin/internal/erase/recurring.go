@@ -31,7 +31,7 @@ func (x *erasure) recurring(ctx context.Context) (steps []func() error, err erro
 		return nil, nil
 	}
 	for _, name := range names {
-		x.unfinished[name] = true
+		x.addUnfinished(name, "recurring event "+name)
 		steps = append(steps, func() error {
 			_, err := x.db().Exec(ctx, x.Schema.SQL(removeRecurring), name)
 			return err

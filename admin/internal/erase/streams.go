@@ -62,17 +62,20 @@ func deleteStep(ctx context.Context, s jetstream.Stream, seq uint64) func() erro
 
 // messages finds the aggregate's events in a stream.
 func (x *erasure) messages(stream string) finder {
+	hooks := hookstream.Of(x.Mesh.Names)
 	return func(ctx context.Context) ([]func() error, error) {
 		return x.scan(ctx, streamread.Source{Stream: stream, Subject: ">", HeadersOnly: true}, func(s jetstream.Stream, msg *streamread.Message) func() error {
 			e, _ := mesh.ParseMessage(msg.Header, nil) // a malformed message may still name the aggregate
 			if !x.belongsToAggregate(e.ID, e.Source, e.AggregateType, e.AggregateID) {
 				return nil
 			}
-			awaited := func(d mesh.Durable) bool { // taps and refills have no outbox row, so ask the durable whether it still needs the message
-				rowless := d.Kind == mesh.KindTap || msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
-				return rowless && d.Lag() > 0 && d.AckFloor < msg.Seq && slices.Contains(d.Consumers, e.Consumer)
+			x.addEvent(e.ID, e.Consumer)
+			switch stream {
+			case x.Mesh.Names.EventsStream():
+				x.findAwaiting(&e, msg)
+			case hooks.Queues():
+				x.addUnfinished(e.ID, x.describe(hookstream.QueuePrefix+strings.TrimPrefix(msg.Subject, hooks.QueueSubject(""))))
 			}
-			x.addEvent(e.ID, e.Consumer, stream == hookstream.Of(x.Mesh.Names).Queues() || stream == x.Mesh.Names.EventsStream() && slices.ContainsFunc(x.durables, awaited))
 			return func() error {
 				if err := deleteStep(ctx, s, msg.Seq)(); err != nil || stream != x.Mesh.Names.EventsStream() {
 					return err
@@ -141,7 +144,10 @@ func (x *erasure) commands(ctx context.Context) ([]func() error, error) {
 		}
 		id := c.ID
 		x.recipients["data that executor "+c.Consumer+" has stored or sent on"] = true
-		x.addEvent(id, "", c.SettledAt.IsZero())
+		x.addEvent(id, "")
+		if c.SettledAt.IsZero() {
+			x.addUnfinished(id, "executor "+c.Consumer)
+		}
 		if c.ContentType == mesh.ErasedContentType || c.Digest != "" {
 			return nil
 		}
@@ -155,7 +161,10 @@ func (x *erasure) records(ctx context.Context) ([]func() error, error) {
 		if json.Unmarshal(msg.Data, &r) != nil || !x.belongsToAggregate(r.EventID, r.Source, r.AggregateType, r.AggregateID) {
 			return nil
 		}
-		x.addEvent(r.EventID, r.Consumer, !r.Closed())
+		x.addEvent(r.EventID, r.Consumer)
+		if !r.Closed() {
+			x.addUnfinished(r.EventID, x.describe(r.Subscription))
+		}
 		if !eraseTexts(&r) && r.Closed() {
 			return nil
 		}

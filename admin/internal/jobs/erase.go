@@ -60,6 +60,7 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	e.NotReached = report.NotReached
 	e.Warnings = report.Warnings
 	e.Unfinished = report.Unfinished[:min(len(report.Unfinished), maxUnfinishedListed)]
+	e.WaitingFor = report.WaitingFor[:min(len(report.WaitingFor), maxUnfinishedListed)]
 	for _, place := range report.Places {
 		e.Places = append(e.Places, client.ErasedPlace{Name: place.Name, Count: place.Count, Error: place.Error})
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -58,8 +59,8 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 				case errors.Is(err, admin.ErrUnfinished) && e.SkipUnfinished:
 					return operate.Conflict("nothing was erased: " + err.Error())
 				case errors.Is(err, admin.ErrUnfinished):
-					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet. --dry-run lists the ids. Wait, replay exhausted ones, or skip them with --skip-unfinished",
-						operate.Count(len(report.Unfinished), "event or command is", "events or commands are")))
+					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet, waiting for %s. --dry-run lists the ids. Wait, replay exhausted ones, or skip them with --skip-unfinished",
+						operate.Count(len(report.Unfinished), "event or command is", "events or commands are"), firstFew(report.WaitingFor)))
 				case report.Places == nil:
 					return err
 				case err != nil:
@@ -81,6 +82,14 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 	cmd.Flags().StringVar(&e.Reason, "reason", "", "reason, for the audit log")
 	settings.CommandLineOnly(cmd, "all-outboxes", "yes", "dry-run", "skip-unfinished", "reason")
 	return cmd
+}
+
+func firstFew(items []string) string {
+	const shown = 3
+	if len(items) <= shown {
+		return strings.Join(items, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(items[:shown], ", "), len(items)-shown)
 }
 
 // confirmErasure shows the warnings of a dry run, and then asks.
@@ -130,6 +139,7 @@ func printErasure(w io.Writer, report admin.Erasure, dryRun bool) error {
 	}
 	err := table.Flush()
 	printList(w, unfinished, report.Unfinished)
+	printList(w, "Waiting for", report.WaitingFor)
 	printList(w, "Other outboxes have events of this aggregate; run the command on their databases too. If one is gone, retire it and erase again", report.OtherOutboxes)
 	printList(w, "Not reached", report.NotReached)
 	printList(w, "Warning", report.Warnings)

@@ -67,7 +67,7 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		done = "searched"
 	}
 	table := operate.NewTable(w, "OUTBOX", count, "UNFINISHED", "RESULT")
-	var reasons, notReached, unknown, warnings []string
+	var reasons, waitingFor, notReached, unknown, warnings []string
 	found := false
 	for _, job := range result.Items {
 		var e client.Erasure
@@ -98,6 +98,9 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 		for _, refusal := range job.Refused {
 			reasons = append(reasons, job.Outbox+": "+refusal.Detail)
 		}
+		for _, text := range e.WaitingFor {
+			waitingFor = append(waitingFor, job.Outbox+": "+text)
+		}
 		for _, text := range e.NotReached {
 			if !slices.Contains(notReached, text) {
 				notReached = append(notReached, text)
@@ -116,6 +119,7 @@ func printErasures(w io.Writer, result client.ErasureJobs, dryRun bool) error {
 	}
 	err := table.Flush()
 	printList(w, "Not erased", reasons)
+	printList(w, "Waiting for", waitingFor)
 	printList(w, "Outboxes that are no longer listed have events of this aggregate in NATS", unlistedOutboxes(result))
 	printList(w, "Not reached", notReached)
 	if !found { // few aggregates are in every outbox

@@ -1,0 +1,67 @@
+package erase
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// readEndpoints returns the webhook endpoints by the names of their subscriptions. It reads them only if a durable
+// belongs to an endpoint or routes events to some.
+func (x *erasure) readEndpoints(ctx context.Context) (map[string]*endpoints.Endpoint, error) {
+	if !slices.ContainsFunc(x.durables, func(d mesh.Durable) bool { return hookstream.IsWebhooks(d.Subscription) }) {
+		return nil, nil
+	}
+	list, err := endpoints.NewRegistry(x.Mesh).Current(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("admin: read the webhook endpoints: %w", err)
+	}
+	byName := map[string]*endpoints.Endpoint{}
+	for _, e := range list {
+		byName[endpoints.SubscriptionOf(e.ID)] = e
+	}
+	return byName, nil
+}
+
+// findAwaiting marks a message of the events stream as unfinished for each durable that may still need it. Taps and
+// refills have no outbox row to tell that.
+func (x *erasure) findAwaiting(e *mesh.Event, msg *streamread.Message) {
+	for _, d := range x.durables {
+		replayed := msg.Subject == x.Mesh.Names.ReplaySubject(d.Subscription, e.Consumer, e.Type)
+		tapped := d.Kind == mesh.KindTap && msg.Subject == x.Mesh.Names.EventSubject(e.Consumer, e.Type)
+		behind := d.Lag() > 0 && d.AckFloor < msg.Seq
+		if (replayed || tapped) && behind && slices.Contains(d.Consumers, e.Consumer) && x.canGet(d.Subscription, e) {
+			x.addUnfinished(e.ID, x.describe(d.Subscription))
+		}
+	}
+}
+
+// canGet reports whether an event passes a subscription's filters. The durable of an endpoint, or of a router, has all
+// events of its consumers, also those of other tenants.
+func (x *erasure) canGet(subscription string, e *mesh.Event) bool {
+	if endpoint := x.endpoints[subscription]; endpoint != nil {
+		return endpoint.Wants(e)
+	}
+	if subscription != endpoints.RouterOf(e.Consumer) {
+		return true
+	}
+	for _, endpoint := range x.endpoints {
+		if endpoint.Queued() && endpoint.Wants(e) {
+			return true
+		}
+	}
+	return false
+}
+
+// describe names a subscription for an operator.
+func (x *erasure) describe(subscription string) string {
+	if endpoint := x.endpoints[subscription]; endpoint != nil {
+		return fmt.Sprintf("webhook endpoint %q (%s)", endpoint.Name, endpoint.ID)
+	}
+	return "subscription " + subscription
+}
