@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
@@ -38,6 +39,9 @@ type Subscribed struct {
 	// RepeatsUntil is set if the consumer had subscribed before, and now starts before it was unsubscribed at this time.
 	// It may handle the events up to then again, because their copies and inbox notes may have been purged.
 	RepeatsUntil time.Time `json:"repeatsUntil,omitzero"`
+	// LateHistory means that the consumer's owner is ordered, but may get this type's past events after newer ones of its
+	// other types. [Operator.Rebuild] delivers all of them in order.
+	LateHistory bool `json:"lateHistory,omitempty"`
 }
 
 // Subscribe makes every outbox copy the events of a type to a consumer, beginning at from. It also resubscribes a
@@ -55,9 +59,12 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	if err != nil {
 		return result, err
 	}
-	if result.Subscription, err = o.ownerUnlessTap(ctx, consumer); err != nil {
+	owner, err := o.ownerUnlessTap(ctx, consumer)
+	if err != nil {
 		return result, err
 	}
+	result.Subscription = owner.Subscription
+	mayMisorder := owner.Ordered && from != mesh.FromNow && !flowstate.IsConsumer(consumer) && !advice.LateHistory.Ignored()
 	reports, err := o.store().NamedReports(ctx)
 	if err != nil {
 		return result, err
@@ -68,6 +75,10 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 		result.RepeatsUntil = time.Time{}
 		if entry.Removed && from != mesh.FromNow && start.Before(entry.ChangedAt) {
 			result.RepeatsUntil = entry.ChangedAt
+		}
+		result.LateHistory = result.Changed && mayMisorder && s.WouldMisorder(eventType, start, reports)
+		if result.LateHistory {
+			s.Marks.Misordered = subscribers.Misordered{At: o.Mesh.Now().UTC(), Type: eventType, Run: s.Run}
 		}
 		switch {
 		case !known && len(reports) == 0:
@@ -92,17 +103,17 @@ func (o Operator) Subscribe(ctx context.Context, consumer, eventType string, fro
 	return result, nil
 }
 
-// ownerUnlessTap returns the subscription that owns a consumer, or "". It refuses the name of a tap. A consumer that
+// ownerUnlessTap returns the durable that owns a consumer, if any. It refuses the name of a tap. A consumer that
 // taps merely listen to is accepted, because its owner may be deployed later.
-func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (string, error) {
+func (o Operator) ownerUnlessTap(ctx context.Context, consumer string) (mesh.Durable, error) {
 	if owner, found, err := meshaccess.Engine(o.Mesh).Registry.Owner(ctx, consumer); err != nil || found {
-		return owner.Subscription, err
+		return owner, err
 	}
 	_, isTap, err := o.Mesh.Durable(ctx, o.Mesh.Names.TapDurable(consumer))
 	if isTap {
-		return "", check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name a consumer that a subscription owns", consumer)
+		return mesh.Durable{}, check.Errorf("consumer", "%s is a tap, and a tap cannot subscribe: name a consumer that a subscription owns", consumer)
 	}
-	return "", err
+	return mesh.Durable{}, err
 }
 
 // ownersOf returns the durables of owners by consumer.

@@ -37,6 +37,9 @@ func (h *Handlers) CheckContracts(ctx context.Context, r handler.In[handler.None
 	c.checkWriters()
 	c.checkSwitchToTopics()
 	c.checkUnsubscribedReaders()
+	if err := c.checkLateHistory(ctx); err != nil {
+		return handler.Out{}, err
+	}
 	if err := c.checkReaders(ctx); err != nil {
 		return handler.Out{}, err
 	}

@@ -25,7 +25,7 @@ func runbook(check string) string {
 		return "docs/operating/runbook.md#a-handover-waits"
 	case "topics.waiting":
 		return "docs/operating/runbook.md#published-events-wait"
-	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild", "topics.corrupt", "topics.types", "topics.misspelt":
+	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild", "topics.corrupt", "topics.types", "topics.misspelt", "topics.order":
 		return "docs/operating/runbook.md#a-subscriber-is-stuck"
 	case "outbox.failed", "dead_letters":
 		return "docs/operating/runbook.md#failed-events"

@@ -22,7 +22,7 @@ var checkNameByReason = map[string]string{
 	topicwatch.Exhausted: "topics.stopped", topicwatch.Failing: "topics.stopped", topicwatch.TapsOnly: "topics.stopped", topicwatch.Behind: "topics.stopped",
 	topicwatch.Abandoned: "topics.abandoned", topicwatch.HoldsLog: "topics.retention", topicwatch.DeclaresLess: "topics.declared",
 	topicwatch.Unsubscribed: "topics.unsubscribed", topicwatch.Rebuilding: "topics.rebuild", topicwatch.Corrupt: "topics.corrupt",
-	topicwatch.NotSubscribed: "topics.unsubscribed",
+	topicwatch.NotSubscribed: "topics.unsubscribed", topicwatch.LateHistory: "topics.order",
 }
 
 // checkSubscribers reports the subscribers that need an operator, and the types that have no subscriber.
@@ -70,6 +70,9 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		}
 		if p.Reason == topicwatch.NotSubscribed {
 			f = f.advises(advice.WrittenOnly)
+		}
+		if p.Reason == topicwatch.LateHistory {
+			f = f.advises(advice.LateHistory)
 		}
 		f.Check = checkNameByReason[p.Reason]
 		f.Subject = p.Consumer

@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh"
 )
 
@@ -22,6 +23,7 @@ const (
 
 	resetPatience       = time.Minute // how long emptying a read model may take before operators are told
 	failedResetShownFor = time.Hour
+	lateHistoryShownFor = 24 * time.Hour // its handlers may be right in any order, and then need no rebuild
 )
 
 // A Mesh is what NATS knows about the topics of all outboxes.
@@ -116,7 +118,7 @@ func (m *Mesh) Problems(durables []mesh.Durable, processes []roster.Process, now
 		s.running = running[s.owner.Subscription]
 		checks := []func() Problem{s.corrupt, s.unsubscribed, s.leftRetention}
 		if len(s.Active()) > 0 {
-			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess)
+			checks = append(checks, s.stopped, s.abandoned, s.holdsLog, s.declaresLess, s.lateHistory)
 		}
 		if len(s.Active()) > 0 || s.AwaitsEmptying() { // the pause outlasts the last type
 			checks = append(checks, s.rebuilding)
@@ -262,6 +264,18 @@ func (s subscriber) unsubscribed() Problem {
 		Reason: Unsubscribed, Since: s.Topics[types[0]].ChangedAt,
 		Text:   fmt.Sprintf("a handler runs for %s, but an operator has unsubscribed: it gets only written events", joinFirstFew(types)),
 		Advice: fmt.Sprintf("remove the handler, or run `jetmesh topics subscribe %s %s --from TIME`", s.Consumer, types[0]),
+	}
+}
+
+func (s subscriber) lateHistory() Problem {
+	m := s.Marks.Misordered
+	if m.Run != s.Run || s.now.Sub(m.At) > lateHistoryShownFor || advice.LateHistory.Ignored() {
+		return Problem{}
+	}
+	return Problem{
+		Reason: LateHistory, Since: m.At,
+		Text:   "it is ordered, but got the history of " + m.Type + " after newer events of its other types",
+		Advice: "unless its handlers are right in any order, repair its data, as with " + subscribers.RebuildCommand(s.Consumer) + "; this warning ends after a day",
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/clockskew"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/obs/advice"
 )
 
 // From is the validated form of mesh.From: where a subscriber starts in a topic. The zero value means the oldest event.
@@ -41,9 +42,10 @@ type subscriberRegistrar struct {
 	bus   *bus.Bus
 	store subscribers.Store
 
-	mu      sync.Mutex
-	waiting map[string]map[string]From // subscribed topics that are not stored yet, by consumer and type
-	starts  map[Route]time.Time        // the time first chosen for each FromNow, so that a retry keeps it
+	mu          sync.Mutex
+	waiting     map[string]map[string]From // subscribed topics that are not stored yet, by consumer and type
+	starts      map[Route]time.Time        // the time first chosen for each FromNow, so that a retry keeps it
+	orderedPast sync.Map                   // the set of Routes on which an ordered subscription asks for past events
 
 	turn   chan struct{}                     // held during an update; guards stored
 	stored map[string]subscribers.Subscriber // the subscribers as last read, for restoring them if NATS loses its data
@@ -62,6 +64,11 @@ func (g *subscriberRegistrar) register(ctx context.Context, s *Subscription) err
 		return nil
 	}
 	consumers := s.Consumers()
+	for r, from := range s.Topics {
+		if s.Ordered && !from.Now && from.Find == nil { // a flow finds its start, and expects events in any order
+			g.orderedPast.Store(r, true)
+		}
+	}
 	g.enqueue(findStarts(ctx, s.Topics), consumers)
 	select {
 	case g.turn <- struct{}{}:
@@ -165,9 +172,24 @@ func (g *subscriberRegistrar) update(ctx context.Context, batch map[string]map[s
 		types, _ := added.Load(sub.Consumer)
 		for _, eventType := range types.([]string) {
 			g.logSubscribed(sub.Consumer, eventType, sub.Topics[eventType].Start, reports())
+			g.noteLateHistory(ctx, sub, eventType, types.([]string), reports())
 		}
 	}
 	return unreadable, nil
+}
+
+// noteLateHistory warns, and marks the subscriber for operators, if one of the added types breaks its order.
+func (g *subscriberRegistrar) noteLateHistory(ctx context.Context, sub subscribers.Subscriber, eventType string, added []string, reports []subscribers.Report) {
+	before := sub
+	before.Topics = maps.Clone(sub.Topics)
+	maps.DeleteFunc(before.Topics, func(t string, _ subscribers.Topic) bool { return slices.Contains(added, t) })
+	_, ordered := g.orderedPast.Load(Route{Consumer: sub.Consumer, EventType: eventType})
+	if !ordered || advice.LateHistory.Ignored() || !before.WouldMisorder(eventType, sub.Topics[eventType].Start, reports) {
+		return
+	}
+	err := g.store.Mark(ctx, sub.Consumer, subscribers.Marks{Misordered: subscribers.Misordered{At: g.bus.Now().UTC(), Type: eventType, Run: sub.Run}})
+	advice.LateHistory.Warn(&g.bus.Log).Err(err).Str("consumer", sub.Consumer).Str("type", eventType).
+		Msg("an ordered subscriber gets a new type's history after newer events: rebuild it, unless its handlers are right in any order")
 }
 
 // logTombstones warns once about each wanted type from which an operator has unsubscribed the consumer.

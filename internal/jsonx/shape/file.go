@@ -102,6 +102,9 @@ const (
 	FromTime    = "time" // the time is left out, because a program may compute it
 )
 
+// StartsInThePast reports whether a new reader may get events from before its first start.
+func (r Reader) StartsInThePast() bool { return r.From == FromOldest || r.From == FromTime }
+
 // Hash returns 32 hex digits that identify the writer with its shape.
 func (w Writer) Hash() string { return hash(w) }
 

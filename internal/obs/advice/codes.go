@@ -15,6 +15,7 @@ const (
 	HandlerTransaction Code = "handler-transaction"
 	KeyReused          Code = "key-reused"
 	LargeBaggage       Code = "large-baggage"
+	LateHistory        Code = "late-history"
 	LateSuccess        Code = "late-success"
 	LeafPayload        Code = "leaf-payload"
 	LiteralVariable    Code = "literal-variable"

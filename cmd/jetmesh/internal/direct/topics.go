@@ -162,6 +162,10 @@ func subscribedLines(done topics.Subscribed) []string {
 	if !done.RepeatsUntil.IsZero() {
 		lines = append(lines, fmt.Sprintf("Warning: it subscribed until %s. It handles those events again if their copies and inbox notes were purged.", operate.Time(done.RepeatsUntil)))
 	}
+	if done.LateHistory {
+		lines = append(lines, fmt.Sprintf("Warning: it is ordered, but gets this history after newer events of its other types. "+
+			"Unless its handlers are right in any order, run `jetmesh topics rebuild %s --from oldest --reset`.", done.Consumer))
+	}
 	return append(lines, purgeWarnings(done.Purged)...)
 }
 
