@@ -96,3 +96,11 @@ func (w *world) joinedApart(f *facts, r *reader, a, b *event) bool {
 	first, second := w.registrations(f, r.consumer(), a.kind), w.registrations(f, r.consumer(), b.kind)
 	return len(first) != 1 || len(second) != 1 || !first[0].answered.Equal(second[0].answered)
 }
+
+// gotHistoryApart reports whether a reader may have subscribed to the types of two published events at different times.
+func (w *world) gotHistoryApart(f *facts, r *reader) bool {
+	published := filter(w.events, func(e *event) bool { return e.consumer == "" })
+	return slices.ContainsFunc(published, func(a *event) bool {
+		return slices.ContainsFunc(published, func(b *event) bool { return a.kind != b.kind && w.joinedApart(f, r, a, b) })
+	})
+}
