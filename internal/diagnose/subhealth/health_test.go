@@ -55,7 +55,7 @@ func (s *scene) wait(events int, age time.Duration) {
 
 func (s *scene) fail(retrying, exhausted, postponed int) {
 	n := s.Failures[s.sub.Name]
-	s.Failures[s.sub.Name] = Failures{n.Retrying + retrying + postponed, n.Exhausted + exhausted, n.Postponed + postponed, false, n.UnhandledSince}
+	s.Failures[s.sub.Name] = Failures{Retrying: n.Retrying + retrying + postponed, Exhausted: n.Exhausted + exhausted, Postponed: n.Postponed + postponed, UnhandledSince: n.UnhandledSince}
 	if retrying > 0 {
 		s.queue.Waiting += retrying
 		s.queue.ages.oldest = now.Add(-24 * time.Hour)

@@ -63,7 +63,11 @@ func (s *slots) hasDueRetriesLocked() bool {
 // mayStartRetryLocked reports whether a due retry may have a free slot. Few may wait in their slots, because a first
 // attempt would have to wait behind them.
 func (s *slots) mayStartRetryLocked() bool {
-	return s.hasDueRetriesLocked() && s.retries.taken < max(s.r.sub.Concurrency/2, 1) && s.retries.unstarted < s.fairAheadLocked()
+	share := max(s.r.sub.Concurrency/2, 1)
+	if len(s.waiting) > 0 {
+		share = 1 // a quiet tenant's event may be behind those that wait
+	}
+	return s.hasDueRetriesLocked() && s.retries.taken < share && s.retries.unstarted < s.fairAheadLocked()
 }
 
 // nextLocked takes the delivery whose turn it is. One must be waiting, or a retry must be allowed to start.

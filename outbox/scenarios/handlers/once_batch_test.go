@@ -236,7 +236,7 @@ type refusingDB struct {
 
 func (db refusingDB) Begin(context.Context) (pgx.Tx, error) {
 	db.begins.Add(1)
-	return nil, errors.New("the database is down")
+	panic("the wrapper is broken") // after an error, the batch would wait for its database
 }
 
 func TestBatchWithoutADatabaseIsNotSplit(t *testing.T) {
