@@ -3,6 +3,7 @@
 package outbox_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"jetmesh/internal/recurring"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -83,6 +85,46 @@ func TestScheduleIsNamedIfTheClockIsOnlySetBack(t *testing.T) {
 		}
 		if n := eventsWithin(t, env, 10*time.Second, "often"); n < 4 {
 			t.Errorf("after the remedy, 10 s have %d events", n)
+		}
+	})
+}
+
+func TestScheduleIsNamedIfItsEarlyEventCanBePurgedBeforeItsTime(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		env.Relay(outbox.RelayConfig{Retention: 5 * time.Hour})
+		exec(t, env, `select mesh.recur('hourly', 'orders', 'a', 'a', 'hourly', '7', cron => '30 * * * *')`)
+		time.Sleep(5 * time.Second)
+		faketime.SetSkew(env.Pool, 9*time.Hour)
+		time.Sleep(5 * time.Second)
+		faketime.SetSkew(env.Pool, 0)
+		time.Sleep(5 * time.Second)
+		if found := troubles(t, env); found != "hourly ahead" {
+			t.Errorf("troubles: %q", found)
+		}
+	})
+}
+
+func TestSkipUnsettledDoesNotWaitForAnEarlyEvent(t *testing.T) {
+	t.Parallel()
+	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
+		env := meshtest.New(t)
+		env.Relay(outbox.RelayConfig{})
+		env.Handle(mesh.Handle(mesh.RawRoute("orders", "a"), func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+		exec(t, env, `select mesh.recur('often', 'orders', 'a', 'a', 'often', '7', every => '2 s', skip_unsettled => true)`)
+		time.Sleep(5 * time.Second)
+		faketime.SetSkew(env.Pool, 9*time.Hour)
+		time.Sleep(5 * time.Second)
+		// As if the clock had come back before a session could send the latest event.
+		exec(t, env, `with early as (
+				insert into mesh.scheduled (id, not_before, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id)
+				values (gen_random_uuid(), now() + interval '1 minute', 'orders', 'a', 'a', 'often', '7', 'application/json', 't') returning id)
+			update mesh.recurring set last_event_id = (select id from early)`)
+		faketime.SetSkew(env.Pool, 0)
+		time.Sleep(15 * time.Second)
+		if n := eventsWithin(t, env, 10*time.Second, "often"); n == 0 {
+			t.Error("the schedule has stopped")
 		}
 	})
 }

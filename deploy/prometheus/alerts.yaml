@@ -113,10 +113,12 @@ groups:
           runbook_url: docs/operating/runbook.md#a-full-stream
 
       # By the growth of the last six hours. Below 60 % it may be a bucket that makes room by itself at half its size.
+      # The events stream does so at 80 %.
       - alert: JetmeshStreamFillsUp
         expr: |
           min by (cluster, namespace, stream) (
-            (1 - (jetmesh_stream_fill_ratio{discard="new"} > 0.6)) / (deriv(jetmesh_stream_fill_ratio{discard="new"}[6h]) > 0)
+            (1 - (jetmesh_stream_fill_ratio{discard="new"} > 0.6 unless jetmesh_stream_fill_ratio{stream=~".+_EVENTS"} < 0.82))
+              / (deriv(jetmesh_stream_fill_ratio{discard="new"}[6h]) > 0)
           ) < 3 * 86400
         for: 1h
         labels:

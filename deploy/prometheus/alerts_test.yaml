@@ -92,12 +92,13 @@ tests:
         exp_samples: [{value: 1, labels: 'ALERTS{alertstate="firing", severity="critical", alertname="JetmeshRelayNotWorking", job="orders", schema="mesh"}'}]
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 55m, exp_samples: []}
 
-  # One grows by 3 % an hour, from 30 % on; another one by 1.4 % a day.
+  # One grows by 3 % an hour, from 30 % on; another one by 1.4 % a day. The events stream grows until it makes room.
   - interval: 1m
     input_series:
       - {series: 'jetmesh_outbox_lease_held{job="orders", schema="mesh"}', values: '1x1200'}
       - {series: 'jetmesh_stream_fill_ratio{job="orders", schema="mesh", stream="KV_mesh-commands", discard="new"}', values: '0.3+0.0005x1000 0.5x200'}
       - {series: 'jetmesh_stream_fill_ratio{job="orders", schema="mesh", stream="MESH_DEAD", discard="new"}', values: '0.7+0.00001x1200'}
+      - {series: 'jetmesh_stream_fill_ratio{job="orders", schema="mesh", stream="MESH_EVENTS", discard="new"}', values: '0.3+0.0005x1000 0.5x200'}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 10h, exp_samples: []}
       - expr: ALERTS{alertstate="firing"}

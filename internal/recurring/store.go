@@ -51,8 +51,10 @@ const lastIsUnsettled = `exists (select from {{schema}}.outbox o where o.id = r.
 const (
 	// PlannedAhead is the SQL condition that the schedule r has passed a time that the database's clock has not reached.
 	PlannedAhead = `greatest(r.last_at, r.since) > now() + r.ahead + interval '1 minute'`
-	// LastAtNoLaterThanNow is the value of last_at for a schedule r that goes on from now.
-	LastAtNoLaterThanNow = `case when r.last_at is not null then least(r.last_at, now() + r.ahead) end`
+	// ForgetEarlyEvent is the SQL assignment for a schedule r that goes on from now. An event that was made early may wait
+	// for its time, and SkipUnsettled must not wait for that.
+	ForgetEarlyEvent = `last_at = case when r.last_at is not null then least(r.last_at, now() + r.ahead) end,
+		last_event_id = case when r.last_at > now() + r.ahead + interval '1 minute' then null else r.last_event_id end`
 )
 
 const troubleSQL = `case when r.paused then '' when r.problem is not null then '` + Wrong + `'
@@ -125,7 +127,7 @@ const pausedWhileOverdue = `paused and coalesce(next_at <= (former_timings -> -1
 // Resume continues a paused schedule, and leaves out the times of the pause: they become a [Former] timing without
 // occurrences. It also has the relay try a wrong schedule again.
 func (s Store) Resume(ctx context.Context, name string) (Schedule, error) {
-	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()), last_at = `+LastAtNoLaterThanNow+`,
+	return s.one(ctx, `update {{schema}}.recurring r set paused = false, problem = null, check_at = coalesce(check_at, now()), `+ForgetEarlyEvent+`,
 		since = case when check_at is null then now() + ahead else since end, next_at = case when check_at is not null or `+pausedWhileOverdue+` then next_at end,
 		former_timings = former_timings || case when `+pausedWhileOverdue+` then jsonb_build_object('until', now() + ahead) else '[]' end
 		where name = $1 and `+hasEvent+` returning `+scheduleColumns, name)

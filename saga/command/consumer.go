@@ -189,6 +189,9 @@ func (s *consumerRunner) handleHint(ctx, handling context.Context, msg jetstream
 	}
 	var waiting awaitsHandler
 	switch {
+	case errors.As(err, &waiting) && msg.Headers().Get(hdrRepeat) != "":
+		// The command stays due, so the sweeps send more of these. Unacked, they would use up maxAckPending.
+		s.logAckError(msg.Ack())
 	case errors.As(err, &waiting):
 		s.logAckError(msg.NakWithDelay(waiting.delay))
 	case errors.Is(err, ErrNotFound):

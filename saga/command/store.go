@@ -166,9 +166,20 @@ func (s store) write(ctx context.Context, write string, c Command, revision uint
 
 // publishHint publishes the message that wakes an executor for a command.
 func (s store) publishHint(ctx context.Context, consumer, commandType, id string) error {
+	return s.sendHint(ctx, consumer, commandType, id, nil)
+}
+
+// hdrRepeat marks a hint that was sent in case the first one is lost.
+const hdrRepeat = "mesh-repeat"
+
+func (s store) repeatHint(ctx context.Context, consumer, commandType, id string) error {
+	return s.sendHint(ctx, consumer, commandType, id, nats.Header{hdrRepeat: {"true"}})
+}
+
+func (s store) sendHint(ctx context.Context, consumer, commandType, id string, header nats.Header) error {
 	ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 	defer cancel()
-	_, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.CommandSubject(consumer, commandType), Data: []byte(id)})
+	_, err := s.m.JetStream().PublishMsg(ctx, &nats.Msg{Subject: s.m.Names.CommandSubject(consumer, commandType), Header: header, Data: []byte(id)})
 	if err != nil {
 		return fmt.Errorf("command: send the hint for command %s: %w", id, err)
 	}

@@ -193,7 +193,7 @@ func (w *sweep) publishHints(ctx context.Context) error {
 			continue
 		}
 		for id, c := range byID {
-			if err := w.store.publishHint(ctx, c.consumer, c.commandType, id); err != nil {
+			if err := w.store.repeatHint(ctx, c.consumer, c.commandType, id); err != nil {
 				errs = append(errs, err)
 				break
 			}

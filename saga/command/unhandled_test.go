@@ -38,6 +38,14 @@ func TestCommandWaitsForItsHandlerDuringADeploy(t *testing.T) {
 			t.Errorf("got %+v, %v; want both types to be overdue", overdue, err)
 		}
 
+		durable, err := e.m.JetStream().Consumer(t.Context(), e.m.Names.CommandsStream(), e.m.Names.ExecutorDurable("payment"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if unacked := durable.CachedInfo().NumAckPending; unacked != 2 {
+			t.Errorf("%d hints are unacked, want one for each waiting command", unacked)
+		}
+
 		e.execute(cfg, known, command.OnRaw("payment", "payment.void", nothing))
 		time.Sleep(15 * time.Minute)
 		late := once("payment.void") // the old executor has lacked the type for longer than AwaitHandler

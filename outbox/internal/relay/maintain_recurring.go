@@ -32,6 +32,8 @@ type recurrer struct {
 	meters   *meters
 	clock    clockWatch
 
+	retention, topicRetention time.Duration
+
 	schemaValid atomic.Bool // a session has checked the schema's version
 	scheduling  atomic.Bool // a session's scheduleLoop is running
 	mu          sync.Mutex  // held while events are made, so that a recovery overlooks none

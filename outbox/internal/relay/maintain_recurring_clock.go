@@ -48,10 +48,13 @@ func (w *clockWatch) recordRewind(ahead time.Duration) {
 
 // rewindSchedules makes the schedules that were planned in the future go on from now. A time that has had its event
 // gets no second one, because the id is the same. So a schedule that makes an event for every missed time has nothing
-// to go on with.
+// to go on with. Nor may a schedule go on if its early event can be purged before its time: $1 and $2 are the retentions
+// of rows and of topics.
 const rewindSchedules = `
-update {{schema}}.recurring r set since = now() + ahead, next_at = null, check_at = now(), former_timings = '[]', last_at = ` + recurring.LastAtNoLaterThanNow + `
-where check_at is not null and missed <> '` + recurring.MissedAll + `' and ` + recurring.PlannedAhead
+update {{schema}}.recurring r set since = now() + ahead, next_at = null, check_at = now(), former_timings = '[]', ` + recurring.ForgetEarlyEvent + `
+where check_at is not null and missed <> '` + recurring.MissedAll + `' and ` + recurring.PlannedAhead + `
+	and (last_at is null or last_at < now() + case when consumer <> '' then $1::interval
+		else coalesce((select retention from {{schema}}.topic t where t.event_type = r.event_type), $2::interval) end)`
 
 // followClock rewinds the schedules once a clock that was ahead has come back. It asks the database only at the start,
 // and while the clock is ahead.
@@ -71,7 +74,7 @@ func (r *recurrer) followClock(ctx context.Context) error {
 	if !cameBack {
 		return nil
 	}
-	tag, err := r.db.Exec(ctx, r.schema.SQL(rewindSchedules))
+	tag, err := r.db.Exec(ctx, r.schema.SQL(rewindSchedules), r.retention, r.topicRetention)
 	if err != nil {
 		return fmt.Errorf("rewind recurring events: %w", err)
 	}

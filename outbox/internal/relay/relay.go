@@ -88,7 +88,8 @@ func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg C
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
 	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
 	r.health.grace = cfg.Grace
-	r.recurrer = recurrer{schema: cfg.Schema, instance: m.Instance(), timeout: r.tuning.SettleTimeout, log: log, meters: &r.stats.meters}
+	r.recurrer = recurrer{schema: cfg.Schema, instance: m.Instance(), timeout: r.tuning.SettleTimeout, log: log, meters: &r.stats.meters,
+		retention: cfg.Retention, topicRetention: cfg.TopicRetention}
 	r.usePool(db)
 	return r
 }
