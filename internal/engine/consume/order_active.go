@@ -215,13 +215,14 @@ func (o *order) startDueRetries(ctx context.Context) {
 }
 
 // wakeDecided ends the retry delay of each event that an operator has replayed or skipped, so that the event reads its
-// failure record at once.
+// failure record at once. The event does not wait for its tenant's turn either.
 func (o *order) wakeDecided() {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
+	decided := func(h *orderedMsg) bool { return o.r.pool.decided.Has(o.r.sub.Name, h.id) }
 	var now []*orderedMsg
 	for _, h := range o.lanes.waiting {
-		if o.r.pool.decided.Has(o.r.sub.Name, h.id) {
+		if decided(h) {
 			now = append(now, h)
 		}
 	}
@@ -229,6 +230,9 @@ func (o *order) wakeDecided() {
 		o.lanes.stopWaiting(h)
 		h.due = time.Time{}
 		o.promoteLocked(o.lanes.byKey[h.key])
+	}
+	for _, ln := range o.lanes.due.extract(decided) {
+		o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
 	}
 	o.wakeRetries()
 }
@@ -263,6 +267,16 @@ func (o *order) followersLocked() map[string]int {
 		}
 		if ln := o.lanes.byKey[h.key]; ln != nil && h.id != "" {
 			waiting[h.id] = len(ln.queue) - 1
+		}
+	}
+	for _, tenant := range o.lanes.due.turn {
+		for _, ln := range o.lanes.due.byTenant[tenant] {
+			if len(waiting) >= maxBlockedAggregates {
+				return waiting
+			}
+			if len(ln.queue) > 0 && ln.queue[0].id != "" {
+				waiting[ln.queue[0].id] = len(ln.queue) - 1
+			}
 		}
 	}
 	return waiting

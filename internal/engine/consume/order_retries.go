@@ -1,6 +1,7 @@
 package consume
 
 import (
+	"slices"
 	"strings"
 
 	"jetmesh/mesh/event"
@@ -26,8 +27,11 @@ func (q *dueRetries) add(tenant string, ln *aggregateQueue) {
 	q.byTenant[tenant] = append(q.byTenant[tenant], ln)
 }
 
-func (q *dueRetries) take() *aggregateQueue {
-	tenant := popFront(&q.turn)
+// take removes the first aggregate of the tenant at index i of the turn.
+func (q *dueRetries) take(i int) *aggregateQueue {
+	tenant := q.turn[i]
+	copy(q.turn[1:], q.turn[:i]) // the few tenants before it keep their places
+	popFront(&q.turn)
 	queue := q.byTenant[tenant]
 	ln := popFront(&queue)
 	if len(queue) == 0 {
@@ -39,11 +43,40 @@ func (q *dueRetries) take() *aggregateQueue {
 	return ln
 }
 
+// extract removes the aggregates whose first message matches, and returns them.
+func (q *dueRetries) extract(matches func(*orderedMsg) bool) (found []*aggregateQueue) {
+	for _, tenant := range q.turn {
+		q.byTenant[tenant] = slices.DeleteFunc(q.byTenant[tenant], func(ln *aggregateQueue) bool {
+			match := len(ln.queue) > 0 && matches(ln.queue[0])
+			if match {
+				found = append(found, ln)
+			}
+			return match
+		})
+		if len(q.byTenant[tenant]) == 0 {
+			delete(q.byTenant, tenant)
+		}
+	}
+	q.turn = slices.DeleteFunc(q.turn, func(tenant string) bool { return q.byTenant[tenant] == nil })
+	return found
+}
+
 // retrySlots counts the slots that retries from [dueRetries] have.
 type retrySlots struct {
 	taken     int
 	unstarted int  // of those, the retries that wait for their record, a permit, a connection or a batch
 	wentLast  bool // a retry got the latest slot
+
+	byTenant map[string]int // taken, for each tenant that has a slot
+}
+
+func (r *retrySlots) enter(tenant string) {
+	if r.byTenant == nil {
+		r.byTenant = map[string]int{}
+	}
+	r.byTenant[tenant]++
+	r.taken++
+	r.unstarted++
 }
 
 // tenantOf ignores the case of the header's name, as the relay does.
@@ -64,10 +97,16 @@ func (s *slots) hasDueRetriesLocked() bool {
 // attempt would have to wait behind them.
 func (s *slots) mayStartRetryLocked() bool {
 	share := max(s.r.sub.Concurrency/2, 1)
-	if len(s.waiting) > 0 {
-		share = 1 // a quiet tenant's event may be behind those that wait
-	}
-	return s.hasDueRetriesLocked() && s.retries.taken < share && s.retries.unstarted < s.fairAheadLocked()
+	hasRoom := s.retries.taken < share && s.retries.unstarted < s.fairAheadLocked()
+	return hasRoom && s.hasDueRetriesLocked() && s.nextRetryTenantLocked() >= 0
+}
+
+// nextRetryTenantLocked returns the index in the turn of the tenant whose retry is next, or -1. While first attempts
+// wait, a tenant's retries get only one slot, because a quiet tenant's event may be behind those that wait.
+func (s *slots) nextRetryTenantLocked() int {
+	return slices.IndexFunc(s.r.order.lanes.due.turn, func(tenant string) bool {
+		return len(s.waiting) == 0 || s.retries.byTenant[tenant] == 0
+	})
 }
 
 // nextLocked takes the delivery whose turn it is. One must be waiting, or a retry must be allowed to start.
@@ -77,7 +116,8 @@ func (s *slots) nextLocked() *delivery {
 	if !retry {
 		return popFront(&s.waiting)
 	}
-	return &delivery{r: s.r, lane: s.r.order.lanes.due.take(), inRetrySlot: true}
+	ln := s.r.order.lanes.due.take(s.nextRetryTenantLocked())
+	return &delivery{r: s.r, lane: ln, inRetrySlot: true}
 }
 
 // leaveRetrySlotLocked stops counting a delivery in [retrySlots], if it was counted.
@@ -87,6 +127,11 @@ func (s *slots) leaveRetrySlotLocked(d *delivery) {
 	}
 	d.inRetrySlot = false
 	s.retries.taken--
+	tenant := d.ordered.tenant
+	s.retries.byTenant[tenant]--
+	if s.retries.byTenant[tenant] == 0 {
+		delete(s.retries.byTenant, tenant)
+	}
 	if !d.counted {
 		s.retries.unstarted--
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/recall"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
@@ -275,7 +276,10 @@ func (d *delivery) outcomeOf(rec *meshtype.Record) wire.Outcome {
 }
 
 // hasRow reports whether the event can wait in its outbox row. An ordered event cannot, because it would lose its place.
-func (d *delivery) hasRow() bool { return d.source() != "" && d.ordered == nil }
+// The row is presumed to exist until the relay sends the message back with [sibling.HeaderNoRow].
+func (d *delivery) hasRow() bool {
+	return d.source() != "" && d.ordered == nil && d.msg.Headers().Get(sibling.HeaderNoRow) == ""
+}
 
 // shouldWaitInRow reports whether the relay sends the record's retry. A message must not stay unacked for hours, and
 // only the relay can give tenants their turns.

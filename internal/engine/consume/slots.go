@@ -97,8 +97,7 @@ func (s *slots) fillSlotsLocked(handlers context.Context) {
 			}
 		}
 		if t.d.inRetrySlot {
-			s.retries.taken++
-			s.retries.unstarted++
+			s.retries.enter(t.d.ordered.tenant)
 		}
 		s.busy++
 		s.r.running.Add(1)

@@ -46,6 +46,7 @@ type Values struct {
 	// their own: one poisoned aggregate must not stop the others.
 	MaxParked int
 	// MaxFairEvents bounds the rows of one consumer that wait in its tenants' queues, and a fair subscriber's copies.
+	// Queued retries count separately.
 	MaxFairEvents int
 
 	// WorthGathering is the number of events for which a stage waits. 0 leaves it to package traffic.

@@ -17,7 +17,7 @@ import (
 //
 // The queues are only a cache of the table. Whenever a consumer's waiting rows are read again, as in a new session or
 // after a lost message, its queues are dropped and that read refills them. If they are full, further rows wait in the
-// table as those of a lagging owner do, and enter the queues in seq order.
+// table as those of a lagging owner do, and enter the queues in seq order. Retries have a bound of their own.
 
 // fairness holds the lanes of the fair consumers.
 type fairness struct {
@@ -45,6 +45,9 @@ type lane struct {
 const (
 	maxFairTenants = 50_000
 	shortQueue     = 100 // a tenant with no more waiting rows is always served
+
+	// retryReserve is the room beyond MaxFairEvents for the retries of tenants that have few of them queued.
+	retryReserve = 1000 * shortQueue
 )
 
 func (s *session) newFairness(ctx context.Context, routes *routes, p *publisher, t *topics) *fairness {
@@ -95,7 +98,8 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 	return queued
 }
 
-// queueRetry queues a due redelivery to a fair owner, and reports whether the row is one.
+// queueRetry queues a due redelivery to a fair owner, and reports whether the row is one. If the queues have no room, the
+// row waits in the table for a later scan.
 func (f *fairness) queueRetry(it *item) bool {
 	p, _ := f.routes.pacerOf(it.event.Consumer)
 	if p.fairBy == "" || it.tracked != store.TrackRedeliver {
@@ -105,8 +109,11 @@ func (f *fairness) queueRetry(it *item) bool {
 	defer f.mu.Unlock()
 	l := f.laneOf(it.event.Consumer)
 	l.window.hooked = p.hooked
-	l.turns.addRetry(it.seq, p.tenantOf(it))
-	l.watch.Send()
+	tenant := p.tenantOf(it)
+	if l.turns.hasRoomForRetry(tenant, f.tuning.MaxFairEvents) {
+		l.turns.addRetry(it.seq, tenant)
+		l.watch.Send()
+	}
 	return true
 }
 

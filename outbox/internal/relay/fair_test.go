@@ -9,7 +9,9 @@ import (
 	"testing"
 
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
 )
 
 func rowOf(seq int64, aggregate string) *item {
@@ -70,6 +72,11 @@ func TestOrderedAggregateStaysInOneQueueAndARowIsQueuedOnce(t *testing.T) {
 
 // It is not parallel, because it measures the heap.
 func TestFullQueuesTakeUnder64MB(t *testing.T) {
+	t.Run("ordered", func(t *testing.T) { measureFullQueues(t, true) })
+	t.Run("unordered, with retries", func(t *testing.T) { measureFullQueues(t, false) })
+}
+
+func measureFullQueues(t *testing.T, ordered bool) {
 	heap := func() int64 {
 		var stats runtime.MemStats
 		runtime.GC()
@@ -78,8 +85,14 @@ func TestFullQueuesTakeUnder64MB(t *testing.T) {
 	}
 	before, padding := heap(), strings.Repeat("x", 200)
 	var queues turns
-	for seq := range int64(tuning.Default().MaxFairEvents) {
-		queues.add(rowOf(seq, fmt.Sprint(seq)), fmt.Sprint(seq%maxFairTenants, padding), true)
+	limit := int64(tuning.Default().MaxFairEvents)
+	for seq := range limit {
+		queues.add(rowOf(seq, fmt.Sprint(seq)), fmt.Sprint(seq%maxFairTenants, padding), ordered)
+	}
+	if !ordered {
+		for seq := range limit + retryReserve {
+			queues.addRetry(limit+seq, fmt.Sprint(seq%maxFairTenants, padding))
+		}
 	}
 	used := heap() - before
 	t.Logf("%d rows of %d tenants take %d MB", queues.size, len(queues.byTenant), used/1e6)
@@ -150,5 +163,46 @@ func TestRetriesAlternateWithTheirTenantsNewRowsAndAreQueuedOnce(t *testing.T) {
 	got := queues.take(10, func(*tenantQueue) bool { return false })
 	if want := []int64{10, 12, 3, 11, 1, 2}; !slices.Equal(got, want) {
 		t.Errorf("the rows were served as %v, want %v", got, want)
+	}
+}
+
+func TestQueuedRetriesAreBoundedAndOneTenantKeepsNoOtherOut(t *testing.T) {
+	t.Parallel()
+	const limit = 1000
+	l := &lane{watch: retry.NewSignal()}
+	f := &fairness{session: &session{Relay: &Relay{}}, routes: &routes{}, lanes: map[string]*lane{"billing": l}}
+	f.tuning.MaxFairEvents = limit
+	f.routes.pacers.Store(&map[string]pacer{"billing": {fairBy: "tenant"}})
+	var seq int64
+	offer := func(tenant string, n int) (queued int) {
+		before := l.turns.size
+		e := mesh.Event{Consumer: "billing", Headers: map[string]string{"tenant": tenant}}
+		for range n {
+			seq++
+			if !f.queueRetry(&item{seq: seq, tracked: store.TrackRedeliver, event: e}) {
+				t.Fatal("a retry would be sent without its turn")
+			}
+		}
+		return l.turns.size - before
+	}
+	if n := offer("flood", 2*limit); n != limit {
+		t.Errorf("%d retries of a flood are queued, want %d", n, limit)
+	}
+	if n := offer("quiet", shortQueue); n != shortQueue {
+		t.Errorf("%d retries of another tenant are queued, want %d", n, shortQueue)
+	}
+	for tenant := range 2000 {
+		offer(fmt.Sprint(tenant), shortQueue)
+	}
+	if want := limit + retryReserve; l.turns.size != want {
+		t.Errorf("%d retries are queued, want %d", l.turns.size, want)
+	}
+
+	l.turns = turns{}
+	for tenant := range maxFairTenants + 10 {
+		offer(fmt.Sprint(tenant), 1)
+	}
+	if n := len(l.turns.byTenant); n != maxFairTenants {
+		t.Errorf("%d tenants have a queue, want %d", n, maxFairTenants)
 	}
 }

@@ -92,6 +92,18 @@ func (t *turns) add(it *item, tenant string, ordered bool) {
 	}
 }
 
+// hasRoomForRetry reports whether a tenant may queue another retry. One tenant can use up limit, but not the reserve.
+func (t *turns) hasRoomForRetry(tenant string, limit int) bool {
+	q := t.byTenant[clipTenant(tenant)]
+	if q == nil && len(t.byTenant) >= maxFairTenants {
+		return false
+	}
+	if q == nil || len(q.retries) < shortQueue {
+		limit += retryReserve
+	}
+	return len(t.retries) < limit
+}
+
 // addRetry queues a row that is due again, unless it is queued already.
 func (t *turns) addRetry(seq int64, tenant string) {
 	if t.retries[seq] {
@@ -113,8 +125,10 @@ func (t *turns) prepare() {
 // unsent counts the rows that are no retries.
 func (t *turns) unsent() int { return t.size - len(t.retries) }
 
+func clipTenant(tenant string) string { return tenant[:min(len(tenant), maxTenantName)] }
+
 func (t *turns) queueOfTenant(tenant string) *tenantQueue {
-	tenant = tenant[:min(len(tenant), maxTenantName)]
+	tenant = clipTenant(tenant)
 	q := t.byTenant[tenant]
 	if q == nil {
 		q = &tenantQueue{tenant: strings.Clone(tenant)} // the original shares its memory with all headers of the row

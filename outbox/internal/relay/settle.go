@@ -111,14 +111,21 @@ func (s *settler) settle(ctx context.Context, got []outcomeMsg) error {
 		s.log.Warn().Err(err).Msg("outbox rows are locked; their outcomes are stored later")
 		err = s.applyOutcomes(ctx, got, settleRows+skipLocked)
 	}
+	var withoutRows [][]*wire.Outcome
+	if err == nil {
+		withoutRows, err = s.failuresWithoutRows(ctx, got)
+	}
 	switch {
-	case err == nil && locked:
-		for _, a := range got {
-			a.msg.NakWithDelay(5 * time.Second)
-		}
-		return nil
 	case err == nil:
-		for _, a := range got {
+		for i, a := range got {
+			err := s.retryWithoutRows(ctx, withoutRows[i])
+			if err != nil {
+				s.log.Warn().Err(err).Msg("failed events without a row cannot be sent again yet")
+			}
+			if err != nil || locked {
+				a.msg.NakWithDelay(5 * time.Second)
+				continue
+			}
 			if err := a.msg.Ack(); err != nil {
 				s.log.Debug().Err(err).Msg("cannot ack outcomes; they will be redelivered")
 			}

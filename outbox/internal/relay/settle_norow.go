@@ -1,0 +1,101 @@
+package relay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/mesh/event"
+	"jetmesh/outbox/internal/store"
+)
+
+// A handler's process may ack a failed event's message, and leave the retry to the row. It cannot know whether that row
+// still exists: the database may have been restored, or a refilled event's row purged. The relay then copies the acked
+// message for the owner, with [sibling.HeaderNoRow]. The copy stays in the stream through all further retries.
+
+const maxConcurrentCopies = 32
+
+const idsWithoutRows = `
+select u.id::text from unnest($1::uuid[]) u (id)
+where (select true from {{schema}}.outbox o where o.id = u.id) is null`
+
+// failuresWithoutRows returns, for each message, the failures whose retry was left to a row that does not exist.
+func (s *settler) failuresWithoutRows(ctx context.Context, got []outcomeMsg) ([][]*wire.Outcome, error) {
+	failures := make([][]*wire.Outcome, len(got))
+	var ids []string
+	for i, a := range got {
+		for j := range a.batch.Outcomes {
+			o := &a.batch.Outcomes[j]
+			if o.Counted && checkOutcome(o) == nil {
+				failures[i] = append(failures[i], o)
+				ids = append(ids, o.EventID)
+			}
+		}
+	}
+	if len(ids) == 0 {
+		return failures, nil
+	}
+	missing, err := store.QueryAll(ctx, s.db, pgx.RowTo[string], s.cfg.Schema.SQL(idsWithoutRows), store.UUIDs(ids))
+	if err != nil {
+		return nil, fmt.Errorf("look for the rows of failed events: %w", err)
+	}
+	slices.Sort(missing)
+	for i := range failures {
+		failures[i] = slices.DeleteFunc(failures[i], func(o *wire.Outcome) bool {
+			_, isMissing := slices.BinarySearch(missing, o.EventID)
+			return !isMissing
+		})
+	}
+	return failures, nil
+}
+
+// retryWithoutRows copies the messages of failures that have no row. It is safe to repeat.
+func (s *settler) retryWithoutRows(ctx context.Context, failures []*wire.Outcome) error {
+	if len(failures) == 0 {
+		return nil
+	}
+	stream, err := s.m.JetStream().Stream(ctx, s.m.Names.EventsStream())
+	if err != nil {
+		return fmt.Errorf("open the events stream: %w", err)
+	}
+	var copies errgroup.Group
+	copies.SetLimit(maxConcurrentCopies)
+	for _, o := range failures {
+		copies.Go(func() error { return s.copyMessage(ctx, stream, o) })
+	}
+	return copies.Wait()
+}
+
+// copyMessage publishes the copy at once. The failure record delays its handler until the retry is due.
+func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *wire.Outcome) error {
+	var e event.Event
+	acked, err := stream.GetMsg(ctx, o.StreamSeq)
+	switch {
+	case err == nil:
+		e, err = event.ParseMessage(acked.Header, acked.Data)
+	case !errors.Is(err, jetstream.ErrMsgNotFound):
+		return fmt.Errorf("read the message of event %s: %w", o.EventID, err)
+	}
+	if err != nil || e.ID != o.EventID { // a recreated stream may have another message there
+		s.log.Error().Str("event_id", o.EventID).Msg("a failed event has neither a row nor a message, and cannot be retried")
+		return nil
+	}
+	e.Failures = o.RetryCount
+	e.LastAttempt = o.Attempt
+	e.Republished = true
+	subject := acked.Subject // reaches the taps too, but also an owner whose durable is being replaced
+	if owner := s.publisher.routes.subscription(e.Consumer); owner != "" {
+		subject = s.m.Names.ReplaySubject(owner, e.Consumer, e.Type)
+	}
+	msg := e.Message(subject, fmt.Sprintf("%s#norow#%d", e.ID, o.StreamSeq))
+	msg.Header.Set(sibling.HeaderNoRow, "1")
+	return natsconn.Of(s.m.JetStream()).PublishWithRetry(ctx, msg)
+}
