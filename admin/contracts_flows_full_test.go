@@ -151,6 +151,24 @@ func TestVersionsOfOpenFlowsAreCompared(t *testing.T) {
 	w.awaitCheck(checking(flowFile(next)), "safe")
 }
 
+func TestRequestOfOpenFlowsCanBeReplaced(t *testing.T) {
+	w := newContractWorld(t)
+	w.deploy(handlerOf[struct{}]("bank", "charge"), handlerOf[struct{}]("bank", "charge.v2"))
+	next := asking[struct{}]("charge.v2").(flow.AskStep[inCents, struct{}, struct{}])
+	versioned := func(step flow.Step[inCents]) flow.Runner[inCents, pgx.Tx] {
+		r := ordering(w, step)
+		r.Definition.Version = 1
+		return r
+	}
+	old := versioned(asking[struct{}]("charge"))
+	w.push(flowFile(old))
+	startFlow(w, old, inCents{1})
+	w.awaitCheck(checking(flowFile(versioned(next.Replaces(asking[struct{}]("charge"))))), "safe")
+	w.awaitCheck(checking(flowFile(versioned(next.Named("charge")))), "breaks",
+		"charge: bank handles this type, which would no longer be written",
+		`open flows: flow-order would lack the request "charge" of the step "charge" (keep it with Replaces), at which they would stall [1 in shop]`)
+}
+
 func TestRenameThatOnlyLateMayReadIsAWarning(t *testing.T) {
 	w := newContractWorld(t)
 	paying := ordering(w, flow.Await[inCents](mesh.Topic[inCents]{Type: "paid"}))

@@ -48,3 +48,20 @@ func MoveAppointment(ctx context.Context, box outbox.Client[pgx.Tx], id string, 
 		return flow.New(box, Appointment).Update(ctx, tx, id, func(v *Visit) { v.At = to })
 	})
 }
+
+// A Money is the payload of the second version of the payment's request.
+type Money struct {
+	Currency string
+	Amount   int64
+}
+
+var (
+	CollectMoney = flow.Request[Money, string]{Consumer: "payments", Type: "payment.collect.v2"}
+	RefundMoney  = flow.Undo[Money]{Consumer: "payments", Type: "payment.refund.v2"}
+)
+
+// CollectInEuros returns the step that takes the place of an appointment's payment.
+func CollectInEuros(oldStep flow.Step[Visit]) flow.Step[Visit] {
+	return flow.Ask(CollectMoney, func(v Visit) Money { return Money{"EUR", v.Price} }).
+		Undo(RefundMoney).Replaces(oldStep)
+}

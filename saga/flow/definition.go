@@ -120,6 +120,10 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 		if undoable != "" && err == nil && !noReturn {
 			age = min(age+s.Within, maxDuration)
 		}
+		require(d.Version > 0 || len(s.Replaced) == 0, "step %d: Replaces needs a Version, so that older code leaves the new replies alone", i+1)
+		if d.Version > 0 && s.Apply != nil {
+			s.Requests = requestTypes(&s)
+		}
 		names[s.Name] = true
 		def.Steps = append(def.Steps, s)
 	}
@@ -130,6 +134,14 @@ func (d Definition[S]) compile() (*flowstate.Definition, error) {
 	}
 	noteTwins(def.Steps)
 	return def, nil
+}
+
+func requestTypes(s *flowstate.StepDefinition) []string {
+	types := []string{s.To.Type}
+	for _, old := range s.Replaced {
+		types = append(types, old.To.Type)
+	}
+	return types
 }
 
 // noteTwins sets the Twins of the steps that have their default name.

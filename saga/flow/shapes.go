@@ -32,7 +32,7 @@ func (h *handler[S, Tx]) shapes([]shape.Reader) (readers []shape.Reader, writers
 }
 
 func outline(def flowstate.StepDefinition) shape.Step {
-	s := shape.Step{Name: def.Name, Kind: def.Kind, Twins: def.Twins}
+	s := shape.Step{Name: def.Name, Kind: def.Kind, Twins: def.Twins, Requests: def.Requests}
 	for _, e := range def.Events {
 		s.Awaits = append(s.Awaits, e.Type)
 	}
@@ -42,7 +42,8 @@ func outline(def flowstate.StepDefinition) shape.Step {
 func (SleepStep[S]) shapes(string) ([]shape.Reader, []shape.Writer) { return nil, nil }
 func (noReturn[S]) shapes(string) ([]shape.Reader, []shape.Writer)  { return nil, nil }
 
-func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shape.Writer) {
+// shapes includes the replaced steps, whose requests and undos open flows still send.
+func (s AskStep[S, Q, R]) shapes(consumer string) (readers []shape.Reader, writers []shape.Writer) {
 	for _, to := range []flowstate.Address{s.def.To, s.def.Undo.To} {
 		if to.Type != "" {
 			writers = append(writers, shape.Writer{Type: to.Type, Consumer: to.Consumer}.Of(reflect.TypeFor[Q]()))
@@ -50,6 +51,11 @@ func (s AskStep[S, Q, R]) shapes(string) (readers []shape.Reader, writers []shap
 	}
 	if s.def.Apply != nil {
 		readers = append(readers, shape.Reader{Type: s.def.To.Type, Consumer: s.def.To.Consumer, Reply: true, Shape: shape.OfReader(reflect.TypeFor[R]())})
+	}
+	for _, old := range s.replaces {
+		r, w := old.shapes(consumer)
+		readers = append(readers, r...)
+		writers = append(writers, w...)
 	}
 	return readers, writers
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/flows/flowstate"
@@ -25,8 +27,9 @@ type Step[S any] interface {
 
 // An AskStep sends a request of type Q, and waits for a reply of type R. Its methods return changed copies.
 type AskStep[S, Q, R any] struct {
-	def     flowstate.StepDefinition
-	hasUndo bool
+	def      flowstate.StepDefinition
+	hasUndo  bool
+	replaces []Step[S]
 }
 
 // Ask makes a step that sends a request and waits for its reply. payload makes the request from the flow's data; it may
@@ -52,6 +55,14 @@ func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R]
 func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 	s.def.Name = name
 	s.def.Named = true
+	return s
+}
+
+// Replaces changes the request of a deployed step, which is an [Ask] of another type. The new step takes its name. Flows
+// that have sent the old request go on with the old step, so its reply reaches the Apply that was written for it. The
+// definition needs a Version.
+func (s AskStep[S, Q, R]) Replaces(old Step[S]) AskStep[S, Q, R] {
+	s.replaces = append(slices.Clip(s.replaces), old)
 	return s
 }
 
@@ -119,7 +130,30 @@ func (s AskStep[S, Q, R]) define(*S) (flowstate.StepDefinition, error) {
 			errs = append(errs, errors.New("the undo needs the request's consumer, and another type"))
 		}
 	}
+	for _, step := range s.replaces {
+		errs = append(errs, replace(&def, step))
+	}
 	return def, errors.Join(errs...)
+}
+
+// replace adds an old step to the one that replaces it.
+func replace[S any](def *flowstate.StepDefinition, step Step[S]) (err error) {
+	var old flowstate.StepDefinition
+	if step != nil {
+		old, err = step.define(nil)
+	}
+	switch {
+	case err != nil:
+		return fmt.Errorf("the argument of Replaces: %w", err)
+	case old.To.Type == "" || old.To.Type == def.To.Type:
+		return errors.New("the argument of Replaces must be an Ask of another type")
+	case def.Named && def.Name != old.Name:
+		return fmt.Errorf("it must keep the name of the step that it replaces, %s", old.Name)
+	}
+	def.Name = old.Name
+	def.Named = true
+	def.Replaced = slices.Concat(def.Replaced, []flowstate.StepDefinition{old}, old.Replaced)
+	return nil
 }
 
 // A SleepStep lets time pass. Its methods return changed copies.

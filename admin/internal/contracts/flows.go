@@ -114,7 +114,7 @@ func trySteps(steps []shape.Step, f *flowstate.Flow) (found shape.Result) {
 	}
 	var def flowstate.Definition
 	for _, s := range steps {
-		step := flowstate.StepDefinition{Name: s.Name, Kind: s.Kind, Twins: s.Twins}
+		step := flowstate.StepDefinition{Name: s.Name, Kind: s.Kind, Twins: s.Twins, Requests: s.Requests}
 		for _, eventType := range s.Awaits {
 			step.Events = append(step.Events, flowstate.EventDefinition{Type: eventType})
 		}

@@ -151,7 +151,7 @@ func (t *transition) handleUndoReply() {
 // not hold the undo back, because the undo's handler may not need that field.
 func (t *transition) flagRenamedField(s *Step) {
 	def := t.def.find(s)
-	if def == nil || def.Renamed == nil {
+	if def == nil || def.Renamed == nil || def.Undo.To.Type != s.Undo.To.Type { // another type has another handler
 		return
 	}
 	current, _ := def.Request(t.peekData()) // the check also works without it

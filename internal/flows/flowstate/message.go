@@ -94,8 +94,13 @@ type StepDefinition struct {
 	// Renamed describes a field of a stored request that the request's type now calls otherwise, or returns "". current
 	// is the payload that Request makes now, if any.
 	Renamed func(stored, current json.RawMessage) string
-	Named   bool     // the application has chosen Name
-	Twins   []string // the names of the other steps of its type, unless it is Named
+	// Replaced has the step's earlier definitions, for the flows that have sent their requests.
+	Replaced []StepDefinition
+	// Requests lists the types of the requests whose replies the step can apply. If it is nil, Apply gets any reply.
+	Requests []string
+
+	Named bool     // the application has chosen Name
+	Twins []string // the names of the other steps of its type, unless it is Named
 }
 
 // An EventDefinition is one of the events that a step awaits.
@@ -163,10 +168,18 @@ func (d *Definition) find(s *Step) *StepDefinition {
 	for i := range d.Steps {
 		if found := &d.Steps[i]; found.Name == s.Name && found.Kind == s.Kind &&
 			(len(found.Events) == 0 && s.Awaits == "" || found.event(s.Awaits) != nil) {
-			return found
+			return found.forRequest(s.To.Type)
 		}
 	}
 	return nil
+}
+
+// forRequest returns the replaced definition that sends requests of a type, or else d.
+func (d *StepDefinition) forRequest(requestType string) *StepDefinition {
+	if i := slices.IndexFunc(d.Replaced, func(old StepDefinition) bool { return old.To.Type == requestType }); i >= 0 {
+		return &d.Replaced[i]
+	}
+	return d
 }
 
 // followsNoReturn reports whether a step comes after the definition's point of no return.

@@ -2,6 +2,7 @@ package flowstate
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -21,8 +22,8 @@ func (f *Flow) TooOldToUndo(at time.Time) string {
 }
 
 // Lacks describes the steps and awaited events that a flow may still need, and at which it would stall with this
-// definition. It reads only the names, kinds and twins of the definition's steps, and the types of their events. mayLack
-// has those that depend on the definition's functions.
+// definition. It reads only the names, kinds, twins and Requests of the definition's steps, and the types of their events.
+// mayLack has those that depend on the definition's functions.
 func (d *Definition) Lacks(f *Flow) (lacks, mayLack []string) {
 	if f.Cause != nil { // an undo needs no definition of its step
 		return nil, nil
@@ -62,6 +63,8 @@ func (d *Definition) match(s *Step) (def *StepDefinition, lacks string) {
 		return nil, fmt.Sprintf("the step %q", s.Name)
 	case s.Answer != nil && s.Awaits != "" && def.event(s.answerType()) == nil:
 		return nil, describeEvent(s.answerType(), s)
+	case s.To.Type != "" && def.Requests != nil && !slices.Contains(def.Requests, s.To.Type):
+		return nil, fmt.Sprintf("the request %q of the step %q (keep it with Replaces)", s.To.Type, s.Name)
 	}
 	return def, ""
 }

@@ -92,6 +92,8 @@ type Step struct {
 	Kind   string   `json:"kind,omitempty"`
 	Awaits []string `json:"awaits,omitempty"` // event types
 	Twins  []string `json:"twins,omitempty"`  // the other steps of its type, if it has its default name
+	// Requests has the types of the requests whose replies it can apply, if its definition has a version.
+	Requests []string `json:"requests,omitempty"`
 }
 
 // The values of Reader.From, which says where a new reader starts.
