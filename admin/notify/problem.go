@@ -72,6 +72,9 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 	if a.State == AlertOver {
 		a.Title = "Resolved: " + fmt.Sprintf(w.resolvedTitle, shown)
 		a.Advice = "It started on " + formatTime(a.Since) + ". No action is needed."
+		if retrying || a.Source == SourceSubscriptionUnhealthy { // retries also end when RetryFor does
+			a.Advice = "It started on " + formatTime(a.Since) + ". Work that was given up meanwhile is reported separately."
+		}
 		return
 	}
 	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Still open: "}[a.State]
