@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 
 	"jetmesh/internal/flows/flowstate"
@@ -121,43 +120,6 @@ func decodeData[S any](data json.RawMessage) (s S, err error) {
 		err = fmt.Errorf("decode the flow's data: %w", err)
 	}
 	return s, err
-}
-
-// keepUnknown returns changed plus the stored fields that the Go type does not know. During a deploy, these fields
-// belong to the other version of the type. known is stored after decoding and encoding it again, and changed is the
-// same value after Apply. keepUnknown descends into objects, but not into arrays.
-func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
-	var was, kept, now map[string]json.RawMessage
-	if string(stored) == string(known) || json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil ||
-		json.Unmarshal(changed, &now) != nil || now == nil {
-		return changed
-	}
-	for name, value := range was {
-		switch name := spelling(name, kept, now); {
-		case kept[name] == nil && now[name] == nil:
-			now[name] = value
-		case kept[name] != nil && now[name] != nil:
-			now[name] = keepUnknown(value, kept[name], now[name])
-		}
-	}
-	merged, _ := json.Marshal(now) // every value has just been parsed
-	return merged
-}
-
-// spelling returns a stored field's name as the objects spell it, which may differ in letter case. Decoding ignores
-// case, so if the old value were kept under the other spelling, it could overwrite the new value.
-func spelling(name string, objects ...map[string]json.RawMessage) string {
-	for _, object := range objects {
-		if object[name] != nil {
-			return name
-		}
-		for other := range object {
-			if strings.EqualFold(name, other) {
-				return other
-			}
-		}
-	}
-	return name
 }
 
 // catch turns a panic of the application's code into an error, so that it counts as a failed attempt of the flow.
