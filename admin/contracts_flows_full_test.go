@@ -154,6 +154,10 @@ func TestVersionsOfOpenFlowsAreCompared(t *testing.T) {
 func TestRequestOfOpenFlowsCanBeReplaced(t *testing.T) {
 	w := newContractWorld(t)
 	w.deploy(handlerOf[struct{}]("bank", "charge"), handlerOf[struct{}]("bank", "charge.v2"))
+	first, second := writtenFor[struct{}]("bank", "charge"), writtenFor[struct{}]("bank", "charge.v2")
+	first.Reply = true
+	second.Reply = true
+	w.push(fileOf("bank", nil, first, second))
 	next := asking[struct{}]("charge.v2").(flow.AskStep[inCents, struct{}, struct{}])
 	versioned := func(step flow.Step[inCents]) flow.Runner[inCents, pgx.Tx] {
 		r := ordering(w, step)
