@@ -20,7 +20,8 @@ func (o Operator) replayWarning(ctx context.Context, tx pgx.Tx, s *Saga) (string
 	}
 	var now time.Time
 	var stored []byte
-	err := tx.QueryRow(ctx, o.Schema.SQL(`select now(), result::text from {{schema}}.saga where id = $1::uuid`), s.ID).Scan(&now, &stored)
+	const selectNotes = `select now(), to_json(s) ->> 'result' from {{schema}}.saga s where id = $1::uuid` // the schema of 0.1 lacks that column
+	err := tx.QueryRow(ctx, o.Schema.SQL(selectNotes), s.ID).Scan(&now, &stored)
 	if err != nil {
 		return "", fmt.Errorf("saga: read a saga's age: %w", err)
 	}
