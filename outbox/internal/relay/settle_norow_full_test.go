@@ -16,7 +16,7 @@ import (
 	"jetmesh/outbox"
 )
 
-// The relay has only the NATS permissions of the first release.
+// The relay has only the NATS permissions of release 0.1.
 func TestFailingEventWithoutARowIsRetried(t *testing.T) {
 	t.Parallel()
 	roles := meshtest.StartFirstReleaseRoles(t)
