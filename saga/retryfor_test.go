@@ -3,7 +3,6 @@
 package saga_test
 
 import (
-	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/rs/zerolog"
 
-	"jetmesh/examples/guide"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -19,43 +17,35 @@ import (
 	"jetmesh/saga"
 )
 
-// A closingBank charges, but loses its answer, and is down until it opens.
-type closingBank struct {
-	opens   time.Time
-	charges atomic.Int32
-}
-
-func (b *closingBank) Charge(context.Context, string, int64) (string, error) {
-	b.charges.Add(1)
-	return "", errors.New("504")
-}
-
-func (b *closingBank) Refund(context.Context, string) error {
-	if time.Now().Before(b.opens) {
-		return errors.New("503")
-	}
-	b.charges.Store(0)
-	return nil
-}
-
-func TestRefundOfTheGuideOutlastsANight(t *testing.T) {
+// It has the guide's settings. Importing the guide would make the saga gate compile the admin server for each mutant.
+func TestRefundOutlastsANight(t *testing.T) {
 	t.Parallel()
 	faketime.Run(t, meshtest.Migrate, func(t *testing.T) {
-		bank := &closingBank{opens: time.Now().Add(8 * time.Hour)}
-		x, err := guide.NewExecutor(faketime.Pool(t), bank)
+		opens := time.Now().Add(8 * time.Hour)
+		var refunded atomic.Bool
+		x, err := saga.New(saga.Config{
+			Pool: faketime.Pool(t), Durable: true, Logger: zerolog.Nop(), Relay: saga.RelayConfig{RetryFor: 24 * time.Hour},
+			Actions: refunding(func() error {
+				if time.Now().Before(opens) {
+					return errors.New("503")
+				}
+				refunded.Store(true)
+				return nil
+			}),
+		})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := guide.Sell(t.Context(), x, "1", guide.Order{Cents: 900}); err == nil || bank.charges.Load() != 1 {
-			t.Fatalf("got %v, want a failure that leaves a charge", err)
+		if payInVain(t.Context(), x) == nil || refunded.Load() {
+			t.Fatal("want a failure that leaves a charge")
 		}
-		for time.Since(bank.opens) < 12*time.Minute { // the longest backoff, and a poll
+		for time.Since(opens) < 12*time.Minute { // the longest backoff, and a poll
 			time.Sleep(time.Minute)
 			if _, err := x.Relay().RunOnce(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if bank.charges.Load() != 0 {
+		if !refunded.Load() {
 			t.Error("the card is still charged")
 		}
 	})
