@@ -36,10 +36,12 @@ type fairness struct {
 
 // A lane is the state of one fair consumer.
 type lane struct {
-	turns  turns
-	window window
-	full   bool         // the queues have reached a bound, and have not shrunk by a tenth since
-	watch  retry.Signal // asks for a look at the pacer's durables
+	consumer string
+	turns    turns
+	window   window
+	lag      lagRoom
+	full     bool         // the queues have reached a bound, and have not shrunk by a tenth since
+	watch    retry.Signal // asks for a look at the pacer's durables
 }
 
 const (
@@ -88,8 +90,8 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 		return overflows
 	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it) == nil:
 		return sendNow
-	case !mustQueue && l.turns.size == 0 && l.window.room() > 0:
-		l.sent(it)
+	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.lag.excludes(keyOf(l.consumer, tenant)):
+		l.sent(it, tenant)
 		return sendNow
 	}
 	l.turns.add(it, tenant, ordered)
@@ -132,19 +134,26 @@ func (f *fairness) withoutQueuedRetries(seqs []int64) []int64 {
 func (f *fairness) laneOf(consumer string) *lane {
 	l := f.lanes[consumer]
 	if l == nil {
-		l = &lane{watch: retry.NewSignal()}
+		l = &lane{consumer: consumer, watch: retry.NewSignal()}
 		f.lanes[consumer] = l
-		f.watchers.Go(func() { f.watch(f.watching, consumer, l) })
+		f.watchers.Go(func() { f.watch(f.watching, l) })
 	}
 	return l
 }
 
 // sent puts a row in the window. It asks for a look early, so that light traffic never finds the window full.
-func (l *lane) sent(it *item) {
+func (l *lane) sent(it *item, tenant string) {
+	it.tenant = keyOf(l.consumer, tenant)
+	l.lag.add(it.tenant)
 	l.window.add(it)
 	if l.window.room() <= len(l.window.undelivered) {
 		l.watch.Send()
 	}
+}
+
+// leavesOut reports whether a tenant must miss its turn.
+func (l *lane) leavesOut(q *tenantQueue) bool {
+	return l.window.resting && q.size() > shortQueue || l.lag.excludes(keyOf(l.consumer, q.tenant))
 }
 
 func (f *fairness) isFull(consumer string) bool {
@@ -159,7 +168,7 @@ func (f *fairness) take(l *lane, limit int) []int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l.window.dropUnsent()
-	seqs := l.turns.take(min(l.window.room(), limit), l.window.leavesOut)
+	seqs := l.turns.take(min(l.window.room(), limit), l.leavesOut)
 	l.full = l.full && (10*l.turns.unsent() > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
 	return seqs
 }
@@ -235,8 +244,9 @@ func (r *reader) admitTurns(l *lane, items []*item) (due []*item) {
 	for _, it := range items {
 		l.turns.release(it)
 	}
+	p, _ := r.routes.pacerOf(l.consumer)
 	for _, it := range due {
-		l.sent(it)
+		l.sent(it, p.tenantOf(it))
 	}
 	return due
 }

@@ -92,3 +92,39 @@ func (s *shop) compareRetriesWithSuccesses(ordered bool) {
 		s.t.Errorf("the rows count %d failures, and the delivery log has %d; want the same, over 100", failures, logged)
 	}
 }
+
+// The failing tenants' events come slowly, so they never look like a flood.
+func TestTenantsInALongOutageLeaveRoomForTheOthers(t *testing.T) {
+	inShop(t, func(s *shop) {
+		const maxLag = 120
+		s.publishes = true
+		s.Tuning.MaxParked = maxLag
+		var mended atomic.Bool
+		sub := mesh.Handle(placed.Subscriber("billing", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[int]) error {
+			if d.Headers["tenant"] != "quiet" && !mended.Load() {
+				return errors.New("the tenant's server is down")
+			}
+			s.note(d.Data)
+			return nil
+		})
+		sub.FairBy = "tenant"
+		sub.Ordered = true
+		sub.RetryFor = time.Hour
+		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 5 * time.Second}
+		s.start(sub)
+		for range 2 { // the second relay has sent none of the unacked events
+			_, stop := s.Relay(outbox.RelayConfig{MaxLag: maxLag})
+			for range 40 {
+				for _, tenant := range []string{"a", "b", "c"} {
+					s.write(tenant, tenant, 1)
+				}
+				time.Sleep(250 * time.Millisecond)
+			}
+			s.expectQuietTenantToPass()
+			stop()
+		}
+		s.Relay(outbox.RelayConfig{MaxLag: maxLag})
+		mended.Store(true)
+		s.expectAllHandledOnce()
+	})
+}

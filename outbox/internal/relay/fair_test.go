@@ -28,7 +28,7 @@ func TestEachOfTenThousandTenantsIsServedOnceInATurn(t *testing.T) {
 	for turn := range int64(each) {
 		var seqs []int64
 		for range tenants / 8 {
-			seqs = append(seqs, queues.take(8, new(window).leavesOut)...)
+			seqs = append(seqs, queues.take(8, new(lane).leavesOut)...)
 		}
 		for tenant, seq := range seqs {
 			if want := int64(tenant)*each + turn; seq != want {
@@ -47,11 +47,11 @@ func TestNewcomersNeitherWaitForATurnNorStopIt(t *testing.T) {
 	for seq := range int64(100) {
 		queues.add(rowOf(seq, ""), fmt.Sprint(seq), false)
 	}
-	queues.take(1, new(window).leavesOut)
+	queues.take(1, new(lane).leavesOut)
 	for seq := range int64(100) {
 		queues.add(rowOf(1000+seq, ""), fmt.Sprint("new", seq), false)
 	}
-	if got, want := queues.take(4, new(window).leavesOut), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
+	if got, want := queues.take(4, new(lane).leavesOut), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -65,7 +65,7 @@ func TestOrderedAggregateStaysInOneQueueAndARowIsQueuedOnce(t *testing.T) {
 		queues.add(rowOf(3, "y"), "quiet", true)
 		queues.add(rowOf(4, "z"), "quiet", true)
 	}
-	if got, want := queues.take(10, new(window).leavesOut), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
+	if got, want := queues.take(10, new(lane).leavesOut), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -137,17 +137,12 @@ func TestFloodRestsForAStragglerButNotForASlowEndpoint(t *testing.T) {
 }
 
 func TestOnlyTheTenantThatFillsTheLagIsLeftOut(t *testing.T) {
-	var queues turns
-	var w window
-	for seq := range int64(500) {
-		queues.add(&item{seq: seq}, "retrying", false)
-	}
-	queues.take(250, w.leavesOut)
-	w.floodFrom = 250
+	l := lane{lag: lagRoom{free: 250, unacked: map[tenantKey]int{keyOf("", "retrying"): 250, keyOf("", "healthy"): 20}}}
+	l.turns.add(&item{seq: 1}, "retrying", false)
 	for seq := range int64(200) {
-		queues.add(&item{seq: 1000 + seq}, "healthy", false)
+		l.turns.add(&item{seq: 1000 + seq}, "healthy", false)
 	}
-	if got := queues.take(1000, w.leavesOut); len(got) != 200 || got[0] != 1000 {
+	if got := l.turns.take(1000, l.leavesOut); len(got) != 200 || got[0] != 1000 {
 		t.Errorf("took %d rows, want the 200 of the healthy tenant", len(got))
 	}
 }

@@ -25,7 +25,6 @@ type turns struct {
 type tenantQueue struct {
 	tenant string
 	seqs   []int64 // sorted
-	served uint64  // rows that were taken since it was last empty
 
 	// retries are the rows that are due again, in the order in which they were found. They alternate with seqs, since a
 	// postponed event may be waiting for a later one.
@@ -42,7 +41,6 @@ func (q *tenantQueue) take() int64 {
 		from = &q.retries
 	}
 	q.retryIsNext = from == &q.seqs
-	q.served++
 	seq := (*from)[0]
 	*from = (*from)[1:]
 	return seq
@@ -62,9 +60,9 @@ type lastRow struct {
 // maxTenantName bounds memory. Tenants whose names begin with the same bytes share a queue.
 const maxTenantName = 128
 
-var aggregateSeed = maphash.MakeSeed()
+var hashSeed = maphash.MakeSeed()
 
-func (it *item) aggregateHash() uint64 { return maphash.Comparable(aggregateSeed, it.aggregate()) }
+func (it *item) aggregateHash() uint64 { return maphash.Comparable(hashSeed, it.aggregate()) }
 
 // queueOfAggregate returns the queue in which rows of the item's ordered aggregate wait, or nil.
 func (t *turns) queueOfAggregate(it *item) *tenantQueue {

@@ -24,10 +24,7 @@ type window struct {
 	movedAt  time.Time // when position last changed, or the window was empty
 	hooked   bool      // webhook endpoints listen
 	resting  bool      // only short queues are served; see [race]
-	// While an owner has half of its MaxLag, a tenant that may account for half of that must wait. A flood that retries,
-	// or that waits in an ordered owner's process, would otherwise use up the limit for all.
-	floodFrom uint64 // the served rows of such a tenant, or 0
-	open      bool   // no reader of a hooked consumer moves, so the rows go to the stream in plain order
+	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
 }
 
 const (
@@ -59,10 +56,6 @@ func (w *window) size() int {
 	return size
 }
 
-func (w *window) leavesOut(q *tenantQueue) bool {
-	return q.size() > shortQueue && (w.resting || w.floodFrom > 0 && q.served >= w.floodFrom)
-}
-
 func (w *window) room() int {
 	if w.open {
 		return maxWindow
@@ -85,7 +78,7 @@ func (w *window) dropUnsent() {
 }
 
 // watch looks at a consumer's pacer when asked to, and then for as long as rows wait.
-func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
+func (f *fairness) watch(ctx context.Context, l *lane) {
 	var race race
 	size := minWindow
 	for {
@@ -95,18 +88,15 @@ func (f *fairness) watch(ctx context.Context, consumer string, l *lane) {
 		case <-l.watch:
 		}
 		asked := time.Now()
-		p, _ := f.routes.pacerOf(consumer)
+		p, _ := f.routes.pacerOf(l.consumer)
 		d, rest := race.judge(f.fetch(ctx, race.entrants(p.durables)), size)
-		floodFrom := f.routes.floodFrom(d)
+		f.updateLagRoom(ctx, l, p, d)
 
 		f.mu.Lock()
 		w := &l.window
 		before := len(w.undelivered)
 		delivered := f.removeDelivered(w, d, asked)
 		w.resting = rest
-		if d.Name != "" && !p.hooked {
-			w.floodFrom = floodFrom
-		}
 		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
 		size = w.size()
 		if l.turns.size > 0 || w.open {
@@ -158,14 +148,4 @@ func (f *fairness) removeDelivered(w *window, d mesh.Durable, asked time.Time) (
 		}
 	})
 	return delivered
-}
-
-// floodFrom returns [window].floodFrom for an owner.
-func (t *routes) floodFrom(d mesh.Durable) uint64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if 2*d.Lag() < t.lagLimit() {
-		return 0
-	}
-	return max(t.lagLimit()/4, 1)
 }

@@ -16,6 +16,7 @@ type inFlightRow struct {
 	publishedAt             time.Time // time of the publish ack; zero until it arrives
 	settled                 bool      // an outcome settled the row, so it need not become dispatching
 	waitedItsTurn           bool      // see [publisher.lowestSeq]
+	tenant                  tenantKey // see [lagRoom]
 	unowned                 string    // the event's consumer if the message goes only to taps, which send no outcome; else ""
 }
 
@@ -23,7 +24,7 @@ type inFlightRow struct {
 func (p *publisher) track(it *item) {
 	if it.row == nil {
 		it.row = &inFlightRow{seq: it.seq, id: it.event.ID, generation: it.event.Generation, lastAttempt: it.event.LastAttempt, lostSeq: it.lostSeq,
-			waitedItsTurn: it.waitedItsTurn}
+			waitedItsTurn: it.waitedItsTurn, tenant: it.tenant}
 	}
 	p.byID[it.row.id] = it.row
 }

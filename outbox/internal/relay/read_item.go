@@ -29,6 +29,7 @@ type item struct {
 	leadsBatch bool   // the item is the first in an atomic batch of its aggregate
 
 	waitedItsTurn bool // the row comes from a tenant's queue
+	tenant        tenantKey
 
 	row *inFlightRow // set when the publisher takes the item
 }

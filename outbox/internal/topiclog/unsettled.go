@@ -81,7 +81,7 @@ select * from (
 
 // countCopies counts the unsettled copies of consumer $1, for the fields copies, bytes, parked and followerBytes of
 // type unsettled. It also returns the next floor. Only this package inserts copies, so no copy can commit later with a
-// seq below that floor.
+// seq below that floor. If the consumer is fair ($3), a follower that waits for its tenant's turn is not parked.
 const countCopies = `
 select count(*) filter (where not parked), coalesce(sum(size) filter (where not parked), 0), count(*) filter (where parked),
 	coalesce(sum(size) filter (where parked and not at_rest), 0),
@@ -93,7 +93,8 @@ from (
 		from (` + unsettledRows + `) o
 	)
 	select seq, size, tracked_status is not null as tracked, (tracked_status = 'held' or status = 'failed') is true as at_rest,
-		(tracked_status = 'held' or (aggregate_type, aggregate_id) in (select aggregate_type, aggregate_id from open where status = 'failed')) is true as parked
+		(tracked_status = 'held' or not ($3::bool and status = 'pending')
+			and (aggregate_type, aggregate_id) in (select aggregate_type, aggregate_id from open where status = 'failed')) is true as parked
 	from open where is_copy
 ) o`
 
@@ -107,7 +108,7 @@ func (l *Log) count(ctx context.Context, s *subscriber) error {
 	l.mu.Unlock()
 	began := time.Now()
 	before := u.copies
-	err := l.read(ctx, countCopies, []any{consumer, u.floor}, []any{&u.copies, &u.bytes, &u.parked, &u.followerBytes, &u.floor}, nil)
+	err := l.read(ctx, countCopies, []any{consumer, u.floor, l.session.IsFair(consumer)}, []any{&u.copies, &u.bytes, &u.parked, &u.followerBytes, &u.floor}, nil)
 	if err == nil && !l.hasRoom(consumer, &u) && (u.inProcess || u.pause == maxCountPause) {
 		l.countInProcessAsParked(ctx, consumer, &u)
 	}
