@@ -74,7 +74,10 @@ var basics = feature{
 		checkProgress(w, f)
 		checkRows(w, f)
 	},
-	finish: checkTraces,
+	finish: func(w *world) {
+		checkTraces(w)
+		checkNothingToRecover(w)
+	},
 }
 
 // until waits a few seconds at most for a mark to reach a state.

@@ -120,10 +120,10 @@ func edit(w *world, _ line, db *database, row client.Event) bool {
 		fields["cents"] = price / 2
 		fields["Script"] = ""
 	}
-	began := time.Now()
+	began, reopened := time.Now(), w.mayBeReopened(row)
 	_, err = w.admin(db).ReplaceEvent(call(), row.Id, client.EventEdit{Payload: must(json.Marshal(fields)), Reason: "the history says so"})
 	for _, r := range w.readersOf(row.Consumer) {
-		if !refused(err) && (row.Replaces != "" || w.rebuilt()) { // another edited event
+		if !refused(err) && (row.Replaces != "" || w.rebuilt() || reopened) { // another edited event
 			r.repeats[row.TraceId]++
 		}
 	}

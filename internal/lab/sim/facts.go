@@ -46,7 +46,7 @@ func (db *database) effects() []effect {
 // observe returns the facts that need no admin server.
 func (w *world) observe() *facts {
 	f := &facts{rows: map[*database][]client.Event{}, findings: sync.OnceValue(w.findings)}
-	for _, db := range w.databases {
+	for _, db := range w.allDatabases() {
 		f.effects = append(f.effects, db.effects()...)
 	}
 	w.journal.add(func(j *journal) {

@@ -112,7 +112,7 @@ func checkTurn(w *world, f *facts, quiet *event) {
 	allowed := 12 + number(w.settings["handlers"])*(4+4*number(w.settings["batch"]))
 	for _, r := range w.readers {
 		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name // an owner must not set the pace of an endpoint
-		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked, r.name, quiet.Mark) {
+		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
 			continue
 		}
 		ahead := map[string]bool{}

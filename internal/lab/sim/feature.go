@@ -2,6 +2,7 @@ package sim
 
 import (
 	"context"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ type feature struct {
 	name  string
 	fault bool
 	needs []string // features that are drawn with it
+	// excludes lists the features that no history has together with it, because the rules would not be exact.
+	excludes []string
 
 	// settings lists the values of each setting, the default first. Repeat a value to draw it more often.
 	settings map[string]string
@@ -71,7 +74,7 @@ func init() {
 	features = []*feature{
 		&basics, &transactions, &keys, &failures, &scheduling, &ordering, &batches, &limits, &taps, &pauses, &topics, &rebuilds, &resets,
 		&outboxes, &recurrence, &debouncing, &waits, &retention, &decisions, &refills, &moves, &erasure, &webhooks, &flows, &commands, &sagas, &contracts,
-		&fairness, &outages, &headers, &laggards, &versions,
+		&fairness, &outages, &headers, &laggards, &versions, &restores,
 		&deploys, &kills, &losses, &freezes, &natsRestarts, &natsWipes, &fullStreams, &postgresRestarts, &refusals, &clocks, &lasting, &consumerLimits,
 	}
 }
@@ -112,6 +115,18 @@ func withNeeds(names []string) []*feature {
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(features), func(f *feature) bool { return !slices.Contains(names, f.name) })
+}
+
+// conflict returns an error if one of the features excludes another.
+func conflict(list []*feature) error {
+	for _, a := range list {
+		for _, b := range list {
+			if slices.Contains(a.excludes, b.name) {
+				return fmt.Errorf("the feature %s excludes %s", a.name, b.name)
+			}
+		}
+	}
+	return nil
 }
 
 // stateOf returns the world's value of type T, in which a feature keeps what it knows.

@@ -11,6 +11,7 @@ import (
 
 // Generate draws the history of a seed, with two to five features and up to two kinds of fault. Most features are left
 // out, because the rest then meet more often. The features named in with are always drawn, and get most of the lines.
+// Of two that exclude each other, the first is drawn.
 func Generate(seed uint64, with ...string) History {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), words: map[string][]string{}, next: map[string][]string{}, forms: map[string]string{}}
 	drawn := withNeeds(g.drawFeatures(with))
@@ -51,14 +52,20 @@ type generator struct {
 func (g *generator) pick(words []string) string { return words[g.IntN(len(words))] }
 
 func (g *generator) drawFeatures(with []string) []string {
-	names := append([]string{basics.name}, with...)
+	names := []string{basics.name}
+	fits := func(name string) bool { return conflict(withNeeds(append(slices.Clone(names), name))) == nil }
+	for _, name := range with {
+		if fits(name) {
+			names = append(names, name)
+		}
+	}
 	left := map[bool]int{false: 2 + g.IntN(4), true: g.IntN(3)}
 	for _, f := range withNeeds(with) {
 		left[f.fault]--
 	}
 	calm := g.IntN(15) == 0 // so that some histories have a twin
 	for _, i := range g.Perm(len(features)) {
-		if f := features[i]; f != &basics && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) {
+		if f := features[i]; f != &basics && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) && fits(f.name) {
 			left[f.fault]--
 			names = append(names, f.name)
 		}

@@ -45,7 +45,11 @@ func (i *instance) handlers(reader, consumer string, once bool) (subs []mesh.Sub
 }
 
 func (i *instance) handler(reader string, route mesh.Route[payload], once bool) mesh.Subscription {
-	pool := cmp.Or(i.proxied, i.home())
+	db := i.world.database(i.settings["home"])
+	if i.world.isRestorable(reader) {
+		db = i.world.restorable
+	}
+	pool := cmp.Or(i.proxied[db], i.pools[db])
 	switch {
 	case once && i.settings["driver"] == "sql":
 		return handleOnce(i, outbox.NewSQL(stdlib.OpenDBFromPool(pool)), reader, route, func(ctx context.Context, tx *sql.Tx, args ...any) error {
@@ -67,7 +71,7 @@ func (i *instance) handler(reader string, route mesh.Route[payload], once bool) 
 	})
 }
 
-// home is the database in which the handlers have their effects.
+// home is the database in which the handlers have their effects, except those that a restore may hit.
 func (i *instance) home() *pgxpool.Pool { return i.pools[i.world.database(i.settings["home"])] }
 
 func addEffect(ctx context.Context, tx pgx.Tx, args ...any) error {

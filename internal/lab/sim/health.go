@@ -19,6 +19,7 @@ func checkHealth(w *world, f *facts) {
 		f.expect("answer", "health", "%v", err)
 		return
 	}
+	checkNoAlarm(w, overview)
 	health, attention := map[string]*client.SubscriptionHealth{}, 0
 	for _, sub := range subs.Items {
 		w.checks("silent", false, sub.Name)

@@ -58,7 +58,7 @@ func Parse(text string) (h History, err error) {
 		}
 		h = append(h, l)
 	}
-	return h, nil
+	return h, conflict(h.used())
 }
 
 func (h History) String() string {

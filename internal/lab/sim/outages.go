@@ -50,6 +50,11 @@ func refuseLogins(w *world, l line) bool {
 	return true
 }
 
+// mayLackLogins reports whether the proxy may have refused a reader's process between two times.
+func (w *world) mayLackLogins(r *reader, from, to time.Time) bool {
+	return w.history.has("refuse-logins") && slices.ContainsFunc(r.heldUp, func(s *span) bool { return s.overlaps(from, to) })
+}
+
 // behindProxy returns a pool like the given one, which hands out no connection during a refusal.
 func (w *world) behindProxy(pool *pgxpool.Pool) *pgxpool.Pool {
 	cfg := pool.Config()
@@ -91,7 +96,7 @@ func breakTenant(w *world, l line) bool {
 func checkRetryFor(w *world, f *facts) {
 	limit, skew := w.settings.duration("retry-for"), w.settings.duration("skew").Abs()
 	repeated := w.phase != healed || slices.ContainsFunc(w.history.used(), func(f *feature) bool {
-		return f.fault || slices.Contains([]string{"decisions", "refills", "rebuilds", "resets", "moves", "batches"}, f.name)
+		return f.fault || slices.Contains([]string{"decisions", "refills", "rebuilds", "resets", "moves", "batches", "restores"}, f.name)
 	})
 	for _, r := range filter(w.readers, func(r *reader) bool { return r.name != "hook" && w.settings.retryFor(r.name) > 0 }) {
 		for _, e := range filter(w.events, func(e *event) bool { return e.Script == "fail" && w.timesMarked(e.Mark) == 0 }) {

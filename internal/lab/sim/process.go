@@ -38,7 +38,7 @@ type instance struct {
 	cancel   context.CancelFunc
 	done     chan struct{}
 	pools    map[*database]*pgxpool.Pool
-	proxied  *pgxpool.Pool // of transactional handlers, if the history refuses logins
+	proxied  map[*database]*pgxpool.Pool // of transactional handlers, if the history refuses logins
 
 	crashed atomic.Pointer[span] // its absence, since a trap has killed it
 	serving atomic.Value         // an admin server's http.Handler, or a relay's prometheus.Collector
@@ -76,7 +76,7 @@ func (w *world) newInstance(name string) *instance {
 			e.Discard()
 		}
 	}))
-	for _, db := range w.databases {
+	for _, db := range w.allDatabases() {
 		cfg := db.pool.Config()
 		dial := cfg.ConnConfig.DialFunc
 		cfg.MaxConns = int32(number(w.settings["pool"]))
@@ -89,7 +89,10 @@ func (w *world) newInstance(name string) *instance {
 		i.pools[db] = must(pgxpool.NewWithConfig(context.Background(), cfg))
 	}
 	if w.history.has("refuse-logins") {
-		i.proxied = w.behindProxy(i.home())
+		i.proxied = map[*database]*pgxpool.Pool{}
+		for db, pool := range i.pools {
+			i.proxied[db] = w.behindProxy(pool)
+		}
 	}
 	return i
 }

@@ -14,6 +14,9 @@ func checkProgress(w *world, f *facts) {
 	for _, r := range w.readers {
 		for _, e := range w.events {
 			duty, rule := w.duty(f, r, e), map[phase]string{healed: "stuck", repaired: "lost"}[w.phase]
+			if w.wasLost(r, e) {
+				rule = "lost"
+			}
 			if duty == never || !w.checks(rule, duty == may, r.name, e.Mark) || len(f.effectsOf(r.name, e.Mark)) > 0 {
 				continue
 			}
@@ -29,7 +32,7 @@ func checkProgress(w *world, f *facts) {
 
 // waits returns why a reader has not handled an event, or "" if it should have.
 func (w *world) waits(f *facts, r *reader, e *event) string {
-	if why := cmp.Or(w.waitsItself(f, r, e), w.waitsForRepair(r, e)); why != "" {
+	if why := cmp.Or(w.waitsItself(f, r, e), w.waitsForRepair(r, e), w.waitsForRecover(r, e)); why != "" {
 		return why
 	}
 	for _, other := range w.events {

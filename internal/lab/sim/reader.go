@@ -126,7 +126,7 @@ func (w *world) duty(f *facts, r *reader, e *event) duty {
 	switch {
 	case e.parent != nil && len(f.effectsOf("orders", e.parent.Mark)) == 0, e.void != "":
 		return never
-	case r.excused[e.Mark] != "", len(w.twins(r, e)) > 0, r.name == "report" && w.mayBeReset(f, e):
+	case r.excused[e.Mark] != "", len(w.twins(r, e)) > 0, r.name == "report" && w.mayBeReset(f, e), w.mayStayLost(r, e):
 		return min(d, may)
 	}
 	return d

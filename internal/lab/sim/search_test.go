@@ -151,11 +151,11 @@ func (s *search) save(h History, v Violation, seed uint64) string {
 	return file
 }
 
-// missing returns the pairs of features that have not met.
+// missing returns the pairs of features that can meet, and have not.
 func (s *search) missing() (pairs []string) {
 	for _, a := range features {
 		for _, b := range features {
-			if a.name < b.name && !s.met[[2]string{a.name, b.name}] {
+			if a.name < b.name && !s.met[[2]string{a.name, b.name}] && conflict([]*feature{a, b}) == nil {
 				pairs = append(pairs, a.name+"+"+b.name)
 			}
 		}
@@ -165,6 +165,9 @@ func (s *search) missing() (pairs []string) {
 
 func (s *search) report(took time.Duration) {
 	missing, pairs := s.missing(), len(features)*(len(features)-1)/2
+	for _, f := range features {
+		pairs -= len(f.excludes)
+	}
 	fmt.Printf("%d histories in %s (%.0f an hour), %.1f fake hours, %d of %d pairs of features met\n",
 		s.histories, took.Round(time.Second), float64(s.histories)/took.Hours(), s.lasted.Hours(), pairs-len(missing), pairs)
 	if len(missing) > 0 && len(missing) <= 30 {

@@ -157,7 +157,7 @@ func restartPostgres(w *world, l line) bool {
 	defer w.accident("Postgres").endIn(patience)
 	w.postgresDown.Store(true)
 	faketime.CrashPostgres(w.t)
-	for _, db := range w.databases {
+	for _, db := range w.allDatabases() {
 		db.pool.Reset()
 	}
 	time.Sleep(duration(l.arg("after")))

@@ -36,6 +36,8 @@ type world struct {
 	processes []*process
 	states    sync.Map // see stateOf
 
+	restorable *database // has no outbox, and is not among databases; nil without the feature restores
+
 	events  []*event
 	readers []*reader
 	journal journal
@@ -115,6 +117,14 @@ func (w *world) addOutbox(name string) {
 // database returns the first database if the world has none of that name.
 func (w *world) database(name string) *database {
 	return w.databases[max(slices.IndexFunc(w.databases, func(db *database) bool { return db.name == name }), 0)]
+}
+
+// allDatabases includes the one without an outbox.
+func (w *world) allDatabases() []*database {
+	if w.restorable == nil {
+		return w.databases
+	}
+	return append(slices.Clone(w.databases), w.restorable)
 }
 
 // clock shows a time as the seconds since the run began.

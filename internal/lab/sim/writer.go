@@ -88,6 +88,9 @@ func (w *world) write(l line, consumer string) bool {
 	if d := duration(l.arg("after")); d > 0 {
 		e.notBefore = time.Now().Add(d)
 	}
+	if e.Script == "write" && w.restorable != nil { // no relay would send the child
+		e.Script = ""
+	}
 	w.events = append(w.events, e)
 	if e.Script == "write" {
 		w.events = append(w.events, childOf(e, w.database(w.settings["home"])))

@@ -1,0 +1,248 @@
+package sim
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/recovery"
+	"jetmesh/internal/testkit/faketime"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// restores gives orders and report a database of their own, and sets it back to a backup. That database only subscribes:
+// it has no events, no relay and no admin server. The other handlers keep theirs, which loses nothing.
+var restores = feature{
+	name: "restores",
+	// These take away the rows or marks that a recovery needs, end a loss in another way, or take a reopened row for a new one.
+	excludes: []string{"retention", "erasure", "nats-wipes", "moves", "refills", "rebuilds", "resets", "recurrence"},
+	words: map[string]string{
+		"steps-recover": "operator:state operator:read operator:sql relay:state relay:commit relay:sql relay:event handler:state handler:read handler:ack",
+	},
+	ops: []op{
+		{"backup", 2, backUp},
+		{"restore by={||kill}; {recover|recover|wait 1s}; bring-back", 2, restore},
+		{"bring-back", 1, func(w *world, _ line) bool { return w.bringBack() }},
+		{"recover watch={||5s|1m}", 2, func(w *world, l line) bool { return w.recoverLosses(duration(l.arg("watch"))) }},
+	},
+	situations: []situation{
+		{name: "restored", lines: "{emit}; wait {10ms|3s}; backup; {emit}; {emit} in=beta; {emit}; wait {300ms|6s|6s}; restore by={|kill}; {emit}; ...; bring-back"},
+		{name: "unrecovered", lines: "backup; {emit}; {emit} in=beta; wait {6s|70s}; restore by={|kill}; {emit}; bring-back; wait {10ms|3s|65s}"},
+		{name: "backed-up", lines: "backup; {emit}; {emit}; wait 3s; ...; restore by={|kill}; {emit}; recover; bring-back"},
+	},
+	next: map[string]string{
+		"restored": "recover recover recover burst", "unrecovered": "recover", "backed-up": "retrying exhausted running lagging paused unrelayed flood",
+		"recover": "bring-back bring-back burst kill restart recover skip restore", "bring-back": "burst recover kill",
+		"retrying": "backup restore", "exhausted": "backup restore", "running": "backup restore", "lagging": "backup restore",
+	},
+	start: func(w *world) {
+		w.restorable = &database{name: "gamma", pool: faketime.SkewedPool(w.t, w.settings.duration("skew"))}
+		// It is a copy of the template, and has no relay that would give it an identity.
+		must(w.restorable.pool.Exec(call(), `update mesh.meta set home = mesh.home(), source_id = gen_random_uuid()`))
+	},
+	afterLine: func(w *world, _ line) {
+		w.watchRecovery()
+		checkOverdueAlarms(w)
+	},
+	heal: func(w *world) {
+		if w.bringBack() {
+			time.Sleep(startup)
+		}
+	},
+	repair: func(w *world) {
+		if slices.ContainsFunc(w.losses(), (*loss).awaitsRecover) {
+			w.recoverLosses(0)
+		}
+	},
+	safety: func(w *world, f *facts) {
+		w.watchRecovery()
+		checkAlarms(w, f)
+	},
+	atRest: checkRecovered,
+	finish: checkLosses,
+}
+
+type restoreState struct {
+	backup  map[string][]string // the rows of each table
+	stopped []string            // the processes that wait for the line bring-back
+	losses  []*loss
+	repairs []*span // from a recover until a report is complete
+}
+
+// A loss is what one restore has taken, which may be nothing.
+type loss struct {
+	at      time.Time
+	effects []lostEffect
+	// provable says that the product can know of the loss. It cannot if a kill came before the mark was raised.
+	provable bool
+	asked    bool // a line has checked its alarm
+
+	tries      int       // of recover; one that fails may have approved the repair
+	recovered  time.Time // when recover first succeeded
+	needed     bool      // as that recover said
+	outOfOrder []string  // the readers for which a report has said so
+	closed     bool      // a report was complete, or the run is over
+}
+
+type lostEffect struct {
+	reader *reader
+	event  *event
+	marked bool // its process had the time to raise the mark
+	acked  bool // so only a recovery brings it back
+}
+
+func (l *loss) awaitsRecover() bool { return l.recovered.IsZero() }
+
+func (w *world) losses() []*loss { return stateOf[restoreState](w).losses }
+
+// isRestorable reports whether a reader has its effects in the database that is restored.
+func (w *world) isRestorable(reader string) bool {
+	return w.restorable != nil && (reader == "orders" || reader == "report")
+}
+
+// backUp reads all tables in one snapshot, while the handlers work.
+func backUp(w *world, _ line) bool {
+	ctx, backup := call(), map[string][]string{}
+	check(pgx.BeginTxFunc(ctx, w.restorable.pool, pgx.TxOptions{IsoLevel: pgx.RepeatableRead}, func(tx pgx.Tx) error {
+		tables, _ := tx.Query(ctx, `select schemaname || '.' || tablename from pg_tables where schemaname in ('mesh', 'public')`)
+		for _, table := range must(pgx.CollectRows(tables, pgx.RowTo[string])) {
+			rows, _ := tx.Query(ctx, `select t::text from `+table+` t`)
+			backup[table] = must(pgx.CollectRows(rows, pgx.RowTo[string]))
+		}
+		return nil
+	}))
+	stateOf[restoreState](w).backup = backup
+	return false
+}
+
+// restore ends the handlers' processes, and puts the latest backup back. The database keeps its identity, as after a base
+// backup. The processes stay down until a line starts them.
+func restore(w *world, l line) bool {
+	state, db := stateOf[restoreState](w), w.restorable
+	if state.backup == nil {
+		return false
+	}
+	for _, i := range w.instances("handler") {
+		if p := w.process(i.name); l.arg("by") == "kill" || !w.stop(p) {
+			w.kill(p)
+		}
+		state.stopped = append(state.stopped, i.name)
+	}
+	time.Sleep(10 * time.Millisecond)
+	db.endSessions()
+
+	before := w.observe()
+	db.putBack(state.backup)
+	after, loss := w.observe(), &loss{at: time.Now()}
+	for _, x := range before.effects {
+		if len(after.effectsOf(x.Reader, x.Mark)) == 0 {
+			lost := w.describeLost(before, x)
+			loss.effects = append(loss.effects, lost)
+			loss.provable = loss.provable || lost.marked
+			w.log.Info().Bool("marked", lost.marked).Bool("acked", lost.acked).Msgf("the restore takes %s from %s", x.Mark, x.Reader)
+		}
+	}
+	state.losses = append(state.losses, loss)
+	return len(loss.effects) > 0
+}
+
+// endSessions keeps a request that a fault has held back from arriving after the restore. The test kit's session stays.
+func (db *database) endSessions() {
+	conn := must(db.pool.Acquire(call()))
+	defer conn.Release()
+	db.pool.Reset()
+	must(conn.Exec(call(), `select pg_terminate_backend(pid, 10000) from pg_stat_activity
+		where datname = current_database() and backend_type = 'client backend' and pid <> pg_backend_pid() and application_name <> 'faketime'`))
+}
+
+func (db *database) putBack(backup map[string][]string) {
+	ctx := call()
+	check(pgx.BeginFunc(ctx, db.pool, func(tx pgx.Tx) error {
+		must(tx.Exec(ctx, `set local session_replication_role = replica`)) // no trigger fires
+		for table, rows := range backup {
+			must(tx.Exec(ctx, `delete from `+table))
+			if len(rows) > 0 {
+				must(tx.Exec(ctx, `insert into `+table+` overriding system value select * from unnest($1::text[]::`+table+`[])`, rows))
+			}
+		}
+		return nil
+	}))
+}
+
+// markWithin is how long after its work a process has certainly raised the mark, and copied it to NATS.
+const markWithin = 4 * time.Second
+
+func (w *world) describeLost(f *facts, x effect) lostEffect {
+	lost := lostEffect{reader: w.reader(x.Reader), event: w.event(x.Mark)}
+	runs := filter(f.runsOf(x.Reader, x.Mark), func(r run) bool { return !r.began.After(x.At) && !r.ended.Before(x.At) })
+	if len(runs) > 0 { // or its process was killed at that moment
+		r := runs[0]
+		committed := slices.MaxFunc([]time.Time{r.ended, r.batchEnded}, time.Time.Compare)
+		from, to := committed.Add(-patience), committed.Add(markWithin)
+		lost.acked = !w.hit(from, to, r.process)
+		lost.marked = lost.acked && !w.mayLackLogins(lost.reader, from, to)
+	}
+	if !lost.acked {
+		const dispatched = `select exists (select from mesh.outbox where consumer = $1 and trace_id = $2 and status = 'dispatched')`
+		check(lost.event.outbox.pool.QueryRow(call(), dispatched, x.Reader, x.Mark).Scan(&lost.acked))
+	}
+	return lost
+}
+
+// bringBack starts the processes that restores have ended.
+func (w *world) bringBack() (started bool) {
+	state := stateOf[restoreState](w)
+	for _, name := range state.stopped {
+		if p := w.process(name); p != nil && w.start(p) {
+			started = true
+		}
+	}
+	state.stopped = nil
+	return started
+}
+
+// recoverLosses does what `jetmesh recover` does, and watches the progress for some time. It approves the repair even if
+// none is needed, which must do no harm.
+func (w *world) recoverLosses(watch time.Duration) bool {
+	state, began := stateOf[restoreState](w), time.Now()
+	owed := filter(state.losses, (*loss).awaitsRecover)
+	for _, l := range owed {
+		l.tries++
+	}
+	if len(owed) > 0 {
+		state.repairs = append(state.repairs, &span{from: began})
+	}
+	var found, started recovery.Report
+	err := w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) (err error) {
+		if found, err = recovery.Inspect(ctx, op, recovery.Options{}); err != nil {
+			return err
+		}
+		w.checkNeeded(found)
+		w.checkReport(found)
+		started, err = recovery.Start(ctx, op, recovery.Options{})
+		return err
+	})
+	if err != nil || len(owed) == 0 {
+		return false
+	}
+	for _, l := range owed {
+		l.recovered = time.Now()
+		l.needed = found.Needed()
+	}
+	if found.Needed() { // the repair covers all since the surviving mark
+		owed[len(owed)-1].provable = true
+	}
+	w.checkReport(started)
+	w.watchReopening(watch)
+	return found.Needed()
+}
+
+// inspect reads a report on connections that know no faults.
+func (w *world) inspect(db *database) (recovery.Report, error) {
+	nc := w.nats.Conn()
+	defer nc.Close()
+	return recovery.Inspect(call(), outbox.Operator{DB: db.pool, Mesh: must(mesh.New(nc, mesh.Config{}))}, recovery.Options{})
+}
