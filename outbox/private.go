@@ -2,6 +2,7 @@ package outbox
 
 import (
 	"context"
+	"time"
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
@@ -21,6 +22,15 @@ func (private) RelayEngine(r *Relay) *relay.Relay { return r.engine }
 func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrationSource() }
 
 func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
+
+func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer string) error {
+	_, err := o.database().copyNotes(ctx, o.database(), from, to, consumer, time.Time{})
+	return err
+}
+
+func (private) RepairsSubscribers(metadata map[string]string) bool {
+	return relay.RepairsSubscribers(metadata)
+}
 
 // anyClient is a [Client] of any transaction type.
 type anyClient interface {

@@ -12,8 +12,11 @@ import (
 	"github.com/google/uuid"
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taptypes"
+	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
@@ -56,14 +59,15 @@ const refillRows = `
 select ` + rowColumns + ` from (
 	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows unbounded preceding) - octet_length(r.payload) as before from (
 		select * from {{schema}}.outbox
-		where consumer = $1 and seq > $2 and published_at >= $3 and created_at < $4 and ($7 or status = 'dispatched')
+		where consumer = $1 and seq > $2 and (published_at >= $3 or not $7 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
 			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
 		order by seq limit $5
 	) r
 ) o where coalesce(o.before, 0) < $6 order by o.seq`
 
 // Refill sends a consumer's events again, to one subscription only. It selects the events of this outbox that were
-// sent at or after from, and written before to. It does not change their rows.
+// sent at or after from, and written before to. For an owner, it adds those that were sent earlier and handled at or
+// after from. It does not change their rows.
 //
 // For a tap, use it for events that the tap missed because the stream was trimmed (see [mesh.Gap]), passed over, or
 // should see again. If an event has a failure record at the tap, the record decides whether the handler runs; other
@@ -144,6 +148,9 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			if tap {
 				err = checked.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
 			}
+			if err == nil && done.Purged == 0 && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
+				err = checked.noteRefill(ctx, &s, consumer, from, to)
+			}
 			return done, err
 		}
 		seq = batch[len(batch)-1].Seq
@@ -195,6 +202,30 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
 		}
 	}
+}
+
+// selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out.
+const selectLastLeftOut = `select max(settled_at) from {{schema}}.outbox where consumer = $1 and status = 'dispatched' and settled_at < $2`
+
+// noteRefill ends the alarm of a restored database whose loss the refill has covered.
+func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time) error {
+	if hookstream.IsWebhooks(s.Name) || s.Queue != nil {
+		return nil
+	}
+	sources, err := o.schema().Sources(ctx, o.DB)
+	if err != nil {
+		return err
+	}
+	var leftOut pgtype.Timestamptz
+	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from).Scan(&leftOut); err != nil {
+		return fmt.Errorf("outbox: look for events of %s before the refill: %w", consumer, err)
+	}
+	reader := marks.Reader{Subscription: s.Name, Consumer: consumer, Tap: s.Kind == mesh.KindTap}
+	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: leftOut.Time, To: to}
+	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
+		return fmt.Errorf("outbox: note the refill of %s: %w", s.Name, err)
+	}
+	return nil
 }
 
 func (o Operator) countPurgedCopies(ctx context.Context, consumer string, from, to time.Time, opts RefillOptions) (n int, err error) {

@@ -53,6 +53,9 @@ func prepare(ctx context.Context, tx any, to *insertTarget, fromContext travel.L
 			e.Headers = store.WithoutOwnHeaders(e.Headers)
 		}
 		store.WarnOfTenantHeader(ctx, e)
+		if e.ID == "" && e.IdempotencyKey == "" {
+			inbox.NoteKeyless(ctx)
+		}
 		if e.ID == "" {
 			id, err := uuid.NewV7()
 			if err != nil {

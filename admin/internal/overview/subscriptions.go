@@ -71,8 +71,8 @@ func (f *folded) add(c client.Cause) {
 	f.n++
 }
 
-// causesOf returns one cause for events that stand still, and one each for a pause, a division, missed events and
-// lasting failures.
+// causesOf returns one cause for events that stand still, and one each for a pause, a division, a restore, missed events
+// and lasting failures.
 func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client.Cause) {
 	if d := sub.Durable; d.Paused {
 		causes = append(causes, client.Cause{
@@ -80,7 +80,7 @@ func causesOf(sub *mesh.SubscriptionState, h *subhealth.Health) (causes []client
 			Text: fmt.Sprintf("%s is paused until %s.", sub.Name, d.PausedUntil.UTC().Format(time.RFC3339)),
 		})
 	}
-	for _, state := range []string{subhealth.Divided, subhealth.Missed} {
+	for _, state := range []string{subhealth.Divided, subhealth.Restored, subhealth.Missed} {
 		if c, found := h.Find(state); found && c.Endpoint == "" { // webhookCauses reports the endpoints
 			causes = append(causes, conditionCause(sub.Name, &subhealth.Health{}, c))
 		}

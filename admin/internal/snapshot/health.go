@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/webhook"
 )
 
@@ -19,6 +20,7 @@ type healthFacts struct {
 	natsTime time.Time
 	noRelay  bool // no outbox of the mesh has an active relay
 	oldest   subhealth.Oldest
+	losses   map[string][]*marks.Loss
 	unread   []string
 
 	queues       subhealth.Queues
@@ -46,6 +48,7 @@ func (c *Cache) readHealth(ctx context.Context, snap *Snapshot) {
 	if snap.Relay.LeaseHolder == "" || !snap.IsCurrent(PostgresServer) {
 		note("relays", storeOnSuccess(&h.noRelay)(subhealth.NoRelayRuns(ctx, m)))
 	}
+	note("restores", storeOnSuccess(&h.losses)(subhealth.ReadLosses(ctx, m)))
 	note("webhook queues", c.readQueues(ctx, snap))
 	h.oldest = subhealth.ReadOldest(ctx, m, snap.Subscriptions, h.oldest)
 	h.natsTime = m.Now()
@@ -106,7 +109,7 @@ func (s *Snapshot) processErrors() (all []lasterror.Report) {
 func (s *Snapshot) HealthFacts(ctx context.Context, t *Tally) *subhealth.Facts {
 	h := &s.health
 	f := &subhealth.Facts{
-		Now: cmp.Or(h.natsTime, time.Now()), NoRelay: h.noRelay, Oldest: h.oldest, Unread: slices.Clip(h.unread), Errors: s.processErrors(),
+		Now: cmp.Or(h.natsTime, time.Now()), NoRelay: h.noRelay, Oldest: h.oldest, Losses: h.losses, Unread: slices.Clip(h.unread), Errors: s.processErrors(),
 		Failures: map[string]subhealth.Failures{},
 		Queues:   subhealth.Queues{Unserved: h.queues.Unserved, ByName: map[string]subhealth.Queue{}}, Endpoints: s.endpointStates(),
 		HideErrors: !access.ActorOf(ctx).May(access.ViewDoctor),

@@ -49,6 +49,8 @@ func runbook(check string) string {
 		return "docs/operating/runbook.md#subscription-lag"
 	case "subscription.passed_over":
 		return "docs/operating/runbook.md#a-tap-passed-over-events"
+	case "subscription.restored":
+		return "docs/operating/runbook.md#a-database-was-restored"
 	case "subscription.gap":
 		return "docs/operating/runbook.md#a-tap-missed-events"
 	default:

@@ -90,7 +90,10 @@ func (e *examination) findUnlistedProcesses(ctx context.Context, list []mesh.Sub
 
 // checkByState names the checks that report a condition by itself. Other checks report failed events, relays, processes,
 // subscribers and endpoints in more detail.
-var checkByState = map[string]string{subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool", subhealth.Missed: "subscription.gap", subhealth.Divided: "subscription.programs"}
+var checkByState = map[string]string{
+	subhealth.Hung: "subscription.hung", subhealth.Starved: "subscription.pool", subhealth.Missed: "subscription.gap",
+	subhealth.Divided: "subscription.programs", subhealth.Restored: "subscription.restored",
+}
 
 // lagStates are those of the conditions that the check subscription.lag reports.
 var lagStates = []string{subhealth.Altered, subhealth.NoProcess, subhealth.Crashing, subhealth.Stalled, subhealth.Paused, subhealth.Behind, subhealth.Unknown}
@@ -113,7 +116,7 @@ func conditionFinding(check, subject string, c subhealth.Condition) Finding {
 	if c.State == subhealth.Divided {
 		f = f.advises(advice.SeveralDatabases)
 	}
-	if c.Outage {
+	if c.Outage || c.State == subhealth.Restored {
 		f.Level = Error
 	}
 	return f

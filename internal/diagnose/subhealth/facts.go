@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/view"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/roster"
@@ -27,6 +28,7 @@ type Facts struct {
 	Oldest      Oldest
 	Endpoints   map[string][]Endpoint
 	Queues      Queues
+	Losses      map[string][]*marks.Loss
 	Emptying    map[string]bool // by consumer: a rebuild waits for an operator to empty the read model
 
 	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers

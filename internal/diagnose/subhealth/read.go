@@ -74,6 +74,10 @@ func Read(ctx context.Context, from Sources, subs []mesh.SubscriptionState) *Fac
 		f.Errors = lasterror.Fold(append(f.Errors, inTable...))
 		return err
 	})
+	read("restores", func() (err error) {
+		f.Losses, err = ReadLosses(ctx, m)
+		return err
+	})
 	read("subscribers", func() error {
 		known, err := topicwatch.ReadMesh(ctx, m)
 		f.SetSubscribers(known)

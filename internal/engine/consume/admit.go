@@ -44,6 +44,9 @@ func (d *delivery) prepare(ctx context.Context) (call bool) {
 		d.finish(ctx, settlement{answer: message.Ack})
 		return false
 	}
+	if d.yieldToRepair(ctx) {
+		return false
+	}
 	d.resetForTap()
 	d.attempt = d.event.LastAttempt + 1
 	return d.admit(ctx)

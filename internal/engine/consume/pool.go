@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -47,6 +48,10 @@ type Pool struct {
 	notices      map[string]chan struct{} // by subscription name; signalled when an operator may have changed it
 
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
+
+	keepers   map[sibling.Database]*markKeeper
+	movedAway sync.Map // has the workKey, without a source, of each consumer that another subscription owns now
+	repairs   atomic.Pointer[repairs]
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -82,6 +87,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	defer pool.flood.Flush()
 	pool.meters.foldEventTypes(subs, pool.cfg.MetricEventTypes)
 	pool.warnOfSmallPools(subs)
+	pool.keepers = pool.newMarkKeepers(subs)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {
@@ -99,6 +105,14 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 		return err
 	}
 
+	var reading sync.WaitGroup
+	defer reading.Wait()
+	readingRepairs, stopReading := pool.bus.UntilClosed(ctx)
+	defer stopReading()
+	if err := pool.followRepairs(readingRepairs, subs, &reading); err != nil || ctx.Err() != nil {
+		return err
+	}
+
 	// Shut down in order: first ctx ends, then the handlers finish, then their outcomes are stored.
 	settling, stopSettling := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopSettling()
@@ -113,8 +127,11 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	refused := make([]error, len(runners))
 	var unstarted atomic.Int64
 	unstarted.Store(int64(len(runners)) + 1) // one for the pool itself, which may have no runner
+	allStarted := make(chan struct{})
+	stopMarks := pool.keepMarks(ctx, allStarted)
 	oneStarted := func() {
 		if unstarted.Add(-1) == 0 {
+			close(allStarted)
 			started()
 		}
 	}
@@ -145,6 +162,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	pool.flush()
 	unlist()
 	announcing.Wait()
+	stopMarks()
 	pool.checkpoint(runners)
 	if err := errors.Join(refused...); err != nil {
 		return err

@@ -10,6 +10,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bus"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/roster"
@@ -33,6 +34,7 @@ type ReadModelMesh struct {
 	Store subscribers.Store
 	Now   func() time.Time
 	Log   zerolog.Logger
+	Marks marks.Store
 	// CheckProcesses returns an error if a process runs the consumer without its read model's guard, or if the
 	// processes could not fill the read model again.
 	CheckProcesses func(context.Context) error
@@ -51,7 +53,7 @@ func (r *runner) syncReadModels(ctx context.Context, reset bool) {
 			continue
 		}
 		check := func(ctx context.Context) error { return r.checkProcesses(ctx, consumer) }
-		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, Log: r.log, CheckProcesses: check}
+		mesh := ReadModelMesh{Store: r.pool.registrar.store, Now: r.bus.Now, Log: r.log, Marks: r.pool.marks(), CheckProcesses: check}
 		err := model.Sync(ctx, mesh)
 		if err == nil && reset {
 			err = model.Reset(ctx, mesh)

@@ -39,6 +39,9 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 		d.r.log.Info().Str("event_id", d.event.ID).Dur("after", time.Since(d.startedAt)).Msg("an abandoned handler has returned")
 	case called:
 		reachFaultPoint("handled")
+		if d.failure == nil {
+			d.noteWork()
+		}
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
 			state = d.r.slots.leaveSlot(handlers)
 		}

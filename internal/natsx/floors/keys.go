@@ -33,6 +33,7 @@ const (
 	QueueGaps   Kind = "queue-gaps."      // the events that such a queue has missed
 	OutboxName  Kind = "outbox-name."     // an outbox's name, by its source id, for users who cannot read mesh-admin
 	Homes       Kind = "homes."           // the databases that have had an adopted source id, by that id
+	Mark        Kind = "mark."            // the copy of a database's mark, by the mark's id
 	Topics      Kind = "topics="          // begins every key of topics
 	TopicReport Kind = Topics + "outbox=" // what an outbox reports about its topics, by its source id
 )
@@ -47,5 +48,6 @@ const (
 	SubscriberIndex = string(Topics) + "index"
 	IdleSubscribers = string(Topics) + "idle"
 	FairQueues      = string(Topics) + "fair"
+	Losses          = string(Topics) + "losses" // of restored databases, with their repairs
 	LastErrors      = string(Topics) + "errors" // of failing processes; relays can write no key without this prefix
 )

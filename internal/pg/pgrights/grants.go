@@ -33,7 +33,7 @@ const (
 		"flow_barrier flow_take_kept flow_wake home publish read_model_run recur schedule topic_copy_id write write_has_control write_header_problems " +
 		"write_header_size write_key_problem write_payload_problem write_quote write_text_problem writer_state"
 	// allTables lacks admin_backup, which holds the hashes of tokens and the encrypted secrets.
-	allTables = "barrier chart_mark chart_minute contract failure flow flow_dropped flow_kept inbox meta outbox outbox_attempt process_error read_model recurring " +
+	allTables = "barrier chart_mark chart_minute contract failure flow flow_dropped flow_kept inbox mark meta outbox outbox_attempt process_error read_model recurring " +
 		"saga saga_relay saga_step scheduled schema_addition schema_version topic topic_event topic_scheduled topic_subscriber"
 )
 

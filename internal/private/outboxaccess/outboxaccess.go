@@ -16,6 +16,10 @@ var Private = sibling.Outbox.(interface {
 	MigrationSource(outbox.Schema) (migrationfile.Source, error)
 	// RefuseReplaced returns [outbox.ErrReplaced] if an adopted copy has replaced the operator's database, if it has one.
 	RefuseReplaced(context.Context, outbox.Operator) error
+	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.
+	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
+	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
+	RepairsSubscribers(metadata map[string]string) bool
 	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
 	// a trace id the one that the transaction's events share.
 	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)

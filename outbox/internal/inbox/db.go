@@ -52,8 +52,8 @@ type DB[Tx any] struct {
 	inbox  atomic.Pointer[string]
 	outage atomic.Pointer[string] // why Postgres is out of reach; nil if it is not
 
-	warnedAt atomic.Pointer[time.Time] // of a database that refuses the handlers
-	wrote    atomic.Bool
+	warnedAt            atomic.Pointer[time.Time] // of a database that refuses the handlers
+	wrote, wroteKeyless atomic.Bool
 }
 
 // Bind gives the subscription its database. Invalid arguments are reported at start, beside the subscription's other
@@ -183,6 +183,7 @@ func (db *DB[Tx]) markRunning(ctx context.Context, tx Transaction[Tx], subscript
 		c.running = tx
 		c.home = db.Home
 		c.wrote = &db.wrote
+		c.wroteKeyless = &db.wroteKeyless
 		c.subscription = subscription
 	}
 }
@@ -238,9 +239,9 @@ type connection[Tx any] struct {
 	err     error
 	turn    chan struct{}
 
-	home         any // of running
-	subscription string
-	wrote        *atomic.Bool
+	home                any // of running
+	subscription        string
+	wrote, wroteKeyless *atomic.Bool
 }
 
 func (c *connection[Tx]) subscriptionOn(home any) string {

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
@@ -47,7 +48,9 @@ func (m *Model) Reset(ctx context.Context, mesh consume.ReadModelMesh) error {
 	}
 	err := m.try(ctx, mesh)
 	switch {
-	case err == nil, errors.Is(err, errNoTurn):
+	case err == nil: // the rebuild brings back what a restore has lost
+		return mesh.Marks.NoteRefill(ctx, marks.Refill{Reader: m.Consumer, To: mesh.Now().UTC()})
+	case errors.Is(err, errNoTurn):
 		return nil
 	case ctx.Err() != nil, bus.Unreachable(err) && !errors.Is(err, errEmptying): // an election in NATS needs no operator
 		return err

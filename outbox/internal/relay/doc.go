@@ -13,7 +13,7 @@
 //	fair_      serves the tenants of a fair consumer in turn
 //	publish_   the publish pipeline: acks, atomic batches, order, held events, retries, duplicates
 //	settle_    writes to the rows: outcomes, dispatching marks, the relay_low watermark
-//	repair_    republishes after NATS or Postgres lost data, or the sequence was reset
+//	repair_    republishes after NATS, Postgres or a subscriber's database lost data, or the sequence was reset
 //	maintain_  trims the stream, purges old data, finishes operators' decisions, moves scheduled events, runs topiclog
 //	metrics_   Prometheus collectors
 //

@@ -78,6 +78,11 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)
+	case sameEvent && p.routes.isFenced(it.event.Consumer, it.streamSeq, raw.Time):
+		// An earlier relay did not mark the row, so the repair has not reopened it. The owner skips that message.
+		it.tracked = store.TrackRedeliver
+		p.s.stats.duplicateOwn.Add(1)
+		return again(own)
 	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.recheckDuplicate(ctx, it)

@@ -19,6 +19,7 @@ type readProgress struct {
 	progress      atomic.Int64 // rows up to this seq were handed to the publisher or need no publish
 	low           atomic.Int64 // every row below this seq is settled, has a tracked_status, or is awaited in seqGaps
 	highestMarked atomic.Int64 // a dispatching row above this seq always has a tracked_status
+	rounds        atomic.Int64 // of the reader's loop
 	seqGaps       seqGaps
 	sweeping      slowlock.Mutex // keeps the sweep from running during a query for late commits
 	passedSeqs    chan int64     // seqs of rows left unpublished, which the sweep gives a tracked_status early
@@ -59,6 +60,7 @@ func (r *reader) read(ctx context.Context) error {
 	gapPacer := queryPacer{maxPause: r.cfg.PollInterval}
 	resting := false
 	for ctx.Err() == nil {
+		r.rounds.Add(1)
 		if err := r.publisher.repeat(ctx); err != nil {
 			return err
 		}

@@ -39,6 +39,8 @@ type dbCheckpoint struct {
 	Stream time.Time         `json:"stream,omitzero"` // creation time of the events stream that Unsure refers to
 	// Recovered is when Unsure was set, by the mesh's clock. Relays before 0.5 leave it out.
 	Recovered time.Time `json:"recovered,omitzero"`
+	// Repairs says that the relay does its part for a restored subscriber. Relays before 0.6 leave it out.
+	Repairs bool `json:"repairs,omitempty"`
 
 	adopted bool   // it is that of a former source id
 	highest uint64 // highest sequence in the map Unsure, to rule out most outcomes quickly
@@ -63,6 +65,12 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 	var m dbCheckpoint
 	err := json.Unmarshal([]byte(metadata[checkpointKey]), &m)
 	return m.Home, err == nil
+}
+
+// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
+func RepairsSubscribers(metadata map[string]string) bool {
+	var m dbCheckpoint
+	return json.Unmarshal([]byte(metadata[checkpointKey]), &m) == nil && m.Repairs
 }
 
 // A recovery delivers events again after the database has lost its latest transactions.
@@ -90,7 +98,7 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	if err != nil {
 		return err
 	}
-	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table, Stream: watcher.streamCreated}
+	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table, Stream: watcher.streamCreated, Repairs: true}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
 		if err != nil {
@@ -154,7 +162,7 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 	log := r.log.With().Str("timeline", here.Timeline).Str("wal", here.WAL).Str("timeline_before", earlier.Database.Timeline).Str("wal_before", earlier.Database.WAL).Logger()
 	switch {
 	case d.lost:
-		log.Warn().Int("events", again).Msg("the database lacks its latest transactions: events whose effect may be lost are delivered again")
+		log.Warn().Int("events", again).Msg("the database lacks its latest transactions: this outbox's events are delivered again; for other outboxes', run `jetmesh recover`")
 	case d.affectsEvents():
 		log.Info().Int("events", again).Msg("Postgres has switched over or restarted: events in flight are delivered again")
 	default:

@@ -27,8 +27,9 @@ type routes struct {
 	missing          map[string]bool   // consumers that have waiting rows and no durable
 	lastSeqAtListing uint64            // the stream's last sequence when the durables were listed
 
-	unowned unownedConsumers
-	pacers  atomic.Pointer[map[string]pacer] // by consumer
+	unowned  unownedConsumers
+	repaired repairedConsumers
+	pacers   atomic.Pointer[map[string]pacer] // by consumer
 }
 
 // An owner is the durable that owns a consumer.
@@ -64,6 +65,9 @@ func (t *routes) accepts(consumer string) bool {
 }
 
 func (t *routes) acceptsLocked(consumer string) bool {
+	if t.repaired.stopped[consumer] {
+		return false
+	}
 	if o := t.owners[consumer]; o != nil {
 		return o.credit > 0 && !t.awaitsHandoverLocked(consumer)
 	}
@@ -89,7 +93,7 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
 	switch {
-	case slices.Contains(t.consumersToRead, consumer):
+	case slices.Contains(t.consumersToRead, consumer), t.repaired.stopped[consumer]:
 		return false
 	case o == nil:
 		if !t.tapped[consumer] {

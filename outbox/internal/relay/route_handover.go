@@ -124,7 +124,7 @@ func (h *handover) openMessages(ctx context.Context, durable string) (owner stri
 	if err != nil {
 		return "", open, err
 	}
-	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitOutcomes(ctx)
+	return d.Subscription, seqRange{max(answered+1, info.State.FirstSeq), info.State.LastSeq}, h.awaitStoredOutcomes(ctx)
 }
 
 // finishedUpTo returns the sequence up to which an owner will run no more handlers for unowned messages. The ack floor
@@ -142,11 +142,11 @@ func (h *handover) finishedUpTo(ctx context.Context, d mesh.Durable, last uint64
 	return d.Delivered, nil
 }
 
-// awaitOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message
+// awaitStoredOutcomes waits until the outcomes that are stored now have been applied. An outcome is stored before its message
 // is acked.
-func (h *handover) awaitOutcomes(ctx context.Context) error {
-	for _, source := range h.sourceIDs() {
-		if err := AwaitOutcomes(ctx, h.m, source); err != nil {
+func (s *session) awaitStoredOutcomes(ctx context.Context) error {
+	for _, source := range s.sourceIDs() {
+		if err := AwaitOutcomes(ctx, s.m, source); err != nil {
 			return err
 		}
 	}

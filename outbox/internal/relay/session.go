@@ -198,6 +198,9 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		return nil, err
 	}
 	topics.log.EndMissedRuns(ctx)
+	if _, err := s.loadRepairs(ctx, routes); err != nil {
+		return nil, err
+	}
 	holds, err := s.openHolds(ctx, routes)
 	if err != nil {
 		return nil, err
@@ -222,6 +225,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 		"decisions":    (&decisionSweeper{session: s, routes: routes}).decisionsLoop,
 		"purge":        (&purger{session: s, handingOver: routes.handingOver}).purgeLoop,
 		"handover":     (&handover{session: s, routes: routes, publisher: publisher}).handoverLoop,
+		"repair":       (&subscriberRepair{session: s, readProgress: front, routes: routes, publisher: publisher}).repairLoop,
 		"commands":     (&commandRestorer{session: s}).commandsLoop,
 		"stranded":     stranded.strandedLoop,
 		"memory":       recovery.checkpointLoop,

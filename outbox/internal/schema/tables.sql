@@ -135,6 +135,14 @@ create table {{schema}}.inbox (
 );
 create index inbox_handled_at on {{schema}}.inbox (handled_at);
 
+-- One row. Handlers raise its counter after their work, and copy it to NATS. So a lower counter here proves a restore.
+create table {{schema}}.mark (
+    id        uuid primary key, -- names the copy in NATS
+    counter   bigint not null default 0,
+    raised_at timestamptz,      -- by the mesh's clock; the database has the effects from before this time
+    home      text not null     -- home() at that time
+) with (fillfactor = 20);
+
 -- The outcome of a saga is decided by the first conditional update of this row: in the business transaction (committed), or by
 -- whoever settles it (aborting).
 create table {{schema}}.saga (

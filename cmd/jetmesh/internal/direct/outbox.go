@@ -75,8 +75,8 @@ func adoptQuestion(a outbox.Adoption) string {
 
 // lostEffects is printed after every adoption, because a restored dump looks like any other logical copy.
 const lostEffects = `If this database is a restored dump, its handlers have lost the effects of other outboxes' events since the dump.
-Nothing sends those again by itself. For a read model, run ` + "`jetmesh topics rebuild NAME --from oldest --reset`" + `.
-For other handlers, run ` + "`jetmesh subs refill NAME --owner --consumer NAME --from TIME`" + ` against each of those outboxes.
+Run ` + "`jetmesh recover`" + ` before its services start. For a handler that is not transactional, run
+` + "`jetmesh subs refill NAME --owner --consumer NAME --from TIME`" + ` against each of those outboxes.
 Before services write, advance your own sequences past the ids that were lost. Otherwise an id is used again, and
 handlers in other databases drop its event as a repeat. Before handlers start, repeat the erasures since the dump.
 `

@@ -30,7 +30,8 @@ the times), to give a new tap the past, or to give a tap the events that it pass
 had their handler (jetmesh doctor prints the command). An ordered subscription gets them after
 newer events: its handler can tell them apart by Delivery.Sequence.
 
-With --owner the consumer's owner gets the events that it has handled, as after a restored backup.
+With --owner the consumer's owner gets the events that it has handled since --from, also those that
+were sent earlier. After a restored backup, jetmesh recover does this for transactional handlers.
 
 A transactional handler ignores those that its inbox knows. If it handled them wrongly,
 --forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,

@@ -1,0 +1,27 @@
+// Package marks notices that a database has lost the effects of its transactional handlers, and stores the repair.
+//
+// # Noticing
+//
+// A database has a mark: a counter and a time, in table mark. A process with transactional handlers raises it after their
+// work, and then copies it to NATS, with the outboxes whose events each consumer has handled. It reads NATS first, and then
+// Postgres. So a lower counter in Postgres proves a restore, and the mark that survived dates it. The process stores a
+// [Loss] for each consumer before it raises the counter again.
+//
+// An equal counter on another server leaves the last seconds in doubt. That raises no alarm, but a repair covers it.
+// The events of the database's own outbox need no repair, since their rows went back too.
+//
+// # Repairing
+//
+// No repair begins by itself: a restore may be deliberate, and sequences and erasures come first.
+//
+//	operator approves ─▶ each relay: stop publishing ─▶ reopen the rows ─▶ report its fence ─▶ publish in seq order
+//	                     an ordered owner: hold that outbox's events ────▶ skip its messages up to the fence
+//
+// Reopened rows are pending in a new generation, and go to their owner alone. The inbox drops those whose effect survived.
+// For an ordered owner the relay also reopens the rows in flight, so that they come after the lost ones.
+//
+// # Copies
+//
+// A dump keeps the mark's id, and takes the copy in NATS over. If its original goes on working, the original takes a new
+// id. A loss found in a copy raises no alarm until the subscription runs there.
+package marks

@@ -1,0 +1,205 @@
+package marks
+
+import (
+	"slices"
+	"time"
+)
+
+// reportRetention is how long doubts, refills and ended repairs are kept.
+const reportRetention = 24 * time.Hour
+
+// A Period is the time whose work a database lacks, by the mesh's clock.
+type Period struct {
+	Since     time.Time `json:"since"`     // the mark that survived
+	Until     time.Time `json:"until"`     // the last mark before the loss; the work went on for seconds at most
+	NoticedAt time.Time `json:"noticedAt"` // later work is in the database
+}
+
+// including extends p back over an earlier period, which may be nil.
+func (p Period) including(earlier *Period) Period {
+	if earlier != nil && earlier.Since.Before(p.Since) {
+		p.Since = earlier.Since
+	}
+	return p
+}
+
+// A Loss is the work of one reader that a database lacks, with its repair.
+type Loss struct {
+	Reader
+	Period
+	Database    string           `json:"database"`          // its mark's id and its identity
+	Counter     int64            `json:"counter,omitempty"` // the last one before the loss; 0 unless the mark went back
+	Parts       map[string]*Part `json:"parts"`             // by source id
+	Returned    bool             `json:"returned,omitempty"`
+	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
+	FormerNames []string         `json:"formerNames,omitempty"` // the database may have its notes under these names
+
+	ApprovedAt time.Time `json:"approvedAt,omitzero"`
+	EndedAt    time.Time `json:"endedAt,omitzero"`
+	Accepted   bool      `json:"accepted,omitempty"`
+}
+
+// A Part is one outbox's share of a loss.
+type Part struct {
+	Proven    bool `json:"proven,omitempty"`    // otherwise only its last seconds are in doubt
+	Overtaken bool `json:"overtaken,omitempty"` // newer events were handled before the lost ones
+	Refilled  bool `json:"refilled,omitempty"`
+	Asked     bool `json:"asked,omitempty"` // its relay is to reopen the rows
+
+	Reopened *Reopened `json:"reopened,omitempty"`
+}
+
+// Reopened is a relay's report.
+type Reopened struct {
+	At     time.Time `json:"at"`
+	Fence  Fence     `json:"fence,omitzero"` // only for an ordered owner
+	Events int       `json:"events"`
+	First  int64     `json:"first,omitempty"` // the range of their seqs
+	Last   int64     `json:"last,omitempty"`
+	Purged bool      `json:"purged,omitempty"` // rows of the period are past their retention
+
+	Waiting   int `json:"waiting,omitempty"`
+	Exhausted int `json:"exhausted,omitempty"`
+}
+
+// A Fence is the last message that the events stream had when a relay reopened its rows.
+type Fence struct {
+	Seq uint64    `json:"seq"`
+	At  time.Time `json:"at"`
+}
+
+// Covers reports whether a message is not beyond the fence. The time tells it from one in a recreated stream.
+func (f Fence) Covers(seq uint64, stored time.Time) bool { return seq <= f.Seq && !stored.After(f.At) }
+
+// Missing reports whether effects from this outbox are still missing, or about to be checked.
+func (p *Part) Missing() bool {
+	if r := p.Reopened; r != nil {
+		return r.Waiting > 0 || r.Purged && !p.Refilled
+	}
+	return p.Asked || p.Proven && !p.Refilled
+}
+
+// Missing reports whether the loss is neither repaired nor accepted.
+func (l *Loss) Missing() bool {
+	for _, p := range l.Parts {
+		if p.Missing() && !l.Accepted {
+			return true
+		}
+	}
+	return false
+}
+
+// Alarming reports whether operators are told of the loss.
+func (l *Loss) Alarming() bool { return l.Returned && l.Missing() }
+
+// Asked returns the part of an outbox whose relay works on the repair, or nil.
+func (l *Loss) Asked(source string) *Part {
+	if p := l.Parts[source]; p != nil && p.Asked && l.EndedAt.IsZero() {
+		return p
+	}
+	return nil
+}
+
+// A Refill says that a reader was sent its events of a period again, by an operator's refill or a reset.
+type Refill struct {
+	Reader  string    `json:"reader"`            // its key
+	Sources []string  `json:"sources,omitempty"` // none stands for all
+	From    time.Time `json:"from,omitzero"`     // it covers the events that were settled after this time
+	To      time.Time `json:"to"`
+	At      time.Time `json:"at"`
+}
+
+func (r *Refill) covers(l *Loss, source string) bool {
+	fromSource := len(r.Sources) == 0 || slices.Contains(r.Sources, source)
+	return r.Reader == l.Key() && fromSource && r.At.After(l.Until) && !r.From.After(l.Since) && !r.To.Before(l.Until)
+}
+
+// Losses is the one document of all losses in a mesh. Refills are kept beside them, because an operator may refill before
+// any process has noticed the loss.
+type Losses struct {
+	List    []*Loss  `json:"losses,omitempty"`
+	Refills []Refill `json:"refills,omitempty"`
+}
+
+// Find returns the latest loss of a reader, or nil.
+func (all *Losses) Find(key string) *Loss {
+	if i := slices.IndexFunc(all.List, func(l *Loss) bool { return l.Key() == key }); i >= 0 {
+		return all.List[i]
+	}
+	return nil
+}
+
+// Add adds the losses that are new. Each replaces its reader's earlier one, and takes over what that still lacks.
+func (all *Losses) Add(found []*Loss) {
+	for _, l := range found {
+		l = l.clone()
+		earlier := all.Find(l.Key())
+		if earlier == nil {
+			all.List = append(all.List, l)
+			continue
+		}
+		if l.Counter > 0 && earlier.Counter == l.Counter && earlier.Database == l.Database && earlier.Until.Equal(l.Until) {
+			continue // another process has noticed it first
+		}
+		if earlier.Missing() {
+			l.include(earlier)
+		}
+		*earlier = *l
+	}
+}
+
+func (l *Loss) clone() *Loss {
+	c := *l
+	c.Parts = map[string]*Part{}
+	for source, p := range l.Parts {
+		c.Parts[source] = new(*p)
+	}
+	return &c
+}
+
+func (l *Loss) include(earlier *Loss) {
+	l.Period = l.including(&earlier.Period)
+	l.Keyless = l.Keyless || earlier.Keyless
+	l.Returned = l.Returned || earlier.Returned
+	l.FormerNames = slices.Concat(l.FormerNames, earlier.FormerNames)
+	for source, p := range earlier.Parts {
+		if p.Missing() {
+			l.Parts[source] = &Part{Proven: true, Overtaken: p.Overtaken}
+		}
+	}
+}
+
+// noteWork notes that readers run on a database, and whether their work has come before that of the repair.
+func (all *Losses) noteWork(database string, work []Work) {
+	for _, w := range work {
+		l := all.Find(w.Key())
+		if l == nil || l.Database != database {
+			continue
+		}
+		l.Returned = true
+		for source, first := range w.First {
+			if p := l.Parts[source]; p != nil && p.Proven && (p.Reopened == nil && p.Missing() || p.Reopened != nil && first <= p.Reopened.Fence.Seq) {
+				p.Overtaken = true
+			}
+		}
+	}
+}
+
+// Settle applies the refills, ends the losses that lack nothing, and drops what is past its retention.
+func (all *Losses) Settle(now time.Time) {
+	for _, l := range all.List {
+		for source, p := range l.Parts {
+			p.Refilled = p.Refilled || slices.ContainsFunc(all.Refills, func(r Refill) bool { return r.covers(l, source) })
+		}
+		if l.Missing() {
+			l.EndedAt = time.Time{}
+		} else if l.EndedAt.IsZero() {
+			l.EndedAt = now
+		}
+	}
+	all.List = slices.DeleteFunc(all.List, func(l *Loss) bool {
+		ended := !l.EndedAt.IsZero() && now.Sub(l.EndedAt) > reportRetention
+		return ended || !l.Returned && now.Sub(l.NoticedAt) > readerRetention
+	})
+	all.Refills = slices.DeleteFunc(all.Refills, func(r Refill) bool { return now.Sub(r.At) > reportRetention })
+}

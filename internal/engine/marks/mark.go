@@ -1,0 +1,335 @@
+package marks
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+)
+
+const (
+	// restingInterval is the time between raises without work. It keeps the mark younger than the outboxes' rows.
+	restingInterval = time.Hour
+	// readerRetention is how long a reader that no process runs is remembered.
+	readerRetention = 90 * 24 * time.Hour
+)
+
+// A Database runs a statement in a transaction of its own, with {{schema}} replaced, and scans its one row.
+type Database interface {
+	QueryRow(ctx context.Context, statement string, args []any, dest ...any) error
+}
+
+// A row is the result of the SQL function read_mark.
+type row struct {
+	ID         string // "" if the table is empty
+	Counter    int64
+	At         time.Time // zero if the database has never had a note or a raise
+	Home, Here string    // the database's identity at the last raise, and now
+	Timeline   string
+	Sources    []string // of the database's own outbox
+}
+
+// A mark is the copy in NATS.
+type mark struct {
+	Counter  int64              `json:"counter"`
+	Began    time.Time          `json:"began"` // the first raise
+	At       time.Time          `json:"at"`
+	Home     string             `json:"home"`
+	Timeline string             `json:"timeline"`
+	Readers  map[string]*reader `json:"readers,omitempty"`
+	Doubt    *Period            `json:"doubt,omitempty"`
+}
+
+// A Reader is a subscription with one of its consumers.
+type Reader struct {
+	Subscription string `json:"subscription"`
+	Consumer     string `json:"consumer"`
+	Tap          bool   `json:"tap,omitempty"`
+	// Types says for each handler's event type, which may be AnyType, whether its effects are in the database.
+	Types map[string]bool `json:"types"`
+}
+
+// Key is the same for all owners that a consumer has had.
+func (r *Reader) Key() string {
+	if r.Tap {
+		return r.Consumer + " " + r.Subscription
+	}
+	return r.Consumer
+}
+
+// A reader's numbers are the counters of the raises that followed what they stand for.
+type reader struct {
+	Reader
+	SeenAt  time.Time        `json:"seenAt"`
+	Worked  map[string]int64 `json:"worked,omitempty"`  // by source id: the last success
+	Keyless int64            `json:"keyless,omitempty"` // its handler wrote an event without a key
+	Renamed map[string]int64 `json:"renamed,omitempty"` // by the subscription's former name
+}
+
+// Work is what a reader has done since the last raise.
+type Work struct {
+	Reader
+	First   map[string]uint64 // by source id: the lowest stream sequence that has succeeded
+	Keyless bool
+}
+
+// A Keeper compares and raises the mark of one database. Only one goroutine may use it.
+type Keeper struct {
+	Store Store
+	DB    Database
+
+	id       string
+	raisedAt time.Time
+}
+
+// A comparison is a database's mark beside its copy.
+type comparison struct {
+	row    row
+	copy   mark   // zero if NATS has none, or if it belongs to another database
+	nextID string // the mark's id after a raise
+}
+
+func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
+	for {
+		c = comparison{}
+		if k.id != "" {
+			if _, _, err := k.Store.bucket.Load(ctx, floors.Mark.Key(k.id), &c.copy); err != nil {
+				return c, err
+			}
+		}
+		var text string
+		if err := k.DB.QueryRow(ctx, `select {{schema}}.read_mark()::text`, nil, &text); err != nil {
+			return c, fmt.Errorf("read the mark: %w", err)
+		}
+		if err := json.Unmarshal([]byte(text), &c.row); err != nil {
+			return c, fmt.Errorf("decode the mark: %w", err)
+		}
+		if c.row.ID == k.id {
+			c.chooseID()
+			return c, nil
+		}
+		k.id = c.row.ID
+	}
+}
+
+// chooseID gives a new id to a database that would share its id with another one in use.
+func (c *comparison) chooseID() {
+	moved := c.row.Home != c.row.Here
+	fromTemplate := moved && c.row.At.IsZero()
+	replaced := !moved && c.copy.Counter > 0 && c.copy.Home != c.row.Here && c.row.Counter <= c.copy.Counter
+	c.nextID = c.row.ID
+	if c.row.ID == "" || fromTemplate || replaced {
+		c.nextID = uuid.NewString()
+	}
+	if fromTemplate {
+		c.copy = mark{}
+	}
+}
+
+func (c *comparison) wentBack() bool { return c.row.Counter < c.copy.Counter }
+
+// changedServer reports whether the last commits before the mark's copy may be missing.
+func (c *comparison) changedServer() bool {
+	return c.copy.Counter > 0 && (c.copy.Timeline != c.row.Timeline || c.copy.Home != c.row.Here)
+}
+
+func (c *comparison) database() string { return c.nextID + "@" + c.row.Here }
+
+// period returns the time that the database has lost, or may have lost.
+func (c *comparison) period(now time.Time) Period {
+	p := Period{Since: c.row.At, Until: c.copy.At, NoticedAt: now}
+	if p.Since.IsZero() {
+		p.Since = c.copy.Began
+	}
+	if c.row.Counter > c.copy.Counter { // another process has raised the mark on the new server
+		p.Since = c.copy.At
+	}
+	return p
+}
+
+// losses returns a loss for each reader that may have handled other outboxes' events in a period. Work after the counter
+// survived is proven to be lost.
+func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
+	for _, key := range slices.Sorted(maps.Keys(c.copy.Readers)) {
+		r := c.copy.Readers[key]
+		if r.SeenAt.Before(p.Since.Add(-2 * restingInterval)) {
+			continue // it had stopped running here before the period
+		}
+		l := &Loss{
+			Reader: r.Reader, Period: p, Database: c.database(), Counter: c.copy.Counter, Parts: map[string]*Part{},
+			Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
+		}
+		for source, counter := range r.Worked {
+			if r.Tap || !slices.Contains(c.row.Sources, source) {
+				l.Parts[source] = &Part{Proven: counter > survived}
+			}
+		}
+		for name, counter := range r.Renamed {
+			if counter > survived {
+				l.FormerNames = append(l.FormerNames, name)
+			}
+		}
+		if len(l.Parts) > 0 {
+			list = append(list, l)
+		}
+	}
+	return list
+}
+
+// Sync compares the mark with its copy, and stores any loss, which it also returns. It then raises the mark, unless there
+// was no work and the last raise is recent. work has an entry for each reader that the process runs on the database.
+func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err error) {
+	c, err := k.compare(ctx)
+	if err != nil {
+		return nil, err
+	}
+	now := k.Store.now().UTC()
+	if c.wentBack() {
+		c.copy.add(work, c.copy.Counter, now) // the process cannot tell on which side of the restore its last work was
+		found = c.losses(c.period(now), c.row.Counter)
+	}
+	_, err = k.Store.Change(ctx, func(all *Losses) {
+		all.Add(found)
+		all.noteWork(c.database(), work)
+	})
+	if err != nil {
+		return nil, err
+	}
+	worked := slices.ContainsFunc(work, func(w Work) bool { return len(w.First) > 0 })
+	if worked || c.wentBack() || c.changedServer() || c.copy.Counter == 0 || now.Sub(k.raisedAt) >= restingInterval {
+		err = k.raise(ctx, &c, work, now)
+	}
+	return found, err
+}
+
+func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time.Time) error {
+	const raise = `select coalesce({{schema}}.raise_mark(nullif($1::text, '')::uuid, $2::text::uuid, $3::text::bigint, $4::text::bigint, $5::text::timestamptz), 0)`
+	var counter int64
+	args := []any{c.row.ID, c.nextID, fmt.Sprint(c.row.Counter), fmt.Sprint(c.copy.Counter), now.Format(time.RFC3339Nano)}
+	if err := k.DB.QueryRow(ctx, raise, args, &counter); err != nil {
+		return fmt.Errorf("raise the mark: %w", err)
+	}
+	if counter == 0 {
+		return fmt.Errorf("raise the mark: %w", kv.ErrConflict)
+	}
+	k.id = c.nextID
+	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, found bool) bool {
+		if !found {
+			m.Began = now
+		}
+		if c.changedServer() && !c.wentBack() {
+			m.Doubt = new(c.period(now).including(m.recentDoubt(now)))
+		}
+		if counter > m.Counter {
+			m.Counter = counter
+			m.At = now
+			m.Home = c.row.Here
+			m.Timeline = c.row.Timeline
+		}
+		m.add(work, counter, now)
+		return true
+	})
+	if err == nil {
+		k.raisedAt = now
+	}
+	return err
+}
+
+// recentDoubt returns the doubt that a repair still covers, or nil.
+func (m *mark) recentDoubt(now time.Time) *Period {
+	if m.Doubt == nil || now.Sub(m.Doubt.NoticedAt) > reportRetention {
+		return nil
+	}
+	return m.Doubt
+}
+
+// add notes the work that came before a counter.
+func (m *mark) add(work []Work, counter int64, now time.Time) {
+	if m.Readers == nil {
+		m.Readers = map[string]*reader{}
+	}
+	for _, w := range work {
+		r := m.Readers[w.Key()]
+		if r == nil {
+			r = &reader{Reader: w.Reader}
+			m.Readers[w.Key()] = r
+		}
+		if r.Subscription != w.Subscription {
+			r.Renamed = raised(r.Renamed, r.Subscription, counter)
+			delete(r.Renamed, w.Subscription)
+		}
+		r.Reader = w.Reader
+		r.SeenAt = now
+		for source := range w.First {
+			r.Worked = raised(r.Worked, source, counter)
+		}
+		if w.Keyless {
+			r.Keyless = max(r.Keyless, counter)
+		}
+	}
+	maps.DeleteFunc(m.Readers, func(_ string, r *reader) bool { return now.Sub(r.SeenAt) > readerRetention })
+}
+
+func raised(counters map[string]int64, key string, counter int64) map[string]int64 {
+	if counters == nil {
+		counters = map[string]int64{}
+	}
+	counters[key] = max(counters[key], counter)
+	return counters
+}
+
+// An Inspection is what a database's mark tells an operator.
+type Inspection struct {
+	Database string   // as in [Loss]
+	Sources  []string // of the database's own outbox
+	Losses   []*Loss  // those that no process has stored yet, and those in doubt
+	Readers  []Reader // those that NATS knows
+	HasCopy  bool     // NATS has a copy of the mark
+}
+
+// Inspect compares the mark with its copy, and changes nothing.
+func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
+	c, err := k.compare(ctx)
+	if err != nil {
+		return Inspection{}, err
+	}
+	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0}
+	for _, r := range c.copy.Readers {
+		in.Readers = append(in.Readers, r.Reader)
+	}
+	now := k.Store.now().UTC()
+	doubt := c.copy.recentDoubt(now)
+	if c.changedServer() {
+		doubt = new(c.period(now).including(doubt))
+	}
+	switch {
+	case c.wentBack():
+		in.Losses = c.losses(c.period(now), c.row.Counter)
+	case doubt != nil:
+		in.Losses = c.losses(*doubt, c.copy.Counter)
+		for _, l := range in.Losses {
+			l.Counter = 0
+		}
+	}
+	return in, nil
+}
+
+// EndDoubt forgets the doubt, once an operator has approved or declined its repair.
+func (k *Keeper) EndDoubt(ctx context.Context) error {
+	if k.id == "" {
+		return nil
+	}
+	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
+		had := m.Doubt != nil
+		m.Doubt = nil
+		return had
+	})
+	return err
+}

@@ -1,0 +1,54 @@
+package marks
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+)
+
+// A Store has the copies of marks and the losses, in the bucket mesh-floors.
+type Store struct {
+	bucket *kv.Bucket
+	now    func() time.Time
+}
+
+// In returns the store in a bucket. now is the mesh's clock.
+func In(bucket *kv.Bucket, now func() time.Time) Store { return Store{bucket, now} }
+
+// Losses reads all losses.
+func (s Store) Losses(ctx context.Context) (all Losses, err error) {
+	_, _, err = s.bucket.Load(ctx, floors.Losses, &all)
+	return all, err
+}
+
+// Change lets fn change the losses, settles them, and stores them if they differ. fn may be called several times.
+func (s Store) Change(ctx context.Context, fn func(*Losses)) (Losses, error) {
+	return kv.Change(ctx, s.bucket, floors.Losses, func(all *Losses, _ bool) bool {
+		before, _ := json.Marshal(all) // storing it would report an error
+		fn(all)
+		all.Settle(s.now().UTC())
+		after, _ := json.Marshal(all)
+		return !bytes.Equal(before, after)
+	})
+}
+
+// NoteRefill stores a refill that has just ended. It replaces those that it includes.
+func (s Store) NoteRefill(ctx context.Context, r Refill) error {
+	r.At = s.now().UTC()
+	_, err := s.Change(ctx, func(all *Losses) {
+		all.Refills = slices.DeleteFunc(all.Refills, func(earlier Refill) bool {
+			return earlier.Reader == r.Reader && slices.Equal(earlier.Sources, r.Sources) && !r.From.After(earlier.From) && !r.To.Before(earlier.To)
+		})
+		all.Refills = append(all.Refills, r)
+		all.Refills = all.Refills[max(0, len(all.Refills)-maxRefills):]
+	})
+	return err
+}
+
+// maxRefills bounds the document if a script refills all the time.
+const maxRefills = 200

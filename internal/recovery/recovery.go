@@ -1,0 +1,269 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// Options are the operator's choices.
+type Options struct {
+	// Since is the time to which the database went back. It is needed only if NATS has no mark that tells.
+	Since time.Time
+}
+
+// A survey is what the mesh knows about one database.
+type survey struct {
+	op     outbox.Operator
+	store  marks.Store
+	keeper marks.Keeper
+
+	mark          marks.Inspection
+	found         []*marks.Loss // not stored yet
+	subscriptions map[string]*mesh.SubscriptionState
+	outboxes      map[string]knownOutbox // by source id
+}
+
+// A knownOutbox has had a relay on the mesh.
+type knownOutbox struct {
+	name    string
+	active  bool
+	repairs bool // its latest relay takes part in repairs
+}
+
+// database implements [marks.Database].
+type database struct {
+	readcommitted.DB
+	schema outbox.Schema
+}
+
+func databaseOf(op outbox.Operator) database {
+	db := database{readcommitted.DB{Pool: op.DB}, op.Schema}
+	if db.schema == "" {
+		db.schema = outbox.DefaultSchema
+	}
+	return db
+}
+
+func (db database) QueryRow(ctx context.Context, statement string, args []any, dest ...any) error {
+	return db.DB.QueryRow(ctx, db.schema.SQL(statement), args...).Scan(dest...)
+}
+
+func newSurvey(op outbox.Operator) *survey {
+	store := marks.In(meshaccess.Engine(op.Mesh).Registry.Checkpoints.Bucket, op.Mesh.Now)
+	return &survey{op: op, store: store, keeper: marks.Keeper{Store: store, DB: databaseOf(op)}}
+}
+
+// Inspect reports what the operator's database has lost, and how far its repair has come. It changes nothing.
+func Inspect(ctx context.Context, op outbox.Operator, opts Options) (Report, error) {
+	s := newSurvey(op)
+	if err := s.read(ctx, opts); err != nil {
+		return Report{}, err
+	}
+	all, err := s.store.Losses(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	s.addFound(&all)
+	all.Settle(op.Mesh.Now())
+	return s.report(&all), nil
+}
+
+// Start approves the repair, which the relays then carry out. It is safe to repeat.
+func Start(ctx context.Context, op outbox.Operator, opts Options) (Report, error) {
+	return decide(ctx, op, opts, func(s *survey, l *marks.Loss) {
+		for _, source := range s.toAsk(l) {
+			l.Parts[source].Asked = true
+			l.Returned = true
+			if l.ApprovedAt.IsZero() {
+				l.ApprovedAt = op.Mesh.Now().UTC()
+			}
+		}
+	})
+}
+
+// Accept ends the database's losses without a repair, or without the rest of one.
+func Accept(ctx context.Context, op outbox.Operator) (Report, error) {
+	return decide(ctx, op, Options{}, func(_ *survey, l *marks.Loss) { l.Accepted = true })
+}
+
+// decide stores the database's losses with an operator's decision on each.
+func decide(ctx context.Context, op outbox.Operator, opts Options, decision func(*survey, *marks.Loss)) (Report, error) {
+	if before, err := Inspect(ctx, op, opts); err != nil || len(before.Subscribers) == 0 {
+		return before, err
+	}
+	s := newSurvey(op)
+	if _, err := s.keeper.Sync(ctx, nil); err != nil {
+		return Report{}, err
+	}
+	if err := s.read(ctx, opts); err != nil {
+		return Report{}, err
+	}
+	if err := s.copyRenamedNotes(ctx); err != nil {
+		return Report{}, err
+	}
+	all, err := s.store.Change(ctx, func(all *marks.Losses) {
+		s.addFound(all)
+		all.Settle(op.Mesh.Now())
+		for _, l := range s.own(all) {
+			decision(s, l)
+		}
+	})
+	if err != nil {
+		return Report{}, err
+	}
+	return s.report(&all), s.keeper.EndDoubt(ctx)
+}
+
+func (s *survey) read(ctx context.Context, opts Options) (err error) {
+	if _, err := s.op.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+		return err
+	}
+	if s.mark, err = s.keeper.Inspect(ctx); err != nil {
+		return err
+	}
+	subs, err := s.op.Mesh.Subscriptions(ctx)
+	if err != nil {
+		return err
+	}
+	s.subscriptions = map[string]*mesh.SubscriptionState{}
+	for i := range subs {
+		if subs[i].Exists() {
+			s.subscriptions[subs[i].Name] = &subs[i]
+		}
+	}
+	if err := s.readOutboxes(ctx); err != nil {
+		return err
+	}
+	s.found = s.mark.Losses
+	if !opts.Since.IsZero() {
+		s.found, err = s.lossesSince(ctx, opts.Since.UTC())
+	}
+	return err
+}
+
+func (s *survey) readOutboxes(ctx context.Context) error {
+	m := s.op.Mesh
+	infos, unanswered, err := natsconn.Of(m.JetStream()).Durables(ctx, m.Names.OutcomesStream())
+	if err != nil {
+		return err
+	}
+	if len(unanswered) > 0 {
+		return &mesh.UnansweredError{Durables: unanswered}
+	}
+	databases := map[string]string{}
+	s.outboxes = map[string]knownOutbox{}
+	for _, info := range infos {
+		if source, ok := strings.CutPrefix(info.Config.Durable, m.Names.OutcomesDurable("")); ok {
+			databases[source] = ""
+			s.outboxes[source] = knownOutbox{active: info.NumWaiting+info.NumAckPending > 0, repairs: outboxaccess.Private.RepairsSubscribers(info.Config.Metadata)}
+		}
+	}
+	reports, _ := subscribers.Open(m.JetStream(), m.Names).Reports(ctx) // they only name outboxes without an admin server
+	for _, r := range reports {
+		databases[r.Source] = r.Database()
+	}
+	for source, name := range outboxname.Lookup(ctx, m.JetStream(), m.Names, databases) {
+		if o, known := s.outboxes[source]; known {
+			o.name = name
+			s.outboxes[source] = o
+		}
+	}
+	return nil
+}
+
+// lossesSince returns a loss for each reader that NATS or the inbox knows, with a part for every outbox.
+func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*marks.Loss, err error) {
+	const query = `
+		select coalesce(json_agg(r), '[]') from (
+			select subscription, consumer, json_object_agg(event_type, true) as types
+			from (select distinct subscription, consumer, event_type from {{schema}}.inbox) i group by 1, 2 order by 1, 2) r`
+	var noted []marks.Reader
+	if err := s.keeper.DB.QueryRow(ctx, query, nil, &noted); err != nil {
+		return nil, fmt.Errorf("read the inbox: %w", err)
+	}
+	now := s.op.Mesh.Now().UTC()
+	for _, r := range slices.Concat(s.mark.Readers, noted) {
+		sub := s.subscriptionOf(&r)
+		if sub == nil {
+			continue
+		}
+		r.Tap = sub.Kind == mesh.KindTap
+		l := &marks.Loss{Reader: r, Period: marks.Period{Since: since, Until: now, NoticedAt: now}, Database: s.mark.Database, Parts: map[string]*marks.Part{}, Returned: true}
+		for source := range s.outboxes {
+			if r.Tap || !slices.Contains(s.mark.Sources, source) {
+				l.Parts[source] = &marks.Part{Proven: true}
+			}
+		}
+		if len(l.Parts) > 0 && !slices.ContainsFunc(losses, func(other *marks.Loss) bool { return other.Key() == r.Key() }) {
+			losses = append(losses, l)
+		}
+	}
+	return losses, nil
+}
+
+// addFound leaves a repair as it is that was approved for the same time.
+func (s *survey) addFound(all *marks.Losses) {
+	all.Add(slices.DeleteFunc(slices.Clone(s.found), func(l *marks.Loss) bool {
+		stored := all.Find(l.Key())
+		return l.Counter == 0 && stored != nil && stored.Database == l.Database && stored.Since.Equal(l.Since) && !stored.ApprovedAt.IsZero()
+	}))
+}
+
+// own returns the database's losses that are not accepted.
+func (s *survey) own(all *marks.Losses) []*marks.Loss {
+	return slices.DeleteFunc(slices.Clone(all.List), func(l *marks.Loss) bool { return l.Database != s.mark.Database || l.Accepted })
+}
+
+// subscriptionOf returns nil if the reader's subscription was removed or renamed, or has lost the consumer.
+func (s *survey) subscriptionOf(r *marks.Reader) *mesh.SubscriptionState {
+	if sub := s.subscriptions[r.Subscription]; sub != nil && slices.Contains(sub.Consumers, r.Consumer) {
+		return sub
+	}
+	return nil
+}
+
+// toAsk returns the source ids whose relays can do their part, and have not been asked. A mere doubt waits for no relay.
+func (s *survey) toAsk(l *marks.Loss) (sources []string) {
+	if l.Tap || s.subscriptionOf(&l.Reader) == nil {
+		return nil
+	}
+	for source, p := range l.Parts {
+		if o := s.outboxes[source]; o.repairs && !p.Asked && !p.Refilled && (p.Proven || o.active) {
+			sources = append(sources, source)
+		}
+	}
+	return sources
+}
+
+// copyRenamedNotes repeats the renames that the database has lost. Otherwise the events whose effect survived would
+// have a second one.
+func (s *survey) copyRenamedNotes(ctx context.Context) error {
+	all, err := s.store.Losses(ctx)
+	if err != nil {
+		return err
+	}
+	for _, l := range s.own(&all) {
+		if !l.Missing() || !l.ApprovedAt.IsZero() {
+			continue
+		}
+		for _, former := range l.FormerNames {
+			if err := outboxaccess.Private.CopyNotes(ctx, s.op, former, l.Subscription, l.Consumer); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,184 @@
+package recovery
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/marks"
+)
+
+// A Report is the state of a database's losses. Those that have ended stay in it for a day.
+type Report struct {
+	Subscribers []Subscriber
+	HasMark     bool // NATS has a copy of the database's mark, so that a loss would be noticed
+}
+
+// A Subscriber is one consumer's loss. Its JSON is that of `jetmesh recover`.
+type Subscriber struct {
+	Subscription string    `json:"subscription"`
+	Consumer     string    `json:"consumer"`
+	State        string    `json:"state"`
+	Since        time.Time `json:"since"`
+	Until        time.Time `json:"until"`
+	Outboxes     []string  `json:"outboxes"`
+	AwaitsRelays []string  `json:"awaitsRelays,omitempty"` // the outboxes that have not reopened their rows yet
+
+	// The counts include the events whose effect has survived, which the inbox drops.
+	SentAgain int `json:"sentAgain"`
+	Handled   int `json:"handled"`
+	Waiting   int `json:"waiting"`
+	Exhausted int `json:"exhausted"`
+
+	OutOfOrder  bool     `json:"outOfOrder,omitempty"`
+	NotRepaired []string `json:"notRepaired,omitempty"` // a sentence for each, with its remedy
+
+	Pulled bool `json:"-"` // a process asks for its events
+}
+
+// The states of a subscriber.
+const (
+	Lost       = "lost"       // the repair needs approval
+	InDoubt    = "in-doubt"   // the same, but nothing is known to be lost
+	Repairing  = "repairing"  // a relay or the subscription has yet to do its part
+	Incomplete = "incomplete" // see NotRepaired
+	Repaired   = "repaired"
+)
+
+func (r Report) any(is func(Subscriber) bool) bool { return slices.ContainsFunc(r.Subscribers, is) }
+
+// Needed reports whether [Start] has something to approve.
+func (r Report) Needed() bool {
+	return r.any(func(s Subscriber) bool { return s.State == Lost || s.State == InDoubt })
+}
+
+// Repairing reports whether an approved repair is under way.
+func (r Report) Repairing() bool {
+	return r.any(func(s Subscriber) bool { return s.State == Repairing })
+}
+
+// Reopened reports whether every relay that was asked has reopened its rows.
+func (r Report) Reopened() bool {
+	return !r.Needed() && !r.any(func(s Subscriber) bool { return len(s.AwaitsRelays) > 0 })
+}
+
+// Complete reports whether all lost effects are back, once and in order.
+func (r Report) Complete() bool {
+	return !r.any(func(s Subscriber) bool { return s.State != Repaired })
+}
+
+// OutOfOrder reports whether an ordered subscription has handled newer events before its lost ones.
+func (r Report) OutOfOrder(subscription string) bool {
+	return r.any(func(s Subscriber) bool { return s.Subscription == subscription && s.OutOfOrder })
+}
+
+func (s *survey) report(all *marks.Losses) Report {
+	r := Report{HasMark: s.mark.HasCopy}
+	for _, l := range s.own(all) {
+		if row, matters := s.describe(l); matters {
+			r.Subscribers = append(r.Subscribers, row)
+		}
+	}
+	slices.SortFunc(r.Subscribers, func(a, b Subscriber) int {
+		return cmp.Or(cmp.Compare(a.Subscription, b.Subscription), cmp.Compare(a.Consumer, b.Consumer))
+	})
+	return r
+}
+
+// describe reports false for a doubt about which nothing can be done.
+func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
+	row = Subscriber{Subscription: l.Subscription, Consumer: l.Consumer, Since: l.Since, Until: l.Until}
+	sub, toAsk := s.subscriptionOf(&l.Reader), s.toAsk(l)
+	ordered := sub != nil && sub.Durable != nil && sub.Durable.Ordered
+	row.Pulled = sub != nil && sub.Durable != nil && sub.Durable.Waiting > 0 && !sub.Durable.Paused
+	proven := false
+	for _, source := range slices.Sorted(maps.Keys(l.Parts)) {
+		p := l.Parts[source]
+		if !p.Proven && !p.Asked && !slices.Contains(toAsk, source) {
+			continue
+		}
+		proven = proven || p.Proven
+		row.OutOfOrder = row.OutOfOrder || ordered && p.Overtaken
+		name := cmp.Or(s.outboxes[source].name, source)
+		row.Outboxes = append(row.Outboxes, name)
+		row.count(p, name)
+		if problem := s.problemOf(l, source, name); problem != "" && !slices.Contains(row.NotRepaired, problem) {
+			row.NotRepaired = append(row.NotRepaired, problem)
+		}
+	}
+	row.addConsequences(l)
+	switch {
+	case len(toAsk) > 0 && proven:
+		row.State = Lost
+	case len(toAsk) > 0:
+		row.State = InDoubt
+	case len(row.AwaitsRelays) > 0 || row.Waiting > 0:
+		row.State = Repairing
+	case len(row.NotRepaired) > 0:
+		row.State = Incomplete
+	default:
+		row.State = Repaired
+	}
+	return row, len(row.Outboxes) > 0
+}
+
+func (row *Subscriber) count(p *marks.Part, outbox string) {
+	r := p.Reopened
+	if r == nil {
+		if p.Asked {
+			row.AwaitsRelays = append(row.AwaitsRelays, outbox)
+		}
+		return
+	}
+	row.SentAgain += r.Events
+	row.Handled += r.Events - r.Waiting - r.Exhausted
+	row.Waiting += r.Waiting
+	row.Exhausted += r.Exhausted
+}
+
+// tapLag is how long before a loss a tap's lost events may have been sent.
+const tapLag = time.Hour
+
+// problemOf says why the events of one outbox do not come back, or returns "".
+func (s *survey) problemOf(l *marks.Loss, source, name string) string {
+	p := l.Parts[source]
+	o, known := s.outboxes[source]
+	refill := func(flag string, from time.Time) string {
+		return fmt.Sprintf("with the database of outbox %s, run `jetmesh subs refill %s %s--consumer %s --from %s`",
+			name, l.Subscription, flag, l.Consumer, from.Add(-time.Minute).Format(time.RFC3339))
+	}
+	switch {
+	case !p.Missing():
+		return ""
+	case p.Reopened != nil && p.Reopened.Purged:
+		return fmt.Sprintf("Outbox %s keeps its rows for less than the lost period, so the effects of its purged events are still missing. "+
+			"Reset a read model; otherwise restore a later backup, or accept the loss.", name)
+	case p.Reopened != nil:
+		return ""
+	case s.subscriptionOf(&l.Reader) == nil:
+		return fmt.Sprintf("It was renamed or removed, or no longer takes %s. Nothing is sent again, because the inbox would not recognise the repeats.", l.Consumer)
+	case !known:
+		return fmt.Sprintf("Outbox %s has left the mesh, so the effects of its events are still missing.", name)
+	case l.Tap:
+		return "It is a tap: " + refill("", l.Since.Add(-tapLag)) + "."
+	case !o.repairs:
+		return fmt.Sprintf("The relay of outbox %s is from before 0.6. Upgrade it and repeat this command, or, %s.", name, refill("--owner ", l.Since))
+	}
+	return ""
+}
+
+// addConsequences names what is wrong even after the events are back.
+func (row *Subscriber) addConsequences(l *marks.Loss) {
+	if row.Exhausted > 0 {
+		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time: see `jetmesh events ls --consumer %s --status exhausted`.", row.Exhausted, l.Consumer))
+	}
+	if row.OutOfOrder {
+		row.NotRepaired = append(row.NotRepaired, "The order is lost: it has handled newer events before the lost ones. Reset a read model; otherwise check the aggregates of that period.")
+	}
+	if l.Keyless {
+		row.NotRepaired = append(row.NotRepaired, "Its handler writes events without an idempotency key, and writes them again for each lost event. "+
+			"Subscribers in other databases apply those twice.")
+	}
+}

@@ -1,0 +1,141 @@
+package recovery
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+
+	"jetmesh/internal/natsx/streamread"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const (
+	vanishedBatch = 1000
+	// MaxListed bounds the vanished events that are listed. All are counted.
+	MaxListed = 100_000
+)
+
+// Vanished lists the events that an outbox has sent, and whose rows it has lost.
+type Vanished struct {
+	// SearchedSince is the time of the oldest message in NATS. Earlier events may have vanished too.
+	SearchedSince time.Time       `json:"searchedSince,omitzero"`
+	Count         int             `json:"count"`
+	Events        []VanishedEvent `json:"events,omitempty"`
+}
+
+// A VanishedEvent is one message. A published event has one for each subscriber.
+type VanishedEvent struct {
+	ID            string    `json:"id"` // the publisher's id of a published event
+	SentAt        time.Time `json:"sentAt"`
+	Type          string    `json:"type"`
+	AggregateType string    `json:"aggregateType"`
+	AggregateID   string    `json:"aggregateId"`
+	Key           string    `json:"idempotencyKey,omitempty"`
+	Consumer      string    `json:"consumer"`
+	// Subscriptions by whether the message was delivered to them. A delivery does not prove a success.
+	DeliveredTo []string `json:"deliveredTo,omitempty"`
+	WaitsFor    []string `json:"waitsFor,omitempty"`
+
+	rowID string
+	seq   uint64
+}
+
+// selectVanished returns the positions of the messages that have no row and no entry in the log, unless the relay may have
+// purged those. A scheduled event that went back to waiting has not vanished.
+const selectVanished = `
+select array(
+	select m.n - 1 from unnest($1::text[]::uuid[], $2::text[]::uuid[], $3::text[], $4::text[], $5::timestamptz[]) with ordinality m (row_id, id, consumer, type, sent_at, n)
+	where coalesce((select true from {{schema}}.outbox where id = m.row_id), (select true from {{schema}}.scheduled where id = m.id),
+		(select true from {{schema}}.topic_event where id = m.id), (select true from {{schema}}.topic_scheduled where id = m.id),
+		m.sent_at <= case when m.id = m.row_id then (select (purged_written ->> m.consumer)::timestamptz from {{schema}}.meta)
+			else (select purged_until + interval '1 minute' from {{schema}}.topic where event_type = m.type) end) is not true
+	order by 1)`
+
+// FindVanished reads the headers of the whole events stream, and looks up the rows of the outbox's own messages.
+func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err error) {
+	db, m := databaseOf(op), op.Mesh
+	var sources []string
+	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}')`
+	if err := db.QueryRow(ctx, usedSources, nil, &sources); err != nil || len(sources) == 0 {
+		return v, err
+	}
+	stream, err := m.Events(ctx)
+	if err != nil {
+		return v, err
+	}
+	subs, err := m.Subscriptions(ctx)
+	if err != nil {
+		return v, err
+	}
+	state := stream.CachedInfo().State
+	if state.Msgs == 0 {
+		return v, nil
+	}
+	v.SearchedSince = state.FirstTime.UTC()
+	messages := streamread.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.Prefix() + ".events.>", HeadersOnly: true, Opened: stream}
+	var batch []VanishedEvent
+	var lookupErr error
+	err = messages.Between(ctx, 1, state.LastSeq+1, func(msg *streamread.Message) bool {
+		if e, own := ownMessage(msg, sources); own {
+			batch = append(batch, e)
+		}
+		if len(batch) == vanishedBatch {
+			lookupErr = v.add(ctx, db, batch, subs)
+			batch = nil
+		}
+		return lookupErr == nil
+	})
+	if err := cmp.Or(lookupErr, err); err != nil {
+		return v, err
+	}
+	return v, v.add(ctx, db, batch, subs)
+}
+
+func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own bool) {
+	e, err := mesh.ParseMessage(msg.Header, nil)
+	id := cmp.Or(e.Headers[mesh.PublishedIDHeader], e.ID)
+	if err != nil || !slices.Contains(sources, e.Source) || uuid.Validate(e.ID) != nil || uuid.Validate(id) != nil {
+		return VanishedEvent{}, false
+	}
+	return VanishedEvent{
+		ID: id, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
+		rowID: e.ID, seq: msg.Seq,
+	}, true
+}
+
+// add adds those of the events that have vanished.
+func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent, subs []mesh.SubscriptionState) error {
+	var rowIDs, ids, consumers, types []string
+	var times []time.Time
+	for _, e := range events {
+		rowIDs = append(rowIDs, e.rowID)
+		ids = append(ids, e.ID)
+		consumers = append(consumers, e.Consumer)
+		types = append(types, e.Type)
+		times = append(times, e.SentAt)
+	}
+	var missing []int64
+	if err := db.QueryRow(ctx, selectVanished, []any{rowIDs, ids, consumers, types, times}, &missing); err != nil {
+		return fmt.Errorf("look up the rows of sent events: %w", err)
+	}
+	v.Count += len(missing)
+	for _, i := range missing[:min(len(missing), MaxListed-len(v.Events))] {
+		e := events[i]
+		for _, sub := range subs {
+			switch {
+			case sub.Durable == nil || !slices.Contains(sub.Consumers, e.Consumer):
+			case e.seq <= sub.Durable.Delivered:
+				e.DeliveredTo = append(e.DeliveredTo, sub.Name)
+			default:
+				e.WaitsFor = append(e.WaitsFor, sub.Name)
+			}
+		}
+		v.Events = append(v.Events, e)
+	}
+	return nil
+}
