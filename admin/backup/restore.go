@@ -5,9 +5,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
@@ -30,6 +32,8 @@ const reasonNoSecrets = "restored without its secrets: give URL, headers and sec
 // Restore restores the documents that NATS has lost, repeats the changes and deletions that a rollback of NATS has
 // undone, and calls report for each. It leaves alone what was written or deleted in NATS since, so it is safe to repeat.
 // A document that cannot be decrypted is restored, without its secrets, only if partial is set.
+//
+// A lost endpoint has also lost its waiting events. The overview names it until an operator replays or declines them.
 func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored)) error {
 	diffs := map[*Kind]*difference{}
 	for _, k := range kinds {
@@ -56,6 +60,9 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 				if d.data != nil {
 					together = []*pendingRestore{state, d}
 				}
+				if err := b.oweReplay(ctx, d); err != nil {
+					return err
+				}
 			}
 			stored, err := b.put(ctx, together)
 			if err != nil {
@@ -67,6 +74,62 @@ func (b *Backup) Restore(ctx context.Context, partial bool, report func(Restored
 		}
 	}
 	return nil
+}
+
+// Preview calls report for each document that [Backup.Restore] would, and changes nothing. A bucket that does not exist
+// has lost all its documents.
+func (b *Backup) Preview(ctx context.Context, partial bool, report func(Restored)) error {
+	withEndpoint := map[string]bool{} // the keys of the states that come back with their endpoint
+	for _, k := range kinds {
+		diff, err := b.diff(ctx, k)
+		if errors.As(err, new(*mesh.TopologyError)) {
+			var copies map[string]*row
+			copies, err = b.rows(ctx, k, k.prefix)
+			diff = &difference{lost: slices.Sorted(maps.Keys(copies))}
+		}
+		if err != nil {
+			return err
+		}
+		for _, key := range diff.lost {
+			if k == State && withEndpoint[key] {
+				continue
+			}
+			d, err := b.loadCopy(ctx, k, key, diff, partial)
+			if err != nil {
+				return err
+			}
+			if k == Endpoint && !d.Deleted {
+				withEndpoint[stateKeyOf(d.ID)] = true
+			}
+			report(d.Restored)
+		}
+	}
+	return nil
+}
+
+// oweReplay stores the replay that an endpoint is owed, if it was lost and is about to be restored. It must run first:
+// a repeated restore would not know that the endpoint was lost.
+func (b *Backup) oweReplay(ctx context.Context, endpoint *pendingRestore) error {
+	if endpoint.data == nil || endpoint.Outdated {
+		return nil
+	}
+	var e endpoints.Endpoint
+	if json.Unmarshal(endpoint.row.document, &e) != nil {
+		return fmt.Errorf("backup: the copy of %s %s cannot be read", Endpoint, endpoint.ID)
+	}
+	state, err := b.row(ctx, State, stateKeyOf(endpoint.ID))
+	if err != nil {
+		return err
+	}
+	var last webhook.State
+	if state != nil {
+		_ = json.Unmarshal(state.document, &last) // an unreadable state gives the default period
+	}
+	return owedreplay.Of(b.cfg.Mesh).Add(ctx, &e, last)
+}
+
+func stateKeyOf(endpoint string) string {
+	return State.prefix + endpoints.SubscriptionOf(endpoint) + "." + endpoints.StateKey
 }
 
 // A pendingRestore is a document that is about to be written back to NATS.
@@ -112,7 +175,7 @@ func (b *Backup) loadCopy(ctx context.Context, k *Kind, key string, diff *differ
 // stateOf returns the state to restore together with an endpoint. If the endpoint lacks its secrets, the state disables
 // it.
 func (b *Backup) stateOf(ctx context.Context, endpoint *pendingRestore, states *difference) (*pendingRestore, error) {
-	key := State.prefix + endpoints.SubscriptionOf(endpoint.ID) + "." + endpoints.StateKey
+	key := stateKeyOf(endpoint.ID)
 	state := &pendingRestore{Restored: Restored{Kind: State}, key: key}
 	if slices.Contains(states.lost, key) {
 		var err error

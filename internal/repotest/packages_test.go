@@ -112,6 +112,7 @@ var packages = []string{
 	"webhook/catalog",
 	"webhook/endpoints",
 	"webhook/fiberhook",
+	"internal/owedreplay",
 
 	// Operations
 	"internal/diagnose/subhealth",
