@@ -25,7 +25,7 @@ const (
 func (s *Handlers) preview(ctx context.Context, doc jobs.Job, selected jobs.Selection) (client.BatchPreview, error) {
 	id, now := uuid.NewString(), s.Mesh.Now().UTC()
 	var first []jobs.Target
-	total, err := s.Jobs.StorePreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection}, func(take func(jobs.Target) error) error {
+	total, err := s.Jobs.StorePreview(ctx, id, jobs.Preview{Kind: doc.Kind, TokenID: doc.TokenID, Outbox: doc.Outbox, Selection: doc.Selection, Period: doc.Period}, func(take func(jobs.Target) error) error {
 		return selected(func(t jobs.Target) error {
 			if len(first) < maxExamined {
 				first = append(first, t)

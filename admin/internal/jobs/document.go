@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/upkeep"
 )
 
@@ -46,6 +47,9 @@ type Job struct {
 	FailingSince  time.Time `json:"failingSince,omitzero"` // since when the current step has been failing
 
 	Erasure *client.Erasure `json:"erasure,omitempty"` // what an erasure erases, and in the end its report
+
+	// Period is what a webhook replay covers. A server of 0.5 drops it, and a replay that is owed then stays so.
+	Period *owedreplay.Period `json:"period,omitempty"`
 }
 
 // Finished reports whether the job has ended, by running to its end or by being cancelled.

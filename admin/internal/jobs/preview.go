@@ -8,6 +8,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 )
 
@@ -19,6 +20,8 @@ type Preview struct {
 	Outbox    string `json:"outbox,omitempty"` // id of the outbox that the preview was made for
 	Selection string `json:"selection,omitempty"`
 	Chunks    int    `json:"chunks"`
+
+	Period *owedreplay.Period `json:"period,omitempty"` // as in [Job]
 }
 
 const (
@@ -56,8 +59,8 @@ func (j *Runner) StorePreview(ctx context.Context, id string, p Preview, selecte
 	return total, err
 }
 
-// PreviewTargets returns a preview's targets, and copies its Selection to doc. The preview must have the same token,
-// kind and outbox as the job.
+// PreviewTargets returns a preview's targets, and copies its Selection and Period to doc. The preview must have the
+// same token, kind and outbox as the job.
 func (j *Runner) PreviewTargets(ctx context.Context, id string, doc *Job, own bucket.OutboxID) (Selection, error) {
 	var p Preview
 	found := uuid.Validate(id) == nil
@@ -74,6 +77,7 @@ func (j *Runner) PreviewTargets(ctx context.Context, id string, doc *Job, own bu
 		return nil, &mesh.FieldError{Field: "preview", Reason: "belongs to another outbox: send it to the admin server that made it, or ask again with dryRun"}
 	}
 	doc.Selection = p.Selection
+	doc.Period = p.Period
 	return func(take func(Target) error) error {
 		for n := range p.Chunks {
 			var chunk Chunk

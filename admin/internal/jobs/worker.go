@@ -180,6 +180,9 @@ func (w *worker) work(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := w.noteReplayMade(ctx); err != nil {
+		return err
+	}
 	err := w.retryUntilDone(ctx, "end", func() error {
 		return w.save(ctx, func(doc *Job) {
 			doc.State = stateDone

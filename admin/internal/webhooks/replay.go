@@ -15,6 +15,7 @@ import (
 	"jetmesh/admin/internal/jobs"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -118,6 +119,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	}
 	withoutCopy := 0
 	if !b.FailedOnly {
+		doc.Period = &owedreplay.Period{Endpoint: e.ID, Since: b.From, Until: to}
 		if withoutCopy, err = hooktaps.CountWithoutCopy(ctx, s.Operator, &e, b.From, to); err != nil {
 			return handler.Out{}, err
 		}

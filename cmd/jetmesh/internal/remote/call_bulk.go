@@ -66,6 +66,18 @@ type batch struct {
 	repeatFlags string // what a repeat of the command needs besides, such as absolute times in place of durations
 
 	leaveOutOvertaken func() // changes both requests; only for replays of events and dead letters
+
+	// startsEmpty starts a job even if nothing matches, because only a job ends a replay that an endpoint is owed.
+	startsEmpty bool
+}
+
+// startIfEmpty starts the job of a preview without records, if the action needs one. It prints nothing.
+func (b *batch) startIfEmpty(ctx context.Context, preview *client.BatchPreview) error {
+	if !b.startsEmpty || preview.Total > 0 || preview.Preview == "" {
+		return nil
+	}
+	_, err := operate.Call(ctx, func(ctx context.Context) (client.Job, error) { return b.start(ctx, "", preview.Preview) })
+	return err
 }
 
 // runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
@@ -95,6 +107,9 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return c.printPreview(k, v, preview)
 		}
 		if preview.Value.Count == 0 {
+			if err := b.startIfEmpty(c.ctx, &preview.Value); err != nil {
+				return err
+			}
 			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete, "try again later"))
 		}
 		if err := c.confirmBatch(batchQuestion(k, v, preview.Value), k, &b, preview.Value.Overtaken); err != nil {

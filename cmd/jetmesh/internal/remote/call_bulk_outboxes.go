@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -72,7 +73,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 	}
 	inEach(func(ctx context.Context, p *outboxPart) error {
 		if p.Preview.Count == 0 {
-			return allRefused(k, v, refusedCount(*p.Preview))
+			return cmp.Or(b.startIfEmpty(ctx, p.Preview), allRefused(k, v, refusedCount(*p.Preview)))
 		}
 		previewID := p.Preview.Preview
 		if keyGiven {

@@ -128,6 +128,7 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 		}
 		return c.runBatch(eventResource, verbReplay, batch{
 			repeatFlags: times,
+			startsEmpty: !failedOnly,
 			preview: func(ctx context.Context) (client.BatchPreview, error) {
 				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
 			},
