@@ -3,6 +3,7 @@ package overview
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -18,7 +19,7 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 		if e.Queued {
 			queue = facts.Of(facts.Queues.Subscription(e.Subscription))
 		}
-		h := snapshot.EndpointState(e).Health(queue, facts.Now)
+		h := snap.EndpointState(e).Health(queue, facts.Now)
 		conditions := slices.DeleteFunc(h.Conditions, func(c subhealth.Condition) bool {
 			return c.Endpoint == "" && c.State != subhealth.Behind && c.State != subhealth.Paused
 		})
@@ -33,6 +34,8 @@ func (s *Handlers) webhookCauses(o *client.Overview, snap *snapshot.Snapshot, fa
 			} else if from.Endpoint == "" {
 				c.ErrorCode = "queue_late"
 				c.Count = e.Waiting
+			} else if from.Replay != "" {
+				c.Command = strings.TrimPrefix(from.Replay, "jetmesh ")
 			}
 			o.Causes = append(o.Causes, c)
 		}

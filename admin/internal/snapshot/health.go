@@ -12,6 +12,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/webhook"
 )
 
@@ -26,6 +27,8 @@ type healthFacts struct {
 	queues       subhealth.Queues
 	queuesReadAt time.Time
 	queuesErr    error
+
+	owedReplays map[string]*owedreplay.Replay // by endpoint id
 }
 
 // queuesInterval is the minimum time between reads of the webhook queues, which take up to 200 payloads.
@@ -50,6 +53,9 @@ func (c *Cache) readHealth(ctx context.Context, snap *Snapshot) {
 	}
 	note("restores", storeOnSuccess(&h.losses)(subhealth.ReadLosses(ctx, m)))
 	note("webhook queues", c.readQueues(ctx, snap))
+	if len(snap.Endpoints) > 0 {
+		note("owed replays", storeOnSuccess(&h.owedReplays)(owedreplay.Of(m).Stored(ctx)))
+	}
 	h.oldest = subhealth.ReadOldest(ctx, m, snap.Subscriptions, h.oldest)
 	h.natsTime = m.Now()
 }
@@ -146,14 +152,14 @@ func (s *Snapshot) endpointStates() map[string][]subhealth.Endpoint {
 	all := map[string][]subhealth.Endpoint{}
 	for i := range s.Endpoints {
 		e := &s.Endpoints[i]
-		all[e.Subscription] = append(all[e.Subscription], EndpointState(e))
+		all[e.Subscription] = append(all[e.Subscription], s.EndpointState(e))
 	}
 	return all
 }
 
 // EndpointState converts an endpoint's state.
-func EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
-	return subhealth.Endpoint{ID: e.Id, State: webhook.State{
+func (s *Snapshot) EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
+	return subhealth.Endpoint{ID: e.Id, Owed: s.health.owedReplays[e.Id], State: webhook.State{
 		Disabled: !e.Enabled, Reason: e.EnabledReason, ChangedBy: e.EnabledChangedBy, ChangedAt: e.EnabledChangedAt, FailingSince: e.FailingSince, PausedUntil: e.PausedUntil,
 		LostSince: e.LostSince, UnorderedSince: e.UnorderedSince,
 	}}

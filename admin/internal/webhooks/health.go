@@ -33,7 +33,7 @@ func (s *Handlers) addHealth(ctx context.Context, list []client.WebhookEndpoint)
 		} else if e.Queued {
 			health = facts.Of(facts.Queues.Subscription(e.Subscription))
 		}
-		e.Health = snapshot.ToAPI(snapshot.EndpointState(e).Health(health, facts.Now))
+		e.Health = snapshot.ToAPI(snap.EndpointState(e).Health(health, facts.Now))
 		if access.TenantOf(ctx) != nil {
 			e.Health.Conditions = nil
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"jetmesh/internal/owedreplay"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -17,19 +18,20 @@ const failingAfter = 5 * time.Minute
 type Endpoint struct {
 	ID string // for an endpoint in a process's settings: <subscription>.<key>
 	webhook.State
+	Owed *owedreplay.Replay // nil if it is owed no replay
 }
 
 // EndpointOf converts a stored state.
 func EndpointOf(k webhook.Known) Endpoint {
 	if id, created := endpoints.IDOf(k.Subscription); created {
-		return Endpoint{id, k.State}
+		return Endpoint{ID: id, State: k.State}
 	}
-	return Endpoint{k.Subscription + "." + k.Endpoint, k.State}
+	return Endpoint{ID: k.Subscription + "." + k.Endpoint, State: k.State}
 }
 
 // Conditions returns what is wrong with the endpoint itself, the worst first.
 func (e Endpoint) Conditions(now time.Time) []Condition {
-	return Health{}.with(append(e.obstacles(now), e.refillReports()...)...).Conditions
+	return Health{}.with(slices.Concat(e.obstacles(now), e.refillReports(), e.OwedReplay())...).Conditions
 }
 
 // obstacles returns why the endpoint's events wait.

@@ -33,6 +33,7 @@ type Condition struct {
 	Unhandled bool           `json:"-"` // events wait for a handler of their type
 	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
+	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 }
 

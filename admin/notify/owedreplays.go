@@ -1,0 +1,23 @@
+package notify
+
+import "jetmesh/internal/diagnose/subhealth"
+
+// owedReplayProblems finds the webhook endpoints that are owed a replay. That does not end by itself, so it is never
+// early.
+func (s *survey) owedReplayProblems(bySubscription map[string][]subhealth.Endpoint) (problems []problem, err error) {
+	for name, list := range bySubscription {
+		for _, c := range list[0].OwedReplay() {
+			created, err := s.endpoints()
+			if err != nil {
+				return nil, err
+			}
+			e := created[name]
+			problems = append(problems, problem{
+				Key: name, Name: "endpoint " + e.Name, ID: "owed-replay", Consumers: e.Consumers,
+				Advice: "replay them, which repeats delivered events too; or decline all owed replays with `jetmesh recover --accept`.\n" + c.Replay,
+				Cause:  Cause{Text: shortLine("It " + c.Evidence + "."), Since: c.Since, Link: s.link(nil, "webhooks", c.Endpoint)},
+			})
+		}
+	}
+	return problems, nil
+}
