@@ -28,12 +28,46 @@ func newTopology(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
+// streamFlags are the replicas and sizes of streams, which `topology apply` and `recover` share.
+type streamFlags struct {
+	t      mesh.Topology
+	hooks  mesh.WebhookStreams
+	queues bool
+	total  int64
+}
+
+func (f *streamFlags) add(cmd *cobra.Command) {
+	settings.RegisterTopology(cmd.Flags(), &f.t)
+	cmd.Flags().Int64Var(&f.total, "total-bytes", 0, "size of all streams together, on one replica (default: each has its default size)")
+	cmd.Flags().BoolVar(&f.queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
+	cmd.Flags().Int64Var(&f.hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
+	cmd.Flags().Int64Var(&f.hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
+	cmd.Flags().Int64Var(&f.hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
+	settings.CommandLineOnly(cmd, "total-bytes")
+}
+
+// check refuses --total-bytes beside another size. otherSizes says whether the command's own flags give one.
+func (f *streamFlags) check(otherSizes bool) error {
+	if f.total != 0 && (otherSizes || f.t.MaxBytes != 0 || f.t.MaxCommandBytes != 0 || f.hooks.QueueBytes != 0 || f.hooks.FailureBytes != 0) {
+		return settings.NewUsageError(errors.New("--total-bytes sets the size of every stream: leave out the other sizes"))
+	}
+	return nil
+}
+
+// resolve returns the settings of the streams, with --total-bytes divided among them.
+func (f *streamFlags) resolve(ctx context.Context, m *mesh.Mesh) (t mesh.Topology, hooks mesh.WebhookStreams, err error) {
+	t, hooks = f.t, f.hooks
+	hooks.NoNewQueues = !f.queues
+	if f.total != 0 {
+		err = divide(ctx, m, f.total, &t, &hooks)
+	}
+	return t, hooks, err
+}
+
 func newTopologyApply(s *settings.Settings) *cobra.Command {
-	var t mesh.Topology
-	var hooks mesh.WebhookStreams
-	var change, queues bool
+	var flags streamFlags
+	var change bool
 	var sizes map[string]int64
-	var total int64
 	cmd := &cobra.Command{
 		Use:   "apply",
 		Short: "Create missing streams and buckets, and check existing ones",
@@ -55,19 +89,18 @@ Relays and handlers only check that the streams exist.`,
 			if len(sizes) > 0 && !change {
 				return settings.NewUsageError(errors.New("--size needs --change"))
 			}
-			if total != 0 && (len(sizes) > 0 || t.MaxBytes != 0 || t.MaxCommandBytes != 0 || hooks.QueueBytes != 0 || hooks.FailureBytes != 0) {
-				return settings.NewUsageError(errors.New("--total-bytes sets the size of every stream: leave out the other sizes"))
+			if err := flags.check(len(sizes) > 0); err != nil {
+				return err
 			}
-			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) (err error) {
-				if !queues && (hooks.QueueBytes != 0 || hooks.QueueDepth != 0) {
+			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
+				if !flags.queues && (flags.hooks.QueueBytes != 0 || flags.hooks.QueueDepth != 0) {
 					if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err == nil && !has {
 						return settings.NewUsageError(errors.New("there are no webhook queues to size: add --webhook-queues"))
 					}
 				}
-				if total != 0 {
-					if err := divide(ctx, m, total, &t, &hooks); err != nil {
-						return err
-					}
+				t, hooks, err := flags.resolve(ctx, m)
+				if err != nil {
+					return err
 				}
 				var states []mesh.StreamState
 				if !change {
@@ -76,7 +109,6 @@ Relays and handlers only check that the streams exist.`,
 					return settings.NewUsageError(err)
 				}
 				if err == nil {
-					hooks.NoNewQueues = !queues
 					var optional []mesh.StreamState
 					optional, err = m.ApplyWebhookStreams(ctx, hooks)
 					states = append(states, optional...)
@@ -98,15 +130,10 @@ Relays and handlers only check that the streams exist.`,
 			})
 		},
 	}
-	settings.RegisterTopology(cmd.Flags(), &t)
-	cmd.Flags().Int64Var(&total, "total-bytes", 0, "size of all streams together, on one replica (default: each has its default size)")
+	flags.add(cmd)
 	cmd.Flags().BoolVar(&change, "change", false, "alter the replicas and sizes of streams that exist")
 	cmd.Flags().StringToInt64Var(&sizes, "size", nil, "with --change: the size of a stream, as `STREAM=BYTES`")
-	cmd.Flags().BoolVar(&queues, "webhook-queues", false, "move webhook endpoints to queues, to have more than 200; cannot be undone, so upgrade all processes first")
-	cmd.Flags().Int64Var(&hooks.QueueBytes, "webhook-queue-bytes", 0, "set the size of all webhook queues together (default 512 MiB)")
-	cmd.Flags().Int64Var(&hooks.QueueDepth, "webhook-queue-depth", 0, "set how many events one endpoint's queue holds (default 10000)")
-	cmd.Flags().Int64Var(&hooks.FailureBytes, "webhook-failure-bytes", 0, "set the size of the log of failed webhook requests (default 128 MiB)")
-	settings.CommandLineOnly(cmd, "change", "size", "total-bytes")
+	settings.CommandLineOnly(cmd, "change", "size")
 	return cmd
 }
 

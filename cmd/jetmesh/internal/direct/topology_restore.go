@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,18 +12,51 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
 
+// restoreFlags are the flags that `topology restore` and `recover` share.
+type restoreFlags struct {
+	key     string
+	partial bool
+}
+
+func (f *restoreFlags) add(cmd *cobra.Command) {
+	settings.RegisterBackupKey(cmd.Flags(), &f.key)
+	cmd.Flags().BoolVar(&f.partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
+	settings.CommandLineOnly(cmd, "without-secrets")
+}
+
+// open returns the copy of tokens, rules and endpoints in the operator's database.
+func (f *restoreFlags) open(cmd *cobra.Command, s *settings.Settings, op outbox.Operator) (*backup.Backup, error) {
+	copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: op.DB}, Schema: op.Schema, Mesh: op.Mesh, Key: f.key, Logger: s.Logger(cmd.ErrOrStderr())})
+	if err != nil {
+		return nil, s.Explain(err)
+	}
+	return copies, nil
+}
+
+// restore brings back what NATS has lost. If it must create the stream of webhook queues, that gets the sizes in hooks.
+func (f *restoreFlags) restore(ctx context.Context, cmd *cobra.Command, s *settings.Settings, op outbox.Operator, hooks mesh.WebhookStreams, report func(backup.Restored)) error {
+	copies, err := f.open(cmd, s, op)
+	if err != nil {
+		return err
+	}
+	err = auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "restoreTopology"}, func() error { return copies.Restore(ctx, f.partial, report) })
+	if err != nil {
+		return err
+	}
+	return restoreQueues(ctx, op.Mesh, hooks)
+}
+
 func newTopologyRestore(s *settings.Settings) *cobra.Command {
-	var key string
-	var partial bool
+	var flags restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore",
 		Short: "Restore tokens, notification rules and webhook endpoints after the loss of a NATS store",
@@ -45,12 +77,9 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			}
 			defer pool.Close()
 			return withMesh(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
-				if err := outboxaccess.Private.RefuseReplaced(ctx, outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)}); err != nil {
+				op := outbox.Operator{DB: pool, Mesh: m, Schema: outbox.Schema(s.Schema)}
+				if err := outboxaccess.Private.RefuseReplaced(ctx, op); err != nil {
 					return toAPIError(err)
-				}
-				copies, err := backup.New(backup.Config{DB: readcommitted.DB{Pool: pool}, Schema: outbox.Schema(s.Schema), Mesh: m, Key: key, Logger: s.Logger(cmd.ErrOrStderr())})
-				if err != nil {
-					return s.Explain(err)
 				}
 				all, failed, restored := 0, 0, map[string]bool{}
 				report := func(r backup.Restored) {
@@ -69,10 +98,7 @@ admin server's --backup-key, which has encrypted the secrets.`,
 						fmt.Fprintf(cmd.OutOrStdout(), "restored %s\n", what)
 					}
 				}
-				err = auditedIfPossible(ctx, cmd, m, client.AuditEntry{Action: "restoreTopology"}, func() error { return copies.Restore(ctx, partial, report) })
-				if err == nil {
-					err = restoreQueues(ctx, m)
-				}
+				err := flags.restore(ctx, cmd, s, op, mesh.WebhookStreams{}, report)
 				if err == nil {
 					err = printReplayCommands(ctx, cmd.OutOrStdout(), m, restored)
 				}
@@ -88,66 +114,42 @@ admin server's --backup-key, which has encrypted the secrets.`,
 			})
 		},
 	}
-	settings.RegisterBackupKey(cmd.Flags(), &key)
-	cmd.Flags().BoolVar(&partial, "without-secrets", false, "also restore entries that cannot be decrypted: disabled, and without their secrets")
-	settings.CommandLineOnly(cmd, "without-secrets")
+	flags.add(cmd)
 	return withReason(cmd)
 }
 
 // restoreQueues creates the webhook queue stream if a restored endpoint uses it. A plain `topology apply` does not
 // create that stream.
-func restoreQueues(ctx context.Context, m *mesh.Mesh) error {
+func restoreQueues(ctx context.Context, m *mesh.Mesh, hooks mesh.WebhookStreams) error {
 	list, err := endpoints.NewRegistry(m).Current(ctx)
 	if err != nil || !slices.ContainsFunc(list, (*endpoints.Endpoint).Queued) {
 		return err
 	}
-	states, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{})
+	if has, err := hookstream.Usable(ctx, m.JetStream(), hookstream.Of(m.Names).Queues()); err != nil || has {
+		return err
+	}
+	states, err := m.ApplyWebhookStreams(ctx, mesh.WebhookStreams{QueueBytes: hooks.QueueBytes, QueueDepth: hooks.QueueDepth})
 	if err == nil && states[0].State == mesh.StreamSkipped {
 		return fmt.Errorf("webhook endpoints need the stream %s, which `jetmesh topology apply --webhook-queues` makes: %s", states[0].Stream, states[0].Note)
 	}
 	return err
 }
 
-// webhookRetryPeriod is roughly how long a webhook is retried by default, and thus the maximum age of a waiting one.
-const webhookRetryPeriod = 24 * time.Hour
-
-// printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints. Endpoints that own a
-// consumer are left out, because the relay republishes their unsettled events.
+// printReplayCommands prints the commands that resend the lost webhooks of the restored endpoints.
 func printReplayCommands(ctx context.Context, out io.Writer, m *mesh.Mesh, restored map[string]bool) error {
-	list, err := endpoints.NewRegistry(m).Current(ctx)
-	list = slices.DeleteFunc(list, func(e *endpoints.Endpoint) bool { return e.Owner || !restored[e.ID] })
-	if err != nil || len(list) == 0 {
+	owed, err := owedreplay.Of(m).List(ctx)
+	owed = slices.DeleteFunc(owed, func(r *owedreplay.Replay) bool { return !restored[r.Endpoint] })
+	if err != nil || len(owed) == 0 {
 		return err
 	}
-	events, err := m.Events(ctx)
-	if err != nil {
-		return err
-	}
-	created := natsconn.FirstCreated(events.CachedInfo())
 	fmt.Fprint(out, `
 The webhooks that were waiting are lost. To send them again from the rows, run these commands.
 They also repeat what was delivered in that time: set --since to when the endpoint last had no
 backlog, if you know it.
 
 `)
-	for _, e := range list {
-		st, err := webhook.NewStates(m).Get(ctx, endpoints.SubscriptionOf(e.ID), endpoints.StateKey)
-		if err != nil {
-			return err
-		}
-		until := created
-		if e.CreatedAt.After(created) { // the stream is from a backup, which does not tell when it was restored
-			until = m.Now()
-		}
-		since := until
-		if st.Disabled && st.ChangedAt.Before(since) {
-			since = st.ChangedAt
-		}
-		since = since.Add(-webhookRetryPeriod)
-		if since.Before(e.CreatedAt) {
-			since = e.CreatedAt
-		}
-		fmt.Fprintf(out, "jetmesh webhooks replay %s --since %s --until %s --all-outboxes\n", e.ID, since.UTC().Format(time.RFC3339), until.Add(time.Second).UTC().Format(time.RFC3339))
+	for _, r := range owed {
+		fmt.Fprintln(out, r.Command())
 	}
 	return nil
 }
