@@ -18,6 +18,16 @@ func Loyalty(box outbox.Client[pgx.Tx]) mesh.Subscription {
 		})
 }
 
+func Invoicing(box outbox.Client[pgx.Tx]) mesh.Subscription {
+	return outbox.Handle(box, OrderPaid.Subscriber("invoices", mesh.FromNow),
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+			e := PrintInvoice.New(d.Data.ID, d.Data)
+			e.IdempotencyKey = "invoice:" + d.Data.ID
+			_, err := box.Write(ctx, tx, e)
+			return err
+		})
+}
+
 // A Mailer sends at most one mail for each key.
 type Mailer interface {
 	Send(ctx context.Context, key, to, text string) error

@@ -172,7 +172,7 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 // addConsequences names what is wrong even after the events are back.
 func (row *Subscriber) addConsequences(l *marks.Loss) {
 	if row.Exhausted > 0 {
-		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time: see `jetmesh events ls --consumer %s --status exhausted`.", row.Exhausted, l.Consumer))
+		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time. Replay or skip them: `jetmesh events ls --consumer %s --status exhausted`.", row.Exhausted, l.Consumer))
 	}
 	if row.OutOfOrder {
 		row.NotRepaired = append(row.NotRepaired, "The order is lost: it has handled newer events before the lost ones. Reset a read model; otherwise check the aggregates of that period.")

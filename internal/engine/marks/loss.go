@@ -74,7 +74,7 @@ func (f Fence) Covers(seq uint64, stored time.Time) bool { return seq <= f.Seq &
 // Missing reports whether effects from this outbox are still missing, or about to be checked.
 func (p *Part) Missing() bool {
 	if r := p.Reopened; r != nil {
-		return r.Waiting > 0 || r.Purged && !p.Refilled
+		return r.Waiting+r.Exhausted > 0 || r.Purged && !p.Refilled
 	}
 	return p.Asked || p.Proven && !p.Refilled
 }

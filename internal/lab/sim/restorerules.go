@@ -185,7 +185,7 @@ func (w *world) checkReport(report recovery.Report) {
 			l.outOfOrder = append(l.outOfOrder, r.name)
 		}
 	}
-	if !report.Complete() {
+	if !hasEnded(report) {
 		return
 	}
 	for _, l := range open {
@@ -203,6 +203,14 @@ func (w *world) checkReport(report recovery.Report) {
 			s.end()
 		}
 	}
+}
+
+// hasEnded reports whether a repair is complete, or lacks only the order, which nothing brings back.
+func hasEnded(report recovery.Report) bool {
+	return !slices.ContainsFunc(report.Subscribers, func(s recovery.Subscriber) bool {
+		lacksOnlyOrder := s.State == recovery.Incomplete && s.OutOfOrder && len(s.NotRepaired) == 1
+		return s.State != recovery.Repaired && !lacksOnlyOrder
+	})
 }
 
 // watchRecovery checks a report while a repair is under way. Before recover it asks for none, so that the handlers must

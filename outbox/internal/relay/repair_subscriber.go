@@ -103,7 +103,7 @@ func (r *subscriberRepair) repairLoop(ctx context.Context) error {
 			r.log.Debug().Err(err).Msg("cannot read the repairs of restored databases")
 		}
 		pause = repairPollInterval
-		parts = slices.DeleteFunc(parts, func(p repairPart) bool { return p.report != nil && p.report.Waiting == 0 })
+		parts = slices.DeleteFunc(parts, func(p repairPart) bool { return p.report != nil && p.report.Waiting+p.report.Exhausted == 0 })
 		if len(parts) == 0 {
 			r.health.tasks.Note("repair", nil)
 			continue
@@ -115,7 +115,7 @@ func (r *subscriberRepair) repairLoop(ctx context.Context) error {
 			r.logFault(zerolog.WarnLevel, err).Msg("cannot send events again to a restored subscriber, retrying")
 		case slices.ContainsFunc(parts, func(p repairPart) bool { return p.report == nil }):
 			pause = 0
-		default:
+		case slices.ContainsFunc(parts, func(p repairPart) bool { return p.report.Waiting > 0 }):
 			pause = max(repairStepInterval, 10*time.Since(began))
 		}
 	}

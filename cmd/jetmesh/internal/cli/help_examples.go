@@ -12,6 +12,8 @@ jetmesh serve --roles admin --admin-listen 127.0.0.1:8080`,
 jetmesh overview --outbox billing`,
 	"doctor": `jetmesh doctor
 jetmesh doctor -o json`,
+	"recover": `jetmesh recover --dry-run
+jetmesh recover --database-url postgres://owner@localhost/billing`,
 	"trace": `jetmesh trace O-3
 jetmesh trace O-3 --tree`,
 	"events ls": `jetmesh events ls --consumer mail --status exhausted --since 24h

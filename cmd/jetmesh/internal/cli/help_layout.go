@@ -18,7 +18,7 @@ var jobs = []struct{ title, commands string }{
 	{"Commands for events:", "events dead published scheduled recurring jobs erase"},
 	{"Commands for subscribers and partners:", "subs topics webhooks contracts rules"},
 	{"Commands for sagas and flows:", "sagas commands"},
-	{"Commands for rare occasions:", "outbox bench version completion help"},
+	{"Commands for rare occasions:", "recover outbox bench version completion help"},
 }
 
 // isConnectionFlag reports whether a flag is explained in `jetmesh help connection`, rather than with each command.
@@ -34,8 +34,8 @@ func layOutHelp(root *cobra.Command) {
 		Long: `Most commands for operators call the admin server, and need its URL and a token:
 
 ` + flagLines(func(*pflag.Flag) bool { return true }, admin) + `
-dev, serve, migrate, topology, token, doctor, support, erase, topics, outbox and most subs commands connect to Postgres
-and NATS themselves. All commands take these flags:
+dev, serve, migrate, topology, token, doctor, support, erase, topics, outbox, recover and most subs commands
+connect to Postgres and NATS themselves. All commands take these flags:
 
 ` + flagLines(func(*pflag.Flag) bool { return true }, root.PersistentFlags()) + `
 Each flag may be given as a variable instead (JETMESH_MAX_LAG for --max-lag), or in the YAML file that --config names,

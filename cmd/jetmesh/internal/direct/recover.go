@@ -2,51 +2,291 @@ package direct
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/spf13/cobra"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/recovery"
+	"jetmesh/internal/retry"
 	"jetmesh/outbox"
 )
 
+// A recoverCall is one run of `jetmesh recover`.
+type recoverCall struct {
+	s     *settings.Settings
+	cmd   *cobra.Command
+	op    outbox.Operator
+	store storeRecovery
+	opts  recovery.Options
+
+	yes, dryRun, accept bool
+	patience            time.Duration
+
+	adoption outbox.Adoption
+	report   recovery.Report
+	result   recoverResult
+}
+
+// A recoverResult is what -o json prints.
+type recoverResult struct {
+	Complete       bool                  `json:"complete"`
+	DryRun         bool                  `json:"dryRun,omitempty"`
+	IsCopy         bool                  `json:"needsAdoption,omitempty"`
+	Adopted        bool                  `json:"adopted,omitempty"`
+	CreatedStreams []string              `json:"createdStreams,omitempty"`
+	Store          storeState            `json:"natsStore,omitzero"`
+	Subscribers    []recovery.Subscriber `json:"subscribers"`
+	Vanished       recovery.Vanished     `json:"vanished"`
+}
+
 func newRecover(s *settings.Settings) *cobra.Command {
-	var store storeRecovery
-	var yes, dryRun, accept bool
-	cmd := &cobra.Command{Use: "recover", Short: "Repair the mesh after the loss of a NATS store", Args: settings.CheckArgs(cobra.NoArgs),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+	c := &recoverCall{s: s}
+	var since string
+	cmd := &cobra.Command{Use: "recover", Short: "Put the mesh right after a restored database or a lost NATS store", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `Put the mesh right after a restored database or a lost NATS store.
+
+Run it with the URL of the restored database, as the schema's owner, and that of NATS, as admin.
+Run it before the database's services start, so that ordered subscribers keep their order. It
+prints what it found, asks, and then does what is needed:
+
+  - It adopts a restored dump.
+  - It has the relays of the other outboxes send the events again whose effects the database's
+    transactional handlers have lost. They go on if this command is interrupted.
+  - It lists the events that this database had sent, and no longer has.
+  - It creates lost streams, and restores tokens, notification rules and webhook endpoints.
+
+It is safe to repeat, and does nothing on a healthy mesh.
+
+Exit codes: 0 nothing is left to repair, 6 events still wait or something cannot be repaired.
+A dry run exits with 0.`,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			c.cmd = cmd
+			if c.opts.Since, err = parseTime("--since", since, time.Time{}); err != nil {
+				return err
+			}
+			if err := c.checkFlags(); err != nil {
+				return err
+			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
-				if accept && !dryRun {
-					declined, err := declineReplays(ctx, op.Mesh)
-					fmt.Fprintf(cmd.OutOrStdout(), "declined %d replays\n", declined)
-					return err
-				}
-				st, err := store.inspect(ctx, cmd, s, op)
-				if err == nil && st.needsRepair() && !dryRun {
-					if !yes {
-						if err := confirm(cmd, "Create the streams, and restore the entries?"); err != nil {
-							return err
-						}
-					}
-					st, err = store.repair(ctx, cmd, s, op)
-				}
-				if err != nil {
-					return err
-				}
-				if err := settings.PrintJSON(cmd.OutOrStdout(), st); err != nil {
-					return err
-				}
-				if !dryRun && len(st.NotRestored)+len(st.OwedReplays) > 0 {
-					return operate.Partial("the repair is not complete")
-				}
-				return nil
+				c.op = op
+				return c.run(ctx)
 			})
 		}}
-	store.addFlags(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "show what is missing; change nothing")
-	cmd.Flags().BoolVar(&accept, "accept", false, "decline the owed webhook replays")
-	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept")
+	flags := cmd.Flags()
+	flags.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "show what was found, and change nothing")
+	flags.BoolVar(&c.accept, "accept", false, "end the alarms without a repair, and decline the webhook replays that are owed")
+	flags.StringVar(&since, "since", "", "time to which the database went back, if NATS has lost its data too: 2026-01-31T08:00:00Z, or how long ago, like 2h")
+	flags.DurationVar(&c.patience, "wait", 30*time.Second, "how long to wait for a repair that makes no progress")
+	s.Admin.Output.Register(cmd)
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept", "since", "wait")
+	c.store.addFlags(cmd)
 	return withReason(cmd)
+}
+
+func (c *recoverCall) checkFlags() error {
+	switch {
+	case c.accept && (c.dryRun || !c.opts.Since.IsZero()):
+		return settings.NewUsageError(errors.New("--accept repairs nothing: leave out --dry-run and --since"))
+	case c.opts.Since.After(time.Now()):
+		return settings.NewUsageError(errors.New("--since is in the future: give the time of the backup"))
+	}
+	return nil
+}
+
+func (c *recoverCall) run(ctx context.Context) error {
+	if err := c.inspect(ctx); err != nil {
+		return err
+	}
+	needed := c.result.IsCopy || c.result.Store.needsRepair() || c.report.Needed()
+	switch {
+	case c.accept:
+		return c.acceptLosses(ctx)
+	case needed && !c.dryRun:
+		if err := c.repair(ctx); err != nil {
+			return err
+		}
+	}
+	if !c.dryRun {
+		if err := c.awaitRepair(ctx); err != nil {
+			return err
+		}
+	}
+	return c.finish()
+}
+
+func (c *recoverCall) inspect(ctx context.Context) (err error) {
+	err = c.op.DB.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return c.op.Schema.ValidateMigrations(ctx, conn.Conn()) })
+	if err != nil {
+		return err
+	}
+	if err := c.op.Schema.RefuseCopy(ctx, c.op.DB); errors.Is(err, outbox.ErrCopy) {
+		c.result.IsCopy = true
+	} else if err != nil {
+		return err
+	}
+	if c.result.IsCopy && !c.accept {
+		if c.adoption, err = c.op.Adoption(ctx); err != nil {
+			return err
+		}
+	}
+	c.result.Store, err = c.store.inspect(ctx, c.cmd, c.s, c.op)
+	if err != nil || len(c.result.Store.MissingStreams) > 0 {
+		return err
+	}
+	return c.inspectDatabase(ctx)
+}
+
+func (c *recoverCall) inspectDatabase(ctx context.Context) (err error) {
+	if c.report, err = recovery.Inspect(ctx, c.op, c.opts); err != nil {
+		return err
+	}
+	c.result.Vanished, err = recovery.FindVanished(ctx, c.op)
+	return err
+}
+
+func (c *recoverCall) repair(ctx context.Context) error {
+	c.printPlan(c.cmd.ErrOrStderr())
+	question := "Repair this?"
+	if c.result.IsCopy {
+		question = "Is the original permanently gone, with its relay and its writers? Then adopt this copy, and repair it?"
+	}
+	if !c.yes {
+		if err := confirm(c.cmd, question); err != nil {
+			return err
+		}
+	}
+	if err := c.adopt(ctx); err != nil {
+		return err
+	}
+	if before := c.result.Store; before.needsRepair() {
+		var err error
+		if c.result.Store, err = c.store.repair(ctx, c.cmd, c.s, c.op); err != nil {
+			return err
+		}
+		if len(before.MissingStreams) > 0 {
+			c.result.CreatedStreams = before.MissingStreams
+			if err := c.inspectDatabase(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	if !c.report.Needed() {
+		return nil
+	}
+	return auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("recoverDatabase"), func() (err error) {
+		c.report, err = recovery.Start(ctx, c.op, c.opts)
+		return err
+	})
+}
+
+func (c *recoverCall) auditEntry(action string) client.AuditEntry {
+	return client.AuditEntry{Action: action, Target: c.op.DB.Config().ConnConfig.Database + "." + string(c.op.Schema)}
+}
+
+func (c *recoverCall) adopt(ctx context.Context) error {
+	if !c.result.IsCopy {
+		return nil
+	}
+	err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, client.AuditEntry{Action: "adoptOutbox", Target: c.adoption.Source}, func() error {
+		if c.adoption.Needed() {
+			return c.op.Adopt(ctx, c.adoption)
+		}
+		_, err := c.op.Schema.AdoptCopy(ctx, c.op.DB) // only a saga relay has run on the original
+		return err
+	})
+	c.result.IsCopy = err != nil
+	c.result.Adopted = err == nil
+	return err
+}
+
+// unservedPatience is how long the command waits for a subscription that no process asks for.
+const unservedPatience = 3 * time.Second
+
+// awaitRepair shows the progress until the repair ends or stands still.
+func (c *recoverCall) awaitRepair(ctx context.Context) (err error) {
+	shown, movedAt, pulledAt := "", time.Now(), time.Now()
+	for c.report.Repairing() {
+		if line := progressOf(c.report); line != shown {
+			fmt.Fprintln(c.cmd.ErrOrStderr(), line)
+			shown = line
+			movedAt = time.Now()
+			pulledAt = movedAt
+		}
+		if !c.report.Reopened() || isPulled(c.report) {
+			pulledAt = time.Now()
+		}
+		if time.Since(movedAt) >= c.patience || time.Since(pulledAt) >= unservedPatience {
+			return nil
+		}
+		if err := retry.Sleep(ctx, 500*time.Millisecond); err != nil {
+			return fmt.Errorf("the relays go on with the repair; run this command again to see it end: %w", err)
+		}
+		if c.report, err = recovery.Inspect(ctx, c.op, recovery.Options{}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func isPulled(r recovery.Report) bool {
+	return slices.ContainsFunc(r.Subscribers, func(s recovery.Subscriber) bool { return s.Waiting > 0 && s.Pulled })
+}
+
+func (c *recoverCall) acceptLosses(ctx context.Context) error {
+	losses, replays := len(c.report.Subscribers), len(c.result.Store.OwedReplays)
+	if losses+replays > 0 && !c.yes {
+		c.printFindings(c.cmd.ErrOrStderr())
+		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Accept that?"); err != nil {
+			return err
+		}
+	}
+	if losses+replays > 0 {
+		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("acceptLoss"), func() error {
+			if _, err := declineReplays(ctx, c.op.Mesh); err != nil {
+				return err
+			}
+			_, err := recovery.Accept(ctx, c.op)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if c.s.Admin.Output == "json" {
+		return settings.PrintJSON(c.cmd.OutOrStdout(), map[string]int{"accepted": losses, "declinedReplays": replays})
+	}
+	_, err := fmt.Fprintf(c.cmd.OutOrStdout(), "accepted the losses of %s, and declined %s\n",
+		operate.Count(losses, "subscriber", "subscribers"), operate.Count(replays, "webhook replay", "webhook replays"))
+	return err
+}
+
+// finish prints the result, and returns an error unless the repair is complete.
+func (c *recoverCall) finish() error {
+	r := &c.result
+	r.DryRun = c.dryRun
+	r.Subscribers = append([]recovery.Subscriber{}, c.report.Subscribers...)
+	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
+	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && r.Vanished.Count == 0
+	if c.s.Admin.Output == "json" {
+		if err := settings.PrintJSON(c.cmd.OutOrStdout(), r); err != nil {
+			return err
+		}
+	} else {
+		c.printResult(c.cmd.OutOrStdout())
+	}
+	switch {
+	case r.Complete || c.dryRun:
+		return nil
+	case c.report.Repairing():
+		return operate.Partial("the repair has not ended yet")
+	}
+	return operate.Partial("not everything can be repaired")
 }

@@ -1,0 +1,174 @@
+package direct
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/recovery"
+)
+
+// maxPrintedVanished bounds the vanished events in the text. The JSON has more.
+const maxPrintedVanished = 20
+
+// say prints a paragraph, wrapped on a terminal.
+func say(w io.Writer, format string, args ...any) {
+	fmt.Fprintln(w, operate.Wrap(operate.Printable(fmt.Sprintf(format, args...)), 2, operate.Width(w)))
+}
+
+// printPlan says what a repair will do.
+func (c *recoverCall) printPlan(w io.Writer) {
+	if c.result.IsCopy {
+		say(w, "This database is a copy. It will take the place of its original.")
+	}
+	if streams := c.result.Store.MissingStreams; len(streams) > 0 {
+		say(w, "NATS lacks %s, which will be created.", operate.Count(len(streams), "stream", "streams"))
+	}
+	if n := c.result.Store.Entries; n > 0 {
+		say(w, "NATS lacks %s, which will be restored from this database.", operate.Count(n, "token, rule or endpoint", "tokens, rules and endpoints"))
+	}
+	if !c.report.Needed() {
+		return
+	}
+	if slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return s.State == recovery.Lost }) {
+		say(w, "This database went back in time, and has lost effects of other outboxes' events.")
+	} else {
+		say(w, "This database has changed servers. Nothing is known to be lost, but a failover can lose the last seconds.")
+	}
+	say(w, "The relays will send these subscribers their events again. The inbox drops those whose effect has survived.")
+	t := operate.NewTable(w, "SUBSCRIBER", "STATE", "FROM", "UNTIL", "OUTBOXES")
+	for _, s := range c.report.Subscribers {
+		t.Row(nameOf(s), s.State, operate.Time(s.Since), operate.Time(s.Until), strings.Join(s.Outboxes, ", "))
+	}
+	_ = t.Flush()
+	if !c.dryRun {
+		c.printNotRepaired(w)
+	}
+}
+
+func nameOf(s recovery.Subscriber) string {
+	if s.Subscription == s.Consumer {
+		return s.Subscription
+	}
+	return s.Subscription + " (" + s.Consumer + ")"
+}
+
+func progressOf(r recovery.Report) string {
+	var relays []string
+	handled, all := 0, 0
+	for _, s := range r.Subscribers {
+		relays = append(relays, s.AwaitsRelays...)
+		handled += s.Handled
+		all += s.SentAgain
+	}
+	if len(relays) > 0 {
+		return operate.Printable("waiting for the relay of " + strings.Join(slices.Compact(slices.Sorted(slices.Values(relays))), ", "))
+	}
+	return fmt.Sprintf("%s of %s handled", operate.Number(handled), operate.Count(all, "event", "events"))
+}
+
+func (c *recoverCall) printResult(w io.Writer) {
+	r := &c.result
+	if c.dryRun {
+		c.printPlan(w)
+	}
+	if r.Adopted {
+		say(w, "This database has taken the place of its original.")
+	}
+	if n := len(r.CreatedStreams); n > 0 {
+		say(w, "Created %s. The relays send the unsettled events again.", operate.Count(n, "stream", "streams"))
+	}
+	if n := r.Store.Restored; n > 0 {
+		say(w, "Restored %s.", operate.Count(n, "token, rule or endpoint", "tokens, rules and endpoints"))
+	}
+	c.printFindings(w)
+	c.printNextSteps(w)
+	changed := r.Adopted || len(r.CreatedStreams)+r.Store.Restored+len(r.Subscribers) > 0
+	switch {
+	case r.Complete && changed:
+		say(w, "The repair is complete.")
+	case r.Complete:
+		say(w, "Nothing to repair.")
+	case c.dryRun:
+		say(w, "This was a dry run: nothing was changed.")
+	}
+	if !c.report.HasMark && c.opts.Since.IsZero() && len(r.Subscribers) == 0 {
+		say(w, "NATS has no record of this database's transactional handlers. If it has some, and was restored, give --since.")
+	}
+}
+
+// printFindings prints the counts, and all that no repair brings back.
+func (c *recoverCall) printFindings(w io.Writer) {
+	if len(c.report.Subscribers) > 0 && !(c.dryRun && c.report.Needed()) {
+		t := operate.NewTable(w, "SUBSCRIBER", "STATE", "SENT AGAIN", "HANDLED", "WAITING", "EXHAUSTED")
+		for _, s := range c.report.Subscribers {
+			t.Row(nameOf(s), s.State, s.SentAgain, s.Handled, s.Waiting, s.Exhausted)
+		}
+		_ = t.Flush()
+	}
+	c.printNotRepaired(w)
+	printVanished(w, c.result.Vanished)
+	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
+		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
+			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --accept.")
+		for _, r := range replays {
+			fmt.Fprintln(w, r.Command)
+		}
+	}
+}
+
+func (c *recoverCall) printNotRepaired(w io.Writer) {
+	lines := slices.Clone(c.result.Store.NotRestored)
+	for _, s := range c.report.Subscribers {
+		for _, problem := range s.NotRepaired {
+			lines = append(lines, nameOf(s)+": "+problem)
+		}
+	}
+	if len(lines) > 0 {
+		say(w, "This command cannot repair the following. Once you have dealt with it, give --accept.")
+	}
+	for _, line := range lines {
+		say(w, "- %s", line)
+	}
+}
+
+func printVanished(w io.Writer, v recovery.Vanished) {
+	if v.Count == 0 {
+		return
+	}
+	say(w, "This database has lost events that it had sent, but their subscribers keep the effects. NATS has %s of them, and nothing from before %s.",
+		operate.Count(v.Count, "message", "messages"), operate.Time(v.SearchedSince))
+	t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
+	for _, e := range v.Events[:min(len(v.Events), maxPrintedVanished)] {
+		t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, strings.Join(e.DeliveredTo, ", "), strings.Join(e.WaitsFor, ", "))
+	}
+	_ = t.Flush()
+	if v.Count > maxPrintedVanished {
+		say(w, "With -o json, it lists up to %s. Save that list before NATS trims the messages.", operate.Number(recovery.MaxListed))
+	}
+	say(w, "Before services write, advance your sequences past these ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")
+}
+
+func (c *recoverCall) printNextSteps(w io.Writer) {
+	var relays, unserved []string
+	for _, s := range c.report.Subscribers {
+		relays = append(relays, s.AwaitsRelays...)
+		if s.Waiting > 0 && !s.Pulled {
+			unserved = append(unserved, s.Subscription)
+		}
+	}
+	list := func(names []string) string {
+		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+	}
+	if len(relays) > 0 {
+		say(w, "No relay has answered for %s. Start it; ordered subscribers hold its events until then.", list(relays))
+	}
+	if len(unserved) > 0 {
+		say(w, "Start or resume %s now. The lost events come first.", list(unserved))
+	}
+	if c.report.Repairing() {
+		say(w, "The repair goes on by itself. Run this command again to see it end.")
+	}
+}
