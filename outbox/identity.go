@@ -39,7 +39,8 @@ func (s Schema) Sources(ctx context.Context, db Querier) (Sources, error) {
 	return Sources(stored.Sources()), nil
 }
 
-// ErrCopy is returned by an event relay or a saga relay that starts in a copy of a database.
+// ErrCopy is returned by an event relay or a saga relay that starts in a copy of a database. A relay that was already
+// running waits for the copy's adoption instead.
 var ErrCopy = errors.New("outbox: this database is a copy, whose waiting events, commands and sagas belong to its original:\n" +
 	"  - if it replaces the original, as after pg_upgrade or a restore, run `jetmesh outbox adopt`;\n" +
 	"  - if it is a clone for tests, run `jetmesh outbox detach`, which drops that work;\n" +

@@ -169,6 +169,9 @@ func NewRelay(db *pgxpool.Pool, m *mesh.Mesh, cfg RelayConfig) (*Relay, error) {
 // It retries after failures of Postgres and NATS. It returns an error only if an operator is needed: for a schema of
 // another version, [ErrCopy], [ErrReplaced], a mismatched topology, or a closed NATS
 // connection. If its NATS user lacks a permission, it logs an error and retries, without counting an attempt against any row.
+//
+// Only a relay that starts on a copy returns ErrCopy. If a copy takes the database's place later, as in a blue/green
+// upgrade, the relay reports that, waits for [Operator.Adopt], and then goes on.
 func (r *Relay) Run(ctx context.Context) error { return r.engine.Run(ctx) }
 
 // Ready is for readiness probes, and contacts no server. It returns an error if sending events has kept failing

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/identity"
 	"jetmesh/mesh"
@@ -41,8 +42,12 @@ func (h relayHost) RefuseReplaced(ctx context.Context) error {
 }
 
 func (h relayHost) RequireMeta(ctx context.Context) error {
-	if _, err := identity.Read(ctx, h.op.db(), h.op.Schema); errors.Is(err, pgx.ErrNoRows) {
+	stored, err := identity.Read(ctx, h.op.db(), h.op.Schema)
+	if errors.Is(err, pgx.ErrNoRows) {
 		return relay.Fatal(h.op.Schema.metaEmpty("run `jetmesh migrate up`"))
+	}
+	if stored.Unadopted() {
+		return lasterror.ErrAwaitsAdoption
 	}
 	return nil
 }

@@ -12,11 +12,12 @@ import (
 )
 
 // runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
-// It calls claimed before the pass.
-func (r *Relay) runNextPass(ctx context.Context, claimed func()) (Stats, error) {
+// It calls noCopy once it knows that the database is no copy, and claimed before the pass.
+func (r *Relay) runNextPass(ctx context.Context, noCopy, claimed func()) (Stats, error) {
 	if err := r.cfg.Schema.RefuseCopy(ctx, r.cfg.Pool); err != nil {
 		return Stats{}, err
 	}
+	noCopy()
 	c, err := r.claim(ctx)
 	if c == nil {
 		return Stats{}, err

@@ -168,7 +168,7 @@ func (r *Relay) RunOnce(ctx context.Context) (Stats, error) {
 	for range r.cfg.Concurrency {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				one, err := r.runNextPass(ctx, func() {})
+				one, err := r.runNextPass(ctx, func() {}, func() {})
 				mu.Lock()
 				total.add(one)
 				errs = errors.Join(errs, err)
@@ -192,7 +192,8 @@ func (s *Stats) add(one Stats) {
 
 // Run compensates due sagas until ctx ends. It then waits up to DrainTimeout for running compensations, and returns
 // nil. An interrupted pass does not count toward [MaxPasses]. A slow or failing saga blocks only its own worker. Run
-// retries through Postgres outages; it returns an error only if the saga tables are missing, or [outbox.ErrCopy].
+// retries through Postgres outages; it returns an error only if the saga tables are missing, or [outbox.ErrCopy] if
+// it starts on a copy. If a copy takes the database's place later, Run reports that and waits for the copy's adoption.
 func (r *Relay) Run(ctx context.Context) error {
 	ctx, stopAdvice := advice.Receive(ctx, r.cfg.Logger)
 	defer stopAdvice()
@@ -202,13 +203,16 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer cancel(nil)
 	var wg sync.WaitGroup
 	var away, failing atomic.Bool // an outage of Postgres, or another failure, has been logged
-	due := retry.NewSignal()
+	var sawOriginal atomic.Bool
+	due, copied := retry.NewSignal(), retry.NewSignal()
 	// work runs passes until no saga is due. Each claim wakes another worker for the next saga.
 	work := func() {
 		for ctx.Err() == nil {
-			one, err := r.runNextPass(ctx, due.Send)
+			one, err := r.runNextPass(ctx, func() { sawOriginal.Store(true) }, due.Send)
 			var missing *pgconn.PgError
 			switch {
+			case errors.Is(err, outbox.ErrCopy) && sawOriginal.Load():
+				copied.Send()
 			case errors.Is(err, outbox.ErrCopy):
 				cancel(err)
 			case errors.As(err, &missing) && missing.Code == pgerrcode.UndefinedTable:
@@ -249,6 +253,7 @@ func (r *Relay) Run(ctx context.Context) error {
 			}
 		}
 	})
+	wg.Go(func() { r.reportCopies(ctx, copied) })
 	wg.Go(func() { r.keepAnnouncing(ctx) })
 	wg.Go(func() { r.purgeLoop(ctx) })
 	wg.Wait()

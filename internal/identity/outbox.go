@@ -20,6 +20,9 @@ const SelectSource = `select source_id::text from {{schema}}.meta`
 // hadRelay does not look at the lease: a template's copy has one before it gets its own source id.
 const hadRelay = `stream_created is not null`
 
+// UnadoptedSQL is [Outbox.Unadopted] as a condition on table meta.
+const UnadoptedSQL = `(` + hadRelay + ` and ` + MovedSQL + `)`
+
 // An Outbox is the identities that table meta stores.
 type Outbox struct {
 	Source           string
@@ -92,7 +95,7 @@ func IsCopy(ctx context.Context, db readcommitted.DB, s Schema) (bool, error) {
 func TakeNewSource(ctx context.Context, db readcommitted.DB, s Schema) (taken bool, err error) {
 	batch := readcommitted.NewBatch()
 	// The trigger that records the original's source id expects that a lease was taken first.
-	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where ` + hadRelay + ` and ` + MovedSQL))
+	batch.Queue(s.SQL(`update {{schema}}.meta set lease_epoch = lease_epoch + 1 where ` + UnadoptedSQL))
 	batch.Queue(s.SQL(`update {{schema}}.meta set home = {{schema}}.home(), source_id = gen_random_uuid() where ` + MovedSQL)).
 		Exec(func(tag pgconn.CommandTag) error {
 			taken = tag.RowsAffected() > 0

@@ -26,6 +26,7 @@ const (
 	Webhook  = "webhook"
 	Notifier = "notifier"
 	Writer   = "writer"
+	Saga     = "saga"
 	Store    = "store" // the store of an embedded NATS, which was lost
 )
 
@@ -131,6 +132,12 @@ var ErrNoRelay = errors.New("has never had a relay")
 // ErrCommitHangs is the failure of a relay that waits for Postgres without getting an error.
 var ErrCommitHangs = errors.New("the database does not commit the relay's lease")
 
+// ErrAwaitsAdoption is the failure of a running relay whose URL has come to lead to a copy of its database.
+var ErrAwaitsAdoption = errors.New("its database is now a copy, so it waits for an adoption")
+
+// AdoptionRemedy is the remedy for [ErrAwaitsAdoption].
+const AdoptionRemedy = "if the copy replaces the original, as after a blue/green upgrade, run `jetmesh outbox adopt`; otherwise point the URL at the original again"
+
 // Text returns an error in one line. pgx reports each attempt to connect, and the first often fails only for lack of TLS.
 func Text(err error) string {
 	var lines []string
@@ -163,6 +170,8 @@ func remedyFor(err error) string {
 		return natsconn.ConsumerLimitAdvice
 	case errors.Is(err, ErrNoRelay):
 		return "each database needs its own relay: run `jetmesh serve` for it, or set Config.Relay in its service"
+	case errors.Is(err, ErrAwaitsAdoption):
+		return AdoptionRemedy
 	case errors.Is(err, ErrCommitHangs):
 		return "bring back the synchronous standby, or end the transaction that has locked table meta"
 	case errors.Is(err, errNotConnected) && (strings.Contains(text, "authorization") || strings.Contains(text, "authentication")):

@@ -7,7 +7,7 @@
 // next session rebuilds its state from the table. The loops call one another and share the session, so they are one
 // package. A file's prefix names its loop:
 //
-//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps
+//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, the wait for an adoption
 //	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
 //	route_     tracks the durables and their publish credit; hands unowned events to a new owner
 //	fair_      serves the tenants of a fair consumer in turn

@@ -17,7 +17,8 @@ type Host interface {
 	RefuseCopy(ctx context.Context) error
 	// RefuseReplaced returns a fatal error if an adopted copy has replaced the database.
 	RefuseReplaced(ctx context.Context) error
-	// RequireMeta returns a fatal error if table meta is empty. It ignores other failures of its query.
+	// RequireMeta returns a fatal error if table meta is empty, and lasterror.ErrAwaitsAdoption if it is that of an
+	// unadopted copy. It ignores other failures of its query.
 	RequireMeta(ctx context.Context) error
 
 	// FormerSources lists the source ids under which the outbox has published before.

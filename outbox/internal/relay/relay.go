@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/obs/advice"
@@ -70,6 +71,8 @@ type Relay struct {
 	formerLease    *lease                // of the last session; it knows a later renewal than the checkpoint
 	clock          dbClock
 	strandedCursor int64 // seq at which strandedLoop resumes its search for overlooked rows
+	sawOriginal    bool  // this Run has found a database that is no copy, so a copy is no longer fatal
+	awaitsAdoption bool
 
 	health   health
 	recurrer recurrer
@@ -146,6 +149,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	defer r.usePool(r.appPool)
 	defer r.health.reportFailures(r.m, r.db, r.cfg.Schema)()
 	defer r.recurrer.runBetweenSessions(ctx)()
+	r.sawOriginal = false
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
 		r.stats.active.Store(false)
@@ -166,6 +170,8 @@ func (r *Relay) Run(ctx context.Context) error {
 		if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
 			b.Pause = 2 * time.Second
 			r.log.Error().Err(err).Str("subject", denied.Subject).Dur("pause", b.Pause).Msg("relay restarting: its NATS user lacks a permission")
+		} else if errors.Is(err, lasterror.ErrAwaitsAdoption) {
+			r.beginAwaitingAdoption()
 		} else if errors.Is(err, failover.ErrReconnected) {
 			r.log.Info().Err(err).Msg("relay restarting")
 		} else {

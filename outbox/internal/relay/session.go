@@ -50,7 +50,7 @@ func (r *Relay) session(ctx context.Context) (err error) {
 	if err := r.validate(ctx); err != nil {
 		return err
 	}
-	if err := r.host.RefuseCopy(ctx); err != nil {
+	if err := r.refuseCopy(ctx); err != nil {
 		return err
 	}
 	if _, err := r.m.Events(ctx); err != nil { // sets the mesh's clock, by which the lease's renewals are dated

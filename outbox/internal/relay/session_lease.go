@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/expiry"
 	"jetmesh/internal/engine/traffic"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/pg/readcommitted"
@@ -55,7 +56,8 @@ var errLeaseLost = errors.New("the lease was lost: another relay has taken over,
 func (r *Relay) takeLease(ctx context.Context) (*lease, error) {
 	const take = `update {{schema}}.meta m set lease_holder = $1, lease_epoch = m.lease_epoch + 1, lease_until = clock_timestamp() + $2 * interval '1 ms'
 		from (select lease_holder, lease_until from {{schema}}.meta) earlier
-		where m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms'
+		where (m.lease_until is null or m.lease_until not between clock_timestamp() and clock_timestamp() + $2 * interval '2 ms')
+			and not ` + identity.UnadoptedSQL + `
 		returning m.lease_epoch, earlier.lease_holder is not null, coalesce(earlier.lease_holder, ''), earlier.lease_until, {{schema}}.home(), m.lease_until, `
 	sql, err := r.choosePositionSQL(ctx)
 	if err != nil {
@@ -145,7 +147,7 @@ func (l *lease) renew(ctx context.Context) error {
 		batch := readcommitted.NewBareBatch()
 		batch.Queue(l.relay.cfg.Schema.SQL(`
 			update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
-			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.sql.follows+`
+			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.sql.follows+` and not `+identity.UnadoptedSQL+`
 			returning lease_until, `+l.sql.columns),
 			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder(),
 		).QueryRow(func(row pgx.Row) error { return row.Scan(&here.Lease, &here.Timeline, &here.WAL) })
@@ -183,7 +185,7 @@ func (l *lease) release() {
 	since := l.position.Load()
 	_, err := l.relay.db.Exec(ctx, l.relay.cfg.Schema.SQL(`
 		update {{schema}}.meta set lease_holder = case when $2 then lease_holder end, lease_until = $5, relay_asleep = false
-		where lease_epoch = $1 and `+l.sql.follows),
+		where lease_epoch = $1 and `+l.sql.follows+` and not `+identity.UnadoptedSQL),
 		l.epoch, l.inherited && unchecked, since.Timeline, since.WAL, before)
 	if err != nil {
 		l.relay.log.Debug().Err(err).Msg("cannot release the relay's lease; it will expire")
