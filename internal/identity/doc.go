@@ -9,7 +9,10 @@
 //     belong to. With the schema, the home names an inbox, and an outbox that has no source id yet.
 //   - Its server's start time tells it from a physical clone, which has the same home. It changes at every restart.
 //
-// They put the database into one of three states:
+// Servers that were made from one image can give different databases the same home. So a check for "the same database"
+// compares their source ids too, where it can read both.
+//
+// The identities put the database into one of three states:
 //
 //	a copy     meta has another home, in which a relay has run     [IsCopy], [Outbox.Unadopted]
 //	replaced   NATS lists a later home for one of its source ids   [Outbox.Lost]

@@ -51,7 +51,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 	deployed := time.NewTimer(roster.DeployGrace + roster.HeartbeatInterval)
 	defer deployed.Stop()
 	var written time.Time
-	divisions := divisionWatch{pool: pool, warnedAt: map[string]time.Time{}}
+	divisions := newDivisionWatch(pool)
 	for mayRegister := false; ; {
 		hung := pool.hungHandlers()
 		starved := pool.starved()
@@ -64,6 +64,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			every = roster.HungReportInterval
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) || len(busy) != len(p.Busy) {
+			divisions.identify(ctx, &p, subs)
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Hung = hung
 			p.Starved = starved
@@ -80,8 +81,8 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			if mayRegister {
 				err = pool.registry.Checkpoints.Set(ctx, key, p)
 			}
-			if err == nil {
-				divisions.check(ctx, &p)
+			if err == nil && divisions.check(ctx, &p) {
+				written = time.Time{}
 			}
 			if bus.Unreachable(err) {
 				written = time.Time{} // retry soon: a recall waits only for the listed processes
