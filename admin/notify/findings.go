@@ -43,16 +43,23 @@ type findings struct {
 
 func (f *findings) stale(now time.Time) bool { return now.Sub(f.At) > findingsMaxAge }
 
-// replacedBy reports whether other is the same outbox under a new key, because it was restored elsewhere, recreated, or
-// assigned its first source id.
+// replacedBy reports whether other is the same outbox under a new key, because it was restored elsewhere, adopted, or
+// assigned its first source id. Servers made from one image share a Home, so that decides alone only without an id.
 func (f *findings) replacedBy(other *findings, now time.Time) bool {
 	switch {
 	case !other.At.After(f.At):
 		return false
-	case len(f.Sources) == 0:
-		return other.Home == f.Home
+	case len(f.Sources) > 0:
+		return f.stale(now) && other.stemsFrom(f.Sources[0])
+	case len(f.Original) > 0 && !f.stale(now): // a detached copy keeps no id, so it must wait until f is stale
+		return other.Home == f.Home && other.stemsFrom(f.Original[len(f.Original)-1])
 	}
-	return f.stale(now) && (other.Home == f.Home || slices.Contains(other.Sources, f.Sources[0]) || slices.Contains(other.Original, f.Sources[0]))
+	return other.Home == f.Home
+}
+
+// stemsFrom reports whether the outbox has a source id, or is a copy of the outbox that had it.
+func (f *findings) stemsFrom(source string) bool {
+	return slices.Contains(f.Sources, source) || slices.Contains(f.Original, source)
 }
 
 // readFindings loads the findings of all outboxes.
