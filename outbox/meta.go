@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/tuning"
+	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
@@ -115,7 +118,7 @@ func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source str
 }
 
 // LostSource finds the outbox's source id in NATS, where each relay records its database. It returns "" unless exactly
-// one id matches and the database holds no other outbox. It needs the admin role.
+// one id matches, no relay works under that id, and the database holds no other outbox. It needs the admin role.
 func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (string, error) {
 	if err := s.Check(); err != nil {
 		return "", err
@@ -143,5 +146,21 @@ func (s Schema) LostSource(ctx context.Context, conn *pgx.Conn, m *mesh.Mesh) (s
 	if len(found) != 1 || outboxes != 1 {
 		return "", nil
 	}
+	if inUse, err := staysInUse(ctx, m, found[0]); inUse || err != nil {
+		return "", err
+	}
 	return found[0], nil
+}
+
+// staysInUse reports whether a relay goes on pulling a source's outcomes. No relay works without table meta, so that
+// source is another database's, whose server was made from the same image.
+func staysInUse(ctx context.Context, m *mesh.Mesh, source string) (bool, error) {
+	giveUp := time.Now().Add(2 * tuning.Default().Lease) // this outbox's relay has ended by then, and so has its last pull
+	for range retry.NowAndEvery(ctx, 500*time.Millisecond) {
+		seen, err := natsconn.Of(m.JetStream()).ObserveDurable(ctx, m.Names.OutcomesStream(), m.Names.OutcomesDurable(source))
+		if err != nil || !seen.Pulled || time.Now().After(giveUp) {
+			return seen.Pulled, err
+		}
+	}
+	return false, ctx.Err()
 }

@@ -165,11 +165,29 @@ func (s *moveStore) refuseLeavingFlows(ctx context.Context, consumers []string) 
 	if err != nil {
 		return fmt.Errorf("outbox: identify %s: %w", s.ToInbox.name(), err)
 	}
-	if home == toHome && s.Inbox.Schema == s.ToInbox.Schema { // two URLs of one database
-		return nil
+	if home == toHome && s.Inbox.Schema == s.ToInbox.Schema {
+		if differ, err := sourcesDiffer(ctx, s.Inbox, s.ToInbox); !differ { // two URLs of one database
+			return err
+		}
 	}
 	return refuseMove("%s has open flows in %s, whose events a runner elsewhere would drop: nothing was changed; "+
 		"start no more, and let them finish or resolve them. `jetmesh sagas flows --name %[1]s` lists them", open, s.Inbox.name())
+}
+
+// sourcesDiffer tells apart databases that share a home. It reports false if a user may not read table meta.
+func sourcesDiffer(ctx context.Context, a, b Database) (bool, error) {
+	var sources []string
+	for _, d := range []Database{a, b} {
+		stored, err := identity.Read(ctx, d.db(), d.Schema)
+		if identity.Unreadable(err) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+		sources = append(sources, stored.Source)
+	}
+	return sources[0] != sources[1], nil
 }
 
 func (s *moveStore) Stopped(ctx context.Context, consumers []string) error {

@@ -124,12 +124,12 @@ func (s *Server) run(ctx context.Context) error {
 	if err := s.Migrate(ctx); err != nil {
 		return err
 	}
-	outboxID, err := s.identifyOutbox(ctx)
+	own, err := s.identifyOutbox(ctx)
 	if err != nil {
 		return err
 	}
 	defer s.watchOtherService(ctx)()
-	dir, err := openFolder(ctx, s.cfg.Dir, outboxID, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
+	dir, err := openFolder(ctx, s.cfg.Dir, own, func() { s.waitFor("the process that uses the folder " + s.cfg.Dir) })
 	if err != nil {
 		return err
 	}
@@ -157,20 +157,25 @@ func (s *Server) run(ctx context.Context) error {
 	}
 }
 
-// identifyOutbox returns a text that tells the database and the schema from any other, whatever the address of Postgres.
-func (s *Server) identifyOutbox(ctx context.Context) (string, error) {
+// identifyOutbox tells the database and the schema from any other, whatever the address of Postgres.
+func (s *Server) identifyOutbox(ctx context.Context) (outboxID, error) {
+	db := readcommitted.DB{Pool: s.cfg.DB}
 	for range retry.NowAndEvery(ctx, time.Second) {
-		home, err := identity.Home(ctx, readcommitted.DB{Pool: s.cfg.DB}, s.cfg.Schema)
+		home, err := identity.Home(ctx, db, s.cfg.Schema)
+		var stored identity.Outbox
+		if err == nil {
+			stored, err = identity.Read(ctx, db, s.cfg.Schema)
+		}
 		switch {
 		case err == nil:
-			return home + "/" + string(s.cfg.Schema), nil
+			return outboxID{location: home + "/" + string(s.cfg.Schema), source: stored.Sources().Source}, nil
 		case needsOperator(err):
-			return "", fmt.Errorf("embedded: identify the database: %w", err)
+			return outboxID{}, fmt.Errorf("embedded: identify the database: %w", err)
 		case ctx.Err() == nil:
 			s.waitForPostgres(err)
 		}
 	}
-	return "", ctx.Err()
+	return outboxID{}, ctx.Err()
 }
 
 // polls is how often an instance must have reached Postgres before it takes an expired lease. After an outage, that

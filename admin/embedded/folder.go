@@ -22,8 +22,14 @@ type folder struct {
 	lock *flock.Flock
 }
 
+// An outboxID tells an outbox from any other. A folder has its holder's in the files "outbox" and "source".
+type outboxID struct {
+	location string // the database's home and the schema; servers made from one image share it
+	source   string // "" while the outbox has no source id of its own
+}
+
 // openFolder creates and locks a folder. If another process has it for the same outbox, openFolder calls waiting and waits.
-func openFolder(ctx context.Context, path, outboxID string, waiting func()) (_ *folder, err error) {
+func openFolder(ctx context.Context, path string, own outboxID, waiting func()) (_ *folder, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("embedded: Config.Dir: %w", err)
@@ -36,7 +42,7 @@ func openFolder(ctx context.Context, path, outboxID string, waiting func()) (_ *
 		return nil, err
 	}
 	f := &folder{path: path, lock: flock.New(filepath.Join(path, "lock"))}
-	if err := f.awaitLock(ctx, outboxID, waiting); err != nil {
+	if err := f.awaitLock(ctx, own, waiting); err != nil {
 		return nil, err
 	}
 	id, err := os.ReadFile(f.file("id"))
@@ -45,7 +51,7 @@ func openFolder(ctx context.Context, path, outboxID string, waiting func()) (_ *
 		err = f.renewID()
 	}
 	if err == nil {
-		err = f.write("outbox", outboxID)
+		err = errors.Join(f.write("source", own.source), f.write("outbox", own.location))
 	}
 	if err != nil {
 		f.close()
@@ -55,17 +61,26 @@ func openFolder(ctx context.Context, path, outboxID string, waiting func()) (_ *
 }
 
 // awaitLock refuses to wait for a process of another outbox: that one is no replica, so no deploy will stop it.
-func (f *folder) awaitLock(ctx context.Context, outboxID string, waiting func()) error {
+func (f *folder) awaitLock(ctx context.Context, own outboxID, waiting func()) error {
 	for range retry.NowAndEvery(ctx, 100*time.Millisecond) {
 		if locked, err := f.lock.TryLock(); locked || err != nil {
 			return err
 		}
-		if holder, err := os.ReadFile(f.file("outbox")); err == nil && string(holder) != outboxID {
+		if f.heldForAnother(own) {
 			return fmt.Errorf("a process of another database or schema uses %s: give each its own folder, or stop that process first", f.path)
 		}
 		waiting()
 	}
 	return ctx.Err()
+}
+
+func (f *folder) heldForAnother(own outboxID) bool {
+	location, err := os.ReadFile(f.file("outbox"))
+	if err != nil {
+		return false
+	}
+	source, _ := os.ReadFile(f.file("source")) // release 0.5 writes none
+	return string(location) != own.location || len(source) > 0 && own.source != "" && string(source) != own.source
 }
 
 func (f *folder) renewID() error {
@@ -75,7 +90,8 @@ func (f *folder) renewID() error {
 
 func (f *folder) close() {
 	_ = os.Remove(f.file("outbox")) // the next holder writes its own
-	_ = f.lock.Unlock()             // the lock ends with the process at the latest
+	_ = os.Remove(f.file("source"))
+	_ = f.lock.Unlock() // the lock ends with the process at the latest
 }
 
 func (f *folder) file(name string) string { return filepath.Join(f.path, name) }

@@ -42,7 +42,8 @@ var errOtherMesh = errors.New("admin: nothing was erased, because this outbox ha
 // refuseOtherMesh fails if the outbox's relay has worked, but not on this mesh. The erasure would miss all messages,
 // and those of the events that it skips would still be handled.
 func (x *erasure) refuseOtherMesh(ctx context.Context) error {
-	isListed := func(id string) bool { return x.listed[id] }
+	// Only source ids count, because servers that were made from one image share a location.
+	isListed := func(id string) bool { return x.listed[id] && x.outbox.Owns(id) }
 	if x.outbox.Unadopted() || slices.ContainsFunc(x.outbox.All(), isListed) {
 		return nil
 	}
