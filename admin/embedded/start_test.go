@@ -315,6 +315,16 @@ func TestFolderInUseForAnotherOutboxIsRefused(t *testing.T) {
 	prod.prepare("other schema", embedded.Config{Dir: dir, Schema: "other"}).checkRefused("another database or schema")
 }
 
+func TestFolderInUseForAnotherServerOfTheImageIsRefused(t *testing.T) {
+	t.Parallel()
+	prod, stage := newSite(t, pgtest.Pool(t, meshtest.Migrate)), newSite(t, pgtest.Pool(t, meshtest.Migrate))
+	prod.FromImage()
+	stage.FromImage()
+	dir := prod.start("shop", embedded.Config{}).awaitActive().dir
+	stage.prepare("other server", embedded.Config{Dir: dir}).checkRefused("another database or schema")
+	prod.start("replica", embedded.Config{Dir: dir}).awaitReadyz(200, "the process that uses the folder")
+}
+
 func TestStoreOfAnotherPrefixIsRefused(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, pgtest.Pool(t, meshtest.Migrate))

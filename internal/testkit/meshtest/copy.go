@@ -64,3 +64,25 @@ func (e *Env) Copy() *Env {
 	c.Pool = pool
 	return &c
 }
+
+// SwitchToCopy makes the database look like a logical copy of itself, as after a blue/green upgrade. Its connections
+// stay open, as they do behind a proxy.
+func (e *Env) SwitchToCopy() {
+	e.tb.Helper()
+	e.setHome("green/5", "")
+}
+
+// FromImage makes the database look as if it was migrated on a server whose image other servers share. All such
+// databases have one home, and each has its own source id.
+func (e *Env) FromImage() {
+	e.tb.Helper()
+	e.setHome("image/5", `update mesh.meta set home = 'image/5', source_id = gen_random_uuid()`)
+}
+
+func (e *Env) setHome(home, then string) {
+	e.tb.Helper()
+	_, err := e.Pool.Exec(e.Context(), `create or replace function mesh.home() returns text language sql stable as $$ select '`+home+`' $$; `+then)
+	if err != nil {
+		e.tb.Fatal(err)
+	}
+}
