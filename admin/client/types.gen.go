@@ -3510,7 +3510,7 @@ type SubscriptionHealth struct {
 	OldestAt time.Time `json:"oldestAt,omitempty,omitzero"`
 	Retrying int       `json:"retrying"`
 
-	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), divided (between databases), paused, no-process, process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
+	// State The state of the worst condition: removed, disabled (its endpoint), rebuilding, stopped (its events are not copied), altered (its filter), divided (between databases), restored (its database has lost effects), paused, no-process, process-failing, crashing, starved (of database connections), hung, stalled, failing (events are exhausted), missed (a tap), no-relay (in the whole mesh), blocked, retrying, behind (an event has waited for 5 minutes), unknown (a fact could not be read). Without any it is healthy. A subscriber may also be no-owner or catching-up. More states may be added.
 	State string `json:"state"`
 
 	// Waiting messages that are not acked yet

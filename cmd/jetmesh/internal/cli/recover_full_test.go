@@ -34,7 +34,9 @@ func logicalCopy(t *testing.T, beside, of *pgxpool.Pool) *pgxpool.Pool {
 
 func TestRecoverRepairsARestoredDump(t *testing.T) {
 	t.Parallel()
-	server, nc := natstest.Start(t, natstest.Listening)
+	server := natstest.Child(t)
+	nc := must(mesh.Connect(server.URL()))(t)
+	t.Cleanup(nc.Close)
 	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	shop.Relay(outbox.RelayConfig{})
 	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
@@ -64,7 +66,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 		shop.AwaitCount(outbox.StatusDispatched, orders)
 	}
 	on := func(env *meshtest.Env) string {
-		return " --nats-url " + server.ClientURL() + " --database-url " + env.Pool.Config().ConnString()
+		return " --nats-url " + server.URL() + " --database-url " + env.Pool.Config().ConnString()
 	}
 	order(2)
 	restored := meshtest.On(t, logicalCopy(t, shop.Pool, original.Pool), nc)

@@ -169,6 +169,6 @@ func (c *recoverCall) printNextSteps(w io.Writer) {
 		say(w, "Start or resume %s now. The lost events come first.", list(unserved))
 	}
 	if c.report.Repairing() {
-		say(w, "The repair goes on by itself. Run this command again to see it end.")
+		say(w, "The repair continues without this command. Run it again to see it end.")
 	}
 }
