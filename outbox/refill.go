@@ -204,8 +204,12 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 	}
 }
 
-// selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out.
-const selectLastLeftOut = `select max(settled_at) from {{schema}}.outbox where consumer = $1 and status = 'dispatched' and settled_at < $2`
+// selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out, or that was purged. The time of
+// a purge is rounded up, but the purged rows are older than those that are left.
+const selectLastLeftOut = `
+select coalesce(max(settled_at) filter (where settled_at < $2), (
+	select least((purged_written ->> $1)::timestamptz, min(o.settled_at)) from {{schema}}.meta where purged_written ? $1))
+from {{schema}}.outbox o where consumer = $1::text and status = 'dispatched'`
 
 // noteRefill ends the alarm of a restored database whose loss the refill has covered.
 func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time) error {
@@ -222,6 +226,9 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 	}
 	reader := marks.Reader{Subscription: s.Name, Consumer: consumer, Tap: s.Kind == mesh.KindTap}
 	refill := marks.Refill{Reader: reader.Key(), Sources: append(sources.Former, sources.Source), From: leftOut.Time, To: to}
+	if reader.Tap {
+		refill.From = from.Add(marks.TapLag)
+	}
 	if err := marks.In(meshaccess.Engine(o.Mesh).Registry.Checkpoints.Bucket, o.Mesh.Now).NoteRefill(ctx, refill); err != nil {
 		return fmt.Errorf("outbox: note the refill of %s: %w", s.Name, err)
 	}

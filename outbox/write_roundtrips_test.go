@@ -5,6 +5,7 @@ package outbox_test
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -92,12 +93,14 @@ func TestOnceTakesTwoRoundTripsBesideTheHandlers(t *testing.T) {
 	env.Handle(outbox.OnceRaw(pool, "orders", mesh.AnyType, fixture.Effect))
 	env.Relay(outbox.RelayConfig{})
 	var id string
-	for range 2 { // the first event prepares the statements
+	n := int64(math.MaxInt64)
+	for try := 0; n > 3 && try < 30; try++ { // the first event prepares the statements, and others may meet a raise of the mark
 		trips.Store(0)
 		id = env.Write(meshtest.Event("orders"))[0].Row.ID
 		env.AwaitStatus(id, outbox.StatusDispatched)
+		n = trips.Load()
 	}
-	if n, done := trips.Load(), fixture.EffectsOf(t, env, id); n != 3 || done != 1 {
+	if done := fixture.EffectsOf(t, env, id); n != 3 || done != 1 {
 		t.Errorf("%d round trips with %d statements of the handler, want 3 with 1", n, done)
 	}
 }

@@ -80,7 +80,10 @@ func (f *folder) heldForAnother(own outboxID) bool {
 		return false
 	}
 	source, _ := os.ReadFile(f.file("source")) // release 0.5 writes none
-	return string(location) != own.location || len(source) > 0 && own.source != "" && string(source) != own.source
+	if len(source) > 0 && own.source != "" {   // an adopted copy keeps the id, but not the location
+		return string(source) != own.source
+	}
+	return string(location) != own.location
 }
 
 func (f *folder) renewID() error {

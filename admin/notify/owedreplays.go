@@ -14,7 +14,7 @@ func (s *survey) owedReplayProblems(bySubscription map[string][]subhealth.Endpoi
 			e := created[name]
 			problems = append(problems, problem{
 				Key: name, Name: "endpoint " + e.Name, ID: "owed-replay", Consumers: e.Consumers,
-				Advice: "replay them, which repeats delivered events too; or decline all owed replays with `jetmesh recover --accept`.\n" + c.Replay,
+				Advice: "replay them, which repeats delivered events too; or decline all owed replays with `jetmesh recover --decline-replays`.\n" + c.Replay,
 				Cause:  Cause{Text: shortLine("It " + c.Evidence + "."), Since: c.Since, Link: s.link(nil, "webhooks", c.Endpoint)},
 			})
 		}

@@ -30,7 +30,7 @@ func TestOwedReplayIsReportedUntilItIsDeclined(t *testing.T) {
 
 	store := owedreplay.Of(m)
 	must(0, store.Add(ctx, &e, hooks.State{}))
-	contains(t, awaitAlert(t, n, c, hook, "endpoint warehouse needs attention"), must(store.List(ctx))[0].Command(), "jetmesh recover --accept")
+	contains(t, awaitAlert(t, n, c, hook, "endpoint warehouse needs attention"), must(store.List(ctx))[0].Command(), "jetmesh recover --decline-replays")
 	must(store.Decline(ctx))
 	awaitAlert(t, n, c, hook, "Resolved: endpoint warehouse")
 }

@@ -215,9 +215,14 @@ func (s *survey) relayProblems(ctx context.Context) (surveyResult, error) {
 	found := s.outboxProblems(SourceRelayStalled)
 	for _, o := range s.outboxes {
 		if o.stale(s.now) {
+			advice := "check this Postgres and its jetmesh serve.\njetmesh doctor"
+			succeeded := slices.ContainsFunc(s.outboxes, func(other findings) bool { return other.Home == o.Home && !other.stale(s.now) })
+			if succeeded && len(o.Sources) > 0 {
+				advice = "check this Postgres and its jetmesh serve. Only if this outbox was recreated or detached:\njetmesh outbox retire " + o.Sources[0]
+			}
 			found.problems = append(found.problems, problem{
 				Key: o.Key, Name: o.Name, ID: "unread", Early: s.now.Sub(s.conditions.since("unread "+o.Key, s.now)) < relayMissingAfter,
-				Advice: "check this Postgres and its jetmesh serve.\njetmesh doctor",
+				Advice: advice,
 				Cause:  Cause{Text: "No admin server can read this outbox: its Postgres is down or locked, or its jetmesh serve has stopped.", Since: o.At, Link: s.link(nil, "")},
 			})
 		}

@@ -190,22 +190,24 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 		select coalesce(json_agg(r), '[]') from (
 			select subscription, consumer, json_object_agg(event_type, true) as types
 			from (select distinct subscription, consumer, event_type from {{schema}}.inbox) i group by 1, 2 order by 1, 2) r`
-	var noted []marks.Reader
+	var noted []marks.Work
 	if err := s.keeper.DB.QueryRow(ctx, query, nil, &noted); err != nil {
 		return nil, fmt.Errorf("read the inbox: %w", err)
 	}
 	now := s.op.Mesh.Now().UTC()
 	for _, r := range slices.Concat(s.mark.Readers, noted) {
-		sub := s.subscriptionOf(&r)
+		sub := s.subscriptionOf(&r.Reader)
 		if sub == nil {
 			continue
 		}
 		r.Tap = sub.Kind == mesh.KindTap
-		l := &marks.Loss{Reader: r, Period: marks.Period{Since: since, Until: now, NoticedAt: now}, Database: s.mark.Database, Parts: map[string]*marks.Part{}, Returned: true}
-		for source := range s.outboxes {
-			if r.Tap || !slices.Contains(s.mark.Sources, source) {
-				l.Parts[source] = &marks.Part{Proven: true}
-			}
+		l := &marks.Loss{
+			Reader: r.Reader, Period: marks.Period{Since: since, Until: now, NoticedAt: now},
+			Database: s.mark.Database, Parts: map[string]*marks.Part{}, Returned: true, Keyless: r.Keyless,
+		}
+		s.addAllOutboxes(l)
+		for source, p := range l.Parts {
+			_, p.Overtaken = r.First[source] // NATS's record begins after the restore, or it would have told
 		}
 		if len(l.Parts) > 0 && !slices.ContainsFunc(losses, func(other *marks.Loss) bool { return other.Key() == r.Key() }) {
 			losses = append(losses, l)
@@ -214,12 +216,26 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 	return losses, nil
 }
 
+// addAllOutboxes is for a loss whose outboxes NATS does not know.
+func (s *survey) addAllOutboxes(l *marks.Loss) {
+	for source := range s.outboxes {
+		if l.Parts[source] == nil && (l.Tap || !slices.Contains(s.mark.Sources, source)) {
+			l.Parts[source] = &marks.Part{Proven: true}
+		}
+	}
+}
+
 // addFound leaves a repair as it is that was approved for the same time.
 func (s *survey) addFound(all *marks.Losses) {
 	all.Add(slices.DeleteFunc(slices.Clone(s.found), func(l *marks.Loss) bool {
 		stored := all.Find(l.Key())
 		return l.Counter == 0 && stored != nil && stored.Database == l.Database && stored.Since.Equal(l.Since) && !stored.ApprovedAt.IsZero()
 	}))
+	for _, l := range s.own(all) {
+		if l.Unmarked && l.ApprovedAt.IsZero() {
+			s.addAllOutboxes(l)
+		}
+	}
 }
 
 // own returns the database's losses that are not accepted.

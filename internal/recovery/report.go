@@ -138,9 +138,6 @@ func (row *Subscriber) count(p *marks.Part, outbox string) {
 	row.Exhausted += r.Exhausted
 }
 
-// tapLag is how long before a loss a tap's lost events may have been sent.
-const tapLag = time.Hour
-
 // problemOf says why the events of one outbox do not come back, or returns "".
 func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	p := l.Parts[source]
@@ -162,7 +159,7 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	case !known:
 		return fmt.Sprintf("Outbox %s has left the mesh, so the effects of its events are still missing.", name)
 	case l.Tap:
-		return "It is a tap: " + refill("", l.Since.Add(-tapLag)) + "."
+		return "It is a tap: " + refill("", l.Since.Add(-marks.TapLag)) + "."
 	case !o.repairs:
 		return fmt.Sprintf("The relay of outbox %s is from before 0.6. Upgrade it and repeat this command, or, %s.", name, refill("--owner ", l.Since))
 	}

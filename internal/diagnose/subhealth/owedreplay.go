@@ -20,7 +20,7 @@ func (e Endpoint) OwedReplay() []Condition {
 	c := Condition{
 		State: Missed, Level: Attention, Since: r.Since, Endpoint: e.ID, Replay: r.Command(),
 		Evidence: "is owed a replay, because NATS has lost the webhooks that waited before " + r.Until.UTC().Format(time.RFC3339),
-		Remedy:   fmt.Sprintf("run `%s`, which repeats delivered events too; or decline all owed replays with `jetmesh recover --accept`", r.Command()),
+		Remedy:   fmt.Sprintf("run `%s`, which repeats delivered events too; or decline all owed replays with `jetmesh recover --decline-replays`", r.Command()),
 		Facts:    map[string]any{"replaySince": r.Since, "replayUntil": r.Until},
 	}
 	if len(r.Left) > 0 {

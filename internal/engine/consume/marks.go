@@ -2,8 +2,9 @@ package consume
 
 import (
 	"context"
-	"maps"
+	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +18,8 @@ const (
 	compareInterval = 30 * time.Second // at rest, and after an error
 	markTimeout     = 10 * time.Second
 	lastMarkTimeout = 2 * time.Second // of the raise at shutdown
+
+	warnAfterRefusals = 6 // about a minute, in which a deploy may still migrate
 )
 
 // A markKeeper keeps the mark of one database, for all subscriptions of a process; see package marks.
@@ -27,7 +30,9 @@ type markKeeper struct {
 	mu    sync.Mutex
 	first map[workKey]uint64 // the lowest stream sequence that has succeeded since the last raise
 
-	keyless map[workKey]bool // without a source; only sync uses it
+	// Only sync uses these.
+	keyless  map[workKey]bool // without a source
+	refusals int
 }
 
 type workKey struct{ subscription, consumer, source string }
@@ -133,7 +138,7 @@ func (k *markKeeper) sync(ctx context.Context, timeout time.Duration) (ok bool) 
 		clear(k.keyless)
 		return true
 	}
-	k.pool.bus.Log.Debug().Err(err).Msg("cannot raise the mark of the handlers' database, retrying")
+	k.logFailure(err)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for key, seq := range first {
@@ -142,12 +147,26 @@ func (k *markKeeper) sync(ctx context.Context, timeout time.Duration) (ok bool) 
 	return false
 }
 
+// logFailure warns once of a missing function or grant, which does not pass. The handlers report an outage themselves.
+func (k *markKeeper) logFailure(err error) {
+	var refusal interface{ SQLState() string }
+	if errors.As(err, &refusal) && strings.HasPrefix(refusal.SQLState(), "42") {
+		k.refusals++
+	}
+	if k.refusals == warnAfterRefusals {
+		k.refusals++
+		k.pool.bus.Log.Warn().Err(err).Msg("a restore of the handlers' database would go unnoticed: run `jetmesh migrate up` and `migrate grants` there")
+		return
+	}
+	k.pool.bus.Log.Debug().Err(err).Msg("cannot raise the mark of the handlers' database, retrying")
+}
+
 // describe lists the readers that run on the database, with their work.
 func (k *markKeeper) describe(first map[workKey]uint64) (work []marks.Work) {
 	k.pool.mu.Lock()
 	runners := slices.Clone(k.pool.runners)
 	k.pool.mu.Unlock()
-	readers := map[workKey]*marks.Work{}
+	readers, here := map[workKey]*marks.Work{}, map[workKey]bool{}
 	for _, r := range runners {
 		s := r.sub
 		for route := range s.Routes {
@@ -157,10 +176,10 @@ func (k *markKeeper) describe(first map[workKey]uint64) (work []marks.Work) {
 				readers[key] = &marks.Work{Reader: reader, First: map[string]uint64{}}
 			}
 			db := s.Databases[route]
-			here := k.pool.keepers[db] == k
-			readers[key].Types[route.EventType] = here
-			if here && db.TakeWroteKeyless() {
-				k.keyless[key] = true
+			readers[key].Types[route.EventType] = db != nil // another keeper may have the same database
+			if k.pool.keepers[db] == k {
+				here[key] = true
+				k.keyless[key] = db.TakeWroteKeyless() || k.keyless[key]
 			}
 		}
 	}
@@ -170,7 +189,7 @@ func (k *markKeeper) describe(first map[workKey]uint64) (work []marks.Work) {
 	for key, w := range readers {
 		w.Keyless = k.keyless[key]
 		_, moved := k.pool.movedAway.Load(key)
-		if !moved && slices.Contains(slices.Collect(maps.Values(w.Types)), true) {
+		if here[key] && !moved {
 			work = append(work, *w)
 		}
 	}

@@ -17,10 +17,10 @@ import (
 // repairs has the repairs that operators have approved, by consumer.
 type repairs map[string]*marks.Loss
 
-// followRepairs reads the repairs until ctx ends, if the process has an ordered owner with transactional handlers.
-// It reads them once before it returns, so that no such owner starts without them.
+// followRepairs reads the repairs until ctx ends, if the process has an owner with transactional handlers. An operator
+// can make any owner ordered. It reads them once before it returns, so that no such owner starts without them.
 func (pool *Pool) followRepairs(ctx context.Context, subs []*Subscription, running *sync.WaitGroup) error {
-	if !slices.ContainsFunc(subs, func(s *Subscription) bool { return s.Ordered && !s.Tap && len(s.Databases) > 0 }) {
+	if !slices.ContainsFunc(subs, func(s *Subscription) bool { return !s.Tap && len(s.Databases) > 0 }) {
 		return nil
 	}
 	read := func() error {

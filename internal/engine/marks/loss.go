@@ -1,12 +1,16 @@
 package marks
 
 import (
+	"maps"
 	"slices"
 	"time"
 )
 
 // reportRetention is how long doubts, refills and ended repairs are kept.
 const reportRetention = 24 * time.Hour
+
+// TapLag is how long before a loss a tap's lost events may have been sent. No row records when a tap handled them.
+const TapLag = time.Hour
 
 // A Period is the time whose work a database lacks, by the mesh's clock.
 type Period struct {
@@ -31,6 +35,7 @@ type Loss struct {
 	Counter     int64            `json:"counter,omitempty"` // the last one before the loss; 0 unless the mark went back
 	Parts       map[string]*Part `json:"parts"`             // by source id
 	Returned    bool             `json:"returned,omitempty"`
+	Unmarked    bool             `json:"unmarked,omitempty"`    // the backup is from before the first raise, so Parts may lack outboxes
 	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
 	FormerNames []string         `json:"formerNames,omitempty"` // the database may have its notes under these names
 
@@ -89,8 +94,11 @@ func (l *Loss) Missing() bool {
 	return false
 }
 
-// Alarming reports whether operators are told of the loss.
-func (l *Loss) Alarming() bool { return l.Returned && l.Missing() }
+// Alarming reports whether operators are told of the loss. They are not told of a mere doubt, nor of its repair.
+func (l *Loss) Alarming() bool {
+	proven := slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Proven })
+	return proven && l.Returned && l.Missing()
+}
 
 // Asked returns the part of an outbox whose relay works on the repair, or nil.
 func (l *Loss) Asked(source string) *Part {
@@ -141,7 +149,7 @@ func (all *Losses) Add(found []*Loss) {
 		if l.Counter > 0 && earlier.Counter == l.Counter && earlier.Database == l.Database && earlier.Until.Equal(l.Until) {
 			continue // another process has noticed it first
 		}
-		if earlier.Missing() {
+		if earlier.Missing() && (earlier.Returned || earlier.Database == l.Database) {
 			l.include(earlier)
 		}
 		*earlier = *l
@@ -159,12 +167,13 @@ func (l *Loss) clone() *Loss {
 
 func (l *Loss) include(earlier *Loss) {
 	l.Period = l.including(&earlier.Period)
+	l.Unmarked = l.Unmarked || earlier.Unmarked
 	l.Keyless = l.Keyless || earlier.Keyless
 	l.Returned = l.Returned || earlier.Returned
 	l.FormerNames = slices.Concat(l.FormerNames, earlier.FormerNames)
 	for source, p := range earlier.Parts {
 		if p.Missing() {
-			l.Parts[source] = &Part{Proven: true, Overtaken: p.Overtaken}
+			l.Parts[source] = &Part{Proven: p.Proven || l.Parts[source] != nil && l.Parts[source].Proven, Overtaken: p.Overtaken}
 		}
 	}
 }

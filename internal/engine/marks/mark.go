@@ -52,7 +52,7 @@ type Reader struct {
 	Subscription string `json:"subscription"`
 	Consumer     string `json:"consumer"`
 	Tap          bool   `json:"tap,omitempty"`
-	// Types says for each handler's event type, which may be AnyType, whether its effects are in the database.
+	// Types says for each handler's event type, which may be AnyType, whether the handler is transactional.
 	Types map[string]bool `json:"types"`
 }
 
@@ -91,9 +91,10 @@ type Keeper struct {
 
 // A comparison is a database's mark beside its copy.
 type comparison struct {
-	row    row
-	copy   mark   // zero if NATS has none, or if it belongs to another database
-	nextID string // the mark's id after a raise
+	row      row
+	copy     mark   // zero if NATS has none, or if it belongs to another database
+	nextID   string // the mark's id after a raise
+	replaced bool   // a copy of the database has raised the mark since this one did
 }
 
 func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
@@ -123,9 +124,9 @@ func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
 func (c *comparison) chooseID() {
 	moved := c.row.Home != c.row.Here
 	fromTemplate := moved && c.row.At.IsZero()
-	replaced := !moved && c.copy.Counter > 0 && c.copy.Home != c.row.Here && c.row.Counter <= c.copy.Counter
+	c.replaced = !moved && c.copy.Counter > 0 && c.copy.Home != c.row.Here && c.row.Counter <= c.copy.Counter
 	c.nextID = c.row.ID
-	if c.row.ID == "" || fromTemplate || replaced {
+	if c.row.ID == "" || fromTemplate || c.replaced {
 		c.nextID = uuid.NewString()
 	}
 	if fromTemplate {
@@ -164,7 +165,7 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 		}
 		l := &Loss{
 			Reader: r.Reader, Period: p, Database: c.database(), Counter: c.copy.Counter, Parts: map[string]*Part{},
-			Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
+			Unmarked: c.row.Counter == 0, Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
 		}
 		for source, counter := range r.Worked {
 			if r.Tap || !slices.Contains(c.row.Sources, source) {
@@ -176,7 +177,7 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 				l.FormerNames = append(l.FormerNames, name)
 			}
 		}
-		if len(l.Parts) > 0 {
+		if c.replaced && l.Missing() || !c.replaced && (len(l.Parts) > 0 || l.Unmarked) {
 			list = append(list, l)
 		}
 	}
@@ -192,7 +193,9 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 	}
 	now := k.Store.now().UTC()
 	if c.wentBack() {
-		c.copy.add(work, c.copy.Counter, now) // the process cannot tell on which side of the restore its last work was
+		if !c.replaced { // the process cannot tell on which side of the restore its last work was
+			c.copy.add(work, c.copy.Counter, now)
+		}
 		found = c.losses(c.period(now), c.row.Counter)
 	}
 	_, err = k.Store.Change(ctx, func(all *Losses) {
@@ -290,7 +293,7 @@ type Inspection struct {
 	Database string   // as in [Loss]
 	Sources  []string // of the database's own outbox
 	Losses   []*Loss  // those that no process has stored yet, and those in doubt
-	Readers  []Reader // those that NATS knows
+	Readers  []Work   // all that NATS knows of their work; First has no sequences
 	HasCopy  bool     // NATS has a copy of the mark
 }
 
@@ -302,7 +305,11 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	}
 	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0}
 	for _, r := range c.copy.Readers {
-		in.Readers = append(in.Readers, r.Reader)
+		w := Work{Reader: r.Reader, First: map[string]uint64{}, Keyless: r.Keyless > 0}
+		for source := range r.Worked {
+			w.First[source] = 0
+		}
+		in.Readers = append(in.Readers, w)
 	}
 	now := k.Store.now().UTC()
 	doubt := c.copy.recentDoubt(now)

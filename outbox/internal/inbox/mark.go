@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 )
 
@@ -14,7 +15,7 @@ func (db *DB[Tx]) QueryRow(ctx context.Context, statement string, args []any, de
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
-	t, err := db.Begin(ctx)
+	t, err := db.Begin(sibling.OwnTransaction(ctx))
 	if err != nil {
 		return err
 	}

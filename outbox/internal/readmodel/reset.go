@@ -46,11 +46,11 @@ func (m *Model) Reset(ctx context.Context, mesh consume.ReadModelMesh) error {
 	if !m.asked.IsOpen(mesh.Now()) || m.asked.Blocked && mesh.Now().Sub(m.asked.FailedAt) < blockedPause {
 		return nil
 	}
-	err := m.try(ctx, mesh)
+	emptied, err := m.try(ctx, mesh)
 	switch {
-	case err == nil: // the rebuild brings back what a restore has lost
+	case err == nil && emptied: // the rebuild brings back what a restore has lost
 		return mesh.Marks.NoteRefill(ctx, marks.Refill{Reader: m.Consumer, To: mesh.Now().UTC()})
-	case errors.Is(err, errNoTurn):
+	case err == nil, errors.Is(err, errNoTurn):
 		return nil
 	case ctx.Err() != nil, bus.Unreachable(err) && !errors.Is(err, errEmptying): // an election in NATS needs no operator
 		return err
@@ -59,7 +59,7 @@ func (m *Model) Reset(ctx context.Context, mesh consume.ReadModelMesh) error {
 }
 
 // try runs the emptying's transaction, until the request expires or is cancelled.
-func (m *Model) try(ctx context.Context, mesh consume.ReadModelMesh) error {
+func (m *Model) try(ctx context.Context, mesh consume.ReadModelMesh) (emptied bool, err error) {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithTimeout(ctx, m.asked.Until.Sub(mesh.Now()))
@@ -72,9 +72,14 @@ func (m *Model) try(ctx context.Context, mesh consume.ReadModelMesh) error {
 		}
 	})
 	if err := m.checkDatabases(ctx); err != nil {
-		return err
+		return false, err
 	}
-	return m.transact(ctx, mesh.Store, func(tx anydriver.Conn, empty func() error) (row, error) { return m.reset(ctx, tx, mesh, empty) })
+	err = m.transact(ctx, mesh.Store, func(tx anydriver.Conn, empty func() error) (row, error) {
+		r, err := m.reset(ctx, tx, mesh, empty)
+		emptied = r.request == m.asked.ID
+		return r, err
+	})
+	return emptied, err
 }
 
 // wasWithdrawn reports whether an operator has cancelled or replaced the request, given the stored one.

@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
@@ -234,8 +235,10 @@ type refusingDB struct {
 	begins *atomic.Int64
 }
 
-func (db refusingDB) Begin(context.Context) (pgx.Tx, error) {
-	db.begins.Add(1)
+func (db refusingDB) Begin(ctx context.Context) (pgx.Tx, error) {
+	if !sibling.WantsOwnTransaction(ctx) { // unlike that of the mark
+		db.begins.Add(1)
+	}
 	panic("the wrapper is broken") // after an error, the batch would wait for its database
 }
 

@@ -325,17 +325,19 @@ func TestNoAlarmAfterARestartACleanupOrTheLossOfOwnEvents(t *testing.T) {
 func TestRepairNamesPurgedRowsAndKeepsTheAlarmUntilAccepted(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{Retention: time.Minute})
-		s.lose(s.subscription())
+		backedUp := s.lose(s.subscription())
 		for s.shop.Count(outbox.StatusDispatched) > 0 {
 			time.Sleep(10 * time.Second)
 		}
 		s.recover(repair.Options{})
 		s.expectNotRepaired(s.awaitEnd(), "purged")
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now())
+		requireNoError(s.t, err)
 		s.expectAlarm(true)
 		if vanished, err := repair.FindVanished(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh())); err != nil || vanished.Count > 0 {
 			s.t.Errorf("purged events have vanished: %+v, %v", vanished, err)
 		}
-		_, err := repair.Accept(s.t.Context(), s.operator())
+		_, err = repair.Accept(s.t.Context(), s.operator())
 		requireNoError(s.t, err)
 		s.expectAlarm(false)
 	})
@@ -416,7 +418,7 @@ func TestTapIsToldItsRefill(t *testing.T) {
 		s.start(sub)
 		s.expectAlarm(true)
 		s.expectNotRepaired(s.recover(repair.Options{}).Subscribers[0], "jetmesh subs refill audit --consumer billing --from")
-		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-time.Hour), time.Now())
+		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "audit", "billing", backedUp.Add(-2*time.Hour), time.Now())
 		requireNoError(s.t, err)
 		time.Sleep(time.Second)
 		s.expectAlarm(false)
@@ -501,4 +503,65 @@ func TestFailoverRaisesTheAlarmOnlyIfItLosesWork(t *testing.T) {
 			s.expectEntries(false)
 		})
 	}
+}
+
+func TestRepairCoversTheHandlersOfTwoClientsOfOneDatabase(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		subs := []mesh.Subscription{s.subscription(), outbox.Once(fixture.WrappedPool{Pool: pgtest.Open(s.t, s.billing.Pool.Config())}, "billing", "order.paid", enter)}
+		stop := s.start(subs...)
+		s.backUp()
+		s.written++
+		s.shop.Write(mesh.Event{Consumer: "billing", Type: "order.paid", AggregateType: "order", AggregateID: "1", Payload: []byte("1")})
+		s.handle(1)
+		stop()
+		s.restore()
+		s.recover(repair.Options{})
+		s.start(subs...)
+		s.awaitEnd()
+		s.expectEntries(false)
+	})
+}
+
+// The handlers of 0.5 note no outbox. Here the one of 0.6 has had no event.
+func TestRepairOfABackupFromBeforeTheFirstMarkAsksEveryOutbox(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		exec(s.t, s.billing, `update mesh.mark set raised_at = now()`) // as the migration dates a database with notes
+		s.backUp()
+		exec(s.t, s.billing, `alter function mesh.read_mark rename to unknown_to_the_handler`)
+		stop := s.start(s.subscription())
+		s.handle(2)
+		stop()
+		exec(s.t, s.billing, `alter function mesh.unknown_to_the_handler rename to read_mark`)
+		s.start(s.subscription())()
+		s.restore()
+		s.recover(repair.Options{})
+		s.start(s.subscription())
+		s.awaitEnd()
+		s.expectEntries(false)
+	})
+}
+
+// A second service begins with a dump of the first one's database.
+func TestCopyBesideItsOriginalRaisesNoAlarm(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		s.start(s.subscription())
+		s.handle(1)
+		mark := scan[string](s.t, s.billing, `select to_json(m)::text from mesh.mark m`)
+		s.handle(1)
+		split := meshtest.On(s.t, faketime.Pool(s.t), s.shop.NC)
+		exec(s.t, split, `delete from mesh.mark`)
+		exec(s.t, split, `insert into mesh.mark select * from json_populate_record(null::mesh.mark, $1::text::json)`, mark)
+		split.Handle(outbox.OnceRaw(split.Pool, "dunning", mesh.AnyType, fixture.Effect))
+		for range 3 {
+			s.handle(1)
+			s.expectAlarm(false)
+			time.Sleep(30 * time.Second)
+		}
+		if report := s.report(); report.Needed() {
+			s.t.Errorf("the original is offered a repair: %+v", report)
+		}
+	})
 }

@@ -92,7 +92,7 @@ func (m *lossyMesh) replayInOverview(id string) string {
 	meshtest.Await(m.t, "the overview to show the replay", func() bool {
 		_, out, _ := runCommand(m.t, "overview")
 		found = line.FindStringSubmatch(out)
-		return found != nil && strings.Contains(out, "jetmesh recover --accept")
+		return found != nil && strings.Contains(out, "jetmesh recover --decline-replays")
 	})
 	return found[1]
 }
@@ -133,7 +133,7 @@ func TestRecoverRepairsALostStoreAndEachOutboxOwesTheReplay(t *testing.T) {
 		t.Fatalf("replays are owed to %v, want only to %s, which is no owner", owed, id)
 	}
 	replay := m.replayInOverview(id)
-	if _, out, _ := runCommand(t, "doctor"); !strings.Contains(out, replay) || !strings.Contains(out, "jetmesh recover --accept") {
+	if _, out, _ := runCommand(t, "doctor"); !strings.Contains(out, replay) || !strings.Contains(out, "jetmesh recover --decline-replays") {
 		t.Errorf("doctor does not name the replay:\n%s", out)
 	}
 
@@ -217,7 +217,7 @@ func TestOwedReplayOutlastsACancelledJobUntilItIsDeclined(t *testing.T) {
 	if owed := m.owed(); !slices.Equal(owed, []string{kept}) {
 		t.Fatalf("replays are owed to %v, want only to %s", owed, kept)
 	}
-	m.expect(exitOK, "", "", "recover --accept --yes")
+	m.expect(exitOK, "", "", "recover --decline-replays --yes")
 	m.awaitNothingOwed()
 }
 

@@ -26,8 +26,8 @@ type recoverCall struct {
 	store storeRecovery
 	opts  recovery.Options
 
-	yes, dryRun, accept bool
-	patience            time.Duration
+	yes, dryRun, accept, decline bool
+	patience                     time.Duration
 
 	adoption outbox.Adoption
 	report   recovery.Report
@@ -82,19 +82,22 @@ A dry run exits with 0.`,
 	flags := cmd.Flags()
 	flags.BoolVar(&c.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&c.dryRun, "dry-run", false, "show what was found, and change nothing")
-	flags.BoolVar(&c.accept, "accept", false, "end the alarms without a repair, and decline the webhook replays that are owed")
+	flags.BoolVar(&c.accept, "accept", false, "end the alarm of this database's lost effects, without a repair or the rest of one")
+	flags.BoolVar(&c.decline, "decline-replays", false, "end the alarms of the webhook replays that are owed, and send nothing")
 	flags.StringVar(&since, "since", "", "time to which the database went back, if NATS has lost its data too: 2026-01-31T08:00:00Z, or how long ago, like 2h")
 	flags.DurationVar(&c.patience, "wait", 30*time.Second, "how long to wait for a repair that makes no progress")
 	s.Admin.Output.Register(cmd)
-	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept", "since", "wait")
+	settings.CommandLineOnly(cmd, "yes", "dry-run", "accept", "decline-replays", "since", "wait")
 	c.store.addFlags(cmd)
 	return withReason(cmd)
 }
 
+func (c *recoverCall) givesUp() bool { return c.accept || c.decline }
+
 func (c *recoverCall) checkFlags() error {
 	switch {
-	case c.accept && (c.dryRun || !c.opts.Since.IsZero()):
-		return settings.NewUsageError(errors.New("--accept repairs nothing: leave out --dry-run and --since"))
+	case c.givesUp() && (c.dryRun || !c.opts.Since.IsZero()):
+		return settings.NewUsageError(errors.New("--accept and --decline-replays repair nothing: leave out --dry-run and --since"))
 	case c.opts.Since.After(time.Now()):
 		return settings.NewUsageError(errors.New("--since is in the future: give the time of the backup"))
 	}
@@ -107,8 +110,8 @@ func (c *recoverCall) run(ctx context.Context) error {
 	}
 	needed := c.result.IsCopy || c.result.Store.needsRepair() || c.report.Needed()
 	switch {
-	case c.accept:
-		return c.acceptLosses(ctx)
+	case c.givesUp():
+		return c.giveUp(ctx)
 	case needed && !c.dryRun:
 		if err := c.repair(ctx); err != nil {
 			return err
@@ -132,7 +135,7 @@ func (c *recoverCall) inspect(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if c.result.IsCopy && !c.accept {
+	if c.result.IsCopy && !c.givesUp() {
 		if c.adoption, err = c.op.Adoption(ctx); err != nil {
 			return err
 		}
@@ -240,20 +243,34 @@ func isPulled(r recovery.Report) bool {
 	return slices.ContainsFunc(r.Subscribers, func(s recovery.Subscriber) bool { return s.Waiting > 0 && s.Pulled })
 }
 
-func (c *recoverCall) acceptLosses(ctx context.Context) error {
+// giveUp accepts the database's losses, declines the owed replays, or both.
+func (c *recoverCall) giveUp(ctx context.Context) error {
+	c.result.Vanished = recovery.Vanished{}
+	if !c.accept {
+		c.report = recovery.Report{}
+	}
+	if !c.decline {
+		c.result.Store = storeState{}
+	}
 	losses, replays := len(c.report.Subscribers), len(c.result.Store.OwedReplays)
 	if losses+replays > 0 && !c.yes {
 		c.printFindings(c.cmd.ErrOrStderr())
-		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Accept that?"); err != nil {
+		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Go on?"); err != nil {
 			return err
 		}
 	}
-	if losses+replays > 0 {
+	if losses > 0 {
 		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("acceptLoss"), func() error {
-			if _, err := declineReplays(ctx, c.op.Mesh); err != nil {
-				return err
-			}
 			_, err := recovery.Accept(ctx, c.op)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	if replays > 0 {
+		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, client.AuditEntry{Action: "declineReplays"}, func() (err error) {
+			replays, err = declineReplays(ctx, c.op.Mesh)
 			return err
 		})
 		if err != nil {

@@ -80,6 +80,9 @@ func (c *recoverCall) printResult(w io.Writer) {
 	if n := len(r.CreatedStreams); n > 0 {
 		say(w, "Created %s. The relays send the unsettled events again.", operate.Count(n, "stream", "streams"))
 	}
+	if len(r.CreatedStreams) > 0 && r.Store.Restored+r.Store.Entries == 0 {
+		say(w, "This database has no copy of tokens, rules or endpoints. If the mesh had some, run this command on an admin server's database too.")
+	}
 	if n := r.Store.Restored; n > 0 {
 		say(w, "Restored %s.", operate.Count(n, "token, rule or endpoint", "tokens, rules and endpoints"))
 	}
@@ -112,7 +115,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 	printVanished(w, c.result.Vanished)
 	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
 		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
-			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --accept.")
+			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
 		for _, r := range replays {
 			fmt.Fprintln(w, r.Command)
 		}

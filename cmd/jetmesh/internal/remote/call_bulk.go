@@ -67,13 +67,14 @@ type batch struct {
 
 	leaveOutOvertaken func() // changes both requests; only for replays of events and dead letters
 
-	// startsEmpty starts a job even if nothing matches, because only a job ends a replay that an endpoint is owed.
-	startsEmpty bool
+	// startsEmpty reports whether to start a job even if nothing matches, because only a job ends a replay that an
+	// endpoint is owed. It may be nil.
+	startsEmpty func(context.Context) bool
 }
 
 // startIfEmpty starts the job of a preview without records, if the action needs one. It prints nothing.
 func (b *batch) startIfEmpty(ctx context.Context, preview *client.BatchPreview) error {
-	if !b.startsEmpty || preview.Total > 0 || preview.Preview == "" {
+	if b.startsEmpty == nil || preview.Total > 0 || preview.Preview == "" || !b.startsEmpty(ctx) {
 		return nil
 	}
 	_, err := operate.Call(ctx, func(ctx context.Context) (client.Job, error) { return b.start(ctx, "", preview.Preview) })

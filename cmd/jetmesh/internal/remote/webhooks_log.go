@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/diagnose/subhealth"
 )
 
 func formatMillis(ms float32) string {
@@ -97,6 +99,15 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
+// hasMissed reports whether an endpoint's health says that it has missed events, as it does while a replay is owed.
+func (c *adminCall) hasMissed(ctx context.Context, endpoint string) bool {
+	e, err := c.GetWebhookEndpoint(ctx, endpoint)
+	if err != nil || e.Health == nil || e.Health.Conditions == nil {
+		return false
+	}
+	return slices.ContainsFunc(*e.Health.Conditions, func(c client.HealthCondition) bool { return c.State == subhealth.Missed })
+}
+
 // newWebhooksReplay returns `webhooks replay`, or `webhooks retry` if failedOnly is set.
 func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 	var act actionFlags
@@ -128,7 +139,7 @@ func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
 		}
 		return c.runBatch(eventResource, verbReplay, batch{
 			repeatFlags: times,
-			startsEmpty: !failedOnly,
+			startsEmpty: func(ctx context.Context) bool { return !failedOnly && c.hasMissed(ctx, ids[0]) },
 			preview: func(ctx context.Context) (client.BatchPreview, error) {
 				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
 			},
