@@ -28,6 +28,13 @@ func (w *world) lostIn(r *reader, e *event, such func(*loss) bool) bool {
 	})
 }
 
+// lostInOrBefore is like lostIn. But a later restore counts too, since it takes the place of an unfinished repair.
+func (w *world) lostInOrBefore(r *reader, e *event, such func(*loss) bool) bool {
+	return w.lostIn(r, e, func(first *loss) bool {
+		return slices.ContainsFunc(w.losses(), func(l *loss) bool { return (l == first || slices.Contains(l.replaces, first)) && such(l) })
+	})
+}
+
 func (w *world) wasLost(r *reader, e *event) bool {
 	return w.lostIn(r, e, func(*loss) bool { return true })
 }
@@ -38,7 +45,7 @@ func (w *world) mayStayLost(r *reader, e *event) bool {
 
 // waitsForRecover returns why a restore keeps an event from a reader, or "".
 func (w *world) waitsForRecover(r *reader, e *event) string {
-	if w.lostIn(r, e, (*loss).awaitsRecover) {
+	if w.lostInOrBefore(r, e, (*loss).awaitsRecover) {
 		return "was lost in a restore"
 	}
 	return ""
@@ -47,8 +54,8 @@ func (w *world) waitsForRecover(r *reader, e *event) string {
 // mayBeOvertaken reports whether newer events may have had their effects before a lost one. After a late recover, one of
 // the reports must say so before the repair is complete.
 func (w *world) mayBeOvertaken(f *facts, r *reader, e *event) bool {
-	return w.lostIn(r, e, func(l *loss) bool {
-		return !l.provable || l.isLate(f.launches) && (!l.closed || slices.Contains(l.outOfOrder, r.name))
+	return w.mayStayLost(r, e) || w.lostInOrBefore(r, e, func(l *loss) bool {
+		return l.isLate(f.launches) && (!l.closed || slices.Contains(l.outOfOrder, r.name))
 	})
 }
 

@@ -74,8 +74,9 @@ type restoreState struct {
 
 // A loss is what one restore has taken, which may be nothing.
 type loss struct {
-	at      time.Time
-	effects []lostEffect
+	replaces []*loss // the earlier ones whose repair was not complete
+	at       time.Time
+	effects  []lostEffect
 	// provable says that the product can know of the loss. It cannot if a kill came before the mark was raised.
 	provable bool
 	asked    bool // a line has checked its alarm
@@ -136,7 +137,7 @@ func restore(w *world, l line) bool {
 
 	before := w.observe()
 	db.putBack(state.backup)
-	after, loss := w.observe(), &loss{at: time.Now()}
+	after, loss := w.observe(), &loss{at: time.Now(), replaces: filter(state.losses, func(l *loss) bool { return !l.closed })}
 	for _, x := range before.effects {
 		if len(after.effectsOf(x.Reader, x.Mark)) == 0 {
 			lost := w.describeLost(before, x)
