@@ -90,7 +90,7 @@ func checkAttempts(w *world, f *facts) {
 			continue
 		}
 		earlier := len(filter(f.runs[:i], func(other run) bool { return other.reader == r.reader && other.Mark == r.Mark }))
-		spent := earlier + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
+		spent := max(earlier, r.offers) + w.timesMarked(r.Mark) // at most; a replay numbers its attempts anew, but keeps the failures
 		awaited := w.mayHaveAwaitedNote(f, e, r)
 		if r.last < r.attempt || r.last < r.attempt+maxAttempts-spent-1 && !awaited {
 			w.fail("attempts", r.reader, "attempt %d of %s is told that %d is the last", r.attempt, r.Mark, r.last)
