@@ -73,6 +73,8 @@ type HeldAggregate struct {
 	Head   string        // id of the event to replay or skip; "" if it has just been settled
 	Events int64         // held events
 	Oldest time.Duration // age of the oldest held event
+	// HeadInProgress says that the head is not exhausted: it waits, runs or is retried, and needs no operator.
+	HeadInProgress bool
 }
 
 // HeldAggregates lists up to limit held aggregates of the given consumers, or of all if none is given, the oldest
@@ -83,7 +85,7 @@ func (s Schema) HeldAggregates(ctx context.Context, db Querier, limit int, consu
 	}
 	scan := func(row pgx.CollectableRow) (h HeldAggregate, err error) {
 		var oldest float64
-		err = row.Scan(&h.Consumer, &h.AggregateType, &h.AggregateID, &h.Head, &h.Events, &oldest)
+		err = row.Scan(&h.Consumer, &h.AggregateType, &h.AggregateID, &h.Head, &h.Events, &oldest, &h.HeadInProgress)
 		h.Oldest = seconds(oldest)
 		return h, err
 	}

@@ -67,7 +67,7 @@ const aggregateHeld = "aggregate_held"
 func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 	byConsumer := map[string][]outbox.HeldAggregate{}
 	for _, h := range snap.Held {
-		if h.Head != "" { // an aggregate without a head is about to be released
+		if h.Head != "" && !h.HeadInProgress { // an aggregate without a head is about to be released
 			byConsumer[h.Consumer] = append(byConsumer[h.Consumer], h)
 		}
 	}

@@ -39,8 +39,8 @@ var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examinat
 	if len(held) == maxHeldAggregates {
 		atLeast = "at least "
 	}
-	// Ignore aggregates that are about to be released.
-	held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool { return h.Head == "" })
+	// Ignore aggregates that are about to be released, or whose head needs no operator.
+	held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool { return h.Head == "" || h.HeadInProgress })
 	for len(held) > 0 {
 		first, aggregates, events := held[0], 0, int64(0)
 		held = slices.DeleteFunc(held, func(h outbox.HeldAggregate) bool {

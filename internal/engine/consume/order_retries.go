@@ -96,7 +96,11 @@ func (s *slots) hasDueRetriesLocked() bool {
 // mayStartRetryLocked reports whether a due retry may have a free slot. Few may wait in their slots, because a first
 // attempt would have to wait behind them.
 func (s *slots) mayStartRetryLocked() bool {
-	share := max(s.r.sub.Concurrency/2, 1)
+	slots := s.r.sub.Concurrency
+	if permits := s.r.sub.Limit.Concurrency; permits > 0 {
+		slots = min(slots, permits)
+	}
+	share := max(slots/2, 1)
 	hasRoom := s.retries.taken < share && s.retries.unstarted < s.fairAheadLocked()
 	return hasRoom && s.hasDueRetriesLocked() && s.nextRetryTenantLocked() >= 0
 }

@@ -16,10 +16,11 @@ const SelectHeads = `select r.seq, coalesce(` + blockingEventSQL + `, '') from {
 	where r.seq = any($1::bigint[]) and r.tracked_status is not distinct from 'held'`
 
 // SelectAggregates lists up to $2 held aggregates of the consumers $1, or of all consumers if $1 is empty, the oldest
-// first: consumer, aggregate type and id, head, held events, and the age of the oldest in seconds. It reads at most
-// 100,000 rows.
+// first: consumer, aggregate type and id, head, held events, the age of the oldest in seconds, and whether the head is
+// still on its way. It reads at most 100,000 rows.
 const SelectAggregates = `
-select r.consumer, r.aggregate_type, r.aggregate_id, coalesce(` + blockingEventSQL + `, ''), r.events, extract(epoch from now() - r.since)::float8
+select r.consumer, r.aggregate_type, r.aggregate_id, coalesce(head.id, ''), r.events, extract(epoch from now() - r.since)::float8,
+	coalesce((select h.status <> 'failed' or h.next_retry_at is not null from {{schema}}.outbox h where h.id = head.id::uuid), false)
 from (
 	select consumer, aggregate_type, aggregate_id, min(seq) as seq, count(*) as events, min(created_at) as since
 	from (
@@ -27,4 +28,4 @@ from (
 		where tracked_status between 'held' and 'held' and (coalesce(cardinality($1::text[]), 0) = 0 or consumer = any($1))
 		order by tracked_status, seq limit 100000
 	) o group by consumer, aggregate_type, aggregate_id order by min(seq) limit $2
-) r order by r.seq`
+) r, lateral (select ` + blockingEventSQL + ` as id offset 0) head order by r.seq`

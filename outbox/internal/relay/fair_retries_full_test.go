@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -126,5 +128,84 @@ func TestTenantsInALongOutageLeaveRoomForTheOthers(t *testing.T) {
 		s.Relay(outbox.RelayConfig{MaxLag: maxLag})
 		mended.Store(true)
 		s.expectAllHandledOnce()
+	})
+}
+
+func TestHealthyTenantGoesOnAfterASharedOutageHasFilledTheLag(t *testing.T) {
+	inShop(t, func(s *shop) {
+		var allDown, mended atomic.Bool
+		sub := mesh.Handle(placed.For("billing"), func(_ context.Context, d mesh.Delivery[int]) error {
+			if allDown.Load() || d.Headers["tenant"] == "down" && !mended.Load() {
+				return errors.New("the server is down")
+			}
+			s.note(d.Data)
+			return nil
+		})
+		sub.FairBy = "tenant"
+		sub.Ordered = true
+		sub.RetryFor = time.Hour
+		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 3 * time.Second}
+		s.start(sub)
+		s.Relay(outbox.RelayConfig{MaxLag: 60})
+		for range 40 {
+			s.write("down", "down", 1)
+			time.Sleep(200 * time.Millisecond)
+		}
+		allDown.Store(true)
+		for i := range 40 {
+			s.write(fmt.Sprint("tenant-", i), "", 1)
+		}
+		time.Sleep(5 * time.Second)
+		allDown.Store(false)
+		time.Sleep(10 * time.Second)
+		s.expectQuietTenantToPass()
+		mended.Store(true)
+		s.expectAllHandledOnce()
+	})
+}
+
+func TestHangingRetriesLeaveHalfOfALimitToOtherTenants(t *testing.T) {
+	inShop(t, func(s *shop) {
+		var mended atomic.Bool
+		sub := mesh.Handle(placed.For("billing"), func(ctx context.Context, d mesh.Delivery[int]) error {
+			if d.Headers["tenant"] == "hanging" && !mended.Load() {
+				<-ctx.Done()
+				return ctx.Err()
+			}
+			s.note(d.Data)
+			return nil
+		})
+		sub.FairBy = "tenant"
+		sub.Ordered = true
+		sub.Limit = mesh.Limit{Concurrency: 4}
+		sub.Timeout = 5 * time.Second
+		sub.RetryFor = time.Hour
+		sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 2 * time.Second}
+		s.start(sub)
+		s.Relay(outbox.RelayConfig{})
+		s.write("hanging", "", 12)
+		time.Sleep(45 * time.Second) // only retries are left
+		for range 4 {
+			s.expectQuietTenantToPass()
+		}
+		mended.Store(true)
+		s.expectAllHandledOnce()
+	})
+}
+
+func TestEventsHeldBehindAHeadInProgressNeedNoOperator(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.write("acme", "one", 2)
+		held := func(head string) bool {
+			_, err := s.Pool.Exec(s.Context(), `update mesh.outbox set tracked_status = 'held' where seq = 2; update mesh.outbox set `+head+` where seq = 1`)
+			s.must(err)
+			return slices.ContainsFunc(s.warnings(), func(w string) bool { return strings.HasPrefix(w, "outbox.held") })
+		}
+		if held(`status = 'dispatching', tracked_status = 'dispatching'`) {
+			s.t.Error("doctor asks for the replay of an event in flight")
+		}
+		if !held(`status = 'failed', tracked_status = 'failed', error_code = 'handler_error', error_message = ''`) {
+			s.t.Error("doctor does not name the events behind an exhausted one")
+		}
 	})
 }

@@ -43,10 +43,11 @@ func (t *routes) lagLimit() uint64 {
 
 // creditOf returns how many messages may be published to a durable before its next refresh. A durable that ran out of
 // credit gets more only when its lag is below half the limit, so that publishing does not stop and start every second.
+// A fair one gets more at once, since its failing tenants may keep half of the limit; see [lagRoom].
 func (t *routes) creditOf(d mesh.Durable) int64 {
 	lag, limit := d.Lag(), t.lagLimit()
 	open := limit
-	if before := t.durables[d.Name]; before != nil && before.credit == 0 {
+	if before := t.durables[d.Name]; before != nil && before.credit == 0 && d.FairBy == "" {
 		open = max(limit/2, 1)
 	}
 	if lag >= open {
