@@ -203,11 +203,13 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 		r.Tap = sub.Kind == mesh.KindTap
 		l := &marks.Loss{
 			Reader: r.Reader, Period: marks.Period{Since: since, Until: now, NoticedAt: now},
-			Database: s.mark.Database, Parts: map[string]*marks.Part{}, Returned: true, Keyless: r.Keyless,
+			Database: s.mark.Database, OwnSources: s.mark.Sources, Parts: map[string]*marks.Part{}, Returned: true, Keyless: r.Keyless,
 		}
 		s.addAllOutboxes(l)
+		resumed := sub.Durable != nil && sub.Durable.AckedAt.After(since) // a restored NATS has forgotten the earlier acks' times
 		for source, p := range l.Parts {
-			_, p.Overtaken = r.First[source] // NATS's record begins after the restore, or it would have told
+			_, worked := r.First[source]
+			p.Overtaken = resumed && worked
 		}
 		if len(l.Parts) > 0 && !slices.ContainsFunc(losses, func(other *marks.Loss) bool { return other.Key() == r.Key() }) {
 			losses = append(losses, l)

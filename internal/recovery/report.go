@@ -172,7 +172,11 @@ func (row *Subscriber) addConsequences(l *marks.Loss) {
 		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("%d of its events were exhausted this time. Replay or skip them: `jetmesh events ls --consumer %s --status exhausted`.", row.Exhausted, l.Consumer))
 	}
 	if row.OutOfOrder {
-		row.NotRepaired = append(row.NotRepaired, "The order is lost: it has handled newer events before the lost ones. Reset a read model; otherwise check the aggregates of that period.")
+		what := "The order is lost: it has handled newer events before the lost ones."
+		if l.Counter == 0 { // only the operator's word says that something was lost
+			what = "The order may be lost: it has handled events since the restore."
+		}
+		row.NotRepaired = append(row.NotRepaired, what+" Reset a read model; otherwise check the aggregates of that period.")
 	}
 	if l.Keyless {
 		row.NotRepaired = append(row.NotRepaired, "Its handler writes events without an idempotency key, and writes them again for each lost event. "+

@@ -24,7 +24,9 @@ const (
 type Vanished struct {
 	// SearchedSince is the time of the oldest message in NATS. Earlier events may have vanished too.
 	SearchedSince time.Time       `json:"searchedSince,omitzero"`
-	Count         int             `json:"count"`
+	Count         int             `json:"count"` // without those that were written again
+	WrittenAgain  int             `json:"writtenAgain,omitempty"`
+	HasSent       bool            `json:"-"` // the outbox has had a relay
 	Events        []VanishedEvent `json:"events,omitempty"`
 }
 
@@ -37,6 +39,8 @@ type VanishedEvent struct {
 	AggregateID   string    `json:"aggregateId"`
 	Key           string    `json:"idempotencyKey,omitempty"`
 	Consumer      string    `json:"consumer"`
+	// WrittenAgain says that a newer event has its key: a handler has run again, or an id was issued again.
+	WrittenAgain bool `json:"writtenAgain,omitempty"`
 	// Subscriptions by whether the message was delivered to them. A delivery does not prove a success.
 	DeliveredTo []string `json:"deliveredTo,omitempty"`
 	WaitsFor    []string `json:"waitsFor,omitempty"`
@@ -64,6 +68,7 @@ func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err erro
 	if err := db.QueryRow(ctx, usedSources, nil, &sources); err != nil || len(sources) == 0 {
 		return v, err
 	}
+	v.HasSent = true
 	stream, err := m.Events(ctx)
 	if err != nil {
 		return v, err
@@ -123,9 +128,24 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 	if err := db.QueryRow(ctx, selectVanished, []any{rowIDs, ids, consumers, types, times}, &missing); err != nil {
 		return fmt.Errorf("look up the rows of sent events: %w", err)
 	}
-	v.Count += len(missing)
-	for _, i := range missing[:min(len(missing), MaxListed-len(v.Events))] {
+	var keys, taken []string
+	for _, i := range missing {
+		keys = append(keys, events[i].Key)
+	}
+	if err := db.QueryRow(ctx, `select array(select idempotency_key from {{schema}}.outbox where idempotency_key = any($1))`, []any{keys}, &taken); err != nil {
+		return fmt.Errorf("look up the keys of vanished events: %w", err)
+	}
+	for _, i := range missing {
 		e := events[i]
+		e.WrittenAgain = slices.Contains(taken, e.Key)
+		if e.WrittenAgain {
+			v.WrittenAgain++
+		} else {
+			v.Count++
+		}
+		if len(v.Events) == MaxListed {
+			continue
+		}
 		for _, sub := range subs {
 			switch {
 			case sub.Durable == nil || !slices.Contains(sub.Consumers, e.Consumer):

@@ -35,7 +35,7 @@ func (s *subject) restore() {
 		Remedy:   "run `jetmesh recover` with the URL of that database",
 	}
 	if !l.ApprovedAt.IsZero() {
-		c.Evidence += "; its repair has not ended"
+		c.Evidence += "; its repair has not ended, and that database's scheduled events may wait for it"
 		c.Remedy = "`jetmesh recover` with the URL of that database shows what is left"
 	}
 	s.add(c)

@@ -31,9 +31,10 @@ func (p Period) including(earlier *Period) Period {
 type Loss struct {
 	Reader
 	Period
-	Database    string           `json:"database"`          // its mark's id and its identity
-	Counter     int64            `json:"counter,omitempty"` // the last one before the loss; 0 unless the mark went back
-	Parts       map[string]*Part `json:"parts"`             // by source id
+	Database    string           `json:"database"`             // its mark's id and its identity
+	OwnSources  []string         `json:"ownSources,omitempty"` // the source ids of the database's own outbox
+	Counter     int64            `json:"counter,omitempty"`    // the last one before the loss; 0 unless the mark went back
+	Parts       map[string]*Part `json:"parts"`                // by source id
 	Returned    bool             `json:"returned,omitempty"`
 	Unmarked    bool             `json:"unmarked,omitempty"`    // the backup is from before the first raise, so Parts may lack outboxes
 	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
@@ -98,6 +99,18 @@ func (l *Loss) Missing() bool {
 func (l *Loss) Alarming() bool {
 	proven := slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Proven })
 	return proven && l.Returned && l.Missing()
+}
+
+// Outstanding counts what an approved repair has yet to do: the events that wait, and the relays that have not answered.
+func (l *Loss) Outstanding() (n int) {
+	for _, p := range l.Parts {
+		if p.Reopened != nil {
+			n += p.Reopened.Waiting
+		} else if p.Asked {
+			n++
+		}
+	}
+	return n
 }
 
 // Asked returns the part of an outbox whose relay works on the repair, or nil.

@@ -17,6 +17,8 @@ import (
 const (
 	// restingInterval is the time between raises without work. It keeps the mark younger than the outboxes' rows.
 	restingInterval = time.Hour
+	// outdatedAfter is how far a mark may be ahead of its copy while a process copies it.
+	outdatedAfter = 5 * time.Second
 	// readerRetention is how long a reader that no process runs is remembered.
 	readerRetention = 90 * 24 * time.Hour
 )
@@ -164,7 +166,7 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 			continue // it had stopped running here before the period
 		}
 		l := &Loss{
-			Reader: r.Reader, Period: p, Database: c.database(), Counter: c.copy.Counter, Parts: map[string]*Part{},
+			Reader: r.Reader, Period: p, Database: c.database(), OwnSources: c.row.Sources, Counter: c.copy.Counter, Parts: map[string]*Part{},
 			Unmarked: c.row.Counter == 0, Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
 		}
 		for source, counter := range r.Worked {
@@ -294,7 +296,7 @@ type Inspection struct {
 	Sources  []string // of the database's own outbox
 	Losses   []*Loss  // those that no process has stored yet, and those in doubt
 	Readers  []Work   // all that NATS knows of their work; First has no sequences
-	HasCopy  bool     // NATS has a copy of the mark
+	HasCopy  bool     // NATS has a copy of the mark, and was not restored to an older one
 }
 
 // Inspect compares the mark with its copy, and changes nothing.
@@ -303,7 +305,7 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0}
+	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0 && c.row.At.Sub(c.copy.At) < outdatedAfter}
 	for _, r := range c.copy.Readers {
 		w := Work{Reader: r.Reader, First: map[string]uint64{}, Keyless: r.Keyless > 0}
 		for source := range r.Worked {

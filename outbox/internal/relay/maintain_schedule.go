@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -28,7 +29,12 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 	for ctx.Err() == nil {
 		var pause time.Duration
 		requeue := time.Now().After(nextRequeue)
-		m, err := s.moveDue(ctx, requeue)
+		var only []string
+		if s.scheduleHold.held.Load() {
+			only = []string{}
+			pause = time.Second
+		}
+		m, err := s.moveDue(ctx, requeue, only)
 		if m.recurring && time.Now().After(nextRecur) {
 			if n, err := s.recurrer.makeEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
@@ -100,7 +106,9 @@ var copyDueEvents = `
 do $$
 declare
 	tries constant integer := 60;
+	only_ids constant text[] := string_to_array(nullif(current_setting('jetmesh.only', true), ''), ',');
 	due uuid[] := array(select id from {{schema}}.scheduled where retry_at is null and not_before <= now()
+		and (only_ids is null or ` + store.IDPrefixSQL + ` = any(only_ids))
 		order by not_before, write_order, id limit 500 for update skip locked);
 	size integer := cardinality(due);
 	part uuid[];
@@ -162,14 +170,15 @@ type dueBatch struct {
 	next           *float64 // nextDue before the batch
 }
 
-// moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events.
-func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err error) {
+// moveDue moves one batch of due events into the outbox. With requeue, it first retries blocked events. Unless only is nil,
+// it moves just the events with those prefixes of ids.
+func (r *Relay) moveDue(ctx context.Context, requeue bool, only []string) (m dueBatch, err error) {
 	var due, blocked bool
 	if err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(selectAnyDue)).Scan(&due, &blocked, &m.recurring, &m.next); err != nil {
 		return m, err
 	}
 	requeue = requeue && blocked
-	if !due && !requeue {
+	if !due && !requeue || only != nil && len(only) == 0 {
 		return m, nil
 	}
 	var newlyTaken int
@@ -178,6 +187,9 @@ func (r *Relay) moveDue(ctx context.Context, requeue bool) (m dueBatch, err erro
 	// Planner statistics of a queue table are often stale, so forbid full scans.
 	batch.Queue(`select set_config('lock_timeout', '250', true), set_config('enable_seqscan', 'off', true),
 		set_config('enable_bitmapscan', 'off', true), set_config('jit', 'off', true), ` + readcommitted.DurableCommitSQL)
+	if only != nil {
+		batch.Queue(`select set_config('jetmesh.only', $1, true)`, strings.Join(only, ","))
+	}
 	if requeue {
 		batch.Queue(r.cfg.Schema.SQL(requeueBlocked))
 	}

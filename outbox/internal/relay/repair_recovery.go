@@ -144,16 +144,20 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 	if err := r.topics.log.SkipLostPositions(ctx, d.affectsEvents()); err != nil {
 		return err
 	}
+	only, err := r.firedBefore(ctx)
+	if err != nil {
+		return err
+	}
 	var again int
 	if d.affectsEvents() {
 		r.checkpoint.Unsure = delivered
 		r.checkpoint.Recovered = r.m.Now()
-		again, err = r.recoverEvents(ctx, d.sent)
+		again, err = r.recoverEvents(ctx, d.sent, only)
 		if err != nil {
 			return err
 		}
 	} else {
-		r.topics.log.Recover(ctx) // a lost rebuild need not have sent a message
+		r.topics.log.Recover(ctx, only...) // a lost rebuild need not have sent a message
 	}
 	if err := r.notifyFlowsOfFailover(ctx, &d, owners, earlier); err != nil {
 		return err
@@ -172,7 +176,8 @@ func (r *recovery) repair(ctx context.Context, earlier dbCheckpoint, outcomes *j
 }
 
 // recoverEvents restores the rows that the relay had made, and redelivers the unsettled events up to checkpoint.Unsure.
-func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again int, err error) {
+// only is the result of firedBefore.
+func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages, only []string) (again int, err error) {
 	if err := r.releaseDebounced(ctx, sent); err != nil {
 		return 0, err
 	}
@@ -183,11 +188,11 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages) (again 
 			return 0, err
 		}
 	}
-	r.topics.log.Recover(ctx)
+	r.topics.log.Recover(ctx, only...)
 	// The data loss may have put an event that was already handled back into table scheduled. Move it to the outbox
 	// now, because the checks below compare a failure record only with an outbox row.
 	for moved := 1; moved > 0; {
-		due, err := r.moveDue(ctx, true)
+		due, err := r.moveDue(ctx, true, only)
 		if err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege { // likewise, a relay without the grant has never moved an event
 			return 0, fmt.Errorf("move the scheduled events that are due: %w", err)
 		}

@@ -52,6 +52,7 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []repairPar
 	if err != nil {
 		return nil, err
 	}
+	s.updateScheduleHold(all)
 	repaired := repairedConsumers{stopped: map[string]bool{}, fences: map[string]marks.Fence{}}
 	for _, l := range all.List {
 		for _, source := range s.sourceIDs() {

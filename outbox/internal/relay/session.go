@@ -32,6 +32,7 @@ type session struct {
 	formerSources []string        // source ids that the outbox had before
 	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
 	applied       *appliedOutcomes
+	scheduleHold  scheduleHold
 	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency
@@ -192,15 +193,15 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	if err := reclaimer.reclaimAtStart(ctx, info, stream); err != nil {
 		return nil, err
 	}
+	if _, err := s.loadRepairs(ctx, routes); err != nil {
+		return nil, err
+	}
 	topics := s.newTopics(routes)
 	recovery := &recovery{session: s, readProgress: front, routes: routes, topics: topics}
 	if err := recovery.repairDataLoss(ctx, watcher); err != nil {
 		return nil, err
 	}
 	topics.log.EndMissedRuns(ctx)
-	if _, err := s.loadRepairs(ctx, routes); err != nil {
-		return nil, err
-	}
 	holds, err := s.openHolds(ctx, routes)
 	if err != nil {
 		return nil, err

@@ -30,3 +30,8 @@ func UUIDs(ids []string) []pgtype.UUID {
 	}
 	return list
 }
+
+// IDPrefix returns the part of an id that a published event shares with its copies. [IDPrefixSQL] is that of the column id.
+func IDPrefix(id string) string { return id[:min(len(id), 21)] }
+
+const IDPrefixSQL = `left(id::text, 21)`

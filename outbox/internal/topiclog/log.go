@@ -62,6 +62,8 @@ type Config struct {
 	Logger        zerolog.Logger
 	Failures      *lasterror.Streak // may be nil
 	Tasks         *lasterror.Tasks  // may be nil
+
+	ScheduleHeld *atomic.Bool // due events must wait; may be nil
 }
 
 // A Log numbers, copies and purges one outbox's published events, for the duration of one session.
@@ -147,11 +149,13 @@ const finishTimeout = 2 * time.Second
 //
 // Call Recover before Run, and before the relay publishes events or applies outcomes. Otherwise the outcome of a lost
 // copy would find no row, and a copy of an earlier run could be published.
-func (l *Log) Recover(ctx context.Context) {
+//
+// While due events must wait, it moves only those with the given prefixes of ids; see [store.IDPrefix].
+func (l *Log) Recover(ctx context.Context, evenIfHeld ...string) {
 	ctx, cancel := context.WithTimeout(ctx, recoverTimeout)
 	defer cancel()
 	err := errors.Join(l.sync(ctx), l.endRuns(ctx))
-	for s, more := (scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}}), true; err == nil && more; {
+	for s, more := (scheduler{Log: l, batch: maxDue, blocked: map[string]time.Time{}, evenIfHeld: evenIfHeld}), true; err == nil && more; {
 		more, err = s.step(ctx)
 	}
 	for more := err == nil; more; {

@@ -50,11 +50,13 @@ type scheduler struct {
 	batch   int
 	blocked map[string]time.Time // by id: when to try again
 	pause   time.Duration        // until the next step, if the latest left nothing to do now
+
+	evenIfHeld []string // see [Log.Recover]
 }
 
 // selectDue passes over the events that open transactions have locked, however many they are.
 const selectDue = `select id::text from {{schema}}.topic_scheduled where not_before <= now() and id <> all($1::uuid[])
-	order by not_before, write_order limit $2::int for update skip locked`
+	and ($3::text[] is null or ` + store.IDPrefixSQL + ` = any($3)) order by not_before, write_order limit $2::int for update skip locked`
 
 // selectNextDue returns the seconds until the first scheduled event is due, or null.
 const selectNextDue = `(select extract(epoch from not_before - now())::float8 from {{schema}}.topic_scheduled order by not_before, write_order limit 1)`
@@ -102,6 +104,14 @@ func keyInUse(err error) bool {
 
 // step moves one batch, and reports whether more events may be due.
 func (s *scheduler) step(ctx context.Context) (more bool, err error) {
+	var only []string
+	if s.ScheduleHeld != nil && s.ScheduleHeld.Load() {
+		only = s.evenIfHeld
+		if len(only) == 0 {
+			s.pause = time.Second
+			return false, nil
+		}
+	}
 	maps.DeleteFunc(s.blocked, func(_ string, until time.Time) bool { return time.Now().After(until) })
 	var id string
 	var blocked, ids []string
@@ -111,7 +121,7 @@ func (s *scheduler) step(ctx context.Context) (more bool, err error) {
 	var next *float64
 	read := beginRead()
 	read.Queue(`select set_config('synchronous_commit', 'off', true)`) // the row locks need no flush
-	s.queue(read, selectDue, []any{store.UUIDs(blocked), s.batch}, []any{&id}, func() { ids = append(ids, id) })
+	s.queue(read, selectDue, []any{store.UUIDs(blocked), s.batch, only}, []any{&id}, func() { ids = append(ids, id) })
 	s.queue(read, `select `+selectNextDue, nil, []any{&next}, nil)
 	err = s.send(ctx, read)
 	s.pause = store.PauseUntilDue(next)

@@ -565,3 +565,50 @@ func TestCopyBesideItsOriginalRaisesNoAlarm(t *testing.T) {
 		}
 	})
 }
+
+func TestScheduledEventsWaitForTheRepairThatCancelsThem(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		box := outbox.New(s.billing.Pool)
+		reminder := mesh.Topic[int]{Type: "reminder.due", AggregateType: "order"}
+		var reminded atomic.Int64
+		remind := func(_ context.Context, d mesh.Delivery[int]) error {
+			reminded.Add(int64(d.Data))
+			return nil
+		}
+		m, _ := s.shop.Handle(mesh.Handle(reminder.Subscriber("mail", mesh.FromOldest), remind), mesh.Handle(reminder.For("sms"), remind))
+		requireNoError(s.t, m.WaitStarted(s.t.Context()))
+		_, stopRelay := s.billing.Relay(outbox.RelayConfig{})
+		for key, worth := range map[string]int{"paid": 100, "unpaid": 1} {
+			published, written := reminder.New(key, worth), reminder.For("sms").New(key, worth)
+			published.NotBefore, written.NotBefore = time.Now().Add(time.Minute), time.Now().Add(time.Minute)
+			requireNoError(s.t, pgx.BeginFunc(s.t.Context(), s.billing.Pool, func(tx pgx.Tx) error {
+				_, publishErr := box.Publish(s.t.Context(), tx, published)
+				_, writeErr := box.Write(s.t.Context(), tx, written)
+				return errors.Join(publishErr, writeErr)
+			}))
+		}
+		exec(s.t, s.billing, `create table written as table mesh.scheduled; create table published as table mesh.topic_scheduled`)
+		sub := outbox.Handle(box, charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) (err error) {
+			if d.Data == 5 {
+				_, err = tx.Exec(ctx, `delete from mesh.scheduled where aggregate_id = 'paid'; delete from mesh.topic_scheduled where aggregate_id = 'paid'`)
+			}
+			return errors.Join(err, enter(ctx, tx, d))
+		})
+		s.lose(sub)
+		stopRelay()
+		exec(s.t, s.billing, `truncate mesh.scheduled, mesh.topic_scheduled;
+			insert into mesh.scheduled overriding system value table written; insert into mesh.topic_scheduled overriding system value table published`)
+		time.Sleep(time.Minute)
+
+		s.recover(repair.Options{})
+		s.billing.Relay(outbox.RelayConfig{})
+		time.Sleep(20 * time.Second)
+		s.start(sub)
+		s.awaitEnd()
+		time.Sleep(10 * time.Second)
+		if got := reminded.Load(); got != 2 {
+			s.t.Errorf("the reminders are worth %d, want the 2 of the unpaid order", got)
+		}
+	})
+}

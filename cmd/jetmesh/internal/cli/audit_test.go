@@ -45,6 +45,7 @@ func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 		"topology apply", "topology copy", "migrate", "dev", "serve", "bench", "config", "version", // change no event or subscription
 		"subs pause", "subs resume", "outbox retire", // call the admin API
 		"outbox detach", // works on a clone, which has no mesh yet
+		"recover",       // is audited; its own tests have the losses that it needs
 		"outbox adopt",  // is audited; its own test has the copied database that it needs
 	}
 	for _, cmd := range settings.CommandsOf(newRoot(nil)) {

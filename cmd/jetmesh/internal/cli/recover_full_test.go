@@ -102,6 +102,10 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	if got := result.Subscribers[0]; got.Handled != orders {
 		t.Errorf("got %+v, want %d events handled", got, orders)
 	}
+	if got := result.Vanished; got.Count != 0 || got.WrittenAgain != 3 {
+		t.Errorf("got %+v, want the 3 lost mails to be written again", got)
+	}
+	shop.expect(exitOK, "The repair is complete", "", "recover"+on(restored))
 	meshtest.Await(t, "the alarm to end", func() bool {
 		_, out, _ := runCommand(t, "overview")
 		return out != "" && !strings.Contains(out, "has lost the effects")

@@ -44,6 +44,8 @@ type recoverResult struct {
 	Store          storeState            `json:"natsStore,omitzero"`
 	Subscribers    []recovery.Subscriber `json:"subscribers"`
 	Vanished       recovery.Vanished     `json:"vanished"`
+
+	MoreMayHaveVanished bool `json:"moreMayHaveVanished,omitempty"` // NATS went back too, and so lacks some of the messages
 }
 
 func newRecover(s *settings.Settings) *cobra.Command {
@@ -117,8 +119,12 @@ func (c *recoverCall) run(ctx context.Context) error {
 			return err
 		}
 	}
-	if !c.dryRun {
-		if err := c.awaitRepair(ctx); err != nil {
+	if !c.dryRun && c.report.Repairing() {
+		err := c.awaitRepair(ctx)
+		if err == nil && c.result.Vanished.Count > 0 { // handlers may have written some again
+			c.result.Vanished, err = recovery.FindVanished(ctx, c.op)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -291,7 +297,8 @@ func (c *recoverCall) finish() error {
 	r.DryRun = c.dryRun
 	r.Subscribers = append([]recovery.Subscriber{}, c.report.Subscribers...)
 	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
-	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && r.Vanished.Count == 0
+	r.MoreMayHaveVanished = r.Vanished.HasSent && !c.opts.Since.IsZero()
+	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && r.Vanished.Count == 0 && !r.MoreMayHaveVanished
 	if c.s.Admin.Output == "json" {
 		if err := settings.PrintJSON(c.cmd.OutOrStdout(), r); err != nil {
 			return err

@@ -98,7 +98,7 @@ func (c *recoverCall) printResult(w io.Writer) {
 		say(w, "This was a dry run: nothing was changed.")
 	}
 	if !c.report.HasMark && c.opts.Since.IsZero() && len(r.Subscribers) == 0 {
-		say(w, "NATS has no record of this database's transactional handlers. If it has some, and was restored, give --since.")
+		say(w, "NATS has no current record of this database's transactional handlers. If it has some, and was restored, give --since.")
 	}
 }
 
@@ -112,7 +112,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 		_ = t.Flush()
 	}
 	c.printNotRepaired(w)
-	printVanished(w, c.result.Vanished)
+	c.printVanished(w)
 	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
 		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
 			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
@@ -137,21 +137,34 @@ func (c *recoverCall) printNotRepaired(w io.Writer) {
 	}
 }
 
-func printVanished(w io.Writer, v recovery.Vanished) {
-	if v.Count == 0 {
-		return
+func (c *recoverCall) printVanished(w io.Writer) {
+	v := c.result.Vanished
+	if v.Count > 0 {
+		say(w, "This database has lost events that it had sent. NATS has %s of them, and nothing from before %s.",
+			operate.Count(v.Count, "message", "messages"), operate.Time(v.SearchedSince))
+		gone := slices.DeleteFunc(slices.Clone(v.Events), func(e recovery.VanishedEvent) bool { return e.WrittenAgain })
+		t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
+		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
+			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, strings.Join(e.DeliveredTo, ", "), strings.Join(e.WaitsFor, ", "))
+		}
+		_ = t.Flush()
 	}
-	say(w, "This database has lost events that it had sent, but their subscribers keep the effects. NATS has %s of them, and nothing from before %s.",
-		operate.Count(v.Count, "message", "messages"), operate.Time(v.SearchedSince))
-	t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
-	for _, e := range v.Events[:min(len(v.Events), maxPrintedVanished)] {
-		t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, strings.Join(e.DeliveredTo, ", "), strings.Join(e.WaitsFor, ", "))
-	}
-	_ = t.Flush()
 	if v.Count > maxPrintedVanished {
-		say(w, "With -o json, it lists up to %s. Save that list before NATS trims the messages.", operate.Number(recovery.MaxListed))
+		say(w, "These are the latest. With -o json, it lists up to %s. Save that list before NATS trims the messages.", operate.Number(recovery.MaxListed))
 	}
-	say(w, "Before services write, advance your sequences past these ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")
+	if v.Count > 0 && (c.report.Needed() || c.report.Repairing()) {
+		say(w, "Those that its handlers wrote come back with the repair. Deal with the others after that.")
+	}
+	if v.WrittenAgain > 0 {
+		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them.",
+			operate.Count(v.WrittenAgain, "lost message", "lost messages"))
+	}
+	if c.result.MoreMayHaveVanished {
+		say(w, "The events that this database sent after its backup have vanished. Those that NATS has lost too cannot be listed: look for their effects at the subscribers.")
+	}
+	if v.Count > 0 || c.result.MoreMayHaveVanished {
+		say(w, "Before services write, advance your sequences past the lost ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")
+	}
 }
 
 func (c *recoverCall) printNextSteps(w io.Writer) {
@@ -172,6 +185,6 @@ func (c *recoverCall) printNextSteps(w io.Writer) {
 		say(w, "Start or resume %s now. The lost events come first.", list(unserved))
 	}
 	if c.report.Repairing() {
-		say(w, "The repair continues without this command. Run it again to see it end.")
+		say(w, "The repair continues without this command, and this database's scheduled events wait for it. Run it again to see it end.")
 	}
 }

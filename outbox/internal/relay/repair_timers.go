@@ -1,0 +1,64 @@
+package relay
+
+import (
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
+	"jetmesh/outbox/internal/store"
+)
+
+// A restore brings back the scheduled events that a lost effect had cancelled, such as the reminder of an order that was
+// paid. So while the relay's own database is being repaired, its due events wait.
+
+// maxRepairStandstill is how long they wait for a repair that makes no progress.
+const maxRepairStandstill = 15 * time.Minute
+
+// A scheduleHold decides whether due events wait. Only loadRepairs changes it.
+type scheduleHold struct {
+	held    atomic.Bool
+	left    int // the repair's work at the latest look
+	movedAt time.Time
+}
+
+func (s *session) updateScheduleHold(all marks.Losses) {
+	left := 0
+	for _, l := range all.List {
+		if l.Alarming() && slices.ContainsFunc(l.OwnSources, s.owns) {
+			left += l.Outstanding()
+		}
+	}
+	h := &s.scheduleHold
+	if left != h.left {
+		h.left = left
+		h.movedAt = time.Now()
+	}
+	holds := left > 0 && time.Since(h.movedAt) < maxRepairStandstill
+	switch was := h.held.Swap(holds); {
+	case holds && !was:
+		s.log.Info().Msg("scheduled events wait for the repair of this database")
+	case was && !holds:
+		s.log.Info().Int("outstanding", left).Msg("scheduled events no longer wait for the repair")
+	}
+}
+
+// firedBefore returns nil unless due events wait. Otherwise it lists those that have a failure record, in the form of
+// [store.IDPrefix]. They were sent, so nothing had cancelled them, and the recovery needs their rows.
+func (r *recovery) firedBefore(ctx context.Context) (only []string, err error) {
+	if !r.scheduleHold.held.Load() {
+		return nil, nil
+	}
+	err = r.awaitNATS(ctx, func() error {
+		only = []string{}
+		return meshaccess.Engine(r.m).Ledger.EachRecord(ctx, func(rec *mesh.Record, _ uint64) {
+			if r.owns(rec.Source) {
+				only = append(only, store.IDPrefix(rec.EventID))
+			}
+		})
+	})
+	return only, err
+}
