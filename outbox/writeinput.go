@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
@@ -53,7 +54,7 @@ func prepare(ctx context.Context, tx any, to *insertTarget, fromContext travel.L
 			e.Headers = store.WithoutOwnHeaders(e.Headers)
 		}
 		store.WarnOfTenantHeader(ctx, e)
-		if e.ID == "" && e.IdempotencyKey == "" {
+		if e.ID == "" && e.IdempotencyKey == "" && !flowstate.IsOwn(e.Type, e.Headers) {
 			inbox.NoteKeyless(ctx)
 		}
 		if e.ID == "" {

@@ -205,7 +205,7 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 			Reader: r.Reader, Period: marks.Period{Since: since, Until: now, NoticedAt: now},
 			Database: s.mark.Database, OwnSources: s.mark.Sources, Parts: map[string]*marks.Part{}, Returned: true, Keyless: r.Keyless,
 		}
-		s.addAllOutboxes(l)
+		s.addAllOutboxes(l, true)
 		resumed := sub.Durable != nil && sub.Durable.AckedAt.After(since) // a restored NATS has forgotten the earlier acks' times
 		for source, p := range l.Parts {
 			_, worked := r.First[source]
@@ -218,11 +218,15 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 	return losses, nil
 }
 
-// addAllOutboxes is for a loss whose outboxes NATS does not know.
-func (s *survey) addAllOutboxes(l *marks.Loss) {
+// maxParts keeps the document of losses within a NATS message. Beyond it, a repair asks only the outboxes that NATS knows
+// a reader to have had events from.
+const maxParts = 3000
+
+// addAllOutboxes adds the outboxes that a loss lacks. NATS's record can miss a reader's first events from an outbox.
+func (s *survey) addAllOutboxes(l *marks.Loss, proven bool) {
 	for source := range s.outboxes {
 		if l.Parts[source] == nil && (l.Tap || !slices.Contains(s.mark.Sources, source)) {
-			l.Parts[source] = &marks.Part{Proven: true}
+			l.Parts[source] = &marks.Part{Proven: proven}
 		}
 	}
 }
@@ -233,9 +237,10 @@ func (s *survey) addFound(all *marks.Losses) {
 		stored := all.Find(l.Key())
 		return l.Counter == 0 && stored != nil && stored.Database == l.Database && stored.Since.Equal(l.Since) && !stored.ApprovedAt.IsZero()
 	}))
-	for _, l := range s.own(all) {
-		if l.Unmarked && l.ApprovedAt.IsZero() {
-			s.addAllOutboxes(l)
+	own := s.own(all)
+	for _, l := range own {
+		if l.ApprovedAt.IsZero() && (l.Unmarked || len(own)*len(s.outboxes) <= maxParts) {
+			s.addAllOutboxes(l, l.Unmarked)
 		}
 	}
 }
@@ -259,7 +264,7 @@ func (s *survey) toAsk(l *marks.Loss) (sources []string) {
 		return nil
 	}
 	for source, p := range l.Parts {
-		if o := s.outboxes[source]; o.repairs && !p.Asked && !p.Refilled && (p.Proven || o.active) {
+		if o := s.outboxes[source]; o.repairs && !p.Asked && !p.Refilled && (p.Proven || l.Counter > 0 || o.active) {
 			sources = append(sources, source)
 		}
 	}

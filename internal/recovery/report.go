@@ -99,7 +99,7 @@ func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
 		if !p.Proven && !p.Asked && !slices.Contains(toAsk, source) {
 			continue
 		}
-		proven = proven || p.Proven
+		proven = proven || p.Proven && !p.Refilled
 		row.OutOfOrder = row.OutOfOrder || ordered && p.Overtaken
 		name := cmp.Or(s.outboxes[source].name, source)
 		row.Outboxes = append(row.Outboxes, name)

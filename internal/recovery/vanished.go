@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -105,6 +106,9 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 	e, err := mesh.ParseMessage(msg.Header, nil)
 	id := cmp.Or(e.Headers[mesh.PublishedIDHeader], e.ID)
 	if err != nil || !slices.Contains(sources, e.Source) || uuid.Validate(e.ID) != nil || uuid.Validate(id) != nil {
+		return VanishedEvent{}, false
+	}
+	if flowstate.IsOwn(e.Type, nil) { // a reply or timer stands for nothing that an operator could enter again
 		return VanishedEvent{}, false
 	}
 	return VanishedEvent{

@@ -36,7 +36,7 @@ type Loss struct {
 	Counter     int64            `json:"counter,omitempty"`    // the last one before the loss; 0 unless the mark went back
 	Parts       map[string]*Part `json:"parts"`                // by source id
 	Returned    bool             `json:"returned,omitempty"`
-	Unmarked    bool             `json:"unmarked,omitempty"`    // the backup is from before the first raise, so Parts may lack outboxes
+	Unmarked    bool             `json:"unmarked,omitempty"`    // the backup is older than NATS's record, so any outbox may have a part
 	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
 	FormerNames []string         `json:"formerNames,omitempty"` // the database may have its notes under these names
 

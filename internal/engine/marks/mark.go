@@ -157,8 +157,8 @@ func (c *comparison) period(now time.Time) Period {
 	return p
 }
 
-// losses returns a loss for each reader that may have handled other outboxes' events in a period. Work after the counter
-// survived is proven to be lost.
+// losses returns a loss for each reader that has run in a period, with a part for each other outbox whose events it is
+// known to have handled. Work after the counter survived is proven to be lost.
 func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 	for _, key := range slices.Sorted(maps.Keys(c.copy.Readers)) {
 		r := c.copy.Readers[key]
@@ -167,7 +167,7 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 		}
 		l := &Loss{
 			Reader: r.Reader, Period: p, Database: c.database(), OwnSources: c.row.Sources, Counter: c.copy.Counter, Parts: map[string]*Part{},
-			Unmarked: c.row.Counter == 0, Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
+			Unmarked: c.wentBack() && c.row.At.Before(c.copy.Began.Add(-time.Millisecond)), Keyless: r.Keyless > survived, Returned: c.copy.Home == c.row.Here,
 		}
 		for source, counter := range r.Worked {
 			if r.Tap || !slices.Contains(c.row.Sources, source) {
@@ -179,7 +179,7 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 				l.FormerNames = append(l.FormerNames, name)
 			}
 		}
-		if c.replaced && l.Missing() || !c.replaced && (len(l.Parts) > 0 || l.Unmarked) {
+		if !c.replaced || l.Missing() {
 			list = append(list, l)
 		}
 	}

@@ -253,3 +253,8 @@ type Send struct {
 	Payload json.RawMessage
 	Expires time.Time // after this time a participant must ignore the request, and may forget its key
 }
+
+// IsOwn reports whether an event is a flow's request, reply or timer. Flows recognise the repeats of these themselves.
+func IsOwn(eventType string, headers map[string]string) bool {
+	return headers[HeaderKey] != "" || strings.HasPrefix(eventType, "flow.")
+}

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/flows/flowstate"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -344,7 +345,7 @@ func TestRepairNamesPurgedRowsAndKeepsTheAlarmUntilAccepted(t *testing.T) {
 }
 
 func TestRepairNamesFollowUpsWithoutAKey(t *testing.T) {
-	for _, key := range []string{"", "invoice:"} {
+	for _, key := range []string{"", "invoice:", "of a flow"} {
 		t.Run("key="+key, func(t *testing.T) {
 			withTwoServices(t, func(s *twoServices) {
 				s.shop.Relay(outbox.RelayConfig{})
@@ -352,7 +353,9 @@ func TestRepairNamesFollowUpsWithoutAKey(t *testing.T) {
 				sub := outbox.Handle(box, charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
 					e := meshtest.Event("mail")
 					e.IdempotencyKey = ""
-					if key != "" {
+					if key == "of a flow" {
+						e.Type = flowstate.TypeReplied
+					} else if key != "" {
 						e.IdempotencyKey = fmt.Sprint(key, d.Data)
 					}
 					_, err := box.Write(ctx, tx, e)
@@ -610,5 +613,24 @@ func TestScheduledEventsWaitForTheRepairThatCancelsThem(t *testing.T) {
 		if got := reminded.Load(); got != 2 {
 			s.t.Errorf("the reminders are worth %d, want the 2 of the unpaid order", got)
 		}
+	})
+}
+
+// The process dies before it has marked its first event from the shop.
+func TestRepairAsksAnOutboxThatNoMarkNames(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		s.start(s.subscription())()
+		s.backUp()
+		stop := s.start(s.subscription())
+		exec(s.t, s.billing, `alter function mesh.read_mark rename to out_of_reach`)
+		s.handle(1)
+		stop()
+		exec(s.t, s.billing, `alter function mesh.out_of_reach rename to read_mark`)
+		s.restore()
+		s.recover(repair.Options{})
+		s.start(s.subscription())
+		s.expectAlarm(false)
+		meshtest.Await(s.t, "the entry", func() bool { return scan[int](s.t, s.billing, `select count(*) from entry`) == 1 })
 	})
 }

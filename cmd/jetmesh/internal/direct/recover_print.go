@@ -35,7 +35,7 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	if slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return s.State == recovery.Lost }) {
 		say(w, "This database went back in time, and has lost effects of other outboxes' events.")
 	} else {
-		say(w, "This database has changed servers. Nothing is known to be lost, but a failover can lose the last seconds.")
+		say(w, "This database was restored or has changed servers. No effect is known to be lost, but the last seconds are in doubt.")
 	}
 	say(w, "The relays will send these subscribers their events again. The inbox drops those whose effect has survived.")
 	t := operate.NewTable(w, "SUBSCRIBER", "STATE", "FROM", "UNTIL", "OUTBOXES")
@@ -179,7 +179,7 @@ func (c *recoverCall) printNextSteps(w io.Writer) {
 		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
 	}
 	if len(relays) > 0 {
-		say(w, "No relay has answered for %s. Start it; ordered subscribers hold its events until then.", list(relays))
+		say(w, "No relay has answered for %s. Start it; ordered subscribers hold its events until then. If it is gone for good, give --accept.", list(relays))
 	}
 	if len(unserved) > 0 {
 		say(w, "Start or resume %s now. The lost events come first.", list(unserved))
