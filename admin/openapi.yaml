@@ -1272,6 +1272,7 @@ paths:
         - {$ref: '#/components/parameters/LetterFingerprints'}
         - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
+        - {$ref: '#/components/parameters/LatestLetters'}
       responses:
         '200':
           description: "The page"
@@ -1359,6 +1360,7 @@ paths:
         - {$ref: '#/components/parameters/LetterFingerprints'}
         - {$ref: '#/components/parameters/LetterVariants'}
         - {$ref: '#/components/parameters/ErrorText'}
+        - {$ref: '#/components/parameters/LatestLetters'}
       responses:
         '200': {$ref: '#/components/responses/Export'}
         '401': {$ref: '#/components/responses/Problem'}
@@ -2766,6 +2768,7 @@ components:
     LetterFingerprints: {name: fingerprint, in: query, description: of a failure group; may be repeated, schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}}
     LetterSource: {name: source, in: query, description: 'id or name of the outbox that has the events. Dead letters belong to the whole mesh, so the parameter outbox does not narrow them', schema: {type: string, minLength: 1, maxLength: 128}}
     LetterVariants: {name: variant, in: query, description: 'key of a failure group''s variant; may be repeated', schema: {type: array, x-go-type-skip-optional-pointer: false, minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}}
+    LatestLetters: {name: latest, in: query, description: 'leave out a dead letter if its event has a later one at the same subscription', schema: {type: boolean}}
     ErrorText: {name: errorText, in: query, description: 'part of the last error''s message, in any case; no character is a wildcard', schema: {type: string, minLength: 1, maxLength: 256}}
     AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
@@ -3643,6 +3646,7 @@ components:
         total: {type: integer}
         done: {type: integer}
         replayed: {type: integer, description: 'to how many it was done, whatever the job does'}
+        alreadyHandled: {type: integer, description: 'of refusedCount in a replay: events that were handled before their turn came, and so needed no replay'}
         undercounted: {type: boolean, description: 'the job was cancelled after its server had died: done, replayed and refusedCount may lack the last steps'}
         failedAgain: {type: integer, description: 'of those replayed: how many have failed since, and nobody has decided about them yet'}
         failedAgainTotal: {type: integer, description: 'of those replayed: how many have failed since, whatever became of them later; it never shrinks'}

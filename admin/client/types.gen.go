@@ -2583,9 +2583,11 @@ type HungHandlers struct {
 
 // Job defines model for Job.
 type Job struct {
-	By        string    `json:"by,omitempty,omitzero"`
-	CreatedAt time.Time `json:"createdAt"`
-	Done      int       `json:"done"`
+	// AlreadyHandled of refusedCount in a replay: events that were handled before their turn came, and so needed no replay
+	AlreadyHandled int       `json:"alreadyHandled,omitempty,omitzero"`
+	By             string    `json:"by,omitempty,omitzero"`
+	CreatedAt      time.Time `json:"createdAt"`
+	Done           int       `json:"done"`
 
 	// Erasure What a job of the kind erase-aggregate erases and, once it has finished, what it found.
 	Erasure *Erasure `json:"erasure,omitempty"`
@@ -4396,6 +4398,9 @@ type IfMatch = string
 // InOutbox defines model for InOutbox.
 type InOutbox = string
 
+// LatestLetters defines model for LatestLetters.
+type LatestLetters = bool
+
 // LetterFingerprints defines model for LetterFingerprints.
 type LetterFingerprints = []string
 
@@ -4681,6 +4686,9 @@ type ListDeadLettersParams struct {
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+
+	// Latest leave out a dead letter if its event has a later one at the same subscription
+	Latest LatestLetters `form:"latest,omitempty" json:"latest,omitempty,omitzero"`
 }
 
 // DiscardDeadLettersParams defines parameters for DiscardDeadLetters.
@@ -4707,6 +4715,9 @@ type ExportDeadLettersParams struct {
 
 	// ErrorText part of the last error's message, in any case; no character is a wildcard
 	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+
+	// Latest leave out a dead letter if its event has a later one at the same subscription
+	Latest LatestLetters `form:"latest,omitempty" json:"latest,omitempty,omitzero"`
 }
 
 // ReplayDeadLettersParams defines parameters for ReplayDeadLetters.
