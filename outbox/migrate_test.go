@@ -62,7 +62,7 @@ func TestMigrateUpDownUpAndBySQL(t *testing.T) {
 	}
 	up()
 	want := shape(t, conn)
-	if !strings.Contains(want, "fillfactor=40") {
+	if !strings.Contains(want, "fillfactor=50") {
 		t.Errorf("shape:\n%s", want)
 	}
 	up() // changes nothing

@@ -77,12 +77,6 @@ create table {{schema}}.outbox (
     log_position    bigint, -- of a subscriber's copy: the position of its published event
     logged_at       timestamptz -- and that event's numbered_at
 ) with (
-    -- A fast event is updated once in its life. With room left in the page, and no index over a
-    -- column that a successful event changes, that update touches no index (HOT). Measured by
-    -- plain SQL at a fillfactor of 45, 500 rows a statement, Postgres 15, 2 cores: 130,000 to 180,000 updates/s with 747 bytes of WAL
-    -- each, against 22,000 to 28,000 and 1,750 to 1,890 bytes without. The table is no larger in
-    -- the end: what is left free here, dead versions would take elsewhere.
-    fillfactor = 40,
     -- Vacuum by what changes, not by what the table has gathered: at the default of 20 % a
     -- table of ten million rows is left alone until two million are dead.
     autovacuum_vacuum_scale_factor = 0.01,
@@ -92,7 +86,15 @@ create table {{schema}}.outbox (
     autovacuum_analyze_scale_factor = 0.02,
     autovacuum_analyze_threshold = 5000,
     -- And do not pause within a run; the table is hot in memory anyway.
-    autovacuum_vacuum_cost_delay = 0
+    autovacuum_vacuum_cost_delay = 0,
+    -- A fast event is updated once in its life. With room left in the page, and no index over a
+    -- column that a successful event changes, that update touches no index (HOT). Measured by
+    -- plain SQL at a fillfactor of 45, 500 rows a statement, Postgres 15, 2 cores: 130,000 to 180,000 updates/s with 747 bytes of WAL
+    -- each, against 22,000 to 28,000 and 1,750 to 1,890 bytes without.
+    -- Below 50, a row just under the 2 kB at which TOAST begins would have a page to itself.
+    fillfactor = 50,
+    -- A payload that still has over 1 kB when compressed leaves the row, and so needs no room for the update.
+    toast_tuple_target = 1024
 );
 -- No index may cover status, settled_at or another column that success changes; see above.
 create unique index outbox_seq on {{schema}}.outbox (seq);
@@ -308,7 +310,7 @@ create table {{schema}}.topic_event (
     position        bigint,     -- among all types; no lower position appears later
     ordinal         bigint,     -- 1, 2, 3 and so on within its type, so that lag needs no count
     numbered_at     timestamptz -- never falls as position rises
-) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0);
+) with (autovacuum_vacuum_scale_factor = 0.01, autovacuum_vacuum_threshold = 5000, autovacuum_vacuum_cost_delay = 0, toast_tuple_target = 1024);
 create unique index topic_event_key on {{schema}}.topic_event (idempotency_key) where idempotency_key is not null;
 create index topic_event_new on {{schema}}.topic_event (seq) where position is null;
 create index topic_event_type on {{schema}}.topic_event (event_type, position) where position is not null;
