@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/retry"
@@ -134,6 +136,34 @@ func TestFloodRestsForAStragglerButNotForASlowEndpoint(t *testing.T) {
 			t.Errorf("with %d pending, %s leads and rest is %t", pending, first.Name, rest)
 		}
 	}
+}
+
+func TestFloodRestsOnlyForARouterThatWorksOffItsLoad(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var load routerLoad
+		for i, look := range []struct {
+			subscription string
+			unacked      int
+			rest         bool
+		}{
+			{"webhook-router_orders", 900, false},
+			{"webhook-router_orders", 1900, true},
+			{"webhook-router_orders", 1800, true},
+			{"webhook-router_orders", 1800, true},
+			{"webhook-router_orders", 1800, false}, // it has stopped
+			{"webhook-router_orders", 1700, true},
+			{"hook_1", 5000, false}, // an endpoint's retries
+		} {
+			if rest := load.tooHigh(mesh.Durable{Subscription: look.subscription, AckPending: look.unacked}); rest != look.rest {
+				t.Errorf("look %d: rest is %t", i, rest)
+			}
+			time.Sleep(maxRest * 2 / 3)
+		}
+		if w := (window{routed: true, recent: 9000, lookedAt: time.Now()}); w.size() != maxRouterLoad {
+			t.Errorf("a router's window has room for %d", w.size())
+		}
+	})
 }
 
 func TestOnlyTheTenantThatFillsTheLagIsLeftOut(t *testing.T) {

@@ -23,7 +23,8 @@ type window struct {
 	position uint64    // the pacer's last delivered message
 	movedAt  time.Time // when position last changed, or the window was empty
 	hooked   bool      // webhook endpoints listen
-	resting  bool      // only short queues are served; see [race]
+	routed   bool      // a router sets the pace
+	resting  bool      // only short queues are served; see [race] and [routerLoad]
 	open     bool      // no reader of a hooked consumer moves, so the rows go to the stream in plain order
 }
 
@@ -50,6 +51,9 @@ func (w *window) fadedRecent() float64 {
 
 func (w *window) size() int {
 	size := min(minWindow+int(w.fadedRecent()), maxWindow)
+	if w.routed {
+		size = min(size, maxRouterLoad)
+	}
 	if w.hooked {
 		return max(size, minHookWindow)
 	}
@@ -80,6 +84,7 @@ func (w *window) dropUnsent() {
 // watch looks at a consumer's pacer when asked to, and then for as long as rows wait.
 func (f *fairness) watch(ctx context.Context, l *lane) {
 	var race race
+	var router routerLoad
 	size := minWindow
 	for {
 		select {
@@ -96,7 +101,8 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 		w := &l.window
 		before := len(w.undelivered)
 		delivered := f.removeDelivered(w, d, asked)
-		w.resting = rest
+		w.routed = isRouter(d)
+		w.resting = router.tooHigh(d) || rest
 		pause := w.adapt(before, delivered, d.Delivered, p.hooked)
 		size = w.size()
 		if l.turns.size > 0 || w.open {

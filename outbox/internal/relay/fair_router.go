@@ -1,0 +1,37 @@
+package relay
+
+import (
+	"strings"
+	"time"
+
+	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/mesh"
+)
+
+// maxRouterLoad bounds a router's window, and the messages that it has received and not yet copied to the queues.
+const maxRouterLoad = 1000
+
+// A routerLoad follows the unacked messages of the router that sets a consumer's pace.
+//
+// A router is ordered. Messages that wait behind their aggregate free its prefetch, so it receives a flood much faster
+// than it copies it, and a quiet tenant's event would wait in its memory. Other readers need no such bound: their
+// unacked messages include retries, which delay nobody.
+type routerLoad struct {
+	unacked int
+	fellAt  time.Time // when unacked last fell, or was within the bound
+}
+
+func isRouter(d mesh.Durable) bool { return strings.HasPrefix(d.Subscription, hookstream.RouterPrefix) }
+
+// tooHigh reports whether the flood should rest. It does not wait for a router that has stopped.
+func (r *routerLoad) tooHigh(leader mesh.Durable) bool {
+	unacked := 0
+	if isRouter(leader) {
+		unacked = leader.AckPending
+	}
+	if unacked < r.unacked || r.unacked <= maxRouterLoad {
+		r.fellAt = time.Now()
+	}
+	r.unacked = unacked
+	return unacked > maxRouterLoad && time.Since(r.fellAt) < maxRest
+}
