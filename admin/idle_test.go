@@ -88,7 +88,15 @@ func TestIdleAdminServerAndSagaRelayAreQuiet(t *testing.T) {
 		time.Sleep(32 * time.Second)
 		meter.transactions.Store(0)
 		meter.statements.Store(0)
+		listings, err := env.NewMesh().Conn().SubscribeSync("$JS.API.CONSUMER.LIST." + m.Names.EventsStream())
+		check(err)
 		time.Sleep(time.Minute)
+		listed, _, err := listings.Pending()
+		check(err)
+		t.Logf("%d listings of the durables in a minute", listed)
+		if listed < 1 || listed > 15 {
+			t.Error("want 1 to 15 listings")
+		}
 		transactions, statements := meter.transactions.Load(), meter.statements.Load()
 		t.Logf("%d transactions and %d statements in a minute", transactions, statements)
 		if transactions > 20 || statements > 180 { // 12 polls for sagas, 3 snapshots, 1 for charts, 2 for held audit entries and their pings

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -75,6 +74,7 @@ func newSnapshot() *snapshot {
 func New(b *bus.Bus, l *ledger.Ledger, reg *registry.Registry, letters *deadletter.Store) *View {
 	v := &View{
 		bus: b, ledger: l, registry: reg, letters: letters,
+		taps: map[string]bool{}, owners: map[string]string{},
 		dead: map[string][]uint64{}, retries: map[string]int{}, failures: map[string]failureCount{},
 	}
 	v.mirror = mirror.New(mirror.Config[snapshot]{Lock: &v.mu, New: newSnapshot, Count: (*snapshot).count})
@@ -101,12 +101,12 @@ func (v *View) follow(ctx context.Context) {
 	failed := func(err error) {
 		bus.LogFault(v.bus.Log, err).Msg("view of failure records is stale, trying again")
 	}
+	var listed listing
 	// Run reports a closed connection.
 	_ = v.mirror.Follow(ctx, v.ledger.Source(">"), streamread.Follower{
 		OnError: failed, OnMessage: v.take,
 		OnCaughtUp: func(at streamread.Moment) {
-			taps, owners, err := v.readTaps(ctx)
-			if err != nil {
+			if err := v.refreshTaps(ctx, &listed); err != nil {
 				if ctx.Err() == nil {
 					failed(err)
 				}
@@ -115,7 +115,6 @@ func (v *View) follow(ctx context.Context) {
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.mirror.Synced(at)
-			v.taps, v.owners = taps, owners
 		},
 	})
 }
@@ -130,29 +129,6 @@ func (v *View) take(msg *streamread.Message) {
 	if rec != nil && v.OnFailedAgain != nil && failedSinceDecision(&rec.Record) {
 		v.OnFailedAgain(rec.DecisionID, ledger.RecordKey(&rec.Record))
 	}
-}
-
-// readTaps lists the subscriptions that are taps, and those that own consumers.
-func (v *View) readTaps(ctx context.Context) (taps map[string]bool, owners map[string]string, err error) {
-	durables, err := v.registry.Durables(ctx)
-	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
-		return nil, nil, err
-	}
-	taps = map[string]bool{}
-	owners = map[string]string{}
-	v.mu.Lock()
-	maps.Copy(taps, v.taps) // a removed subscription keeps its kind
-	maps.Copy(owners, v.owners)
-	v.mu.Unlock()
-	for _, d := range durables {
-		taps[d.Subscription] = d.Kind == meshtype.KindTap
-		if d.Kind == meshtype.KindOwner {
-			for _, consumer := range d.Consumers {
-				owners[consumer] = d.Subscription
-			}
-		}
-	}
-	return taps, owners, nil
 }
 
 // take applies one message of the bucket. It returns the record before and after; either may be nil.

@@ -1,0 +1,54 @@
+package view
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"jetmesh/mesh/meshtype"
+)
+
+// relistAfter bounds how long the view misses a change of durables that leaves their number the same.
+const relistAfter = 30 * time.Second
+
+// A listing says what was known when the durables were last listed. A list costs about 1 kB for each durable, so the
+// view asks for it only if it may have changed.
+type listing struct {
+	at        time.Time       // zero if a durable did not answer
+	consumers int             // of the events stream
+	names     map[string]bool // the subscriptions that had failure records
+}
+
+// refreshTaps learns which subscriptions are taps, and which own consumers. A removed subscription keeps its kind.
+func (v *View) refreshTaps(ctx context.Context, last *listing) error {
+	consumers := -1 // if the stream cannot be read, the list says why
+	if events, err := v.bus.JS.Stream(ctx, v.bus.Names.EventsStream()); err == nil {
+		consumers = events.CachedInfo().State.Consumers
+	}
+	v.mu.Lock()
+	names := maps.Clone(v.mirror.Target().names)
+	v.mu.Unlock()
+	if time.Since(last.at) < relistAfter && consumers == last.consumers && maps.Equal(names, last.names) {
+		return nil
+	}
+	durables, err := v.registry.Durables(ctx)
+	if err != nil && !errors.As(err, new(*meshtype.UnansweredError)) {
+		return err
+	}
+	*last = listing{consumers: consumers, names: names}
+	if err == nil && consumers >= 0 {
+		last.at = time.Now()
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, d := range durables {
+		v.taps[d.Subscription] = d.Kind == meshtype.KindTap
+		if d.Kind == meshtype.KindOwner {
+			for _, consumer := range d.Consumers {
+				v.owners[consumer] = d.Subscription
+			}
+		}
+	}
+	return nil
+}
