@@ -6,12 +6,13 @@
 //	go run . -runs 5 -o json    # in this folder: each run, for scripts
 //
 // Each run has a Postgres whose commits are on disk and a NATS server in this process, with file storage, reached over TCP
-// loopback. What each figure measures, for N events of 300 bytes:
+// loopback. What each figure measures, for N events of -payload bytes:
 //
 //	raw publish, per second   from the first asynchronous publish to the last ack; no Postgres.
 //	raw consume, per second   those messages: from the start of consuming to the last ack that is sent.
 //	each peer, per second     a committed backlog of N: from the peer's start until the last event enters its handler.
-//	                          Rows may be settled later.
+//	                          Rows may be settled later. With -subscribers, each has its own copy or job, and an event
+//	                          still counts once. CPU time is that of all processes meanwhile.
 //	latency                   one transaction per event at a steady rate, once the backlog is gone: from the return of
 //	                          the commit until the event is received, both on this process's monotonic clock. The first
 //	                          second does not count.

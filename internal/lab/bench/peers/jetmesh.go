@@ -20,29 +20,34 @@ import (
 type meshPeer struct {
 	schema   outbox.Schema // also the prefix of its streams
 	publish  bool
+	payload  []byte
 	relay    *outbox.Relay
 	handlers *mesh.Mesh
 	watch    *stopwatch // set before the handlers start
 }
 
 func (r *run) jetmesh(ctx context.Context, all *result) (err error) {
-	p := &meshPeer{schema: outbox.DefaultSchema}
+	p := &meshPeer{schema: outbox.DefaultSchema, payload: r.payload}
 	all.Jetmesh, err = r.measureMesh(ctx, p, mesh.Handle(mesh.RawRoute("peers", "event"), func(_ context.Context, d mesh.Delivery[[]byte]) error {
-		return p.arrive(d.AggregateID)
+		return p.arrive(d.AggregateID, 0)
 	}))
 	return err
 }
 
 func (r *run) topic(ctx context.Context, all *result) (err error) {
-	p := &meshPeer{schema: "topic", publish: true}
-	route := mesh.Topic[json.RawMessage]{Type: "event", AggregateType: "number"}.Subscriber("peers", mesh.FromOldest)
-	all.Topic, err = r.measureMesh(ctx, p, mesh.Handle(route, func(_ context.Context, d mesh.Delivery[json.RawMessage]) error {
-		return p.arrive(d.AggregateID)
-	}))
+	p := &meshPeer{schema: "topic", publish: true, payload: r.payload}
+	topic := mesh.Topic[json.RawMessage]{Type: "event", AggregateType: "number"}
+	subs := make([]mesh.Subscription, r.subscribers)
+	for i := range subs {
+		subs[i] = mesh.Handle(topic.Subscriber("peers"+strconv.Itoa(i), mesh.FromOldest), func(_ context.Context, d mesh.Delivery[json.RawMessage]) error {
+			return p.arrive(d.AggregateID, i*r.events)
+		})
+	}
+	all.Topic, err = r.measureMesh(ctx, p, subs...)
 	return err
 }
 
-func (r *run) measureMesh(ctx context.Context, p *meshPeer, sub mesh.Subscription) (figures, error) {
+func (r *run) measureMesh(ctx context.Context, p *meshPeer, subs ...mesh.Subscription) (figures, error) {
 	err := r.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return p.schema.Migrate(ctx, conn.Conn()) })
 	if err != nil {
 		return figures{}, fmt.Errorf("make the tables: %w", err)
@@ -62,11 +67,13 @@ func (r *run) measureMesh(ctx context.Context, p *meshPeer, sub mesh.Subscriptio
 	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return figures{}, err
 	}
-	sub.Concurrency = 512
-	if err := p.handlers.Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
-		return figures{}, err
+	for _, sub := range subs {
+		sub.Concurrency = 512
+		if err := p.handlers.Place(ctx, sub); err != nil { // create the durable in advance, as for Watermill
+			return figures{}, err
+		}
+		p.handlers.Handle(sub)
 	}
-	p.handlers.Handle(sub)
 	if p.relay, err = outbox.NewRelay(r.pool, relaying, outbox.RelayConfig{Schema: p.schema, Logger: log}); err != nil {
 		return figures{}, err
 	}
@@ -81,16 +88,17 @@ func (p *meshPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
 	}
 	var events []mesh.Event
 	for i := from; i < to; i++ {
-		events = append(events, mesh.Event{Consumer: consumer, Type: "event", AggregateType: "number", AggregateID: strconv.Itoa(i), Payload: payload})
+		events = append(events, mesh.Event{Consumer: consumer, Type: "event", AggregateType: "number", AggregateID: strconv.Itoa(i), Payload: p.payload})
 	}
 	_, err := send(ctx, tx, events...)
 	return err
 }
 
-func (p *meshPeer) arrive(aggregateID string) error {
+// arrive records a delivery. Those of each subscriber are numbered from its first.
+func (p *meshPeer) arrive(aggregateID string, first int) error {
 	number, err := strconv.Atoi(aggregateID)
 	if err == nil {
-		p.watch.arrive(number)
+		p.watch.arrive(first + number)
 	}
 	return err
 }

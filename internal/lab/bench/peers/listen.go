@@ -9,19 +9,22 @@ import (
 
 // listenPeer is a plain queue table with LISTEN/NOTIFY. As the Postgres manual advises, the notification only wakes the
 // reader, and the reader listens before it first reads the table.
-type listenPeer struct{ server *pgx.ConnConfig }
+type listenPeer struct {
+	server  *pgx.ConnConfig
+	payload []byte
+}
 
 func (r *run) listen(ctx context.Context, all *result) (err error) {
 	if _, err := r.pool.Exec(ctx, `create table queue (number int primary key, payload bytea not null)`); err != nil {
 		return fmt.Errorf("make the table: %w", err)
 	}
-	all.Listen, err = r.measure(ctx, listenPeer{r.pool.Config().ConnConfig})
+	all.Listen, err = r.measure(ctx, listenPeer{r.pool.Config().ConnConfig, r.payload})
 	return err
 }
 
-func (listenPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
+func (p listenPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
 	const insert = `with written as (insert into queue select generate_series($1::int, $2::int), $3) select pg_notify('queue', '')`
-	_, err := tx.Exec(ctx, insert, from, to-1, payload)
+	_, err := tx.Exec(ctx, insert, from, to-1, p.payload)
 	return err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/lab/bench/cputime"
 	"jetmesh/internal/obs/measure"
 )
 
@@ -35,7 +36,13 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 			return figures{}, err
 		}
 	}
-	w := newStopwatch(r.events + r.latencyEvents())
+	deliveries := r.events * r.subscribers
+	cpuBefore, err := r.cpuTime()
+	if err != nil {
+		return figures{}, err
+	}
+	var cpuAfter time.Duration
+	w := newStopwatch(deliveries + r.latencyEvents())
 	group, ctx := errgroup.WithContext(ctx)
 	running, stop := context.WithCancel(ctx)
 	group.Go(func() error {
@@ -45,9 +52,12 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 		}
 		return err
 	})
-	group.Go(func() error {
+	group.Go(func() (err error) {
 		defer stop()
-		if err := w.await(ctx, r.events); err != nil || r.rate == 0 {
+		if err := w.await(ctx, deliveries); err != nil {
+			return err
+		}
+		if cpuAfter, err = r.cpuTime(); err != nil || r.rate == 0 {
 			return err
 		}
 		if err := r.writeOnSchedule(ctx, p, w); err != nil {
@@ -58,12 +68,19 @@ func (r *run) measure(ctx context.Context, p peer) (figures, error) {
 	if err := group.Wait(); err != nil {
 		return figures{}, err
 	}
-	f := figures{PerSecond: perSecond(r.events, w.last(r.events))}
-	if latencies := w.latencies(r.events + r.rate); len(latencies) > 0 {
+	f := figures{PerSecond: perSecond(r.events, w.last(deliveries))}
+	f.CPU = float64((cpuAfter - cpuBefore).Microseconds()) / float64(r.events)
+	if latencies := w.latencies(deliveries + r.rate); len(latencies) > 0 {
 		f.P50 = measure.Milliseconds(percentile(latencies, 50))
 		f.P99 = measure.Milliseconds(percentile(latencies, 99))
 	}
 	return f, nil
+}
+
+// cpuTime returns the CPU time of Postgres and of this process, which includes NATS.
+func (r *run) cpuTime() (time.Duration, error) {
+	database, err := cputime.Of(r.postgres)
+	return database + cputime.Own(), err
 }
 
 // writeOnSchedule commits the latency events at r.rate, and fails if it reaches less than 90 % of that rate. It uses

@@ -44,7 +44,7 @@ func (r *run) rawPublish(ctx context.Context) (float64, error) {
 	defer js.CleanupPublisher()
 	began := time.Now()
 	for i := range r.events {
-		msg := &nats.Msg{Subject: "raw", Header: nats.Header{jetstream.MsgIDHeader: {strconv.Itoa(i)}}, Data: payload}
+		msg := &nats.Msg{Subject: "raw", Header: nats.Header{jetstream.MsgIDHeader: {strconv.Itoa(i)}}, Data: r.payload}
 		if _, err := js.PublishMsgAsync(msg, jetstream.WithStallWait(ackTimeout)); err != nil {
 			return 0, err
 		}

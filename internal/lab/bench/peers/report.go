@@ -14,6 +14,7 @@ import (
 type figures struct {
 	PerSecond float64 `json:"per_s"`            // throughput on a backlog
 	Ratio     float64 `json:"ratio"`            // PerSecond divided by the raw publish rate
+	CPU       float64 `json:"cpu_us,omitempty"` // of all processes for an event of the backlog; not measured for the raw loops
 	P50       float64 `json:"p50_ms,omitempty"` // latency; not measured for the raw loops
 	P99       float64 `json:"p99_ms,omitempty"`
 }
@@ -35,6 +36,7 @@ func (r *result) finish() {
 	for _, f := range []*figures{&r.RawPublish, &r.RawConsume, &r.Watermill, &r.River, &r.Jetmesh, &r.Topic, &r.Listen} {
 		f.Ratio = round(f.PerSecond/raw, 3)
 		f.PerSecond = round(f.PerSecond, 0)
+		f.CPU = round(f.CPU, 1)
 		f.P50 = round(f.P50, 3)
 		f.P99 = round(f.P99, 3)
 	}
@@ -49,7 +51,7 @@ func writeJSON(results []result) error {
 // writeTable writes the median, minimum and maximum of each figure.
 func writeTable(results []result) error {
 	out := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(out, "\tevents/s\tof raw publish\tp50 ms\tp99 ms")
+	fmt.Fprintln(out, "\tevents/s\tof raw publish\tCPU µs\tp50 ms\tp99 ms")
 	for _, row := range []struct {
 		name string
 		of   func(result) figures
@@ -73,8 +75,9 @@ func writeTable(results []result) error {
 			}
 			return fmt.Sprintf("%.*f (%.*f–%.*f)", digits, all[len(all)/2], digits, all[0], digits, all[len(all)-1])
 		}
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\n", row.name,
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\n", row.name,
 			spread(0, func(f figures) float64 { return f.PerSecond }), spread(3, func(f figures) float64 { return f.Ratio }),
+			spread(0, func(f figures) float64 { return f.CPU }),
 			spread(2, func(f figures) float64 { return f.P50 }), spread(2, func(f figures) float64 { return f.P99 }))
 	}
 	return out.Flush()

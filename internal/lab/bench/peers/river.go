@@ -23,8 +23,10 @@ func (job) Kind() string { return "event" }
 // riverPeer measures River. It is also the worker for its jobs.
 type riverPeer struct {
 	river.WorkerDefaults[job]
-	client *river.Client[pgx.Tx]
-	watch  *stopwatch // set before the client starts
+	*settings
+	payload []byte
+	client  *river.Client[pgx.Tx]
+	watch   *stopwatch // set before the client starts
 }
 
 func (r *run) river(ctx context.Context, all *result) error {
@@ -36,7 +38,7 @@ func (r *run) river(ctx context.Context, all *result) error {
 	if _, err := tables.Migrate(ctx, rivermigrate.DirectionUp, nil); err != nil {
 		return fmt.Errorf("make the tables: %w", err)
 	}
-	p, workers := &riverPeer{}, river.NewWorkers()
+	p, workers := &riverPeer{settings: &r.settings, payload: r.payload}, river.NewWorkers()
 	river.AddWorker(workers, p)
 	p.client, err = river.NewClient(driver, &river.Config{
 		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 2000}}, Workers: workers,
@@ -50,13 +52,15 @@ func (r *run) river(ctx context.Context, all *result) error {
 }
 
 func (p *riverPeer) write(ctx context.Context, tx pgx.Tx, from, to int) error {
-	if to == from+1 { // a real program would insert a single job this way
-		_, err := p.client.InsertTx(ctx, tx, job{Number: from, Payload: payload}, nil)
+	if to == from+1 && p.subscribers == 1 { // a real program would insert a single job this way
+		_, err := p.client.InsertTx(ctx, tx, job{Number: from, Payload: p.payload}, nil)
 		return err
 	}
 	var jobs []river.InsertManyParams
 	for i := from; i < to; i++ {
-		jobs = append(jobs, river.InsertManyParams{Args: job{Number: i, Payload: payload}})
+		for subscriber := range p.subscribers {
+			jobs = append(jobs, river.InsertManyParams{Args: job{Number: subscriber*p.events + i, Payload: p.payload}})
+		}
 	}
 	_, err := p.client.InsertManyFastTx(ctx, tx, jobs)
 	return err

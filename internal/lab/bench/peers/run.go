@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -17,23 +16,21 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/lab/bench/disk"
+	"jetmesh/internal/lab/bench/peers/orders"
 )
-
-// payload is a JSON document of 300 bytes.
-var payload = []byte(`"` + strings.Repeat("a", 298) + `"`)
 
 // run holds the settings and servers that all measurements of one run share.
 type run struct {
-	events int      // events in a backlog
-	rate   int      // events per second, while latency is measured
-	only   []string // peers
-	pool   *pgxpool.Pool
-	nats   string // URL of the NATS server
-	js     jetstream.JetStream
+	settings
+	payload  []byte
+	postgres int // its process id
+	pool     *pgxpool.Pool
+	nats     string // URL of the NATS server
+	js       jetstream.JetStream
 }
 
 // measureOnce runs every measurement once. It stops its servers before it returns, even if ctx ends early.
-func measureOnce(ctx context.Context, events, rate int, only []string) (_ result, err error) {
+func measureOnce(ctx context.Context, s settings) (_ result, err error) {
 	dir, err := disk.MakeFolder()
 	if err != nil {
 		return result{}, err
@@ -70,7 +67,9 @@ func measureOnce(ctx context.Context, events, rate int, only []string) (_ result
 	if err != nil {
 		return result{}, fmt.Errorf("open JetStream: %w", err)
 	}
-	return (&run{events: events, rate: rate, only: only, pool: pool, nats: broker.URL(), js: js}).measureAll(ctx)
+	payload := orders.JSON(orders.OfSize(s.payloadSize)[0])
+	r := &run{settings: s, payload: payload, postgres: database.Pid(), pool: pool, nats: broker.URL(), js: js}
+	return r.measureAll(ctx)
 }
 
 // measureAll measures the raw loops and each peer, one after the other.
@@ -98,7 +97,7 @@ func (r *run) measureAll(ctx context.Context) (result, error) {
 
 // withTimeout aborts a measurement that stalls. The limit is many times what the slowest peer takes on two cores.
 func (r *run) withTimeout(ctx context.Context, loop func(context.Context) error) error {
-	limit := 2*time.Minute + time.Duration(r.events)*2*time.Millisecond
+	limit := 2*time.Minute + time.Duration(r.events*r.subscribers)*2*time.Millisecond
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("not done within %s", limit))
 	defer cancel()
 	err := loop(ctx)

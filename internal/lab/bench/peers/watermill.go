@@ -68,7 +68,7 @@ func (p *watermillPeer) write(_ context.Context, tx pgx.Tx, from, to int) error 
 	}
 	var messages []*message.Message
 	for i := from; i < to; i++ {
-		msg := message.NewMessage(watermill.NewUUID(), payload)
+		msg := message.NewMessage(watermill.NewUUID(), p.servers.payload)
 		msg.Metadata.Set(numberKey, strconv.Itoa(i))
 		messages = append(messages, msg)
 	}

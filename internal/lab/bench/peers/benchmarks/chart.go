@@ -48,7 +48,7 @@ func (r *report) points(c curve) (points plotter.XYs) {
 }
 
 // chart returns the chart as Markdown.
-func (r *report) chart(path string) string { return fmt.Sprintf("![%s](%s)", r.describeChart(), path) }
+func (r *report) chart() string { return fmt.Sprintf("![%s](../pictures/cost.svg)", r.describeChart()) }
 
 // describeChart has all points, for readers who do not see the chart.
 func (r *report) describeChart() string {

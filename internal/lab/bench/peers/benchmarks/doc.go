@@ -1,5 +1,5 @@
-// Command benchmarks measures all figures of docs/reference/benchmarks.md and README.md, and writes their tables and
-// their chart. Run it on an idle machine.
+// Command benchmarks measures all figures of docs/reference/benchmarks.md, docs/operating/sizing.md and README.md, and
+// writes their tables and their chart. Run it on an idle machine.
 //
 //	make benchmarks                    # all parts; it first prints how long each takes
 //	make benchmarks PARTS=cost,chart   # these parts again
@@ -7,8 +7,8 @@
 //	make benchmarks FLAGS=-brief       # tries the command with single runs of a second
 //
 // Each part runs the program of `make life`, `make peers` or `make flood`. As soon as a part ends, its results go into
-// .cache/benchmarks.json, with its commit and machine. The pages are written once that file has all parts. If the parts
-// come from different commits or machines, the pages name those of each part.
+// .cache/benchmarks.json, with its commit and machine. A block of a page is written if that file has its parts, and
+// names their commits.
 //
 // In a page, it replaces the text between <!-- measured: NAME --> and <!-- /measured -->.
 package main

@@ -18,13 +18,14 @@ const (
 	module      = "internal/lab/bench/peers"
 	resultsFile = ".cache/benchmarks.json"
 	manualPage  = "docs/reference/benchmarks.md"
+	sizingPage  = "docs/operating/sizing.md"
 	readme      = "README.md"
 	chartFile   = "docs/pictures/cost.svg"
 )
 
 func main() {
 	root := flag.String("root", "../../../..", "the repository's folder")
-	names := flag.String("parts", "all", "the parts to measure: all, none, or some of cost,latency,chart,backlog,highest,flood")
+	names := flag.String("parts", "all", "the parts to measure: all, none, or some of purging,disk,cost,latency,chart,backlog,backlog4k,backlog4k3,highest,flood")
 	brief := flag.Bool("brief", false, "try the command with single runs of a second; their figures mean nothing")
 	var p plan
 	flag.DurationVar(&p.cost, "cost", 4*time.Second, "length of a run of the part cost")
@@ -33,12 +34,13 @@ func main() {
 	flag.Parse()
 	p.costRuns, p.runs = 9, 3
 	p.trial, p.aging = 4*time.Second, 65*time.Second
+	p.purging, p.disk = 30*time.Second, 8*time.Second
 	p.p99 = 100 * time.Millisecond
 	p.backlog = 40_000
 	p.flood, p.floodLength = 100_000, 10*time.Second
 	if *brief {
 		p = plan{costRuns: 1, runs: 1, cost: time.Second, length: time.Second, hold: time.Second, p99: 800 * time.Millisecond, backlog: 2000,
-			flood: 5000, floodLength: time.Second}
+			flood: 5000, floodLength: time.Second, purging: time.Second, aging: time.Second, disk: time.Second}
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -68,14 +70,8 @@ func run(ctx context.Context, root, names string, parts []part) error {
 			return err
 		}
 	}
-	var missing []string
-	for _, p := range parts {
-		if all[p.name] == nil {
-			missing = append(missing, p.name)
-		}
-	}
-	if len(missing) > 0 {
-		return fmt.Errorf("the pages are unchanged, since %s lacks parts: run make benchmarks PARTS=%s", resultsFile, strings.Join(missing, ","))
+	if len(all) == 0 {
+		return fmt.Errorf("the pages are unchanged, since %s has no results: run make benchmarks", resultsFile)
 	}
 	return writePages(all)
 }
@@ -90,7 +86,7 @@ func choose(parts []part, names string) (chosen []part, _ error) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(parts, func(p part) bool { return p.name == name })
 		if i < 0 {
-			return nil, fmt.Errorf("-parts must be all or none, or list cost, latency, chart, backlog, highest or flood, not %q", name)
+			return nil, fmt.Errorf("-parts must be all or none, or list parts that -help names, not %q", name)
 		}
 		chosen = append(chosen, parts[i])
 	}

@@ -48,8 +48,11 @@ func median(values []float64) float64 {
 
 // spread returns the median with the range.
 func spread(values []float64, format func(float64) string) string {
-	if len(values) < 2 {
-		return format(median(values))
+	switch len(values) {
+	case 0:
+		return ""
+	case 1:
+		return format(values[0])
 	}
 	return fmt.Sprintf("%s (%s–%s)", format(median(values)), format(slices.Min(values)), format(slices.Max(values)))
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -57,31 +56,27 @@ func findOrigin(ctx context.Context) (origin, error) {
 	return o, errors.Join(errs...)
 }
 
-func (o origin) String() string {
-	commit := "commit `" + o.Commit + "`"
-	if o.Changed {
-		commit += " with uncommitted changes"
+// commits names the commits at which the parts were measured.
+func (all results) commits(parts []string) string {
+	var commits []string
+	for _, name := range parts {
+		commit := "commit `" + all[name].Commit + "`"
+		if all[name].Changed {
+			commit += " with uncommitted changes"
+		}
+		if !slices.Contains(commits, commit) {
+			commits = append(commits, commit)
+		}
 	}
-	return fmt.Sprintf("%s, on %s, with %s", commit, o.Machine, o.Versions)
+	return "Measured at " + strings.Join(commits, " and ") + "."
 }
 
-// origins names the one origin of all parts, or else that of each part.
-func (all results) origins() string {
-	var origins []origin
-	parts := map[origin][]string{}
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		o := all[name].origin
-		if parts[o] == nil {
-			origins = append(origins, o)
-		}
-		parts[o] = append(parts[o], name)
+// machines names each machine that a part was measured on.
+func (all results) machines() string {
+	var machines []string
+	for _, r := range all {
+		machines = append(machines, r.Machine+", with "+r.Versions)
 	}
-	if len(origins) == 1 {
-		return fmt.Sprintf("Measured at %s.", origins[0])
-	}
-	text := "The parts were measured apart:\n"
-	for _, o := range origins {
-		text += fmt.Sprintf("\n- %s: at %s.", strings.Join(parts[o], ", "), o)
-	}
-	return text
+	slices.Sort(machines)
+	return "The machine has " + strings.Join(slices.Compact(machines), "; or ") + "."
 }

@@ -10,35 +10,59 @@ import (
 	"strings"
 )
 
-// writePages writes the blocks of both pages, and the chart. If a figure or a marker is missing, it writes nothing.
-func writePages(all results) error {
+// A block is a generated passage of a page.
+type block struct {
+	page, name string
+	parts      []string // that it shows
+	text       func(*report) string
+}
+
+var backlogParts = []string{"backlog", "backlog4k", "backlog4k3"}
+
+var blocks = []block{
+	{manualPage, "purging", []string{"purging"}, (*report).purging},
+	{manualPage, "disk", []string{"disk"}, (*report).disk},
+	{manualPage, "cost", []string{"cost"}, (*report).cost},
+	{manualPage, "chart", []string{"chart"}, (*report).chart},
+	{manualPage, "latency", []string{"latency"}, (*report).latency},
+	{manualPage, "highest", []string{"highest"}, (*report).highestRates},
+	{manualPage, "backlog", backlogParts, (*report).backlogs},
+	{manualPage, "flood", []string{"flood"}, (*report).flood},
+	{sizingPage, "sizes", []string{"disk"}, (*report).sizes},
+	{readme, "summary", []string{"purging", "disk"}, (*report).summary},
+}
+
+// writePages writes the chart and each block whose parts have results. If a figure or a marker is missing, it writes nothing.
+func writePages(all results) (err error) {
 	r := &report{all, map[string]error{}}
-	pages := map[string]map[string]string{
-		manualPage: {
-			"origin": all.origins(), "cost": r.cost(), "chart": r.chart("../pictures/cost.svg"), "latency": r.latency(),
-			"highest": r.highestRates(), "backlog": r.backlogs(), "disk": r.disk(), "flood": r.flood(),
-		},
-		readme: {"summary": r.summary() + "\n\n" + r.chart(chartFile) + "\n\n" + all.origins()},
-	}
-	if err := errors.Join(slices.Collect(maps.Values(r.errs))...); err != nil {
-		return err
-	}
-	svg, err := r.drawChart()
-	if err != nil {
-		return fmt.Errorf("draw the chart: %w", err)
-	}
-	files := map[string]string{chartFile: svg}
-	for name, blocks := range pages {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			return err
-		}
-		files[name] = string(text)
-		for block, content := range blocks {
-			if files[name], err = fill(files[name], block, content); err != nil {
-				return fmt.Errorf("%s: %w", name, err)
+	files := map[string]string{}
+	replace := func(page, name, text string) error {
+		if files[page] == "" {
+			old, err := os.ReadFile(page)
+			if err != nil {
+				return err
 			}
+			files[page] = string(old)
 		}
+		if files[page], err = fill(files[page], name, text); err != nil {
+			return fmt.Errorf("%s: %w", page, err)
+		}
+		return nil
+	}
+	errs := []error{replace(manualPage, "origin", all.machines())}
+	for _, b := range blocks {
+		if slices.ContainsFunc(b.parts, func(part string) bool { return all[part] == nil }) {
+			logf("%s keeps its block %s, which needs PARTS=%s", b.page, b.name, strings.Join(b.parts, ","))
+			continue
+		}
+		errs = append(errs, replace(b.page, b.name, b.text(r)+"\n\n"+all.commits(b.parts)))
+	}
+	if all["chart"] != nil {
+		files[chartFile], err = r.drawChart()
+		errs = append(errs, err)
+	}
+	if err := errors.Join(slices.AppendSeq(errs, maps.Values(r.errs))...); err != nil {
+		return err
 	}
 	for name, text := range files {
 		if err := os.WriteFile(name, []byte(text), 0o644); err != nil {
@@ -147,38 +171,23 @@ func (r *report) highestRates() string {
 }
 
 func (r *report) backlogs() string {
-	t := comparison()
-	t.compare("Events a second", func(name string) string { return spread(r.backlog(peers[name]), rough) })
-	var events float64
-	if _, err := fmt.Sscan(r.flag("backlog", "-events"), &events); err != nil {
+	t := table{{"events", labels["topic"], labels["once"], labels["river"]}}
+	for i, part := range backlogParts {
+		rates, cpu := []string{loads[i].label + ": events a second"}, []string{"CPU time, µs"}
+		for _, name := range compared {
+			var runs figures
+			if name != "once" || loads[i].subscribers == 1 {
+				runs.Runs = r.backlog(part, peers[name])
+			}
+			rates = append(rates, spread(runs.each(func(f figures) float64 { return f.Rate }), rough))
+			cpu = append(cpu, spread(runs.each(func(f figures) float64 { return f.CPU }), whole))
+		}
+		t.add(rates...)
+		t.add(cpu...)
+	}
+	var deliveries float64
+	if _, err := fmt.Sscan(r.flag("backlog", "-events"), &deliveries); err != nil {
 		r.lacks("backlog", "number of events")
 	}
-	return fmt.Sprintf("%s, with %s events.\n\n%s", mediansOf(len(r.backlog("river"))), whole(events), t)
-}
-
-func (r *report) disk() string {
-	t := comparison()
-	kB := func(label string, bytes func(figures) float64) {
-		t.compare(label, func(name string) string { return tenths(bytes(r.of("cost", name)) / 1000) })
-	}
-	kB("Tables and indexes, kB", func(f figures) float64 { return f.Tables })
-	kB("Files of NATS, kB", func(f figures) float64 { return f.Streams })
-	kB("WAL, with that of the business rows, kB", func(f figures) float64 { return f.WAL })
-	return t.String()
-}
-
-func (r *report) summary() string {
-	share := func(name string) string { return fmt.Sprintf("%.3g", math.Round(r.of("cost", name).Share*100)/100) }
-	t := comparison()
-	t.compare(fmt.Sprintf("CPU time that the library adds to an event, over River's, at %s a second", whole(r.of("cost", "river").Rate)), share)
-	t.add("The same for three subscribers, or three jobs", share("topic3"), "", share("river3"))
-	t.compare(fmt.Sprintf("Latency at %d a second, with River at its quickest: median / 99th percentile, ms", quickRate), func(name string) string {
-		if name == "river" {
-			return r.quickestRiver().latency()
-		}
-		return r.at("latency", name, quickRate).latency()
-	})
-	t.compare("Highest rate that held, events/s", func(name string) string { return whole(r.highest(name).Rate) })
-	t.compare("Draining a backlog with empty handlers, events/s", func(name string) string { return rough(median(r.backlog(peers[name]))) })
-	return t.String()
+	return fmt.Sprintf("%s, with %s deliveries.\n\n%s", mediansOf(len(r.backlog("backlog", "river"))), whole(deliveries), t)
 }

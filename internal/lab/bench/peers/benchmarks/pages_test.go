@@ -5,17 +5,22 @@ import (
 	"testing"
 )
 
-func TestPagesClaimOneCommitOnlyIfAllPartsHaveIt(t *testing.T) {
-	all := results{"cost": {origin: origin{Commit: "aaa"}}, "chart": {origin: origin{Commit: "aaa"}}}
-	if got := all.origins(); !strings.HasPrefix(got, "Measured at commit `aaa`,") {
+func TestBlockNamesTheCommitOfEachOfItsParts(t *testing.T) {
+	all := results{"cost": {origin: origin{Commit: "aaa"}}, "chart": {origin: origin{Commit: "aaa"}}, "latency": {origin: origin{Commit: "bbb", Changed: true}}}
+	if got := all.commits([]string{"cost", "chart"}); got != "Measured at commit `aaa`." {
 		t.Errorf("one commit: got %q", got)
 	}
-	all["chart"].Changed = true
-	all["latency"] = &record{origin: origin{Commit: "bbb"}}
-	for _, want := range []string{"- cost: at commit `aaa`,", "- chart: at commit `aaa` with uncommitted changes", "- latency: at commit `bbb`"} {
-		if got := all.origins(); !strings.Contains(got, want) {
-			t.Errorf("got %q, want %q in it", got, want)
-		}
+	if got := all.commits([]string{"cost", "latency"}); got != "Measured at commit `aaa` and commit `bbb` with uncommitted changes." {
+		t.Errorf("two commits: got %q", got)
+	}
+}
+
+func TestOverlappingRangesAreAboutTheSame(t *testing.T) {
+	if got := verdict([]float64{1, 2, 3}, []float64{3, 4, 5}); got != "about the same" {
+		t.Errorf("overlapping: got %q", got)
+	}
+	if got := verdict([]float64{6, 8, 9}, []float64{3, 4, 5}); got != "2.0 times as much" {
+		t.Errorf("apart: got %q", got)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 type plan struct {
 	costRuns, runs     int
 	cost, length       time.Duration // of a run
+	purging, disk      time.Duration // likewise
 	trial, aging, hold time.Duration
 	p99                time.Duration // of a rate that holds
 	backlog, flood     int           // events
@@ -35,7 +36,10 @@ var quickCooldowns = []string{"1ms", "2ms"}
 const quickRate = 200
 
 func (p plan) parts() []part {
-	var latency, chart []string
+	var latency, chart, purging []string
+	for _, l := range loads {
+		purging = append(purging, l.contender("topic"), l.contender("river"))
+	}
 	for _, rate := range latencyRates {
 		latency = append(latency, fmt.Sprint("topic=", rate), fmt.Sprint("once=", rate))
 	}
@@ -49,16 +53,30 @@ func (p plan) parts() []part {
 	}
 	// A search tries two to four holds, of which those that fail end early.
 	search := max(p.aging, 8*p.trial) + p.hold*9/4 + setUp
+	disk := diskContenders()
 	return []part{
+		{"purging", "life", flags("-purging %s -rate %d -aging %s -runs %d -length %s", strings.Join(purging, ","), quickRate, p.aging, p.runs, p.purging),
+			time.Duration(len(purging)) * (setUp + p.aging + time.Duration(p.runs)*p.purging)},
+		{"disk", "life", flags("-disk %s -length %s", strings.Join(disk, ","), p.disk), time.Duration(len(disk)) * (setUp + p.disk)},
 		repeated("cost", "-only", []string{"topic", "topic@40ms", "once", "batch", "topic3"}, 4, p.costRuns, p.cost),
 		repeated("latency", "-latency", latency, 0, p.runs, p.length),
 		repeated("chart", "-only", chart, 1, p.runs, p.length),
-		{"backlog", "peers", flags("-only river,jetmesh,topic -rate 0 -runs %d -events %d", p.runs, p.backlog),
-			time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*350*time.Microsecond)},
+		p.backlogOf(0), p.backlogOf(1), p.backlogOf(2),
 		{"highest", "life", flags("-highest -trial %s -aging %s -hold %s -p99 %s", p.trial, p.aging, p.hold, p.p99), 3 * search},
 		{"flood", "flood", flags("-events %d -length %s", p.flood, p.floodLength),
 			2 * floodCases * (2*setUp + p.floodLength + time.Duration(p.flood)*100*time.Microsecond)},
 	}
+}
+
+// backlogOf returns the part that drains a backlog of one of the loads.
+func (p plan) backlogOf(i int) part {
+	l, only := loads[i], "river,topic"
+	if l.subscribers == 1 {
+		only += ",jetmesh"
+	}
+	args := flags("-only %s -rate 0 -runs %d -events %d -payload %d -subscribers %d", only, p.runs, p.backlog/l.subscribers, l.payload, l.subscribers)
+	perEvent := time.Duration(350+l.payload/5) * time.Microsecond
+	return part{backlogParts[i], "peers", args, time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*perEvent)}
 }
 
 const floodCases = 9

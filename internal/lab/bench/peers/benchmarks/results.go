@@ -50,20 +50,23 @@ func (all results) save() error {
 
 // figures are what life prints for a contender.
 type figures struct {
-	Name       string    `json:"name"`
-	Rate       float64   `json:"per_s"`
-	Seconds    float64   `json:"seconds"`
-	Held       bool      `json:"held"`
-	FailedRate float64   `json:"failed_per_s"`
-	P50        float64   `json:"p50_ms"`
-	P99        float64   `json:"p99_ms"`
-	CPU        float64   `json:"cpu_us"`
-	LibraryCPU float64   `json:"library_cpu_us"`
-	Share      float64   `json:"share_over_river"`
-	WAL        float64   `json:"wal_bytes"`
-	Tables     float64   `json:"table_bytes"`
-	Streams    float64   `json:"stream_bytes"`
-	Runs       []figures `json:"runs"`
+	Name        string    `json:"name"`
+	Rate        float64   `json:"per_s"`
+	Seconds     float64   `json:"seconds"`
+	Held        bool      `json:"held"`
+	FailedRate  float64   `json:"failed_per_s"`
+	P50         float64   `json:"p50_ms"`
+	P99         float64   `json:"p99_ms"`
+	CPU         float64   `json:"cpu_us"`
+	PostgresCPU float64   `json:"postgres_cpu_us"`
+	Inbox       float64   `json:"inbox_bytes"`
+	Oldest      float64   `json:"oldest_row_s"`
+	LibraryCPU  float64   `json:"library_cpu_us"`
+	Share       float64   `json:"share_over_river"`
+	WAL         float64   `json:"wal_bytes"`
+	Tables      float64   `json:"table_bytes"`
+	Streams     float64   `json:"stream_bytes"`
+	Runs        []figures `json:"runs"`
 }
 
 // A report reads results for the pages. It collects errors, so that tables need not check each figure.
@@ -100,17 +103,17 @@ func (r *report) highest(name string) figures {
 	return f
 }
 
-// backlog returns a peer's rate in each run.
-func (r *report) backlog(peer string) (rates []float64) {
+// backlog returns a peer's figures in each run of a part.
+func (r *report) backlog(part, peer string) (list []figures) {
 	var runs []map[string]figures
-	err := json.Unmarshal(r.results["backlog"].Output, &runs)
+	err := json.Unmarshal(r.results[part].Output, &runs)
 	for _, run := range runs {
-		rates = append(rates, run[peer].Rate)
+		list = append(list, run[peer])
 	}
-	if err != nil || len(rates) == 0 || slices.Contains(rates, 0) {
-		r.lacks("backlog", "rate of "+peer)
+	if err != nil || len(list) == 0 || slices.ContainsFunc(list, func(f figures) bool { return f.Rate == 0 }) {
+		r.lacks(part, "rate of "+peer)
 	}
-	return rates
+	return list
 }
 
 // flag returns the value that a part was given for a flag.

@@ -29,7 +29,7 @@ type scenario struct {
 	published, twoOutboxes, batches, ordered bool
 	webhooks, queues                         bool
 
-	length time.Duration
+	length, roundTrip time.Duration
 }
 
 var scenarios = []scenario{
@@ -48,6 +48,7 @@ func main() {
 	natsd.MaybeChildMain()
 	events := flag.Int("events", 100_000, "events in the flood")
 	length := flag.Duration("length", 10*time.Second, "how long the quiet tenants write")
+	roundTrip := flag.Duration("round-trip", 0, "delay that a proxy adds to each round trip to NATS")
 	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues")
 	output := flag.String("o", "table", "table or json")
 	flag.Parse()
@@ -61,6 +62,7 @@ func main() {
 	for i := range list {
 		list[i].Events = *events
 		list[i].length = *length
+		list[i].roundTrip = *roundTrip
 	}
 	if err == nil {
 		err = measureAll(ctx, list)

@@ -27,6 +27,7 @@ type run struct {
 	pool     *pgxpool.Pool
 	schemas  []outbox.Schema
 	nats     *natsd.Child
+	natsURL  string
 	meshes   []*mesh.Mesh
 	programs *errgroup.Group
 

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/devserver/natsd"
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/lab/bench/disk"
+	"jetmesh/internal/lab/delay"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -70,6 +71,14 @@ func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string
 		return result{}, err
 	}
 	defer func() { err = errors.Join(err, r.nats.Stop()) }()
+	r.natsURL = r.nats.URL()
+	if s.roundTrip > 0 {
+		var proxy *delay.Proxy
+		if proxy, r.natsURL, err = delay.NATS(r.natsURL, s.roundTrip); err != nil {
+			return result{}, err
+		}
+		defer proxy.Close()
+	}
 
 	ctx, stop := context.WithCancel(ctx)
 	r.programs, ctx = errgroup.WithContext(ctx)
@@ -88,7 +97,7 @@ var meshConfig = mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorL
 
 // connect returns a mesh with a connection of its own.
 func (r *run) connect() (*mesh.Mesh, error) {
-	nc, err := mesh.Connect(r.nats.URL())
+	nc, err := mesh.Connect(r.natsURL)
 	if err != nil {
 		return nil, err
 	}

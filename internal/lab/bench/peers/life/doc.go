@@ -3,7 +3,8 @@
 //
 //	make life                                        # what an event costs at 400 a second; about 5 minutes
 //	make life FLAGS='-only topic,topic@40ms,topic3'  # beside the floor and River, which always run
-//	make life FLAGS='-runs 1 -length 150s'           # long enough to purge
+//	make life FLAGS='-purging topic:4000,river:4000' # once purging has begun; about 4 minutes
+//	make life FLAGS='-disk topic:1400,topic5:4000 -length 3s'
 //	make life FLAGS='-latency once=200,river@1ms=200'
 //	make life FLAGS='-only topic -profiles /tmp/p'   # then: go tool pprof /tmp/p/topic-*
 //	make life FLAGS=-highest                         # the highest rate that holds; about 10 minutes
@@ -17,8 +18,8 @@
 //	topic   outbox.Publish and Handle
 //
 // In floor3, river3 and topic3, each event has three effects, each in its own transaction. River inserts three jobs
-// into one queue with one statement; the topic has three subscribers. After @ comes the relay's Gather, or River's
-// FetchCooldown. After = comes a rate.
+// into one queue with one statement; the topic has three subscribers, and that of topic5 five. After : comes the
+// payload's size in bytes, 300 by default. After @ comes the relay's Gather, or River's FetchCooldown. After = comes a rate.
 //
 // Each contender gets a new Postgres with synced commits; jetmesh also gets a NATS server in another process. Writers,
 // handlers and the relay run in this process. A warm-up opens the connections and prepares the statements. Meanwhile
@@ -33,8 +34,13 @@
 // A library's share is the CPU time of all processes less the floor's. In each run, it is divided by the share of river,
 // or of river3. The table has the medians.
 //
-// CPU time and WAL include the business row, the effect, purging and autovacuum. Disk is the library's tables and
-// indexes, and the files of NATS, before the first purge.
+// CPU time and WAL include the business row, the effect, purging and autovacuum. With -purging, a contender first
+// runs for longer than its retention. Its runs then follow each other on the same servers.
+//
+// # Disk
+//
+// With -disk, a contender's events are handled and settled, and the database is vacuumed before the first purge.
+// The figures are the growth of the library's tables with their indexes, and of the files of NATS.
 //
 // # The highest rate
 //

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"jetmesh/internal/lab/bench/peers/orders"
 )
 
 // A kind is a way to carry an event to the effects of its subscribers.
@@ -24,15 +26,19 @@ var kinds = map[string]kind{
 	"batch":  {"jetmesh", 1, newOnceBatch},
 	"topic":  {"jetmesh", 1, newTopic},
 	"topic3": {"jetmesh", 3, newTopic},
+	"topic5": {"jetmesh", 5, newTopic},
 }
 
-// An entry is a contender as a flag names it, such as topic@40ms=200.
+// An entry is a contender as a flag names it, such as topic:4000@40ms=200.
 type entry struct {
 	kind
-	name string        // with the wait, without the rate
-	wait time.Duration // replaces -gather or -river-cooldown, unless it is 0
-	rate int
+	name    string        // with the payload and the wait, without the rate
+	payload int           // bytes
+	wait    time.Duration // replaces -gather or -river-cooldown, unless it is 0
+	rate    int
 }
+
+const usualPayload = 300
 
 // parseEntries reads a list of contenders. Those without a rate get the given one.
 func parseEntries(flag, list string, rate int) ([]entry, error) {
@@ -50,9 +56,16 @@ func parseEntries(flag, list string, rate int) ([]entry, error) {
 func parseEntry(item string, rate int) (_ entry, err error) {
 	name, number, hasRate := strings.Cut(item, "=")
 	base, wait, hasWait := strings.Cut(name, "@")
-	e := entry{kind: kinds[base], name: name, rate: rate}
+	base, size, hasSize := strings.Cut(base, ":")
+	e := entry{kind: kinds[base], name: name, payload: usualPayload, rate: rate}
 	if e.build == nil {
-		return e, fmt.Errorf("the name must be floor, floor3, river, river3, once, batch, topic or topic3, not %q", base)
+		return e, fmt.Errorf("the name must be floor, floor3, river, river3, once, batch, topic, topic3 or topic5, not %q", base)
+	}
+	if hasSize {
+		e.payload, err = strconv.Atoi(size)
+		if err != nil || e.payload < orders.MinSize || e.payload > orders.MaxSize {
+			return e, fmt.Errorf("the payload must have between %d and %d bytes", orders.MinSize, orders.MaxSize)
+		}
 	}
 	if hasRate {
 		e.rate, err = strconv.Atoi(number)
@@ -84,13 +97,18 @@ func parseWait(text string) (time.Duration, error) {
 
 // yardsticks returns the floor and the River that do the entry's work at its rate.
 func (e entry) yardsticks() (floor, river entry) {
-	suffix := ""
-	if e.subscribers > 1 {
-		suffix = strconv.Itoa(e.subscribers)
+	like := func(library string) entry {
+		other := entry{kind: kinds[library], name: library, payload: e.payload, rate: e.rate}
+		other.subscribers = e.subscribers
+		if e.subscribers > 1 {
+			other.name += strconv.Itoa(e.subscribers)
+		}
+		if e.payload != usualPayload {
+			other.name += ":" + strconv.Itoa(e.payload)
+		}
+		return other
 	}
-	floor = entry{kind: kinds["floor"+suffix], name: "floor" + suffix, rate: e.rate}
-	river = entry{kind: kinds["river"+suffix], name: "river" + suffix, rate: e.rate}
-	return floor, river
+	return like("floor"), like("river")
 }
 
 func (e entry) equal(other entry) bool { return e.name == other.name && e.rate == other.rate }

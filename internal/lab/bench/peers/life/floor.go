@@ -40,5 +40,5 @@ func newFloor(_ context.Context, on *servers, s settings) (contender, error) {
 		}
 		return group.Wait()
 	}
-	return contender{commit, run, `select now()`}, nil
+	return contender{commit, run, `select now()`, `select false`}, nil
 }

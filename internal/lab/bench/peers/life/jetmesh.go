@@ -115,5 +115,6 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 		group.Go(func() error { return relay.Run(ctx) })
 		return group.Wait()
 	}
-	return contender{commit, run, `select least((select min(created_at) from mesh.outbox), (select min(handled_at) from mesh.inbox))`}, nil
+	const oldest = `select least((select min(created_at) from mesh.outbox), (select min(created_at) from mesh.topic_event), (select min(handled_at) from mesh.inbox))`
+	return contender{commit, run, oldest, `select exists (select from mesh.outbox where settled_at is null)`}, nil
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"jetmesh/internal/lab/bench/peers/orders"
 )
 
 const drainTimeout = 2 * time.Minute // for the effects of a stage, after its last commit
@@ -15,6 +17,7 @@ const drainTimeout = 2 * time.Minute // for the effects of a stage, after its la
 // A load commits events in stages, each at a fixed rate, and times their effects.
 type load struct {
 	commit      func(context.Context, order) error
+	orders      orders.Samples
 	writers     int
 	subscribers int           // effects of each event
 	maxP99      time.Duration // of a stage that holds
@@ -75,7 +78,7 @@ func (l *load) run(ctx context.Context, rate int, length time.Duration, giveUp b
 					break
 				}
 				time.Sleep(time.Until(s.due(i)))
-				if err := l.commit(writing, order{Number: s.first + i, Note: note}); err != nil {
+				if err := l.commit(writing, l.orders.Numbered(s.first+i)); err != nil {
 					return fmt.Errorf("commit an event: %w", err)
 				}
 			}

@@ -20,6 +20,7 @@ type settings struct {
 	rate, runs              int
 	length                  time.Duration
 	only, latency           string
+	purging, disk           string
 	highest, statements     bool
 	rates, output, profiles string
 	trial, aging, hold      time.Duration
@@ -39,14 +40,16 @@ func main() {
 	flag.IntVar(&s.rate, "rate", 400, "events a second at which the costs are compared")
 	flag.IntVar(&s.runs, "runs", 3, "how often the costs are compared")
 	flag.DurationVar(&s.length, "length", 15*time.Second, "how long each contender runs at -rate")
-	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's: once, batch, topic, topic3; with a wait: topic@40ms, once@off, river@1ms")
+	flag.StringVar(&s.only, "only", "once,topic,batch", "the contenders whose cost is compared with River's: once, batch, topic, topic3; with a payload: topic:4000; with a wait: topic@40ms, once@off, river@1ms")
 	flag.StringVar(&s.latency, "latency", "", "run just these contenders, each at its own rate, such as once=200,river@1ms=200")
+	flag.StringVar(&s.purging, "purging", "", "run just these contenders, each for -aging and then -runs times, such as topic:4000,river:4000")
+	flag.StringVar(&s.disk, "disk", "", "run just these contenders, and measure their disk space after a vacuum")
 	flag.Func("gather", "the relay's Gather: off, or 1ms to 100ms (default 10ms)", func(text string) (err error) {
 		s.gather, err = parseWait(text)
 		return err
 	})
 	flag.BoolVar(&s.statements, "statements", false, "print each SQL statement's calls and time for one event; this adds to the CPU time")
-	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -aging and -hold imply it")
+	flag.BoolVar(&s.highest, "highest", false, "find the highest rate that holds; -rates, -trial, -hold and, without -purging, -aging imply it")
 	flag.StringVar(&s.rates, "rates", "river=1200,once=1600,topic=1400", "the contenders in order, each with its starting rate in events a second")
 	flag.DurationVar(&s.trial, "trial", 4*time.Second, "length of a trial; 0 skips the trials")
 	flag.DurationVar(&s.aging, "aging", retention+5*time.Second, "how long the load runs before the first hold, so that purging has begun")
@@ -63,7 +66,7 @@ func main() {
 	flag.StringVar(&s.output, "o", "table", "table or json")
 	flag.Parse()
 	flag.Visit(func(f *flag.Flag) {
-		s.highest = s.highest || slices.Contains([]string{"rates", "trial", "aging", "hold"}, f.Name)
+		s.highest = s.highest || slices.Contains([]string{"rates", "trial", "hold"}, f.Name) || f.Name == "aging" && s.purging == ""
 	})
 	debug.SetGCPercent(400) // as in jetmesh bench
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -79,10 +82,14 @@ func compare(ctx context.Context, s settings) error {
 		return err
 	}
 	measure := compareCost
-	if s.latency != "" {
+	switch {
+	case s.latency != "":
 		measure = compareLatency
-	}
-	if s.highest {
+	case s.purging != "":
+		measure = comparePurging
+	case s.disk != "":
+		measure = compareDisk
+	case s.highest:
 		measure = compareHighest
 	}
 	results, err := measure(ctx, s)
@@ -106,7 +113,10 @@ func (s settings) check() error {
 	check(s.maxP99 > 0, "p99", "positive", s.maxP99)
 	check(s.runs >= 1, "runs", "at least 1", s.runs)
 	check(s.aging >= 0 && s.aging <= time.Hour, "aging", "between 0 and 1h", s.aging)
-	check(s.latency == "" || !s.highest, "latency", "left out in a search for the highest rate", s.latency)
+	modes := slices.DeleteFunc([]bool{s.latency != "", s.purging != "", s.disk != "", s.highest}, func(chosen bool) bool { return !chosen })
+	if len(modes) > 1 {
+		errs = append(errs, errors.New("give only one of -latency, -purging, -disk and -highest"))
+	}
 	check(s.writers >= 1 && s.writers <= 500, "writers", "between 1 and 500", s.writers)
 	check(s.handlers >= 1 && s.handlers <= 500, "handlers", "between 1 and 500", s.handlers)
 	check(formats[s.output] != nil, "o", "table or json", s.output)

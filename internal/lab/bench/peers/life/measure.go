@@ -11,19 +11,20 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/lab/bench/peers/orders"
 	"jetmesh/internal/obs/measure"
 )
 
 // A measurement takes one contender through the warm-up and its stages.
 type measurement struct {
 	settings
-	entry entry
-	on    servers
-	load  load
+	entry     entry
+	contender contender
+	on        servers
+	load      load
 
-	began                     time.Time
-	emptyTables, emptyStreams int64 // bytes before the first event
-	tables, streams           int64 // bytes of an event
+	began time.Time
+	empty space // before the first event
 }
 
 // measureLife warms up one contender on servers of its own, and then runs the stages.
@@ -45,7 +46,9 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 	if err != nil {
 		return result{}, err
 	}
+	m.contender = c
 	m.load.commit = c.commit
+	m.load.orders = orders.OfSize(e.payload)
 	m.load.maxP99 = s.maxP99
 	m.load.writers = s.writers
 	m.load.subscribers = s.subscribers
@@ -66,10 +69,6 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 		if r, err = stages(m, working); err != nil {
 			return err
 		}
-		if err := m.noteDisk(working); err != nil {
-			return err
-		}
-		r.Tables, r.Streams = m.tables, m.streams
 		age := `select coalesce(extract(epoch from now() - (` + c.oldest + `)), 0)::int`
 		return m.on.library.QueryRow(working, age).Scan(&r.OldestSeconds)
 	})
@@ -80,7 +79,7 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 }
 
 func (m *measurement) warmUp(ctx context.Context) (err error) {
-	if m.emptyTables, m.emptyStreams, err = m.on.stored(ctx); err != nil {
+	if m.empty, err = m.on.stored(ctx); err != nil {
 		return err
 	}
 	m.began = time.Now()
@@ -92,10 +91,8 @@ func (m *measurement) warmUp(ctx context.Context) (err error) {
 		return fmt.Errorf("analyze the tables: %w", err)
 	}
 	// Postgres now plans all statements again, which must not count.
-	if _, err := m.load.run(ctx, max(m.entry.rate, 2), 500*time.Millisecond, false); err != nil {
-		return err
-	}
-	return m.noteDisk(ctx)
+	_, err = m.load.run(ctx, max(m.entry.rate, 2), 500*time.Millisecond, false)
+	return err
 }
 
 // profile starts a CPU profile in a new file.
@@ -169,16 +166,4 @@ func (m *measurement) stage(ctx context.Context, step string, rate int, length t
 	fmt.Fprintf(os.Stderr, "life: %s: %s at %d/s for %.1f s: p50 %.1f ms, p99 %.1f ms\n",
 		m.entry.name, step, rate, o.took.Seconds(), measure.Milliseconds(o.p50), measure.Milliseconds(o.p99))
 	return o, nil
-}
-
-// noteDisk notes the disk space of an event, unless something may have been purged.
-func (m *measurement) noteDisk(ctx context.Context) error {
-	if time.Since(m.began) >= retention {
-		return nil
-	}
-	tables, streams, err := m.on.stored(ctx)
-	events := int64(m.load.written)
-	m.tables = (tables - m.emptyTables) / events
-	m.streams = (streams - m.emptyStreams) / events
-	return err
 }

@@ -28,8 +28,9 @@ type result struct {
 	NATSCPU       int64     `json:"nats_cpu_us"`
 	ProgramCPU    int64     `json:"program_cpu_us"` // writers, handlers and the relay
 	WAL           int64     `json:"wal_bytes"`
-	Tables        int64     `json:"table_bytes"`
-	Streams       int64     `json:"stream_bytes"`
+	Tables        int64     `json:"table_bytes,omitempty"`
+	Inbox         int64     `json:"inbox_bytes,omitempty"` // part of Tables
+	Streams       int64     `json:"stream_bytes,omitempty"`
 	OldestSeconds int       `json:"oldest_row_s"`   // at the end; shows whether purging kept up
 	Runs          []result  `json:"runs,omitempty"` // of which the other figures are the medians
 }
@@ -84,9 +85,11 @@ func writeTable(results []result) error {
 	row("commits of an event", "%.2f", func(r result) any { return r.Commits })
 	row("NATS messages of an event", "%.2f", func(r result) any { return r.Messages })
 	row("WAL of an event, bytes", "%d", func(r result) any { return r.WAL })
-	row("disk of an event, bytes", "%d", func(r result) any { return r.Tables + r.Streams })
-	row("  Postgres", "%d", func(r result) any { return r.Tables })
-	row("  NATS", "%d", func(r result) any { return r.Streams })
+	if results[0].Tables > 0 {
+		row("tables of an event, bytes", "%d", func(r result) any { return r.Tables })
+		row("  the inbox", "%d", func(r result) any { return r.Inbox })
+		row("files of NATS, bytes", "%d", func(r result) any { return r.Streams })
+	}
 	row("oldest row at the end, s", "%d", func(r result) any { return r.OldestSeconds })
 	return out.Flush()
 }

@@ -80,5 +80,5 @@ func newRiver(ctx context.Context, on *servers, s settings) (contender, error) {
 		defer cancel()
 		return client.Stop(ending)
 	}
-	return contender{commit, run, `select min(created_at) from river_job`}, nil
+	return contender{commit, run, `select min(created_at) from river_job`, `select exists (select from river_job where state <> 'completed')`}, nil
 }

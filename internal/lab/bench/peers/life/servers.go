@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -126,26 +125,4 @@ func (on *servers) usage(ctx context.Context) (u usage, err error) {
 	const used = `select (pg_current_wal_insert_lsn() - '0/0')::bigint, pg_snapshot_xmax(pg_current_snapshot())::text::bigint`
 	err = on.library.QueryRow(ctx, used).Scan(&u.wal, &u.commits)
 	return u, err
-}
-
-const selectTableBytes = `select coalesce(sum(pg_total_relation_size(relid)), 0)::bigint from pg_stat_user_tables where schemaname <> 'shop'`
-
-// stored returns the bytes of the contender's tables with their indexes, and of the files of NATS.
-func (on *servers) stored(ctx context.Context) (tables, streams int64, err error) {
-	if err := on.library.QueryRow(ctx, selectTableBytes).Scan(&tables); err != nil {
-		return 0, 0, fmt.Errorf("read the size of the tables: %w", err)
-	}
-	err = filepath.WalkDir(filepath.Join(on.dir, "nats"), func(_ string, file fs.DirEntry, err error) error {
-		var info fs.FileInfo
-		if err == nil && !file.IsDir() {
-			if info, err = file.Info(); err == nil {
-				streams += info.Size()
-			}
-		}
-		if errors.Is(err, fs.ErrNotExist) { // NATS has just removed the file, or there is no NATS
-			return nil
-		}
-		return err
-	})
-	return tables, streams, err
 }

@@ -3,12 +3,13 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/internal/lab/bench/peers/orders"
 )
 
 // retention is how long a contender keeps a handled event. jetmesh allows no less.
@@ -22,15 +23,11 @@ type contender struct {
 	run func(context.Context) error
 	// oldest is SQL for the time of the oldest row that the library has yet to purge.
 	oldest string
+	// unsettled is SQL for whether the library has yet to record a success.
+	unsettled string
 }
 
-// order is the event, about 300 bytes of JSON.
-type order struct {
-	Number int    `json:"number"`
-	Note   string `json:"note"`
-}
-
-var note = strings.Repeat("a", 274)
+type order = orders.Order
 
 // The shop's tables have their own schema, so that all other tables count as the contender's.
 const createShop = `
