@@ -101,17 +101,25 @@ func (r Report) Write(w io.Writer) error {
 			name += " " + f.Subject
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\n", f.Level, oneLine(name), oneLine(f.Found))
-		if f.Advice != "" {
-			fmt.Fprintf(t, "\t\t-> %s\n", oneLine(f.Advice))
-		}
-		if code := f.Facts[codeFact]; code != nil { // the report may have come as JSON
-			fmt.Fprintf(t, "\t\t-> if this is intended, add %s to %s\n", code, advice.Variable)
-		}
-		if f.Runbook != "" {
-			fmt.Fprintf(t, "\t\t-> %s\n", f.Runbook)
+		for _, remedy := range f.Remedies() {
+			fmt.Fprintf(t, "\t\t-> %s\n", remedy)
 		}
 	}
 	return t.Flush()
+}
+
+// Remedies returns a line each for the advice, for the way to turn a warning off, and for the link to the manual.
+func (f Finding) Remedies() (lines []string) {
+	if f.Advice != "" {
+		lines = append(lines, oneLine(f.Advice))
+	}
+	if code := f.Facts[codeFact]; code != nil { // the report may have come as JSON
+		lines = append(lines, fmt.Sprintf("if this is intended, add %s to %s", code, advice.Variable))
+	}
+	if f.Runbook != "" {
+		lines = append(lines, f.Runbook)
+	}
+	return lines
 }
 
 func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }

@@ -153,22 +153,6 @@ func (e *examination) lagFinding(s *mesh.SubscriptionState, h subhealth.Health) 
 	return f
 }
 
-// checkDeadLetters reports the number of dead letters, which it reads from the stream's state.
-var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examination) ([]Finding, error) {
-	s, err := e.m.JetStream().Stream(ctx, e.m.Names.DeadStream())
-	if err != nil {
-		return nil, fmt.Errorf("open stream %s: %w", e.m.Names.DeadStream(), err)
-	}
-	info := s.CachedInfo()
-	f := ok("none").fact("count", info.State.Msgs)
-	if info.State.Msgs > 0 {
-		old := info.TimeStamp.Sub(info.State.FirstTime)
-		f = ok("%d, the oldest for %s", info.State.Msgs, formatAge(old)).fact("count", info.State.Msgs).fact("oldestAgeSeconds", seconds(old)).
-			level(Warning, "fix the cause, then replay or skip the events, or discard the dead letters")
-	}
-	return []Finding{f}, nil
-}}
-
 // checkOutboxes checks that each outbox's outcomes have a reader.
 var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) ([]Finding, error) {
 	readers := map[string]registry.OutcomeReader{}

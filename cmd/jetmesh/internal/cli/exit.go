@@ -2,7 +2,6 @@ package cli
 
 import (
 	"errors"
-	"fmt"
 	"io"
 
 	"github.com/spf13/cobra"
@@ -12,7 +11,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-// Exit codes, which scripts depend on. Commands that call the admin API have more: see [remote.ExitCodesHelp].
+// Exit codes, which scripts depend on. Commands that call the admin API have more: see the root command's help.
 const (
 	exitOK      = operate.ExitOK
 	exitFailure = operate.ExitFailed
@@ -33,9 +32,9 @@ func printError(cmd *cobra.Command, args []string, stderr io.Writer, err error) 
 	case asksForJSON(cmd, args):
 		remote.PrintProblem(stderr, operate.AsProblem(err, usage))
 	case usage:
-		fmt.Fprintf(stderr, "jetmesh: %v\nRun `%s --help` for usage.\n", err, cmd.CommandPath())
+		_ = operate.Say(stderr, "jetmesh: %v\nRun `%s --help` for usage.", err, cmd.CommandPath())
 	default:
-		fmt.Fprintf(stderr, "jetmesh: %v\n", err)
+		_ = operate.Say(stderr, "jetmesh: %v", err)
 	}
 	return code
 }

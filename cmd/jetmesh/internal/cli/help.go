@@ -1,37 +1,17 @@
 package cli
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"jetmesh/cmd/jetmesh/internal/operate"
 )
-
-// wrapHelp makes the help of all commands fit the terminal. Help in a pipe is unchanged.
-func wrapHelp(root *cobra.Command) {
-	plain := root.HelpFunc()
-	root.SetHelpFunc(func(cmd *cobra.Command, args []string) {
-		out := cmd.OutOrStdout()
-		width := operate.Width(out)
-		if width == 0 {
-			plain(cmd, args)
-			return
-		}
-		var text strings.Builder
-		cmd.SetOut(&text)
-		plain(cmd, args)
-		cmd.SetOut(out)
-		fmt.Fprint(out, fitHelp(text.String(), width))
-	})
-}
 
 // helpRow matches the help line of a flag or subcommand, up to its description. Examples do not match, so they stay
 // unwrapped and can be copied.
 var helpRow = regexp.MustCompile(`^(  (-\w, |    )--\S+( \S+)?|  [a-z-]+)  +`)
 
+// fitHelp makes a help text fit a terminal.
 func fitHelp(text string, width int) string {
 	paragraphs := strings.Split(text, "\n\n")
 	for i, p := range paragraphs {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,25 +9,43 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 // jobs groups the top-level commands, in the order of the help.
 var jobs = []struct{ title, commands string }{
-	{"Commands to run a mesh:", "dev serve migrate topology token config"},
-	{"Commands to see what is wrong:", "overview doctor trace map relays audit support"},
-	{"Commands for events:", "events dead published scheduled recurring jobs erase"},
-	{"Commands for subscribers and partners:", "subs topics webhooks contracts rules"},
+	{"Commands to see what is wrong:", "overview trace doctor map"},
+	{"Commands for events:", "events dead published scheduled recurring jobs"},
+	{"Commands for subscribers and partners:", "subs topics webhooks rules contracts"},
 	{"Commands for sagas and flows:", "sagas commands"},
-	{"Commands for rare occasions:", "recover outbox bench version completion help"},
+	{"Commands to run a mesh:", "dev serve migrate topology token config"},
+	{rareTitle, "audit relays erase recover outbox support bench version completion help"},
 }
+
+const rareTitle = "Commands for rare occasions:"
+
+// rareCommands come last in their group's help.
+var rareCommands = []string{
+	"commands enqueue", "commands fail", "commands mark-handled", "commands running",
+	"events enqueue", "events fail", "events mark-handled", "events replace", "events wait",
+	"sagas resolve", "sagas skip-step", "sagas skip-undo", "sagas undo",
+	"subs filter", "subs give-up", "subs move", "subs rename", "subs resend", "subs rm", "subs set",
+	"webhooks guide", "webhooks rm", "webhooks rotate", "webhooks stats", "webhooks types",
+}
+
+// A command with more than fewFlags flags lists these first, and those of its usage line and its examples.
+var everydayFlags = strings.Fields(`actor admin-listen aggregate-id all data dry-run error-text group history limit listen name outcome output
+	payload per-second reason roles secret-file since source state status subscriber target tenant to topic type until url waiting yes`)
+
+const fewFlags = 10
 
 // isConnectionFlag reports whether a flag is explained in `jetmesh help connection`, rather than with each command.
 func isConnectionFlag(root *cobra.Command, name string) bool {
 	return root.PersistentFlags().Lookup(name) != nil || slices.Contains([]string{settings.AdminURLFlag, "token", "token-file", "admin-timeout"}, name)
 }
 
-// layOutHelp makes the help list commands by job, and only the flags that are special to a command.
+// layOutHelp adds the examples and the topic connection, and makes all commands print [help].
 func layOutHelp(root *cobra.Command) {
 	admin := pflag.NewFlagSet("", pflag.ContinueOnError)
 	new(settings.Settings).Admin.RegisterConnection(admin)
@@ -42,53 +61,104 @@ Each flag may be given as a variable instead (JETMESH_MAX_LAG for --max-lag), or
 under the flag's name (max-lag: 5000). Flags override variables, and variables override the file. jetmesh config
 shows the effective settings.`})
 	for _, cmd := range settings.CommandsOf(root) {
-		if text := examples[strings.TrimPrefix(cmd.CommandPath(), "jetmesh ")]; text != "" {
+		if text := cmp.Or(examples[pathOf(cmd)], firstExamples(cmd.Commands())); text != "" {
 			cmd.Example = "  " + strings.ReplaceAll(text, "\n", "\n  ")
 		}
 	}
-	root.SetUsageFunc(func(cmd *cobra.Command) error {
-		_, err := fmt.Fprint(cmd.OutOrStderr(), usage(cmd))
-		return err
+	root.SetHelpFunc(func(cmd *cobra.Command, _ []string) {
+		text := help(cmd)
+		if width := operate.Width(cmd.OutOrStdout()); width > 0 {
+			text = fitHelp(text, width)
+		}
+		fmt.Fprint(cmd.OutOrStdout(), text)
 	})
 }
 
-func usage(cmd *cobra.Command) string {
-	var b strings.Builder
+func firstExamples(commands []*cobra.Command) string {
+	var lines []string
+	for _, cmd := range commands {
+		if first, _, _ := strings.Cut(examples[pathOf(cmd)], "\n"); first != "" {
+			lines = append(lines, first)
+		}
+	}
+	return strings.Join(lines, "\n")
+}
+
+// help says what a command does and shows its examples. The details follow, and what is rare comes last.
+func help(cmd *cobra.Command) string {
+	if cmd.IsAdditionalHelpTopicCommand() {
+		return cmd.Long + "\n"
+	}
+	var parts []string
 	section := func(title, body string) {
 		if body != "" {
-			fmt.Fprintf(&b, "\n%s\n%s\n", title, strings.TrimSuffix(body, "\n"))
+			parts = append(parts, strings.Trim(title+"\n"+body, "\n"))
 		}
 	}
-	line := cmd.UseLine()
-	if cmd.HasAvailableSubCommands() {
-		line += "\n  " + cmd.CommandPath() + " COMMAND"
-	}
-	fmt.Fprintf(&b, "Usage:\n  %s\n", line)
-	section("Aliases:", strings.TrimRight("  "+strings.Join(cmd.Aliases, ", "), " "))
+	summary, details, _ := strings.Cut(cmp.Or(cmd.Long, cmd.Short+"."), "\n\n")
+	section("", summary)
+	section("Former name:", formerNameNote(cmd))
 	section("Examples:", cmd.Example)
-	if cmd.HasParent() {
-		section("Commands:", commandLines(cmd.Commands()))
-	} else {
+	if !cmd.HasParent() {
 		for _, job := range jobs {
-			var commands []*cobra.Command
-			for name := range strings.FieldsSeq(job.commands) {
-				if i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == name }); i >= 0 {
-					commands = append(commands, cmd.Commands()[i])
-				}
-			}
-			section(job.title, commandLines(commands))
+			section(job.title, commandLines(named(cmd, strings.Fields(job.commands))))
+		}
+		section("", "`jetmesh help COMMAND` explains a command. `jetmesh help connection` lists the flags for servers,\ntokens and the settings file.")
+		section("", details)
+		return strings.Join(parts, "\n\n") + "\n"
+	}
+	section("", details)
+	usage := "  " + cmd.UseLine()
+	if cmd.HasAvailableSubCommands() {
+		usage += "\n  " + cmd.CommandPath() + " COMMAND"
+	}
+	section("Usage:", usage)
+	isRare := func(c *cobra.Command) bool { return slices.Contains(rareCommands, pathOf(c)) }
+	section("Commands:", commandLines(slices.DeleteFunc(slices.Clone(cmd.Commands()), isRare)))
+	section(rareTitle, commandLines(slices.DeleteFunc(slices.Clone(cmd.Commands()), func(c *cobra.Command) bool { return !isRare(c) })))
+	everyday, rare := flagSections(cmd)
+	section("Flags:", everyday)
+	section("More flags:", rare)
+	section("", "`jetmesh help connection` lists the flags for servers, tokens and the settings file.")
+	return strings.Join(parts, "\n\n") + "\n"
+}
+
+// named returns the subcommands with these names, in that order.
+func named(cmd *cobra.Command, names []string) (commands []*cobra.Command) {
+	for _, name := range names {
+		if i := slices.IndexFunc(cmd.Commands(), func(c *cobra.Command) bool { return c.Name() == name }); i >= 0 {
+			commands = append(commands, cmd.Commands()[i])
 		}
 	}
-	special := func(f *pflag.Flag) bool { return f.Name != "help" && !isConnectionFlag(cmd.Root(), f.Name) }
-	section("Flags:", flagLines(special, cmd.LocalFlags(), cmd.InheritedFlags()))
-	b.WriteString("\n`jetmesh help connection` lists the flags for servers, tokens and the settings file.\n")
-	return b.String()
+	return commands
+}
+
+// flagSections describes the flags that are special to a command.
+func flagSections(cmd *cobra.Command) (everyday, rare string) {
+	lines := func(wanted func(name string) bool) string {
+		special := func(f *pflag.Flag) bool {
+			return f.Name != "help" && !isConnectionFlag(cmd.Root(), f.Name) && wanted(f.Name)
+		}
+		return flagLines(special, cmd.LocalFlags(), cmd.InheritedFlags())
+	}
+	if all := lines(func(string) bool { return true }); strings.Count(all, "\n") <= fewFlags {
+		return all, ""
+	}
+	taught := strings.Fields(strings.NewReplacer("[", " ", "(", " ").Replace(cmd.Use + " " + cmd.Example))
+	isEveryday := func(name string) bool {
+		return slices.Contains(everydayFlags, name) || slices.Contains(taught, "--"+name)
+	}
+	return lines(isEveryday), lines(func(name string) bool { return !isEveryday(name) })
 }
 
 func commandLines(commands []*cobra.Command) (text string) {
+	padding := len("completion")
+	for _, c := range commands {
+		padding = max(padding, len(c.Name()))
+	}
 	for _, c := range commands {
 		if c.IsAvailableCommand() || c.Name() == "help" {
-			text += fmt.Sprintf("  %-*s %s\n", c.NamePadding(), c.Name(), c.Short)
+			text += fmt.Sprintf("  %-*s  %s\n", padding, c.Name(), c.Short)
 		}
 	}
 	return text

@@ -19,8 +19,8 @@ import (
 // Run executes a command line and returns its exit code. Results go to stdout, logs and errors to stderr.
 func Run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
 	// Output may contain untrusted text.
-	stdout = operate.Escaped(stdout)
-	stderr = operate.Escaped(stderr)
+	stdout = operate.Escaped(stdout, environ)
+	stderr = operate.Escaped(stderr, environ)
 	root := newRoot(environ)
 	root.SetArgs(args)
 	root.SetOut(stdout)
@@ -39,10 +39,9 @@ func newRoot(environ []string) *cobra.Command {
 		Short: "The event mesh for Go services on Postgres and NATS JetStream",
 		Long: `The event mesh for Go services on Postgres and NATS JetStream.
 
-Start with jetmesh dev, which runs a whole mesh on this machine. When something is wrong, start with jetmesh overview.
-
-Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong. Commands of the admin API also
-use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130 interrupted.`,
+Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or
+one without the permission, 5 the record is in the wrong state or has changed, 6 partly done,
+7 unreachable or no answer in time, 130 interrupted.`,
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Version:       version.Read().String(), // printed by --version
@@ -59,7 +58,7 @@ use: 3 not found, 4 not permitted, 5 conflict, 6 partly done, 7 unreachable, 130
 	root.AddCommand(bench.Commands(&s)...)
 	settings.ReadAsTyped(root)
 	settings.RefuseRepeats(root)
+	keepFormerNames(root)
 	layOutHelp(root)
-	wrapHelp(root)
 	return root
 }

@@ -33,15 +33,12 @@ func withMesh(s *settings.Settings, cmd *cobra.Command, do func(ctx context.Cont
 	if err != nil {
 		return err
 	}
-	return adviseAdminUser(s, do(cmd.Context(), m))
+	return adviseAdminUser(do(cmd.Context(), m))
 }
 
 // adviseAdminUser adds the advice to connect as the admin user to a NATS permission error.
-func adviseAdminUser(s *settings.Settings, err error) error {
+func adviseAdminUser(err error) error {
 	if denied := (*mesh.PermissionError)(nil); errors.As(err, &denied) {
-		if advice := s.AdviceForProgramURL(); advice != "" {
-			return fmt.Errorf("%w\n%s", err, advice)
-		}
 		return fmt.Errorf("%w; this command needs the admin user of nats.conf: give its URL in --nats-url or JETMESH_NATS_URL", err)
 	}
 	return err

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -14,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/backup"
-	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
@@ -23,26 +20,25 @@ import (
 )
 
 func newDoctor(s *settings.Settings) *cobra.Command {
-	var strict bool
+	var strict, all bool
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check servers, schema, streams, permissions and backlogs, and suggest fixes",
 		Long: `Check servers, schema, streams, permissions and backlogs, and suggest fixes. Nothing is changed.
 
-Each check prints ok, warning or error, the finding, and the remedy. If one server is unreachable,
-the other is still checked. A read-only Postgres user suffices (usage on the schema, select on its
-tables, pg_monitor). Some NATS checks need the admin user.
+A terminal gets the verdict and the problems, each with its remedy. A pipe gets a line for every check.
+If one server is unreachable, the other is still checked. A read-only Postgres user suffices (usage
+on the schema, select on its tables, pg_monitor). Some NATS checks need the admin user.
 
-With --admin-url or a token, the warnings and errors of the mesh's other outboxes follow. The exit
+With --admin-url or a token, the warnings and errors of the mesh's other outboxes are added. The exit
 code covers them only with --outbox '*', which leaves all checks to the admin servers.
 
-Exit codes: 0 no errors, 1 an error was found (with --strict, also a warning), 2 the command line
-or a setting is wrong.`,
+It exits with 1 if it finds an error, and with --strict also for a warning.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("outbox") {
-				return doctorInOutbox(cmd.Context(), cmd.OutOrStdout(), s, strict)
+				return doctorInOutbox(cmd.Context(), cmd.OutOrStdout(), s, strict, all)
 			}
 			s.UseDev(settings.NeedPostgres)
 			s.UseDev(settings.NeedNATS)
@@ -62,19 +58,17 @@ or a setting is wrong.`,
 					doctor.Report
 					Others *othersReport `json:"otherOutboxes,omitempty"`
 				}{report, checkOtherOutboxes(cmd.Context(), s, report)})
-			} else if err = printReport(cmd.OutOrStdout(), report); err == nil {
-				err = checkOtherOutboxes(cmd.Context(), s, report).print(cmd.OutOrStdout())
-			}
-			if advice := s.AdviceForProgramURL(); advice != "" {
-				fmt.Fprintf(cmd.ErrOrStderr(), "\n%s\n", advice)
+			} else {
+				err = printReport(cmd.OutOrStdout(), report, func() *othersReport { return checkOtherOutboxes(cmd.Context(), s, report) }, all)
 			}
 			return errors.Join(err, findingsError(report, strict))
 		},
 	}
 	remote.AddAPIFlags(s, cmd).PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
+	cmd.Flags().BoolVar(&all, "all", false, "on a terminal, also list the checks that passed")
 	cmd.Flags().BoolVar(&strict, "strict", false, "exit with 1 for warnings too")
 	cmd.Flags().DurationVar(&timeout, "timeout", 5*time.Second, "timeout of each check")
-	settings.CommandLineOnly(cmd, "strict", "timeout")
+	settings.CommandLineOnly(cmd, "all", "strict", "timeout")
 	return cmd
 }
 
@@ -91,34 +85,6 @@ func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
 		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.ConnectNATS(ctx, zerolog.Nop()) }
 	}
 	return cfg
-}
-
-// printReport prints doctor's findings: wrapped on a terminal, and otherwise one line for each.
-func printReport(w io.Writer, r doctor.Report) error {
-	width := operate.Width(w)
-	if width == 0 {
-		return r.Write(w)
-	}
-	const columns, indent = "%-7s  %-30s  %s", 41
-	lines := []string{fmt.Sprintf(columns, "LEVEL", "CHECK", "FOUND")}
-	add := func(level, check, text string) {
-		text = operate.Printable(strings.Join(strings.Fields(text), " "))
-		lines = append(lines, operate.Wrap(fmt.Sprintf(columns, level, check, text), indent, width))
-	}
-	for _, f := range r.Findings {
-		if f.Subject != "" && f.Facts[doctor.EndpointFact] == nil {
-			f.Found = f.Subject + ": " + f.Found
-		}
-		add(f.Level, f.Check, f.Found)
-		if f.Advice != "" {
-			add("", "", "-> "+f.Advice)
-		}
-		if f.Runbook != "" {
-			add("", "", "-> "+f.Runbook)
-		}
-	}
-	_, err := fmt.Fprintln(w, strings.Join(lines, "\n"))
-	return err
 }
 
 func findingsError(r doctor.Report, strict bool) error {

@@ -3,7 +3,6 @@ package direct
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -34,7 +33,7 @@ func remoteReport(ctx context.Context, api *client.Client, outbox string) (opera
 }
 
 // doctorInOutbox prints the report that an admin server makes for the value of --outbox.
-func doctorInOutbox(ctx context.Context, w io.Writer, s *settings.Settings, strict bool) error {
+func doctorInOutbox(ctx context.Context, w io.Writer, s *settings.Settings, strict, all bool) error {
 	api, err := remote.NewClient(s, nil)
 	if err != nil {
 		return err
@@ -51,7 +50,7 @@ func doctorInOutbox(ctx context.Context, w io.Writer, s *settings.Settings, stri
 	if s.Admin.Output == "json" {
 		err = operate.PrintJSON(w, answer.Body)
 	} else {
-		err = printReport(w, reportOf(r.Findings))
+		err = printReport(w, reportOf(r.Findings), func() *othersReport { return nil }, all)
 	}
 	return errors.Join(err, findingsError(doctor.Report{Errors: r.Errors, Warnings: r.Warnings}, strict))
 }
@@ -70,17 +69,6 @@ func reportOf(findings []client.DoctorFinding) (r doctor.Report) {
 type othersReport struct {
 	Text     string                 `json:"text"`
 	Findings []client.DoctorFinding `json:"findings,omitempty"`
-}
-
-func (o *othersReport) print(w io.Writer) error {
-	if o == nil {
-		return nil
-	}
-	_, err := fmt.Fprintf(w, "\n%s\n", operate.Wrap(operate.Printable(o.Text), 2, operate.Width(w)))
-	if err != nil || len(o.Findings) == 0 {
-		return err
-	}
-	return printReport(w, reportOf(o.Findings))
 }
 
 // checkOtherOutboxes returns nil if the mesh has no other outbox.

@@ -60,7 +60,7 @@ func newMigrate(s *settings.Settings) *cobra.Command {
 			return printStatus(ctx, cmd, conn, schema)
 		})}
 	down.Flags().IntVar(&target, "to", 0, "version to roll back to; 0 rolls back everything, events included")
-	down.Flags().BoolVar(&force, "force", false, "roll back even if the outbox holds unsettled events")
+	down.Flags().BoolVar(&force, "force", false, "roll back even if the outbox holds events that are not handled or skipped")
 	settings.CommandLineOnly(down, "to", "force")
 
 	status := &cobra.Command{Use: "status", Short: "List the migrations and when they were applied", Args: settings.CheckArgs(cobra.NoArgs), RunE: with(printStatus)}

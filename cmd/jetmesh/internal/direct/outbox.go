@@ -25,7 +25,7 @@ func newOutboxAdopt(s *settings.Settings) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{Use: "adopt [SOURCE...]", Short: "Let a copied database replace its original, as after pg_upgrade",
 		Long: `Let a copied database replace an original that is gone: after pg_upgrade, a restored dump, or a move by logical
-replication. Outcomes addressed to the original then settle rows here. The original's failure
+replication. Outcomes addressed to the original then apply to rows here. The original's failure
 records and dead letters are purged with their events.
 
 Relays refuse the new database until then. It also works after serve --adopt-copy. It needs the URLs of Postgres, as the
@@ -76,7 +76,7 @@ func adoptQuestion(a outbox.Adoption) string {
 // lostEffects is printed after every adoption, because a restored dump looks like any other logical copy.
 const lostEffects = `If this database is a restored dump, its handlers have lost the effects of other outboxes' events since the dump.
 Run ` + "`jetmesh recover`" + ` before its services start. For a handler that is not transactional, run
-` + "`jetmesh subs refill NAME --owner --consumer NAME --from TIME`" + ` against each of those outboxes.
+` + "`jetmesh subs resend NAME --owner --subscriber NAME --from TIME`" + ` against each of those outboxes.
 Before services write, advance your own sequences past the ids that were lost. Otherwise an id is used again, and
 handlers in other databases drop its event as a repeat. Before handlers start, repeat the erasures since the dump.
 `

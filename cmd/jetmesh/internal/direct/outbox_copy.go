@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/outbox"
 )
@@ -15,7 +16,7 @@ func newOutboxDetach(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "detach", Short: "Make a clone safe for tests: drop the original's unfinished work", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `Make a clone safe for tests: drop the original's unfinished work.
 
-It skips unsettled events, ends compensation commands, and gives the outbox a new source id. It
+It skips unhandled events, ends compensation commands, and gives the outbox a new source id. It
 deletes scheduled events, published events and their subscribers, unfinished sagas, and the backup
 of tokens, rules and webhook endpoints. Run it as the schema's owner before anything starts on the
 clone, also on a snapshot, which relays cannot recognise.
@@ -35,7 +36,7 @@ Give the clone its own NATS server or --prefix.`,
 			if err != nil {
 				return toAPIError(err)
 			}
-			_, err = fmt.Fprintf(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted\n", done.Events, done.Commands, done.Sagas)
+			err = operate.Say(cmd.OutOrStdout(), "the clone is detached: %d events skipped, %d commands ended, %d sagas deleted", done.Events, done.Commands, done.Sagas)
 			return err
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
@@ -57,7 +58,7 @@ func adoptSagas(s *settings.Settings, cmd *cobra.Command, yes bool) (done bool, 
 		return false, nil // the normal adoption that follows reports any error
 	}
 	if !yes {
-		if err := confirm(cmd, "Relays here will compensate the original's unfinished sagas. Is the original permanently gone?"); err != nil {
+		if err := confirm(cmd, "Relays here will undo the original's unfinished sagas. Is the original permanently gone?"); err != nil {
 			return false, err
 		}
 	}

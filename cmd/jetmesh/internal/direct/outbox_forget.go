@@ -17,13 +17,13 @@ import (
 
 func newOutboxForget(s *settings.Settings) *cobra.Command {
 	var yes bool
-	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone, and delete its durable", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Purge the outcomes of an outbox that is permanently gone, and delete its durable and its report on
+	cmd := &cobra.Command{Use: "forget SOURCE", Short: "Purge the outcomes of an outbox that is gone", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Purge the outcomes of an outbox that is permanently gone, and delete their reader and its report on
 topics. Unread outcomes fill a stream that all outboxes share, and a rebuild waits for every outbox
 that has a report. jetmesh doctor shows their SOURCE as outboxes.unread.
 
 It needs the NATS user admin, and refuses an outbox whose relay runs. If the outbox comes back after
-all, its unsettled events are delivered again. If its database has moved, use jetmesh outbox adopt.
+all, its unhandled events are delivered again. If its database has moved, use jetmesh outbox adopt.
 If it had an admin server, use jetmesh outbox retire, which also takes it off the overviews.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id := input.ID(args[0])
@@ -47,7 +47,7 @@ If it had an admin server, use jetmesh outbox retire, which also takes it off th
 				case err != nil:
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "outbox %s was forgotten: %d messages purged\n", id, purged)
+				err = operate.Say(cmd.OutOrStdout(), "outbox %s was forgotten: %d messages purged", id, purged)
 				return err
 			})
 		}}

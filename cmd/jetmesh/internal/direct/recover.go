@@ -66,8 +66,7 @@ prints what it found, asks, and then does what is needed:
 
 It is safe to repeat, and does nothing on a healthy mesh.
 
-Exit codes: 0 nothing is left to repair, 6 events still wait or something cannot be repaired.
-A dry run exits with 0.`,
+It exits with 6 if events still wait or something cannot be repaired, except in a dry run.`,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			c.cmd = cmd
 			if c.opts.Since, err = parseTime("--since", since, time.Time{}); err != nil {

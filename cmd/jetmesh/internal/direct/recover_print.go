@@ -15,7 +15,7 @@ const maxPrintedVanished = 20
 
 // say prints a paragraph, wrapped on a terminal.
 func say(w io.Writer, format string, args ...any) {
-	fmt.Fprintln(w, operate.Wrap(operate.Printable(fmt.Sprintf(format, args...)), 2, operate.Width(w)))
+	fmt.Fprintln(w, operate.Wrap(operate.Printable(operate.Reword(w, fmt.Sprintf(format, args...))), 2, operate.Width(w)))
 }
 
 // printPlan says what a repair will do.
@@ -117,7 +117,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
 			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
 		for _, r := range replays {
-			fmt.Fprintln(w, r.Command)
+			fmt.Fprintln(w, operate.Reword(w, r.Command))
 		}
 	}
 }

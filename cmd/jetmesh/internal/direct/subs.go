@@ -8,7 +8,6 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -27,19 +26,18 @@ import (
 )
 
 func newSubs(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "subs", Short: "List and change subscriptions", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: "List and change subscriptions.\n\n" + remote.ExitCodesHelp,
+	cmd := &cobra.Command{Use: "subs", Short: "List, pause and change subscribers", Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newSubsList(s), newSubsShow(s), remote.NewSubsPause(s), remote.NewSubsResume(s))
-	for _, change := range []*cobra.Command{newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsRefill(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s)} {
+	for _, change := range []*cobra.Command{newSubsRemove(s), newSubsRename(s), newSubsFilter(s), newSubsResend(s), newSubsMove(s), newSubsSet(s), newSubsGiveUp(s)} {
 		cmd.AddCommand(withReason(change))
 	}
 	return cmd
 }
 
 func newSubsList(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscriptions with their health and lag", Args: settings.CheckArgs(cobra.NoArgs)}
-	onlyHealth := cmd.Flags().Bool(remote.HealthFlag, false, "print only the health, in the same columns and JSON with and without a NATS URL")
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscribers with their health and waiting events", Args: settings.CheckArgs(cobra.NoArgs)}
+	onlyHealth := cmd.Flags().Bool(remote.HealthFlag, false, "in a pipe, print only the health, in the same columns and JSON with and without a NATS URL")
 	settings.CommandLineOnly(cmd, remote.HealthFlag)
 	return withNATSOrAPI(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
 		list, err := m.Subscriptions(ctx)
@@ -54,18 +52,18 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				all = append(all, subscriptionWithHealth{sub, health})
 			}
 			if sub.Floor == nil || sub.Floor.RenamedTo == "" {
-				rows = append(rows, remote.HealthRow{Name: sub.Name, Kind: sub.Kind, Health: health})
+				failures := facts.Failures[sub.Name]
+				waiting := max(health.Waiting-(failures.Retrying-failures.Postponed), 0)
+				rows = append(rows, remote.HealthRow{Name: sub.Name, Kind: sub.Kind, Health: health, Waiting: waiting})
 			}
 		}
 		switch {
-		case *onlyHealth:
+		case *onlyHealth, s.Admin.Output != "json" && operate.Width(out) > 0:
 			return remote.PrintHealth(out, rows, label, s.Admin.Output == "json")
 		case s.Admin.Output == "json":
 			return settings.PrintJSON(out, all)
 		}
-		table := operate.NewTable(out, "NAME", "KIND", "HEALTH", "LAG", "ACK PENDING", "STATE", "OLDEST GAP", "FLOOR", "CONSUMERS")
-		table.Label = label
-		table.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE", "HEALTH")
+		table := operate.NewTable(out, "NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE", "HEALTH")
 		for _, sub := range all {
 			lag, pending, floor, gap := "", "", "", time.Time{}
 			if f := sub.Floor; f != nil {
@@ -79,7 +77,8 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 				pending = fmt.Sprint(d.AckPending)
 				floor = fmt.Sprint(d.AckFloor)
 			}
-			table.Row(operate.Subscription(sub.Name), sub.Kind, operate.Health(&sub.Health), lag, pending, remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure), gap, floor, strings.Join(sub.Consumers, ","))
+			state := remote.WithHold(stateOf(sub.SubscriptionState), sub.Durable != nil && sub.Durable.HoldOnFailure)
+			table.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), lag, pending, floor, gap, state, operate.Health(&sub.Health))
 		}
 		return table.Flush()
 	})
@@ -140,7 +139,7 @@ func stateOf(s mesh.SubscriptionState) string {
 const maxBlockedShown = 1000
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscription with its checkpoint", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s)}
+	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscriber in full", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s)}
 	return withNATSOrAPI(s, cmd, remote.SubsShowViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, args []string) error {
 		names := remote.EndpointNamesFromNATS(ctx, m)
 		name, err := names.Subscription(args[0])
@@ -174,30 +173,29 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 				BlockedKeys []string `json:"blockedKeys,omitempty"`
 			}{subscriptionWithHealth{sub, health}, keys})
 		}
-		w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-		if operate.Width(out) > 0 {
-			sub.Name = operate.Printable(names.Label(sub.Name))
-		}
-		showSubscription(w, sub, operate.NewTable(out).Text(operate.Health(&health)))
-		for _, line := range operate.Conditions(&health) {
-			fmt.Fprintf(w, "condition\t%s\n", operate.Printable(line))
+		t := operate.NewTable(out)
+		t.Label = names.Label
+		showSubscription(t, sub, &health)
+		for _, line := range operate.Conditions(out, &health) {
+			t.Field("condition", line)
 		}
 		for i, key := range keys {
-			fmt.Fprintf(w, "blocked\t%s\n", operate.Printable(remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers)))
+			t.Field("blocked", remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers))
 		}
-		return w.Flush()
+		return t.Flush()
 	})
 }
 
-func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
-	line := func(name string, format string, args ...any) { fmt.Fprintf(w, name+"\t"+format+"\n", args...) }
-	line("name", "%s", sub.Name)
-	line("kind", "%s", sub.Kind)
-	line("consumers", "%s", strings.Join(sub.Consumers, ", "))
-	line("state", "%s", stateOf(sub))
-	line("health", "%s", health)
+func showSubscription(t *operate.Table, sub mesh.SubscriptionState, health *client.SubscriptionHealth) {
+	line := func(name string, format string, args ...any) { t.Field(name, fmt.Sprintf(format, args...)) }
+	word := func(terminal, piped string) string { return t.Text(operate.DualText{Terminal: terminal, Piped: piped}) }
+	t.Field("name", operate.Subscription(sub.Name))
+	t.Field("kind", sub.Kind)
+	t.Field("consumers", strings.Join(sub.Consumers, ", "))
+	t.Field("state", stateOf(sub))
+	t.Field("health", operate.HealthWithAge(health))
 	if d := sub.Durable; d != nil {
-		line("durable", "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
+		line(word("in NATS", "durable"), "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
 		if d.HoldOnFailure {
 			line("on failure", "%s", remote.HoldText)
 		}
@@ -206,8 +204,8 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
 			line("fair by", "%s", d.FairBy)
 		}
 		if d.FairQueue != nil {
-			for _, t := range d.FairQueue.Tenants {
-				line("tenant", "%s", operate.Printable(remote.TenantText(t.Tenant, t.Events)))
+			for _, tenant := range d.FairQueue.Tenants {
+				t.Field("tenant", remote.TenantText(tenant.Tenant, tenant.Events))
 			}
 		}
 		line("delivered", "up to message %d", d.Delivered)
@@ -216,11 +214,11 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
 	if f := sub.Floor; f != nil {
 		line("checkpoint", "message %d, %s", f.Seq, f.At.UTC().Format(time.RFC3339))
 		for _, g := range f.Gaps {
-			state := "not refilled: " + strings.Join(g.Open, ", ")
+			state := word("not resent: ", "not refilled: ") + strings.Join(g.Open, ", ")
 			if !g.RefilledAt.IsZero() {
-				state = "refilled " + g.RefilledAt.UTC().Format(time.RFC3339)
+				state = word("resent ", "refilled ") + g.RefilledAt.UTC().Format(time.RFC3339)
 			}
-			// The times are rounded outwards, so that `subs refill` with them covers all missed events.
+			// The times are rounded outwards, so that `subs resend` with them covers all missed events.
 			line("gap", "%d messages of %s, from %s to %s, %s", g.Count, strings.Join(g.Consumers, ", "),
 				g.Since.UTC().Truncate(time.Second).Format(time.RFC3339), g.Until.UTC().Add(time.Second).Format(time.RFC3339), state)
 		}
@@ -233,14 +231,14 @@ func showSubscription(w io.Writer, sub mesh.SubscriptionState, health string) {
 func newSubsRemove(s *settings.Settings) *cobra.Command {
 	var o mesh.RemoveOptions
 	var yes bool
-	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscription, and free its name and consumers", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Remove a subscription, and free its name and consumers.
+	cmd := &cobra.Command{Use: "rm NAME", Short: "Remove a subscriber, and free its name", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Remove a subscriber, and free its name.
 
-The checkpoint stays, and a subscription of the same name resumes from there. Events for consumers that have no
-subscription any more wait in the outbox. Failure records and dead letters stay, too, unless you give --forget, now or later.
-Its consumers still subscribe to their topics, until you run jetmesh topics unsubscribe.
+Its checkpoint stays, and a subscriber of the same name resumes from there. Until then, its events
+wait in the outbox. Failure records and dead letters stay too, unless you give --forget, now or later.
+It still subscribes to its topics, until you run jetmesh topics unsubscribe.
 
-If another subscription is to take over, use jetmesh subs move: after rm it would get every event again.`,
+If another service is to take over, use jetmesh subs move: after rm it would get every event again.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				sub, err := m.Subscription(ctx, args[0])
@@ -248,14 +246,14 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 					return err // ErrNoSubscription is fine: a subscription without a durable may still have claims
 				}
 				if o.Forget && sub.Kind == mesh.KindOwner {
-					fmt.Fprintf(cmd.ErrOrStderr(), "warning: if %s starts again, as in a rollback, it gets all events that NATS still has, also handled and skipped ones\n", args[0])
+					fmt.Fprintf(cmd.ErrOrStderr(), "warning: if %s starts again, as after a failed deploy, it gets all events that NATS still has, also handled and skipped ones\n", args[0])
 				}
 				if !yes {
 					backlog := sub.Lag()
 					if sub.Durable != nil {
 						backlog = sub.Durable.Backlog()
 					}
-					question := fmt.Sprintf("Remove subscription %s, which has %d waiting messages?", args[0], backlog)
+					question := fmt.Sprintf("Remove subscriber %s, which has %d waiting messages?", args[0], backlog)
 					if err := confirm(cmd, question); err != nil {
 						return err
 					}
@@ -272,7 +270,7 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 				if o.Forget {
 					forgotten = fmt.Sprintf(", and with it %d failure records and %d dead letters", done.Records, done.DeadLetters)
 				}
-				lines := []string{fmt.Sprintf("subscription %s was removed%s", args[0], forgotten)}
+				lines := []string{fmt.Sprintf("%s %s was removed%s", subscriberNoun(cmd), args[0], forgotten)}
 				if sub.Kind == mesh.KindOwner {
 					lines = append(lines, remainingSubscribers(ctx, m, sub.Consumers)...)
 				}
@@ -280,21 +278,21 @@ If another subscription is to take over, use jetmesh subs move: after rm it woul
 			})
 		}}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes consume it; running processes create it again")
-	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscription of this name starts at the oldest event")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "remove it even while processes run it; running processes create it again")
+	cmd.Flags().BoolVar(&o.Forget, "forget", false, "also delete the checkpoint, failure records and dead letters; a new subscriber of this name starts at the oldest event")
 	settings.CommandLineOnly(cmd, "yes", "force", "forget")
 	return cmd
 }
 
 func newSubsRename(s *settings.Settings) *cobra.Command {
 	var force bool
-	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscription, keeping its position, failures and replays", Args: settings.CheckArgs(cobra.ExactArgs(2)),
-		Long: `Rename a subscription, keeping its position, failures and replays.
+	cmd := &cobra.Command{Use: "rename OLD NEW", Short: "Rename a subscriber, keeping its position, failures and replays", Args: settings.CheckArgs(cobra.ExactArgs(2)),
+		Long: `Rename a subscriber, keeping its position, failures and replays.
 
 Stop its processes, rename it, and start processes whose code has the new name. Dead letters keep the old name and are
 listed under both. If its handlers are transactional, give the --database-url of their database, so that their inbox moves too.
 
-For an owner, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
+Unless it is a tap, prefer jetmesh subs move: it works while processes run, and repeats no event.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				op := outbox.Operator{Mesh: m, Schema: outbox.Schema(s.Schema)}
@@ -323,11 +321,10 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 					}
 					inbox = fmt.Sprintf("; %d inbox notes moved with it", n)
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s is now %s%s\n", args[0], args[1], inbox)
-				return err
+				return operate.Say(cmd.OutOrStdout(), "%s %s is now %s%s", subscriberNoun(cmd), args[0], args[1], inbox)
 			})
 		}}
-	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes consume it; events in progress run again")
+	cmd.Flags().BoolVar(&force, "force", false, "rename it even while processes run it; events in progress run again")
 	settings.CommandLineOnly(cmd, "force")
 	return cmd
 }
@@ -335,18 +332,18 @@ For an owner, prefer jetmesh subs move: it works while processes run, and repeat
 func newSubsFilter(s *settings.Settings) *cobra.Command {
 	var o mesh.RefilterOptions
 	var consumers []string
-	cmd := &cobra.Command{Use: "filter NAME --consumers A,B", Short: "Change the consumers whose events a subscription takes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Change the consumers whose events a subscription takes.
+	cmd := &cobra.Command{Use: "filter NAME --subscribers A,B", Short: "Change the subscribers whose events one set of handlers takes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Change the subscribers whose events one set of handlers takes. NAME is its Subscription.Name.
 
-Stop its processes, change it, and start processes whose code has the new consumers. The subscription
-rewinds to the first stored event of an added consumer. Later events of its other consumers run
-again; the output counts them. With --keep-place the subscription keeps its position, and skips
-the earlier events of added consumers. An owner still gets those that only taps have received.
+Stop its processes, change it, and start processes whose code has the new subscribers. It rewinds
+to the first stored event of an added subscriber. Later events of its other subscribers run
+again; the output counts them. With --keep-place it keeps its position, and skips the earlier
+events of added subscribers. Unless it is a tap, it still gets those that only taps have received.
 
-To pass a consumer from one owner to another, use jetmesh subs move: it repeats and skips nothing.`,
+To pass a subscriber to other handlers, use jetmesh subs move: it repeats and skips nothing.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(consumers) == 0 || slices.Contains(consumers, "") {
-				return settings.NewUsageError(errors.New("which consumers? Give --consumers a,b"))
+				return settings.NewUsageError(errors.New("which subscribers? Give --subscribers a,b"))
 			}
 			return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error {
 				var again uint64
@@ -357,16 +354,19 @@ To pass a consumer from one owner to another, use jetmesh subs move: it repeats 
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s takes %s; %d handled messages will run again\n",
-					args[0], strings.Join(consumers, ", "), again)
-				return err
+				return operate.Say(cmd.OutOrStdout(), "subscription %s takes %s; %d handled messages will run again", args[0], strings.Join(consumers, ", "), again)
 			})
 		}}
-	cmd.Flags().StringSliceVar(&consumers, "consumers", nil, "all consumers that it takes from now on, comma-separated")
-	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes consume it")
-	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep the subscription's position, and skip earlier events of added consumers")
-	settings.CommandLineOnly(cmd, "consumers", "force", "keep-place")
+	cmd.Flags().StringSliceVar(&consumers, "subscribers", nil, "all subscribers that it takes from now on, comma-separated")
+	cmd.Flags().BoolVar(&o.Force, "force", false, "change it even while processes run it")
+	cmd.Flags().BoolVar(&o.KeepPlace, "keep-place", false, "keep its position, and skip earlier events of added subscribers")
+	settings.CommandLineOnly(cmd, "subscribers", "force", "keep-place")
 	return cmd
+}
+
+// subscriberNoun returns the word that a command's result puts before a subscription's name.
+func subscriberNoun(cmd *cobra.Command) string {
+	return operate.Word(cmd.OutOrStdout(), "subscriber", "subscription")
 }
 
 // withNATSOrAPI completes a command that reads subscriptions. With a NATS URL the command reads from NATS, which also

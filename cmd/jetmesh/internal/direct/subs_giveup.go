@@ -22,14 +22,14 @@ func newSubsGiveUp(s *settings.Settings) *cobra.Command {
 	var u outbox.Unwanted
 	var before operate.TimeFlag
 	var yes, dry bool
-	cmd := &cobra.Command{Use: "give-up CONSUMER", Short: "Skip a consumer's unsettled events, and show which types are still written", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Skip a consumer's unsettled events, and show which types are still written for it.
+	cmd := &cobra.Command{Use: "give-up SUBSCRIBER", Short: "Skip all that a subscriber has not handled, and show which types are still written", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Skip all events that a subscriber has not handled, and show which types are still written for it.
 
-Run it for each outbox that writes for the consumer, and again when the last writer is gone. Then
-remove the subscription with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
+Run it for each outbox that writes for the subscriber, and again when the last writer is gone. Then
+remove the subscriber with jetmesh subs rm. Skipped events can be replayed as long as their rows last.
 Scheduled events are cancelled permanently.
 
-Without --before it also unsubscribes the consumer from published types, in the whole mesh.`,
+Without --before it also unsubscribes it from published types, in the whole mesh.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			u.Consumer = args[0]
 			u.Before = before.Time
@@ -44,7 +44,7 @@ Without --before it also unsubscribes the consumer from published types, in the 
 					return err
 				}
 				if len(types) == 0 && len(subscribed) == 0 {
-					return operate.NotFound(fmt.Sprintf("this outbox has no event for consumer %.80q: check the name and --database-url", u.Consumer))
+					return operate.NotFound(fmt.Sprintf("this outbox has no event for subscriber %.80q: check the name and --database-url", u.Consumer))
 				}
 				waiting := int64(0)
 				table := operate.NewTable(cmd.OutOrStdout(), "TYPE", "EVENTS", "TO SKIP", "LAST WRITTEN")
@@ -52,10 +52,10 @@ Without --before it also unsubscribes the consumer from published types, in the 
 					waiting += t.ToSkip
 					table.Row(t.Type, fmt.Sprint(t.Events), fmt.Sprint(t.ToSkip), t.LastWritten)
 				}
-				question := fmt.Sprintf("Skip %d events of consumer %s?", waiting, u.Consumer)
+				question := fmt.Sprintf("Skip %d events of subscriber %s?", waiting, u.Consumer)
 				err = table.Flush()
 				if len(subscribed) > 0 {
-					question = fmt.Sprintf("Unsubscribe consumer %s in all outboxes, and skip %d events?", u.Consumer, waiting)
+					question = fmt.Sprintf("Unsubscribe %s in all outboxes, and skip %d events?", u.Consumer, waiting)
 					err = cmp.Or(err, printLines(cmd.OutOrStdout(), u.Consumer+" subscribes to "+strings.Join(subscribed, ", ")))
 				}
 				if err != nil || dry || waiting == 0 && len(subscribed) == 0 {
@@ -71,7 +71,7 @@ Without --before it also unsubscribes the consumer from published types, in the 
 					done, err = op.GiveUp(ctx, u, outbox.Action{By: "jetmesh subs give-up", Reason: "the consumer was given up"})
 					return err
 				})
-				fmt.Fprintf(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled\n",
+				_ = operate.Say(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled",
 					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
 				if done.Unsubscribed > 0 {
 					fmt.Fprintf(cmd.OutOrStdout(), "%s is unsubscribed from %s\n", u.Consumer, operate.Count(int(done.Unsubscribed), "type", "types"))

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/mesh"
@@ -21,17 +22,19 @@ func newSubsMove(s *settings.Settings) *cobra.Command {
 	var opts outbox.MoveOptions
 	var inbox, toInbox string
 	var outboxes []string
-	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give consumers to another owner: rename, split, merge, or move to another service",
+	cmd := &cobra.Command{Use: "move FROM TO", Short: "Give subscribers to other handlers: rename, split, merge, or move to another service",
 		Args: settings.CheckArgs(cobra.ExactArgs(2)), ValidArgsFunction: remote.CompleteSubscriptions(s),
-		Long: `Give consumers to another owner: rename, split, merge, or move to another service.
+		Long: `Give subscribers to other handlers: rename, split, merge, or move to another service.
 
-Run it while the old processes work, then deploy the new code. It pauses both subscriptions, waits
-for running handlers, and moves the position, the failure records and the inbox notes.
-The new owner gets every unsettled event, and no other. After an error, run the same command again.
+FROM and TO are each a Subscription.Name, as jetmesh subs ls shows it.
+
+Run it while the old processes work, then deploy the new code. It pauses FROM and TO, waits for
+running handlers, and moves the position, the failure records and the inbox notes. TO gets every
+event that is not handled or skipped, and no other. After an error, run the same command again.
 
 A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 		Example: `  jetmesh subs move mail mailer                          # rename; a merge if mailer exists
-  jetmesh subs move shop billing --consumers invoices    # split
+  jetmesh subs move shop billing --subscribers invoices  # split
   jetmesh subs move mail mailer --to-inbox-url "$MAILER_DATABASE_URL"`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			mv.From = args[0]
@@ -39,8 +42,8 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 			if opts.NoInbox && inbox+toInbox != "" {
 				return settings.NewUsageError(errors.New("--no-inbox contradicts --inbox-url and --to-inbox-url: leave one out"))
 			}
-			if cmd.Flags().Changed("consumers") && len(mv.Consumers) == 0 {
-				return settings.NewUsageError(errors.New("--consumers is empty: name some, or leave it out to move all"))
+			if cmd.Flags().Changed("subscribers") && len(mv.Consumers) == 0 {
+				return settings.NewUsageError(errors.New("--subscribers is empty: name some, or leave it out to move all"))
 			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				var dbs extraDatabases
@@ -63,20 +66,22 @@ A database is given as URL, URL#SCHEMA or #SCHEMA.`,
 				case done.Already:
 					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s owns %s already: nothing to do\n", mv.To, consumers)
 				default:
-					_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s now owns %s: %d inbox notes copied, %d unsettled events to be delivered again\n"+
-						"next: deploy the code that handles %[2]s in subscription %[1]s: set Subscription.Name, and rename no consumer\n", mv.To, consumers, done.Notes, done.Unsettled)
+					out := cmd.OutOrStdout()
+					err = operate.Say(out, "%s now owns %s: %d inbox notes copied, %d %s to be delivered again\n"+
+						"next: deploy the code that handles %[2]s in subscription %[1]s: set Subscription.Name, and rename no %[6]s",
+						mv.To, consumers, done.Notes, done.Unsettled, operate.Word(out, "events", "unsettled events"), operate.Word(out, "subscriber", "consumer"))
 				}
 				return err
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringSliceVar(&mv.Consumers, "consumers", nil, "consumers to move, comma-separated (default: all)")
+	flags.StringSliceVar(&mv.Consumers, "subscribers", nil, "subscribers to move, comma-separated (default: all)")
 	flags.StringVar(&inbox, "inbox-url", "", "database of FROM's transactional handlers (default: --database-url)")
 	flags.StringVar(&toInbox, "to-inbox-url", "", "database of TO's transactional handlers (default: that of FROM)")
 	flags.BoolVar(&opts.NoInbox, "no-inbox", false, "the handlers are not transactional, and have no inbox")
 	flags.StringArrayVar(&outboxes, "outbox-url", nil, "another database that writes events for FROM or TO; may be repeated")
 	flags.DurationVar(&mv.Wait, "wait", 2*time.Minute, "how long to wait for running handlers")
-	settings.CommandLineOnly(cmd, "consumers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
+	settings.CommandLineOnly(cmd, "subscribers", "inbox-url", "to-inbox-url", "no-inbox", "outbox-url", "wait")
 	return cmd
 }
 
@@ -84,9 +89,9 @@ func newSubsSet(s *settings.Settings) *cobra.Command {
 	var to mesh.Settings
 	var ordered, hold bool
 	var wait time.Duration
-	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]] [--hold-on-failure[=false]]", Short: "Change the AckWait or the order of a subscription while it runs",
+	cmd := &cobra.Command{Use: "set NAME [--ack-wait TIME] [--ordered[=false]] [--hold-on-failure[=false]]", Short: "Change the AckWait or the order of a subscriber while it runs",
 		Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s),
-		Long: `Change the AckWait or the order of a subscription while it runs.
+		Long: `Change the AckWait or the order of a subscriber while it runs.
 
 Its processes finish their handlers and continue with the new setting. Processes with jetmesh 0.1
 must be stopped first. To turn order on, run the command and then deploy Ordered. To turn it off, deploy
@@ -115,7 +120,7 @@ event holds the later events of its aggregate until it is replayed with success 
 				if err != nil {
 					return err
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "subscription %s %s\n", args[0], strings.Join(now, " and "))
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s %s\n", subscriberNoun(cmd), args[0], strings.Join(now, " and "))
 				return err
 			})
 		}}

@@ -45,9 +45,7 @@ file that you can share. Nothing is changed or uploaded. If a server is unreacha
 file says so and holds the rest.
 
 The file has no payloads, and passwords, tokens and keys of the settings are masked. It does name
-hosts, users, consumers and event types: read it before you send it.
-
-` + remote.ExitCodesHelp,
+hosts, users, subscribers and event types: read it before you send it.`,
 		Args: settings.CheckArgs(cobra.NoArgs),
 		// Record invalid settings in the file instead of failing.
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {

@@ -95,7 +95,7 @@ func revokeTokens(s *settings.Settings, cmd *cobra.Command, e client.AuditEntry,
 	if err != nil {
 		return err
 	}
-	return adviseAdminUser(s, auditedIfPossible(cmd.Context(), cmd, m, e, func() error { return withBackedUpTokens(s, cmd, m, fn) }))
+	return adviseAdminUser(auditedIfPossible(cmd.Context(), cmd, m, e, func() error { return withBackedUpTokens(s, cmd, m, fn) }))
 }
 
 func newTokenCreate(s *settings.Settings) *cobra.Command {
@@ -122,10 +122,10 @@ Some permissions allow more than their names suggest:
   outbox:webhook-endpoint:update   reads every event that an endpoint can be sent
   outbox:notification-rule:update  reads errors, ids and keys of failed events, commands and sagas
   outbox:dead-letter:view          reads the payloads of exhausted events
-  outbox:dead-letter:replay        replays such an event also for its owner
+  outbox:dead-letter:replay        replays such an event, and not only for taps
   outbox:event:create              makes handlers do whatever an event makes them do
   outbox:audit:view                reads who did what to all kinds of records
-  outbox:doctor:view               reads hosts, user names and the names of all subscriptions
+  outbox:doctor:view               reads hosts, user names and the names of all subscribers
 
 Event permissions do not cover compensation commands. The token that starts a job may see, pause and cancel it.
 
@@ -138,7 +138,7 @@ deliveries, and nothing else. It takes no --permission.`,
 			}
 			forTenant := cmd.Flags().Changed("tenant")
 			if forTenant && len(permissions) > 0 || !forTenant && len(tenant.Consumers) > 0 {
-				return settings.NewUsageError(errors.New("give either --permission, or --tenant and its --consumer"))
+				return settings.NewUsageError(errors.New("give either --permission, or --tenant and its --subscriber"))
 			}
 			rights := strings.Join(permissions, ", ")
 			if forTenant {
@@ -173,8 +173,8 @@ deliveries, and nothing else. It takes no --permission.`,
 	flags.DurationVar(&lifetime, "expires-in", 0, "lifetime of the token (default: until it is revoked)")
 	o.Register(cmd)
 	cmd.Flags().StringVar(&tenant.Name, "tenant", "", "limit it to the webhook endpoints of this tenant")
-	cmd.Flags().StringArrayVar(&tenant.Consumers, "consumer", nil, "consumer whose events the tenant's endpoints may get; may be repeated (default webhook)")
-	settings.CommandLineOnly(cmd, "tenant", "consumer", "name", "permission", "expires-in")
+	cmd.Flags().StringArrayVar(&tenant.Consumers, "subscriber", nil, "subscriber whose events the tenant's endpoints may get; may be repeated (default webhook)")
+	settings.CommandLineOnly(cmd, "tenant", "subscriber", "name", "permission", "expires-in")
 	return cmd
 }
 
@@ -192,6 +192,8 @@ func newTokenList(s *settings.Settings) *cobra.Command {
 					return settings.PrintJSON(cmd.OutOrStdout(), list)
 				}
 				table := operate.NewTable(cmd.OutOrStdout(), "ID", "NAME", "STATE", "CREATED", "EXPIRES", "LAST USED", "PERMISSIONS")
+				table.Terminal(operate.Whole("ID"), operate.Cut("NAME", 20), operate.Whole("STATE"), operate.Cut("PERMISSIONS", 24), operate.Whole("LAST USED"),
+					operate.Whole("EXPIRES"), operate.Whole("CREATED").As("AGE"))
 				for _, t := range list {
 					if t.Tenant != nil {
 						t.Permissions = []string{"tenant:" + t.Tenant.Name}
@@ -224,12 +226,12 @@ func newTokenRevoke(s *settings.Settings) *cobra.Command {
 	}
 }
 
-// tableTime formats a time to the minute in UTC, or as "-" if it is zero.
-func tableTime(t time.Time) string {
+// tableTime gives a pipe a time to the minute in UTC.
+func tableTime(t time.Time) operate.DualText {
 	if t.IsZero() {
-		return "-"
+		return operate.DualText{}
 	}
-	return t.UTC().Format("2006-01-02 15:04")
+	return operate.DualText{Terminal: operate.Age(t), Piped: t.UTC().Format("2006-01-02 15:04")}
 }
 
 // fieldUsageError turns a [mesh.FieldError] into a usage error that names the flag or argument.

@@ -12,7 +12,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/mesh"
@@ -22,7 +21,7 @@ import (
 
 func newTopics(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "topics", Short: "List published event types, and change their subscribers", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: "List published event types, and change their subscribers. The commands need the NATS user admin.\n\n" + remote.ExitCodesHelp,
+		Long: "List published event types, and change their subscribers. The commands need the NATS user admin.",
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	cmd.AddCommand(newTopicsList(s), newTopicsSubscribe(s), newTopicsUnsubscribe(s), newTopicsRebuild(s), newTopicsRetain(s))
 	return cmd
@@ -66,10 +65,7 @@ func (c *topicChange) print(cmd *cobra.Command, result any, lines ...string) err
 // printLines writes lines, wrapped if w is a terminal.
 func printLines(w io.Writer, lines ...string) error {
 	for _, line := range lines {
-		if width := operate.Width(w); width > 0 {
-			line = operate.Wrap(line, 2, width)
-		}
-		if _, err := fmt.Fprintln(w, line); err != nil {
+		if _, err := fmt.Fprintln(w, operate.Wrap(operate.Reword(w, line), 2, operate.Width(w))); err != nil {
 			return err
 		}
 	}
@@ -114,14 +110,14 @@ func purgeWarnings(purged []topics.Purge) (lines []string) {
 func newTopicsSubscribe(s *settings.Settings) *cobra.Command {
 	var c topicChange
 	var fromText string
-	cmd := &cobra.Command{Use: "subscribe CONSUMER TYPE --from oldest|now|TIME", Short: "Subscribe a consumer to a published event type", Args: settings.CheckArgs(cobra.ExactArgs(2)),
-		Long: `Subscribe a consumer to a published event type, in every outbox of the mesh.
+	cmd := &cobra.Command{Use: "subscribe SUBSCRIBER TYPE --from oldest|now|TIME", Short: "Add a subscriber to a published event type", Args: settings.CheckArgs(cobra.ExactArgs(2)),
+		Long: `Add a subscriber to a published event type, in every outbox of the mesh.
 
-Use it for handlers that do not subscribe in their code, such as HTTP owners, and for a consumer
-that was unsubscribed. Deploy the handler for the type first. If the consumer already subscribes,
+Use it for handlers that do not subscribe in their code, such as HTTP handlers, and for a
+subscriber that was unsubscribed. Deploy the handler for the type first. If it already subscribes,
 nothing changes: jetmesh topics rebuild delivers events again. A tap cannot subscribe.
 
-A consumer that was unsubscribed handles the events from --from again, unless their copies or
+A subscriber that was unsubscribed handles the events from --from again, unless their copies or
 inbox notes are still kept. To avoid that, start near the time at which it was unsubscribed.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			from, err := parseFromFlag(fromText)
@@ -137,7 +133,7 @@ inbox notes are still kept. To avoid that, start near the time at which it was u
 				if err != nil {
 					return err
 				}
-				return c.print(cmd, done, subscribedLines(done)...)
+				return c.print(cmd, done, subscribedLines(cmd.OutOrStdout(), done)...)
 			})
 		}}
 	c.register(cmd)
@@ -145,7 +141,7 @@ inbox notes are still kept. To avoid that, start near the time at which it was u
 	return cmd
 }
 
-func subscribedLines(done topics.Subscribed) []string {
+func subscribedLines(w io.Writer, done topics.Subscribed) []string {
 	if !done.Changed {
 		return []string{
 			fmt.Sprintf("%s already subscribes to %s from %s: nothing was changed", done.Consumer, done.Type, startText(done.Start)),
@@ -157,7 +153,7 @@ func subscribedLines(done topics.Subscribed) []string {
 		lines = append(lines, fmt.Sprintf("No outbox has reported an event of type %s yet.", done.Type))
 	}
 	if done.Subscription == "" {
-		lines = append(lines, fmt.Sprintf("No subscription owns consumer %s yet: its events wait for one. Taps do not count.", done.Consumer))
+		lines = append(lines, operate.Word(w, "No handler runs for ", "No subscription owns consumer ")+done.Consumer+" yet: its events wait for one. Taps do not count.")
 	}
 	if !done.RepeatsUntil.IsZero() {
 		lines = append(lines, fmt.Sprintf("Warning: it subscribed until %s. It handles those events again if their copies and inbox notes were purged.", operate.Time(done.RepeatsUntil)))
@@ -171,8 +167,8 @@ func subscribedLines(done topics.Subscribed) []string {
 
 func newTopicsUnsubscribe(s *settings.Settings) *cobra.Command {
 	var c topicChange
-	cmd := &cobra.Command{Use: "unsubscribe CONSUMER TYPE", Short: "Stop delivering a published event type to a consumer", Args: settings.CheckArgs(cobra.ExactArgs(2)),
-		Long: `Stop delivering a published event type to a consumer. Outboxes may then purge the events that it
+	cmd := &cobra.Command{Use: "unsubscribe SUBSCRIBER TYPE", Short: "Stop delivering a published event type to a subscriber", Args: settings.CheckArgs(cobra.ExactArgs(2)),
+		Long: `Stop delivering a published event type to a subscriber. Outboxes may then purge the events that it
 has not received. A handler cannot subscribe again; jetmesh topics subscribe can.
 
 Copies that exist are still delivered. To skip them, run jetmesh subs give-up for each outbox.

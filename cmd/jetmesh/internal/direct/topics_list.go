@@ -22,7 +22,7 @@ func newTopicsList(s *settings.Settings) *cobra.Command {
 		Long: `List the published event types of the whole mesh, with their outboxes and subscribers.
 
 LAG counts the events that are not copied for a subscriber yet. WAITING counts the pending and
-unacked messages of its subscription, of all types. The numbers are a few seconds old.`,
+unacked messages of its handlers, of all types. The numbers are a few seconds old.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				list, err := op.List(ctx)
@@ -64,7 +64,7 @@ func withHealth(list topics.Listing, health map[string]subhealth.Health) any {
 func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
 	var err error
 	if len(list.Topics) == 0 {
-		err = printLines(w, "No outbox has reported a published event, and no consumer subscribes.")
+		err = printLines(w, "No outbox has reported a published event, and "+operate.Word(w, "nobody", "no consumer")+" subscribes.")
 	} else {
 		err = printLogs(w, list.Topics)
 	}
@@ -85,6 +85,8 @@ func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.H
 
 func printLogs(w io.Writer, list []topics.Topic) error {
 	table := operate.NewTable(w, "TYPE", "OUTBOX", "PUBLISHED", "KEPT", "OLDEST", "RETENTION", "SUBSCRIBERS")
+	table.Terminal(operate.Whole("TYPE"), operate.Whole("SUBSCRIBERS"), operate.Cut("OUTBOX", 8), operate.Whole("PUBLISHED").Optional(2), operate.Whole("KEPT"),
+		operate.Whole("OLDEST").Optional(1), operate.Whole("RETENTION"))
 	for _, t := range list {
 		subscribers := "none"
 		if len(t.Subscribers) > 0 {
@@ -102,22 +104,16 @@ func printLogs(w io.Writer, list []topics.Topic) error {
 
 // printSubscribers leaves out STATE on a terminal: it tells only of copying, and would call a stalled subscriber live.
 func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
-	header, piped := []string{"TYPE", "SUBSCRIBER", "START", "LAG", "WAITING"}, operate.Width(w) == 0
-	if piped {
-		header = append(header, "STATE")
-	}
-	table := operate.NewTable(w, append(header, "HEALTH")...)
+	table := operate.NewTable(w, "TYPE", "SUBSCRIBER", "START", "LAG", "WAITING", "STATE", "HEALTH")
+	table.Terminal(operate.Cut("TYPE", 30), operate.Whole("SUBSCRIBER"), operate.Whole("HEALTH").As("STATE"), operate.Whole("WAITING"), operate.Whole("LAG"), operate.Whole("START").Optional(1))
 	for _, t := range list.Topics {
 		for _, s := range t.Subscribers {
 			var start any = s.Start
 			if s.Start.IsZero() {
 				start = "oldest"
 			}
-			row := []any{t.Type, s.Consumer, start, s.Lag, s.Waiting}
-			if piped {
-				row = append(row, subscriberState(s))
-			}
-			table.Row(append(row, operate.Health(operate.APIHealth(subhealth.OfSubscriber(&s, &t, list.Outboxes, health))))...)
+			verdict := operate.APIHealth(subhealth.OfSubscriber(&s, &t, list.Outboxes, health))
+			table.Row(t.Type, s.Consumer, start, s.Lag, s.Waiting, subscriberState(s), operate.HealthWithAge(verdict))
 		}
 	}
 	return table.Flush()

@@ -24,18 +24,18 @@ func newTopicsRebuild(s *settings.Settings) *cobra.Command {
 	var opts topics.RebuildOptions
 	var fromText string
 	var cancel bool
-	cmd := &cobra.Command{Use: "rebuild CONSUMER --from oldest|now|TIME", Short: "Deliver a subscriber's published events again", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Deliver all types that a consumer subscribes to again, also to handlers with an inbox. Each outbox
+	cmd := &cobra.Command{Use: "rebuild SUBSCRIBER --from oldest|now|TIME", Short: "Deliver a subscriber's published events again", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Deliver all types that a subscriber takes again, also to handlers with an inbox. Each outbox
 keeps its own order.
 
 With --reset, the subscriber's outbox.OnReset empties its read model, and nothing else is to do.
 The command first counts what would be lost or repeated, and then needs --force.
 --cancel calls off a reset that has not emptied the read model yet.
 
-Without it, the command pauses the consumer's subscription and waits for its handlers and for every
+Without it, the command pauses the subscriber and waits for its handlers and for every
 outbox. Then empty the read model, and run jetmesh subs resume.
 
-Exit code 5: nothing was changed. 6: handlers or outboxes did not answer in time; the same command
+If handlers or outboxes do not answer in time, it exits with 6, and the same command
 continues the same rebuild. On a terminal it asks for confirmation.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cancel {

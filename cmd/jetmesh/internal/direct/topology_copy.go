@@ -22,13 +22,13 @@ const copyPermissions = `"$JS.SNAPSHOT.>", "$JS.API.STREAM.SNAPSHOT.*", "$JS.API
 func newTopologyCopy(s *settings.Settings) *cobra.Command {
 	var url, keys, creds, ca, domain string
 	var opts upkeep.CopyOptions
-	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and durables to another NATS", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: `Copy all streams, buckets and durables to another NATS, which has none of them yet.
+	cmd := &cobra.Command{Use: "copy --to-nats-url URL", Short: "Copy all streams, buckets and subscribers' positions to another NATS", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `Copy all streams, buckets and subscribers' positions to another NATS, which has none of them yet.
 
 Stop handlers, executors and jetmesh serve first. Services may go on writing to their outboxes.
 The present NATS is not changed. After an error or an interruption, run the command again.
 
-A cluster of NATS 2.15 or later copies a durable only up to its oldest unacked message. If acked
+A cluster of NATS 2.15 or later copies a position only up to its oldest unacked message. If acked
 messages would be delivered again, the command counts them and refuses.
 
 During the copy, the admin user of both servers must also be allowed to publish to

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"slices"
@@ -102,7 +103,7 @@ func TestVerdictOfAJob(t *testing.T) {
 		"cancelled":        {client.Job{State: client.JobStateCancelled, Total: 2}, ExitFailed},
 	} {
 		exit := ExitOK
-		if e := (*Error)(nil); errors.As(JobError(tc.job), &e) {
+		if e := (*Error)(nil); errors.As(ReportOn(io.Discard, tc.job).Err(), &e) {
 			exit = e.Exit
 		}
 		if exit != tc.exit {

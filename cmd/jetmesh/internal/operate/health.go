@@ -1,8 +1,9 @@
 package operate
 
 import (
+	"io"
+	"slices"
 	"strings"
-	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
@@ -13,14 +14,40 @@ func Health(h *client.SubscriptionHealth) DualText {
 	if h == nil {
 		return DualText{}
 	}
-	text := strings.ReplaceAll(h.State, "-", " ")
-	if h.Level == subhealth.Attention {
-		text = "! " + text
+	cell := DualText{Terminal: strings.ReplaceAll(h.State, "-", " "), Piped: h.State}
+	switch {
+	case h.Level == subhealth.Attention:
+		cell.Terminal = "! " + cell.Terminal
+		cell.Tone = Red
+	case h.Level != subhealth.OK && !slices.Contains(quietStates, h.State):
+		cell.Tone = Amber
 	}
-	if !h.OldestAt.IsZero() && h.Level != subhealth.OK {
-		text += ", oldest " + age(time.Since(h.OldestAt))
+	return cell
+}
+
+// quietStates are no reason to worry, although their level is not ok.
+var quietStates = []string{subhealth.CatchingUp, subhealth.Disabled, subhealth.Paused, subhealth.Rebuilding, subhealth.Removed, subhealth.Unknown}
+
+// HealthWithAge is like [Health], and tells a terminal how long the oldest event has waited.
+func HealthWithAge(h *client.SubscriptionHealth) DualText {
+	cell := Health(h)
+	if h != nil && !h.OldestAt.IsZero() && h.Level != subhealth.OK {
+		cell.Terminal += ", oldest " + Age(h.OldestAt)
 	}
-	return DualText{Terminal: text, Piped: h.State}
+	return cell
+}
+
+// Failing returns a terminal's cell for failing events, such as "2 exhausted, 1 retrying".
+func Failing(exhausted, retrying int) DualText {
+	switch {
+	case exhausted > 0 && retrying > 0:
+		return DualText{Terminal: Number(exhausted) + " exhausted, " + Number(retrying) + " retrying", Tone: Red}
+	case exhausted > 0:
+		return DualText{Terminal: Number(exhausted) + " exhausted", Tone: Red}
+	case retrying > 0:
+		return DualText{Terminal: Number(retrying) + " retrying", Tone: Amber}
+	}
+	return DualText{}
 }
 
 // APIHealth converts a verdict that a command has made itself.
@@ -34,13 +61,13 @@ func APIHealth(h subhealth.Health) *client.SubscriptionHealth {
 	return to
 }
 
-// Conditions returns a line for each condition of a verdict, with its remedy. h may be nil.
-func Conditions(h *client.SubscriptionHealth) (lines []string) {
+// Conditions returns a line for each condition of a verdict, with its remedy, worded for w. h may be nil.
+func Conditions(w io.Writer, h *client.SubscriptionHealth) (lines []string) {
 	if h == nil || h.Conditions == nil {
 		return nil
 	}
 	for _, c := range *h.Conditions {
-		lines = append(lines, "it "+c.Evidence+" -> "+c.Remedy)
+		lines = append(lines, Reword(w, "it "+c.Evidence+" -> "+c.Remedy))
 	}
 	return lines
 }

@@ -1,81 +1,154 @@
 package operate
 
 import (
+	"cmp"
+	"io"
+	"slices"
 	"strings"
 
 	"jetmesh/admin/client"
 )
 
-// JobVerb returns the past participle for a kind of job, such as "replayed", "skipped" or "marked failed".
-func JobVerb(kind client.JobKind) string {
-	verb, _, _ := strings.Cut(string(kind), "-")
-	if done := map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed", "erase": "erased"}[verb]; done != "" {
-		return done
-	}
-	return "replayed"
+// A JobReport describes a job in words.
+type JobReport struct {
+	client.Job
+	terminal bool
 }
 
-// JobState describes a job's state for people. The API's state "succeeded" only means that the job ran to its end, so
-// refusals, new failures and pending outcomes are reported instead.
-func JobState(job client.Job) string {
+// ReportOn words a job for w. A terminal does not get the events that were already handled as refusals.
+func ReportOn(w io.Writer, job client.Job) JobReport {
+	r := JobReport{Job: job, terminal: Width(w) > 0}
+	if !r.terminal {
+		r.AlreadyHandled = 0
+	}
+	if r.AlreadyHandled > 0 {
+		r.RefusedCount -= r.AlreadyHandled
+		r.Refused = slices.DeleteFunc(slices.Clone(r.Refused), func(refusal client.Refusal) bool {
+			return refusal.Code == client.CodeTransition && slices.Contains([]string{"dispatched", "succeeded"}, refusal.Status)
+		})
+	}
+	return r
+}
+
+// ReportOn words a job for the table's output.
+func (t *Table) ReportOn(job client.Job) JobReport { return ReportOn(t.w, job) }
+
+// Tone is red if records are left that the job was meant to mend.
+func (r JobReport) Tone() Tone {
+	if r.FailedAgain > 0 {
+		return Red
+	}
+	return Plain
+}
+
+// Verb returns the past participle for the kind of job, such as "replayed", "skipped" or "marked failed".
+func (r JobReport) Verb() string {
+	verb, _, _ := strings.Cut(string(r.Kind), "-")
 	switch {
-	case job.State != client.JobStateSucceeded:
-		return string(job.State)
-	case job.RefusedCount > 0 && job.Replayed == 0:
+	case r.terminal && (verb == "dispatch" || verb == "succeed"):
+		return "marked handled"
+	case r.terminal && r.Kind == client.ReplayWebhooks:
+		return "resent"
+	}
+	return cmp.Or(map[string]string{"skip": "skipped", "fail": "marked failed", "dispatch": "marked dispatched", "succeed": "marked succeeded", "discard": "removed", "erase": "erased"}[verb], "replayed")
+}
+
+// Action names the kind of job as the command that starts it does, such as "mark-handled-events".
+func (r JobReport) Action() string {
+	if !r.terminal {
+		return string(r.Kind)
+	}
+	return strings.NewReplacer("dispatch-", "mark-handled-", "succeed-", "mark-handled-", string(client.ReplayWebhooks), "resend-webhooks").Replace(string(r.Kind))
+}
+
+// Outcome describes the job's state. The API's state "succeeded" only means that the job ran to its end, so refusals,
+// new failures and pending outcomes are reported instead.
+func (r JobReport) Outcome() string {
+	switch {
+	case r.State != client.JobStateSucceeded:
+		return string(r.State)
+	case r.RefusedCount > 0 && r.Replayed+r.AlreadyHandled == 0:
 		return "all refused"
-	case job.RefusedCount > 0:
+	case r.RefusedCount > 0:
 		return "partly refused"
-	case FailedAgain(job) > 0 && FailedAgain(job) >= job.Replayed:
+	case FailedAgain(r.Job) > 0 && FailedAgain(r.Job) >= r.Replayed:
 		return "all failed again"
-	case FailedAgain(job) > 0:
+	case FailedAgain(r.Job) > 0:
 		return "some failed again"
-	case job.Pending > 0:
+	case r.Pending > 0:
 		return "outcomes pending"
 	}
-	return string(job.State)
+	return string(r.State)
 }
 
 // FailedAgain returns how many records failed after the job replayed them. Admin servers before 0.3 count only the records
 // that are still failing.
 func FailedAgain(job client.Job) int { return max(job.FailedAgainTotal, job.FailedAgain) }
 
-// JobCounts formats a job's results, such as "300 replayed, 0 refused, 20 failed again".
-func JobCounts(job client.Job) string {
-	verb := JobVerb(job.Kind)
-	if job.Erasure != nil && job.Erasure.DryRun {
+// Counts formats the job's results, such as "300 replayed, 0 refused, 20 failed again".
+func (r JobReport) Counts() string {
+	verb := r.Verb()
+	if r.Erasure != nil && r.Erasure.DryRun {
 		verb = "searched"
 	}
-	text := Number(job.Replayed) + " " + verb + ", " + Number(job.RefusedCount) + " refused"
-	if job.Undercounted {
+	text := Number(r.Replayed) + " " + verb + ", " + Number(r.RefusedCount) + " refused"
+	if r.Undercounted {
 		text = "at least " + text
 	}
-	if n := FailedAgain(job); n > 0 {
+	if n := FailedAgain(r.Job); n > 0 {
 		text += ", " + Number(n) + " failed again"
 	}
-	if job.Pending > 0 {
-		text += ", " + Number(job.Pending) + " pending"
+	if r.Pending > 0 {
+		text += ", " + Number(r.Pending) + " pending"
+	}
+	if r.AlreadyHandled > 0 {
+		text += "; " + r.Needless()
 	}
 	return text
 }
 
-// JobError returns the error for a finished job that was cancelled or had refusals, and nil otherwise.
-func JobError(job client.Job) error {
-	done := Number(job.Replayed) + " of " + Number(job.Total) + " were " + JobVerb(job.Kind)
+// Needless describes the events that were already handled, or returns "".
+func (r JobReport) Needless() string {
+	if r.AlreadyHandled == 0 {
+		return ""
+	}
+	return Count(r.AlreadyHandled, "event was", "events were") + " already handled and needed no replay"
+}
+
+// Err returns the error for a finished job that was cancelled or had refusals, and nil otherwise. Its exit code is the
+// same for a terminal and a pipe, so events that were already handled count as refusals.
+func (r JobReport) Err() error {
+	were := func(n int) string {
+		if n == 1 && r.terminal {
+			return " was "
+		}
+		return " were "
+	}
+	done := Number(r.Replayed) + " of " + Number(r.Total) + were(r.Replayed) + r.Verb()
+	var rest []string
+	if r.AlreadyHandled > 0 {
+		rest = append(rest, Number(r.AlreadyHandled)+" needed no replay")
+	}
+	if r.RefusedCount > 0 {
+		rest = append(rest, Number(r.RefusedCount)+were(r.RefusedCount)+"refused")
+	}
 	var err *Error
 	switch {
-	case job.Undercounted:
+	case r.Undercounted:
 		err = Partial("at least " + done + ", then the job's server died and the job was cancelled")
-	case job.State == client.JobStateCancelled && job.Replayed > 0:
+	case r.State == client.JobStateCancelled && r.Replayed > 0:
 		err = Partial(done + ", then the job was cancelled")
-	case job.State == client.JobStateCancelled:
-		err = Failed("the job was cancelled, nothing was "+JobVerb(job.Kind), ExitFailed)
-	case job.RefusedCount == 0:
+	case r.State == client.JobStateCancelled:
+		err = Failed("the job was cancelled, nothing was "+r.Verb(), ExitFailed)
+	case len(rest) == 0:
 		return nil
-	case job.Replayed > 0:
-		err = Partial(done + ", " + Number(job.RefusedCount) + " were refused")
+	case r.Replayed > 0:
+		err = Partial(done + ", " + strings.Join(rest, ", "))
+	case r.terminal:
+		err = Failed("nothing was "+r.Verb()+": "+strings.Join(rest, ", "), ExitConflict)
 	default:
-		err = Failed("all "+Number(job.RefusedCount)+" were refused", ExitConflict)
+		err = Failed("all "+rest[0], ExitConflict)
 	}
-	err.Target = "job " + job.Id
+	err.Target = "job " + r.Id
 	return err
 }

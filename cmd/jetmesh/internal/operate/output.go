@@ -13,7 +13,10 @@ import (
 
 // Escaped returns a writer that escapes terminal control characters in the form \u001b, which leaves the value of JSON
 // unchanged. Newlines and tabs pass through, so a value that must stay on one line still needs [Printable].
-func Escaped(w io.Writer) io.Writer { return &escaper{w: w} }
+// On a terminal, a [Tone] becomes a colour unless environ forbids it.
+func Escaped(w io.Writer, environ []string) io.Writer {
+	return &escaper{w: w, colour: IsTerminal(w) && wantsColour(environ)}
+}
 
 // Unescaped returns the writer behind [Escaped]. Use it for the program's own control sequences and for data that must
 // not be altered.
@@ -31,7 +34,8 @@ func IsTerminal(w io.Writer) bool {
 }
 
 type escaper struct {
-	w io.Writer
+	w      io.Writer
+	colour bool
 
 	mu      sync.Mutex
 	partial []byte // an incomplete UTF-8 sequence, held until the next write

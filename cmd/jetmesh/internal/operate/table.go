@@ -1,6 +1,7 @@
 package operate
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -11,36 +12,38 @@ import (
 
 // A Table prints aligned columns, and escapes its cells with [Printable].
 //
-// If a row is wider than the terminal, its last columns move to lines below it, so put the important columns first. On
-// a terminal, times in rows are shown as ages.
+// A pipe gets whole cells, in the columns of [Table.Piped]. A terminal gets times as ages, and one line for each row in
+// the columns of [Table.Terminal]. A table without those is a report: its lines wrap, so that nothing is cut.
 type Table struct {
 	// Label, if set, replaces the names of subscriptions on a terminal.
 	Label func(subscription string) string
 
-	w      io.Writer
-	width  int // the terminal's width; 0 without a terminal
-	header []string
-	piped  []int // column order for piped output, as indexes into header
-	rows   [][]string
-	widths []int // the widest cell of each column so far
+	w       io.Writer
+	width   int // the terminal's width; 0 without a terminal
+	header  []string
+	piped   []int // column order for piped output, as indexes into header
+	columns []Column
+	rows    [][]cell
+	begun   bool  // a pipe has had the header
+	widths  []int // the widest cell of each column so far
 }
+
+type cell struct {
+	text string
+	tone Tone
+}
+
+const emptyCell = "-"
 
 // NewTable begins a table; Flush writes it.
 func NewTable(w io.Writer, header ...string) *Table {
-	t := &Table{w: w, width: Width(w)}
-	if len(header) > 0 {
-		t.Header(header...)
-	}
-	return t
+	return &Table{w: w, width: Width(w), header: header}
 }
 
-// Header names the columns. A table without a header shows one record as name-value pairs.
-func (t *Table) Header(names ...string) {
-	t.header = names
-	t.rows = append(t.rows, names)
-}
+// Header names the cells of a row. A table without a header shows one record as name-value pairs.
+func (t *Table) Header(names ...string) { t.header = names }
 
-// Piped sets the order of columns for output that does not go to a terminal.
+// Piped chooses the columns for output that does not go to a terminal. The default is all of them.
 func (t *Table) Piped(names ...string) {
 	if t.width > 0 {
 		return
@@ -50,8 +53,23 @@ func (t *Table) Piped(names ...string) {
 	}
 }
 
+// Terminal chooses the columns for a terminal. It ignores those that the header lacks.
+func (t *Table) Terminal(columns ...Column) {
+	if t.width > 0 {
+		t.columns = columns
+	}
+}
+
 // DualText is a cell with one text for a terminal and another for a pipe.
-type DualText struct{ Terminal, Piped string }
+type DualText struct {
+	Terminal, Piped string
+	Tone            Tone
+}
+
+// State returns the cell for a state that a terminal calls word.
+func State(word, piped string) DualText {
+	return DualText{Terminal: word, Piped: piped, Tone: toneOf(word)}
+}
 
 // Subscription is a cell that holds a subscription's name, see [Table.Label].
 type Subscription string
@@ -73,41 +91,58 @@ func (t *Table) Text(cell DualText) string {
 }
 
 // Row adds a line. Empty cells are shown as "-".
-func (t *Table) Row(cells ...any) {
-	texts := make([]string, len(cells))
-	for i, cell := range cells {
-		if at, ok := cell.(time.Time); ok && t.width > 0 && !at.IsZero() {
-			cell = age(time.Since(at))
+func (t *Table) Row(values ...any) {
+	row := make([]cell, len(values))
+	for i, value := range values {
+		if at, ok := value.(time.Time); ok && t.width > 0 {
+			value = Age(at)
 		}
-		texts[i] = t.cellText(cell)
+		row[i] = t.cellOf(value)
 	}
-	t.rows = append(t.rows, texts)
+	t.rows = append(t.rows, row)
 }
 
 // Field adds a name-value line, unless the value is empty.
 func (t *Table) Field(name string, value any) {
-	if text := t.cellText(value); text != "-" {
-		t.rows = append(t.rows, []string{name, text})
+	if c := t.cellOf(value); c.text != emptyCell {
+		t.rows = append(t.rows, []cell{{text: t.title(name)}, c})
 	}
 }
 
-func (t *Table) cellText(cell any) string {
-	switch c := cell.(type) {
+func (t *Table) cellOf(value any) (c cell) {
+	switch v := value.(type) {
 	case time.Time:
-		return Time(c)
+		value = Time(v)
 	case DualText:
-		cell = t.Text(c)
+		value = t.Text(v)
+		c.tone = v.Tone
 	case Subscription:
-		cell = t.Subscription(string(c))
+		value = t.Subscription(string(v))
 	}
-	text := Printable(fmt.Sprint(cell))
-	if text == "" {
-		return "-"
-	}
-	return text
+	c.text = cmp.Or(Printable(fmt.Sprint(value)), emptyCell)
+	return c
 }
 
-// age formats a duration briefly, such as "3h", or "in 3h" if it is negative.
+// title returns the name of a column or field for this table's output.
+func (t *Table) title(name string) string {
+	title, renamed := terminalTitles[strings.ToLower(name)]
+	switch {
+	case t.width == 0 || !renamed:
+		return Printable(name)
+	case name == strings.ToUpper(name):
+		return strings.ToUpper(title)
+	}
+	return title
+}
+
+// Age formats the time since t briefly, such as "3h" or "in 3h". It returns "" for the zero time.
+func Age(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return age(time.Since(t))
+}
+
 func age(d time.Duration) string {
 	if d < 0 {
 		return "in " + age(-d)
@@ -125,77 +160,61 @@ func age(d time.Duration) string {
 
 const columnGap = "  "
 
-// Flush writes the rows added so far. More rows may follow.
+// Flush writes the rows added so far. More rows may follow; a terminal gets them as a table of their own.
 func (t *Table) Flush() error {
+	var text string
+	switch {
+	case t.columns == nil:
+		text = t.whole()
+	case !t.begun:
+		text = t.fitted()
+	case len(t.rows) > 0:
+		text = "\n" + t.fitted()
+	}
+	t.rows = nil
+	t.begun = true
+	_, err := io.WriteString(Unescaped(t.w), text) // each cell is escaped, and the colours must not be
+	return err
+}
+
+// whole returns the rows without cutting a cell.
+func (t *Table) whole() string {
+	if t.header != nil && !t.begun {
+		var titles []cell
+		for _, name := range t.header {
+			titles = append(titles, cell{text: t.title(name)})
+		}
+		t.rows = slices.Insert(t.rows, 0, titles)
+	}
 	for n, row := range t.rows {
 		if t.piped != nil {
-			t.rows[n] = make([]string, len(t.piped))
-			for to, from := range t.piped {
-				t.rows[n][to] = row[from]
+			t.rows[n] = nil
+			for _, from := range t.piped {
+				t.rows[n] = append(t.rows[n], row[from])
 			}
-			row = t.rows[n]
 		}
-		for i, cell := range row {
+		for i, c := range t.rows[n] {
 			if i == len(t.widths) {
 				t.widths = append(t.widths, 0)
 			}
-			t.widths[i] = max(t.widths[i], utf8.RuneCountInString(cell))
+			t.widths[i] = max(t.widths[i], utf8.RuneCountInString(c.text))
 		}
 	}
 	var b strings.Builder
 	for _, row := range t.rows {
-		indent := 3 * len(columnGap)
-		if t.header == nil && len(row) > 1 {
-			indent = t.widths[0] + len(columnGap) // align wrapped lines with the value column
+		line, last := "", row[len(row)-1]
+		for i, c := range row[:len(row)-1] {
+			line += fmt.Sprintf("%-*s%s", t.widths[i], c.text, columnGap)
 		}
-		var text strings.Builder
-		t.write(&text, row)
-		for line := range strings.SplitSeq(text.String(), "\n") {
-			b.WriteString(Wrap(line, indent, t.width) + "\n")
+		indent := utf8.RuneCountInString(line) // that of the last column
+		if indent == 0 || indent > t.width/2 {
+			indent = 2 * len(columnGap)
 		}
+		wrapped := Wrap(line+last.text, indent, t.width)
+		if rest, ok := strings.CutPrefix(wrapped, line); ok {
+			wrapped = line + paint(t.w, last.tone, rest)
+		}
+		b.WriteString(wrapped + "\n")
 	}
-	t.rows = nil
-	_, err := io.WriteString(t.w, b.String())
-	return err
-}
-
-func (t *Table) write(b *strings.Builder, row []string) {
-	fit := t.columnsThatFit(len(row))
-	for i, cell := range row[:fit] {
-		b.WriteString(cell)
-		if i < fit-1 {
-			b.WriteString(strings.Repeat(" ", t.widths[i]-utf8.RuneCountInString(cell)) + columnGap)
-		}
-	}
-	used := t.width // width used on the current line; starting full forces a line break
-	for i, cell := range row[fit:] {
-		name := t.header[fit+i]
-		repeatsName := cell == row[0] && strings.Trim(cell, "0123456789") != "" // hide a cell that repeats the first column, unless it is a number
-		if cell == "-" || cell == name || repeatsName {
-			continue
-		}
-		text := strings.ToLower(name) + " " + cell
-		used += len(columnGap) + utf8.RuneCountInString(text)
-		if used > t.width {
-			b.WriteString("\n" + columnGap)
-			used = len(columnGap) + len(columnGap) + utf8.RuneCountInString(text)
-		}
-		b.WriteString(columnGap + text)
-	}
-}
-
-// columnsThatFit returns how many columns fit side by side on the terminal.
-func (t *Table) columnsThatFit(columns int) int {
-	if t.width == 0 || t.header == nil {
-		return columns
-	}
-	used := 0
-	for i := range columns {
-		used += t.widths[i]
-		if used > t.width && i > 0 {
-			return i
-		}
-		used += len(columnGap)
-	}
-	return columns
+	return b.String()
 }

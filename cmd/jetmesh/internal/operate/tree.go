@@ -16,6 +16,9 @@ import (
 // maxIndents bounds the indentation of a long chain. Deeper steps show their depth as a number.
 const maxIndents = 12
 
+// stateColumn is the index of STATE in the cells of a row.
+const stateColumn = 1
+
 // A treeRow is one step of a request.
 type treeRow struct {
 	branch string // the lines that lead to the step
@@ -42,13 +45,13 @@ func PrintTree(w io.Writer, nodes []client.TraceNode, width int) error {
 			heading += ", " + millis(request.TookMs)
 		}
 		b.WriteString(Wrap(Printable(heading), 2, width) + "\n")
-		writeSteps(&b, treeRows(request, nodes[1:n]), width)
+		writeSteps(&b, w, treeRows(request, nodes[1:n]), width)
 		nodes = nodes[n:]
 		if len(nodes) > 0 {
 			b.WriteString("\n")
 		}
 	}
-	_, err := io.WriteString(w, b.String())
+	_, err := io.WriteString(Unescaped(w), b.String()) // each text is escaped, and the colours must not be
 	return err
 }
 
@@ -84,7 +87,7 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 			outbox = "" // the event's outbox, not the handler's
 		}
 		if !n.At.IsZero() && n.Kind != client.TraceNodeMissing {
-			start = "+" + brief(max(n.At.Sub(request.At), 0))
+			start = "+" + Brief(max(n.At.Sub(request.At), 0))
 		}
 		for _, cell := range []string{Clip(outbox, 20), n.State, start, millis(n.WaitedMs), millis(n.TookMs), n.RecordId} {
 			row.cells = append(row.cells, Printable(cell))
@@ -127,7 +130,7 @@ func stepNote(n *client.TraceNode) string {
 
 // writeSteps aligns the rows below their header. It leaves out empty columns, and the ids if they do not fit. A label
 // that is too long wraps.
-func writeSteps(b *strings.Builder, rows []treeRow, width int) {
+func writeSteps(b *strings.Builder, w io.Writer, rows []treeRow, width int) {
 	size := utf8.RuneCountInString
 	labels, widths := 0, make([]int, len(rows[0].cells))
 	for _, row := range rows[1:] {
@@ -151,7 +154,11 @@ func writeSteps(b *strings.Builder, rows []treeRow, width int) {
 		var cells strings.Builder
 		for i, cell := range row.cells {
 			if widths[i] > 0 {
-				fmt.Fprintf(&cells, "%-*s", widths[i], columnGap+cell)
+				tone := Plain
+				if i == stateColumn {
+					tone = toneOf(cell)
+				}
+				cells.WriteString(columnGap + paint(w, tone, cell) + strings.Repeat(" ", widths[i]-size(columnGap+cell)))
 			}
 		}
 		if size(row.branch+first) > labels { // one long word leaves no room for the columns
@@ -174,11 +181,11 @@ func millis(ms float32) string {
 	if ms == 0 {
 		return ""
 	}
-	return brief(time.Duration(float64(ms) * float64(time.Millisecond)))
+	return Brief(time.Duration(float64(ms) * float64(time.Millisecond)))
 }
 
-// brief formats a duration with two or three digits.
-func brief(d time.Duration) string {
+// Brief formats a duration with two or three digits.
+func Brief(d time.Duration) string {
 	switch {
 	case d == 0:
 		return "0ms"

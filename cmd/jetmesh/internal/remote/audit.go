@@ -47,6 +47,8 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 				return c.ListAudit(ctx, q)
 			},
 			header: []string{"TIME", "ACTOR", "ACTION", "TARGET", "OUTCOME", "CODE", "FROM", "REASON", "TARGET NAME"},
+			shown: []operate.Column{operate.Whole("TIME").As("AGE"), operate.Cut("ACTOR", 10), operate.Cut("ACTION", 20), operate.Cut("TARGET", 36), operate.Cut("OUTCOME", 20),
+				operate.Cut("REASON", 12).Optional(1), operate.Cut("CODE", 20).Optional(2), operate.Cut("FROM", 15).Optional(3)},
 			row: func(e client.AuditEntry) []any {
 				if e.Count > 1 { // one entry counts many refused unauthenticated requests, and has no reason
 					e.Reason = operate.Number(e.Count) + " requests"
@@ -54,7 +56,8 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 				if e.DryRun {
 					e.Code = cmp.Or(e.Code, "preview")
 				}
-				return []any{e.At, e.Actor, e.Action, e.Target, e.Outcome, e.Code, e.Remote, e.Reason, e.TargetName}
+				target := operate.DualText{Terminal: cmp.Or(e.TargetName, e.Target), Piped: e.Target}
+				return []any{e.At, e.Actor, e.Action, target, operate.State(string(e.Outcome), string(e.Outcome)), e.Code, e.Remote, e.Reason, e.TargetName}
 			},
 		}.run(c, p)
 	})

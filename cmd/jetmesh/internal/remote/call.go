@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,11 +14,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
 )
-
-// ExitCodesHelp is part of the help of every command that calls the admin API.
-const ExitCodesHelp = `Exit codes: 0 done, 1 failed, 2 the command line or a setting is wrong, 3 not found, 4 no token or one without the
-permission, 5 the record is in the wrong state or has changed, 6 partly done, 7 unreachable or no answer in time,
-130 interrupted.`
 
 // adminCall is one run of a command that calls the admin API. Results go to out; hints and errors go to errs.
 type adminCall struct {
@@ -41,6 +35,14 @@ func (c *adminCall) table(header ...string) *operate.Table {
 	return t
 }
 
+// report words a job for the command's output.
+func (c *adminCall) report(job client.Job) operate.JobReport {
+	if c.json {
+		return operate.ReportOn(io.Discard, job)
+	}
+	return operate.ReportOn(c.out, job)
+}
+
 // printHint prints a remark to stderr. With -o json it prints nothing: a fact that the response lacks needs a remark too.
 func (c *adminCall) printHint(format string, args ...any) {
 	if !c.json {
@@ -51,7 +53,6 @@ func (c *adminCall) printHint(format string, args ...any) {
 // withAPI makes cmd run do with an admin API client. The API's flags must come from newGroup or AddAPIFlags.
 func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
-	cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\n" + ExitCodesHelp
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		recorder := newRequestRecorder()
 		api, err := NewClient(s, recorder)
@@ -61,9 +62,6 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 		defer api.Close()
 		c := &adminCall{Client: api, ctx: cmd.Context(), cmd: cmd, out: cmd.OutOrStdout(), errs: cmd.ErrOrStderr(), json: s.Admin.Output == "json"}
 		c.endpoints.list = c.listEndpointNames
-		if err := c.resolveSubscriptionFlag(); err != nil {
-			return err
-		}
 		if err := do(c, args); err != nil {
 			return err
 		}
@@ -83,7 +81,7 @@ func AddAPIFlags(s *settings.Settings, cmd *cobra.Command) *cobra.Command {
 
 // newGroup returns a parent command whose subcommands inherit the admin API's flags.
 func newGroup(s *settings.Settings, use, short string, commands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: short + ".\n\n" + ExitCodesHelp, Args: settings.CheckArgs(cobra.NoArgs),
+	cmd := &cobra.Command{Use: use, Short: short, Args: settings.CheckArgs(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() }}
 	s.Admin.Register(cmd.PersistentFlags())
 	completeOutput(cmd)

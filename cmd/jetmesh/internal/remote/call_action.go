@@ -123,8 +123,8 @@ func (a *actionFlags) register(cmd *cobra.Command) {
 		settings.CommandLineOnly(cmd, "if-match")
 	}
 	if a.hasReset {
-		flags.BoolVar(&a.resetRetries, "reset-retries", false, "reset the retry count; otherwise an exhausted record gets one more attempt")
-		settings.CommandLineOnly(cmd, "reset-retries")
+		flags.BoolVar(&a.resetRetries, "reset-attempts", false, "start again with all attempts; otherwise an exhausted record gets one more attempt")
+		settings.CommandLineOnly(cmd, "reset-attempts")
 	}
 	if a.hasFailure {
 		flags.StringVar(&a.errorCode, "error-code", "", "error code of the failure")
@@ -233,5 +233,5 @@ func (c *adminCall) printError(e *operate.Error) {
 		PrintProblem(c.errs, e)
 		return
 	}
-	fmt.Fprintf(c.errs, "jetmesh: %v\n", e)
+	_ = operate.Say(c.errs, "jetmesh: %v", e)
 }

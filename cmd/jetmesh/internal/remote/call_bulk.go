@@ -24,15 +24,19 @@ import (
 const maxDirectReplays = 100
 
 // A verb holds the word forms of a bulk action, for messages.
-type verb struct{ infinitive, participle, noun string }
+type verb struct {
+	infinitive, participle, noun string
+	piped                        *verb // the released words, if a pipe still gets those
+}
 
 var (
-	verbReplay   = verb{"replay", "replayed", "a replay"}
-	verbSkip     = verb{"skip", "skipped", "skipping"}
-	verbFail     = verb{"mark failed", "marked failed", "marking"}
-	verbDispatch = verb{"mark dispatched", "marked dispatched", "marking"}
-	verbSucceed  = verb{"mark succeeded", "marked succeeded", "marking"}
-	verbDiscard  = verb{"remove", "removed", "removing"}
+	verbReplay   = verb{"replay", "replayed", "a replay", nil}
+	verbResend   = verb{"resend", "resent", "resending", &verbReplay}
+	verbSkip     = verb{"skip", "skipped", "skipping", nil}
+	verbFail     = verb{"mark failed", "marked failed", "marking", nil}
+	verbDispatch = verb{"mark handled", "marked handled", "marking", &verb{"mark dispatched", "marked dispatched", "marking", nil}}
+	verbSucceed  = verb{"mark handled", "marked handled", "marking", &verb{"mark succeeded", "marked succeeded", "marking", nil}}
+	verbDiscard  = verb{"remove", "removed", "removing", nil}
 )
 
 // bulkFlags are the flags of bulk actions.
@@ -84,6 +88,9 @@ func (b *batch) startIfEmpty(ctx context.Context, preview *client.BatchPreview) 
 // runBatch previews a bulk action, asks for confirmation, starts the job and waits for it. keyGiven means that the user
 // chose the idempotency key. A repeated request must then be identical, so it omits the preview's id.
 func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key string, keyGiven bool) error {
+	if v.piped != nil && !c.terminal() {
+		v = *v.piped
+	}
 	if bulk.perSecond < 0 {
 		return settings.NewUsageError(errors.New("--per-second must be 1 or more"))
 	}
@@ -211,7 +218,7 @@ func (c *adminCall) printRefused(refused []client.Refusal) error {
 	}
 	table := operate.NewTable(c.out, "REFUSED", "STATUS", "CODE", "WHY")
 	for _, r := range refused {
-		table.Row(r.Id, r.Status, r.Code, r.Detail)
+		table.Row(r.Id, groupStateCell(r.Status), r.Code, r.Detail)
 	}
 	return table.Flush()
 }
@@ -304,6 +311,7 @@ func (c *adminCall) followJobs(id string, others []string) (operate.Answer[clien
 		sum.FailedAgain += part.Value.FailedAgain
 		sum.FailedAgainTotal += part.Value.FailedAgainTotal
 		sum.Replayed += part.Value.Replayed
+		sum.AlreadyHandled += part.Value.AlreadyHandled
 		sum.RefusedCount += part.Value.RefusedCount
 		sum.Refused = append(sum.Refused, part.Value.Refused...)
 		if part.Value.State != client.JobStateSucceeded {
@@ -320,20 +328,16 @@ func (c *adminCall) waitForJob(id string, others ...string) error {
 	if err != nil {
 		return err
 	}
+	report := c.report(job.Value)
 	if c.json {
-		if err := c.printJSON(job.Body); err != nil {
-			return err
-		}
-		return operate.JobError(job.Value)
+		return cmp.Or(c.printJSON(job.Body), report.Err())
 	}
-	fmt.Fprintf(c.out, "job %s ended (%s): %s\n", operate.Printable(job.Value.Id), operate.Printable(operate.JobState(job.Value)), operate.JobCounts(job.Value))
-	if err := c.printJobRefusals(&job.Value); err != nil {
-		return err
-	}
-	return operate.JobError(job.Value)
+	summary := fmt.Sprintf("job %s ended (%s): %s", report.Id, report.Outcome(), report.Counts())
+	fmt.Fprintln(c.out, operate.Wrap(operate.Printable(summary), 2, operate.Width(c.out)))
+	return cmp.Or(c.printJobRefusals(&report), report.Err())
 }
 
-func (c *adminCall) printJobRefusals(job *client.Job) error {
+func (c *adminCall) printJobRefusals(job *operate.JobReport) error {
 	if job.FailedAgainTotal > 0 {
 		c.printHint("jetmesh jobs failed %s lists those that failed again.", job.Id)
 	}
@@ -346,6 +350,7 @@ type bulkCommand struct {
 	single       action // the same action for one record
 	short, long  string
 	hasFilter    func() bool
+	resolve      func(*adminCall) error // completes the filter; may be nil
 	batch        func(*client.Client, bulkRequest) batch
 	maxDirectIDs int // more ids than this start a job
 }
@@ -355,7 +360,7 @@ func newBulkReplay(s *settings.Settings, k resource, m bulkCommand) *cobra.Comma
 	m.verb = verbReplay
 	m.maxDirectIDs = maxDirectReplays
 	m.short = "Replay failed or skipped " + k.noun + "s, by id or by filter"
-	m.long = `Retry counts are kept, so an exhausted record gets one more attempt; --reset-retries resets them.
+	m.long = `An exhausted record gets one more attempt, or all its attempts with --reset-attempts.
 Up to 100 ids are replayed one by one; - reads ids from stdin, one per line. More ids, or a filter,
 start a job on the admin server. The command shows the count and asks first; --yes skips the question
 and is required without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
@@ -386,7 +391,12 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		case len(args) > 0 && m.hasFilter():
 			return settings.NewUsageError(errors.New("give ids or a filter, not both"))
 		case len(args) == 0 && !m.hasFilter():
-			return settings.NewUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --consumer", k.noun))
+			return settings.NewUsageError(fmt.Errorf("which %ss? Give ids, or a filter such as --subscriber", k.noun))
+		}
+		if m.resolve != nil {
+			if err := m.resolve(c); err != nil {
+				return err
+			}
 		}
 		ids, err := k.ids(cmd, args)
 		if err != nil {
@@ -411,7 +421,7 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)
-	settings.CheckEmpty(cmd, "status", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text", "outbox")
+	settings.CheckEmpty(cmd, "status", "subscriber", "subscription", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "error-text", "outbox")
 	if k == eventResource {
 		bulk.registerAllOutboxes(cmd)
 	}

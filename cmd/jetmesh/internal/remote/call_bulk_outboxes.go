@@ -95,7 +95,7 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			return err
 		}
 		p.Job = &job.Value
-		return operate.JobError(job.Value)
+		return c.report(job.Value).Err()
 	})
 	return c.printParts(k, v, parts)
 }
@@ -129,8 +129,9 @@ func (c *adminCall) printPart(k resource, v verb, p *outboxPart) error {
 	}
 	switch {
 	case p.Job != nil:
-		say(fmt.Sprintf("job %s (%s): %s", p.Job.Id, operate.JobState(*p.Job), operate.JobCounts(*p.Job)))
-		return c.printJobRefusals(p.Job)
+		report := c.report(*p.Job)
+		say(fmt.Sprintf("job %s (%s): %s", report.Id, report.Outcome(), report.Counts()))
+		return c.printJobRefusals(&report)
 	case p.err != nil && p.refusedAll() == 0:
 		say(p.Error)
 		return nil

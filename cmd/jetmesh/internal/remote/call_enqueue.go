@@ -38,14 +38,14 @@ type recordFlags struct {
 
 func (n *recordFlags) register(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&n.consumer, "consumer", "", "consumer that handles the record (required)")
+	flags.StringVar(&n.consumer, "subscriber", "", "subscriber that handles the record (required)")
 	flags.StringVar(&n.recordType, "type", "", "event or command type (required)")
 	flags.StringVar(&n.aggregateType, "aggregate-type", "", "aggregate type")
 	flags.StringVar(&n.aggregateID, "aggregate-id", "", "aggregate id")
 	flags.StringVar(&n.key, "key", "", "idempotency key; if the key exists, nothing is written")
 	flags.StringVar(&n.traceID, "trace-id", "", "trace id (default: a new id)")
-	flags.IntVar(&n.maxRetries, "max-retries", -1, "attempts in all: 3 means three attempts (default: the handler's setting, or 10)")
-	flags.Lookup("max-retries").DefValue = "0" // the help text omits a default of "0"
+	flags.IntVar(&n.maxRetries, "max-attempts", -1, "attempts, including the first (default: the handler's setting, or 10)")
+	flags.Lookup("max-attempts").DefValue = "0" // the help text omits a default of "0"
 	flags.StringArrayVar(&n.headerPairs, "header", nil, "a header, NAME=VALUE; may be repeated")
 	flags.StringVar(&n.payload, "payload", "", "payload: JSON, unless --content-type is given")
 	flags.StringVar(&n.payloadFile, "payload-file", "", "file with the payload, - for stdin")
@@ -53,7 +53,7 @@ func (n *recordFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&n.requestKey, "idempotency-key", "", "a request repeated with this key takes effect once (default: a new key)")
 	n.notBefore.Future = true
 	flags.Var(&n.notBefore, "not-before", "schedule it: a time like 2026-01-31T08:00:00Z, or from now, 90m or 7d")
-	settings.CommandLineOnly(cmd, "not-before", "consumer", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-retries", "header", "payload", "payload-file", "content-type", "idempotency-key")
+	settings.CommandLineOnly(cmd, "not-before", "subscriber", "type", "aggregate-type", "aggregate-id", "key", "trace-id", "max-attempts", "header", "payload", "payload-file", "content-type", "idempotency-key")
 }
 
 func (n *recordFlags) retries() *int {
@@ -67,7 +67,7 @@ func (n *recordFlags) retries() *int {
 func (n *recordFlags) read(stdin io.Reader) error {
 	var errs []error
 	if n.consumer == "" || n.recordType == "" {
-		errs = append(errs, errors.New("give --consumer and --type"))
+		errs = append(errs, errors.New("give --subscriber and --type"))
 	}
 	for _, pair := range n.headerPairs {
 		name, value, err := cutHeader(pair)
@@ -133,7 +133,7 @@ func (n *recordFlags) readPayload(stdin io.Reader) (payload []byte, err error) {
 // newEnqueue returns the enqueue command for events or commands.
 func newEnqueue(s *settings.Settings, noun string, send func(ctx context.Context, c *client.Client, key string, n *recordFlags) (enqueueResult, error)) *cobra.Command {
 	var n recordFlags
-	cmd := &cobra.Command{Use: "enqueue --consumer C --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
+	cmd := &cobra.Command{Use: "enqueue --subscriber S --type T", Short: "Write a new " + noun + " to be handled", Args: settings.CheckArgs(noArgsBesideHeaders),
 		Long: "Write a new " + noun + ` to be handled.
 
 If one with the same --key exists, that one is shown and nothing is written.`}
@@ -174,7 +174,7 @@ func (c *adminCall) enqueue(noun string, write func(context.Context) (enqueueRes
 		return err
 	}
 	if a.differs {
-		c.printHint("The existing record has another payload, consumer, type or tenant: the key is already used for something else.")
+		c.printHint("The existing record has another payload, subscriber, type or tenant: the key is already used for something else.")
 	}
 	return nil
 }

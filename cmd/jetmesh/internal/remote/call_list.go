@@ -34,7 +34,8 @@ type listing[Row any] struct {
 	plural string                                           // the records' name in messages, such as "events"
 	fetch  func(ctx context.Context, p paging) (any, error) // requests one page; its result is ignored, because rows are decoded from the raw body
 	header []string
-	piped  []string // column order for piped output, if it differs from header
+	piped  []string         // the columns of piped output, if they differ from header
+	shown  []operate.Column // the columns of a terminal
 	row    func(Row) []any
 }
 
@@ -64,9 +65,8 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		return l.printJSON(c, p)
 	}
 	table, rows, warned := c.table(l.header...), 0, map[string]bool{}
-	if l.piped != nil {
-		table.Piped(l.piped...)
-	}
+	table.Piped(l.piped...)
+	table.Terminal(l.shown...)
 	for {
 		_, page, err := fetchPage[Row](c, l.fetch, p)
 		if err != nil {
@@ -93,7 +93,8 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		case next == "":
 			return nil
 		case !p.all:
-			c.printHint("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			hint := fmt.Sprintf("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			c.printHint("%s", operate.Wrap(hint, 2, operate.Width(c.errs)))
 			return nil
 		case next == p.cursor:
 			return operate.Failed("the server's list of "+l.plural+" does not advance", operate.ExitFailed)

@@ -25,10 +25,10 @@ type recordFilter struct {
 // "eventType".
 func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.consumer, "consumer", "", "only this consumer")
+	flags.StringVar(&f.consumer, "subscriber", "", "only this subscriber")
 	flags.StringVar(&f.recordType, "type", "", "only this type ("+kind+")")
 	flags.StringVar(&f.aggregateType, "aggregate-type", "", "only this aggregate type")
-	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-type")
+	settings.CommandLineOnly(cmd, "subscriber", "type", "aggregate-type")
 }
 
 func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
@@ -54,9 +54,9 @@ type action struct {
 	name, short string
 	flags       actionFlags
 	do          func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error)
-	describe    func(answer any) string             // formats the result; if nil, the record's status is printed
-	confirm     func(c *adminCall, id string) error // may be nil
-	warn        func(answer any) string             // returns a line for stderr, or ""; may be nil
+	describe    func(t *operate.Table, answer any) string // formats the result for the output of t; if nil, the record's status is printed
+	confirm     func(c *adminCall, id string) error       // may be nil
+	warn        func(answer any) string                   // returns a line for stderr, or ""; may be nil
 }
 
 // describeRecord describes the state of an event or a command.
@@ -128,15 +128,26 @@ func (c *adminCall) runAction(k resource, ids []string, a action) error {
 			}
 			text := "is " + c.describeRecord(answer.Value)
 			if a.describe != nil {
-				text = a.describe(answer.Value)
+				text = a.describe(c.table(), answer.Value)
 			}
-			_, err = fmt.Fprintf(c.out, "%s %s %s\n", k.noun, operate.Printable(name), operate.Printable(text))
+			_, err = fmt.Fprintf(c.out, "%s %s %s\n", c.nounOf(k, answer.Value), operate.Printable(name), operate.Printable(text))
 			if a.warn != nil && a.warn(answer.Value) != "" {
 				c.printHint("%s", operate.Printable(a.warn(answer.Value)))
 			}
 			return err
 		})
 	})
+}
+
+// nounOf names the record that an action has changed.
+func (c *adminCall) nounOf(k resource, answer any) string {
+	if _, isFlow := answer.(client.FlowDetail); isFlow {
+		return flowResource.noun
+	}
+	if k == subscriptionResource && c.terminal() {
+		return "subscriber"
+	}
+	return k.noun
 }
 
 // advice returns the default advice for a conflict error.
@@ -176,8 +187,38 @@ func aggregateName(kind, id string) string {
 	return kind + "/" + id
 }
 
-// retriesCell formats a retry count and its limit, such as "2/5".
-func retriesCell(count, limit int) string { return countOfLimit(count, "/", limit) }
+// aggregateCell gives a terminal only the id, which is what trace takes.
+func aggregateCell(kind, id string) operate.DualText {
+	return operate.DualText{Terminal: id, Piped: aggregateName(kind, id)}
+}
+
+// attemptsCell gives a pipe the failed attempts and their limit, such as "2/5". A terminal gets all attempts, and the
+// limit only while the record is failing.
+func attemptsCell[S ~string](status S, failed, limit int) operate.DualText {
+	cell := operate.DualText{Terminal: fmt.Sprint(failed), Piped: countOfLimit(failed, "/", limit)}
+	switch status {
+	case "failed":
+		cell.Terminal = countOfLimit(failed, " of ", limit)
+	case "dispatched", "succeeded":
+		cell.Terminal = fmt.Sprint(failed + 1)
+	}
+	return cell
+}
+
+// The columns that several lists give a terminal.
+var (
+	idColumn         = operate.Whole("ID")
+	statusColumn     = operate.Cut("STATUS", 20)
+	typeColumn       = operate.Cut("TYPE", 16)
+	aggregateColumn  = operate.Cut("AGGREGATE", 9)
+	subscriberColumn = operate.Cut("CONSUMER", 10)
+	outboxColumn     = operate.Cut("OUTBOX", 8).Optional(2)
+	ageColumn        = operate.Whole("CREATED").As("AGE")
+
+	// recordColumns are those of events and commands.
+	recordColumns = []operate.Column{idColumn, statusColumn, typeColumn, aggregateColumn, subscriberColumn, outboxColumn,
+		operate.Cut("RETRIES", 20).As("ATTEMPTS").Optional(3), operate.Whole("NEXT RETRY").Optional(4), operate.Cut("ERROR", 14).Optional(1), ageColumn}
+)
 
 // countOfLimit joins a count and its limit with sep. It omits the limit if replays have pushed the count beyond it.
 func countOfLimit(count int, sep string, limit int) string {
@@ -187,8 +228,13 @@ func countOfLimit(count int, sep string, limit int) string {
 	return fmt.Sprint(count, sep, limit)
 }
 
-// errorCell formats an error for a table cell.
-func errorCell(code, message string) string {
+// errorCell gives a terminal the message without its code, as the console does.
+func errorCell(code, message string) operate.DualText {
+	return operate.DualText{Terminal: operate.Clip(cmp.Or(errorgroup.Gist(message), code), 200), Piped: errorText(code, message)}
+}
+
+// errorText formats an error briefly.
+func errorText(code, message string) string {
 	message = errorgroup.Gist(message)
 	if code == "" || message == "" { // a successful attempt may have a message without a code
 		return operate.Clip(code+message, 60)

@@ -25,7 +25,7 @@ func newCommands(s *settings.Settings) *cobra.Command {
 		newCommandsSkip(s),
 		newCommandsFail(s),
 		newAction(s, commandResource, running),
-		newCommandsSucceed(s),
+		newCommandsMarkHandled(s),
 	)
 	completeNames(s, cmd)
 	return cmd
@@ -44,8 +44,9 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
+			shown:  recordColumns,
 			row: func(e client.Command) []any {
-				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, aggregateName(e.AggregateType, e.AggregateId), e.Consumer, retriesCell(e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
@@ -56,14 +57,15 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 
 func newCommandsSummary(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped commands by subscriber, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		var freshness client.Freshness
 		err := printOne(c, func(ctx context.Context) (client.CommandSummary, error) {
 			return c.SummarizeCommands(ctx, client.SummarizeCommandsParams{Consumer: f.consumer, CommandType: f.recordType, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.CommandSummary]) {
 			freshness = a.Value.Freshness
-			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED")
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", "RETRYABLE", "EXHAUSTED", "LAST UPDATED")
+			t.Terminal(summaryColumns...)
 			for _, g := range a.Value.Groups {
 				t.Row(g.Consumer, g.CommandType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt)
 			}

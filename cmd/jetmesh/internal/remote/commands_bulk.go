@@ -35,7 +35,7 @@ func newCommandsReplay(s *settings.Settings) *cobra.Command {
 
 func newCommandsSkip(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	one := action{name: "skip", short: "Skip commands, unless they are running or have succeeded", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipCommand, (*actionFlags).plainBody)}
+	one := action{name: "skip", short: "Skip commands, unless they are running or handled", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipCommand, (*actionFlags).plainBody)}
 	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewSkipCommands, (*client.Client).SkipCommands, f.commandBatch)})
 	f.register(cmd, "commandType", markableCommandStatuses)
 	return cmd
@@ -51,9 +51,9 @@ func newCommandsFail(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-func newCommandsSucceed(s *settings.Settings) *cobra.Command {
+func newCommandsMarkHandled(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	one := action{name: "succeed", short: "Mark commands succeeded, unless they were skipped", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SucceedCommand, (*actionFlags).plainBody)}
+	one := action{name: "mark-handled", short: "Mark commands handled without running them, unless they were skipped", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SucceedCommand, (*actionFlags).plainBody)}
 	cmd := newBulkMark(s, commandResource, bulkCommand{verb: verbSucceed, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewSucceedCommands, (*client.Client).SucceedCommands, f.commandBatch)})
 	f.register(cmd, "commandType", markableCommandStatuses)
 	return cmd

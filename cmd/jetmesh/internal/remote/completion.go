@@ -36,16 +36,17 @@ func completeWith(cmd *cobra.Command, flag string, by cobra.CompletionFunc) {
 	}
 }
 
-// completeNames adds shell completion to the --consumer and --subscription flags of cmd's subcommands.
+// completeNames adds shell completion to the --subscriber flag of cmd's subcommands.
 func completeNames(s *settings.Settings, cmd *cobra.Command) {
 	for _, c := range cmd.Commands() {
-		if c.Flags().Lookup("consumer") != nil {
-			completeWith(c, "consumer", completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers }))
-		}
-		if c.Flags().Lookup("subscription") != nil {
-			completeWith(c, "subscription", CompleteSubscriptions(s))
+		if c.Flags().Lookup("subscriber") != nil {
+			completeWith(c, "subscriber", completeConsumers(s))
 		}
 	}
+}
+
+func completeConsumers(s *settings.Settings) cobra.CompletionFunc {
+	return completeFromSubscriptions(s, func(sub client.Subscription) []string { return sub.Consumers })
 }
 
 // CompleteSubscriptions completes subscription names from the admin API.

@@ -135,8 +135,8 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 func newContractsPush(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "push FILE", Short: "Tell the mesh what a deployed service writes", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Store a service's contracts file in the outbox that the service writes to. Run it after each deploy
-and each rollback. Checks of other services then know its writers without a stored event, and its
-own next check sees the types that it drops.`,
+and each return to an earlier version. Checks of other services then know its writers without a
+stored event, and its own next check sees the types that it drops.`,
 		Example: "  jetmesh contracts push contracts.json --outbox shop"}
 	return withAPI(s, cmd, func(c *adminCall, args []string) error {
 		data, err := readContractsFile(args[0])
@@ -159,7 +159,7 @@ own next check sees the types that it drops.`,
 
 func newContractsRemove(s *settings.Settings) *cobra.Command {
 	return newAction(s, resource{noun: "service", command: "contracts", id: "SERVICE"}, action{name: "rm", short: "Remove the pushed files of services that no longer exist",
-		describe: func(any) string { return "was removed" },
+		describe: func(*operate.Table, any) string { return "was removed" },
 		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {
 			return c.RemoveContracts(ctx, name, client.RemoveContractsParams{IdempotencyKey: a.idempotencyKey(name)})
 		}})

@@ -3,7 +3,9 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -17,20 +19,47 @@ import (
 // deadFilter holds the flags that select dead letters.
 type deadFilter struct {
 	errorFilter
-	subscription, consumer, eventType string
+	subscriber, eventType string
+
+	subscription, consumer string // the API's two parts of a subscriber, which had a flag each
 }
 
-func (f *deadFilter) register(cmd *cobra.Command) {
+func (f *deadFilter) register(s *settings.Settings, cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&f.subscription, "subscription", "", "only dead letters of this subscription, or of endpoint:NAME")
-	flags.StringVar(&f.consumer, "consumer", "", "only dead letters of this consumer")
+	flags.StringVar(&f.subscriber, "subscriber", "", "only this subscriber, tap or endpoint:NAME")
+	flags.StringVar(&f.subscription, "subscription", "", "")
+	flags.StringVar(&f.consumer, "consumer", "", "")
+	flags.Lookup("subscription").Hidden = true
+	flags.Lookup("consumer").Hidden = true
 	flags.StringVar(&f.eventType, "type", "", "only this event type (eventType)")
-	settings.CommandLineOnly(cmd, "subscription", "consumer", "type")
+	settings.CommandLineOnly(cmd, "subscriber", "subscription", "consumer", "type")
+	completeWith(cmd, "subscriber", CompleteSubscriptions(s))
+	completeWith(cmd, "subscription", CompleteSubscriptions(s))
+	completeWith(cmd, "consumer", completeConsumers(s))
 	f.errorFilter.register(cmd)
 }
 
 func (f *deadFilter) isSet() bool {
-	return cmp.Or(f.subscription, f.consumer, f.eventType) != "" || f.errorFilter.isSet()
+	return cmp.Or(f.subscriber, f.subscription, f.consumer, f.eventType) != "" || f.errorFilter.isSet()
+}
+
+// resolve turns the flags into the API's filter. A subscriber is the subscription of that name, or else the consumer of
+// that name at its owner.
+func (f *deadFilter) resolve(c *adminCall) (err error) {
+	if f.subscriber != "" && f.subscription != "" {
+		return settings.NewUsageError(errors.New("--subscription is the former name of --subscriber: give only one"))
+	}
+	f.subscription, err = c.endpoints.Subscription(cmp.Or(f.subscriber, f.subscription))
+	if err != nil || f.subscription != f.subscriber || f.subscriber == "" || f.consumer != "" {
+		return err
+	}
+	subs := c.subscriptions()
+	named := slices.ContainsFunc(subs, func(sub client.Subscription) bool { return sub.Name == f.subscriber && sub.Exists })
+	if owner := ownerOf(subs, f.subscriber); owner != nil && !named {
+		f.subscription = owner.Name
+		f.consumer = f.subscriber
+	}
+	return nil
 }
 
 // chosenSource returns the outbox that --outbox names, or "". Without this filter, any outbox's server covers the dead
@@ -52,42 +81,56 @@ func newDead(s *settings.Settings) *cobra.Command {
 	get := func(c *client.Client, ctx context.Context, id string) (client.DeadLetter, error) {
 		return c.GetDeadLetter(ctx, seqOf(id))
 	}
-	cmd := newGroup(s, "dead", "Inspect, replay and discard dead letters",
+	return newGroup(s, "dead", "Inspect, replay and discard dead letters, the stored copies of exhausted events",
 		newDeadList(s),
 		newShow(s, deadLetterResource, "Show dead letters in full", get, showDeadLetter),
 		newDeadReplay(s),
 		newDeadDiscard(s),
 	)
-	completeNames(s, cmd)
-	return cmd
 }
 
 func newDeadList(s *settings.Settings) *cobra.Command {
 	var f deadFilter
 	var p paging
 	var file exportFlags
-	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List dead letters, newest first", Args: settings.CheckArgs(cobra.NoArgs),
+		Long: `List dead letters, newest first.
+
+An event gets another dead letter each time that a replay fails. A terminal shows only the latest.
+A pipe, -o json and --export have all of them.`}
+	history := cmd.Flags().Bool("history", false, "on a terminal, also list an event's earlier dead letters")
+	settings.CommandLineOnly(cmd, "history")
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		died := c.table().Text(operate.DualText{Terminal: "EXHAUSTED", Piped: "DIED"})
+		if err := f.resolve(c); err != nil {
+			return err
+		}
 		q := client.ListDeadLettersParams{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Source: chosenSource(s),
 			Fingerprint: &f.groups, Variant: &f.variants, ErrorText: string(f.text)}
 		if file.isSet() {
 			return export(c, file, q, c.ExportDeadLetters)
 		}
+		q.Latest = c.terminal() && !*history
 		return listing[client.DeadLetter]{
 			plural: "dead letters",
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
-				return c.ListDeadLetters(ctx, q)
+				page, err := c.ListDeadLetters(ctx, q)
+				if q.Latest && isInvalid(err) { // the admin server may be from before 0.6
+					q.Latest = false
+					return c.ListDeadLetters(ctx, q)
+				}
+				return page, err
 			},
-			header: []string{"SEQ", "SUBSCRIPTION", died, "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT"},
-			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", died},
+			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT", "OUTBOX"},
+			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
+			shown: []operate.Column{operate.Whole("SEQ"), typeColumn, aggregateColumn, operate.Cut("SUBSCRIPTION", 14), outboxColumn, operate.Cut("ERROR", 30),
+				operate.Cut("RETRIES", 20).As("ATTEMPTS").Optional(1), operate.Whole("DIED").As("AGE")},
 			row: func(d client.DeadLetter) []any {
-				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, aggregateName(d.AggregateType, d.AggregateId), errorCell(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId}
+				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, aggregateCell(d.AggregateType, d.AggregateId), errorCell(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId, d.Outbox}
 			},
 		}.run(c, p)
 	})
-	f.register(cmd)
+	f.register(s, cmd)
 	p.register(cmd)
 	file.register(cmd)
 	return cmd
@@ -99,15 +142,18 @@ func newDeadReplay(s *settings.Settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.ReplayDeadLetter(ctx, seqOf(id), client.ReplayAction{Reason: a.reason, ResetRetries: a.resetRetries}, client.ReplayDeadLetterParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		describe: func(answer any) string {
+		describe: func(t *operate.Table, answer any) string {
 			r := answer.(client.Replayed)
-			return fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation)
+			return t.Text(operate.DualText{
+				Terminal: fmt.Sprintf("was replayed: event %s is sent to %s again", r.EventId, t.Subscription(r.Subscription)),
+				Piped:    fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation),
+			})
 		}}
-	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
+	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, resolve: f.resolve, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
 		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond,
 			LeaveOutOvertaken: r.leaveOutOvertaken}
 	})})
-	f.register(cmd)
+	f.register(s, cmd)
 	return cmd
 }
 
@@ -117,11 +163,11 @@ func newDeadDiscard(s *settings.Settings) *cobra.Command {
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.DiscardDeadLetter(ctx, seqOf(id), client.Action{Reason: a.reason}, client.DiscardDeadLetterParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
-		describe: func(any) string { return "was removed" }}
-	cmd := newBulkMark(s, deadLetterResource, bulkCommand{verb: verbDiscard, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
+		describe: func(*operate.Table, any) string { return "was removed" }}
+	cmd := newBulkMark(s, deadLetterResource, bulkCommand{verb: verbDiscard, single: one, hasFilter: f.isSet, resolve: f.resolve, batch: batchAction((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
 		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 	})})
-	f.register(cmd)
+	f.register(s, cmd)
 	return cmd
 }
 

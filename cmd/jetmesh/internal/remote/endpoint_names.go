@@ -133,19 +133,6 @@ func (c *adminCall) ids(k resource, args []string) ([]string, error) {
 	return distinct(ids), err
 }
 
-// resolveSubscriptionFlag lets --subscription take endpoint:NAME.
-func (c *adminCall) resolveSubscriptionFlag() error {
-	flag := c.cmd.Flags().Lookup("subscription")
-	if flag == nil {
-		return nil
-	}
-	name, err := c.endpoints.Subscription(flag.Value.String())
-	if err != nil {
-		return err
-	}
-	return flag.Value.Set(name)
-}
-
 // displayName returns how to print a record's id. On a terminal, webhook endpoints appear by name.
 func (c *adminCall) displayName(k resource, id string) string {
 	switch {

@@ -24,7 +24,7 @@ func newEvents(s *settings.Settings) *cobra.Command {
 		newEventsReplace(s),
 		newEventsSkip(s),
 		newEventsFail(s),
-		newEventsMarkDispatched(s), newEventsDispatch(s),
+		newEventsMarkHandled(s),
 	)
 	completeNames(s, cmd)
 	return cmd
@@ -36,7 +36,7 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	var sort string
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
-		Long: `List events, newest first. --status, --consumer and --type take comma-separated values.
+		Long: `List events, newest first. --status, --subscriber and --type take comma-separated values.
 They and --aggregate-type may be repeated.
 
 On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*' for that.`}
@@ -57,8 +57,9 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
+			shown:  recordColumns,
 			row: func(e client.Event) []any {
-				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateName(e.AggregateType, e.AggregateId), e.Consumer, retriesCell(e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
+				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.search(c, p, func(e client.Event) string { return e.Outbox })
 	})
@@ -72,9 +73,14 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 	return cmd
 }
 
+// summaryColumns are those of the summaries of events and commands.
+var summaryColumns = []operate.Column{subscriberColumn, typeColumn, operate.Cut("AGGREGATE TYPE", 14).Optional(3), statusColumn, operate.Whole("TOTAL"),
+	operate.Whole("RETRYABLE"), operate.Whole("EXHAUSTED"), operate.Whole("POSTPONED").Optional(4), operate.Whole("SINCE").Optional(1),
+	operate.Whole("LAST UPDATED").As("LAST").Optional(2), operate.Whole("NEXT RETRY").Optional(5)}
+
 func newEventsSummary(s *settings.Settings) *cobra.Command {
 	var f recordFilter
-	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by consumer, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "summary", Short: "Count failing and skipped events by subscriber, type, aggregate type and status", Args: settings.CheckArgs(cobra.NoArgs)}
 	errors := cmd.Flags().Bool("errors", false, "also group by error, and include taps' failures and events waiting for disabled webhook endpoints")
 	settings.CommandLineOnly(cmd, "errors")
 	var text searchText
@@ -94,7 +100,8 @@ func newEventsSummary(s *settings.Settings) *cobra.Command {
 			return c.SummarizeEvents(ctx, client.SummarizeEventsParams{Consumer: f.consumer, EventType: f.recordType, AggregateType: f.aggregateType})
 		}, func(t *operate.Table, a operate.Answer[client.EventSummary]) {
 			freshness = a.Value.Freshness
-			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", t.Text(retryingColumn), "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
+			t.Header("CONSUMER", "TYPE", "AGGREGATE TYPE", "STATUS", "TOTAL", "RETRYABLE", "EXHAUSTED", "LAST UPDATED", "POSTPONED", "SINCE", "NEXT RETRY")
+			t.Terminal(summaryColumns...)
 			for _, g := range a.Value.Groups {
 				t.Row(g.Consumer, g.EventType, g.AggregateType, groupStateCell(g.Status), g.Total, g.Retryable, g.Exhausted, g.LastUpdatedAt, g.Postponed, g.FirstSeenAt, g.NextRetryAt)
 			}

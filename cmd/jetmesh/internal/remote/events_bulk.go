@@ -1,8 +1,6 @@
 package remote
 
 import (
-	"strings"
-
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
@@ -48,17 +46,9 @@ func newEventsFail(s *settings.Settings) *cobra.Command {
 	return cmd
 }
 
-// newEventsDispatch returns `events dispatch`, the former name of mark-dispatched, which scripts may still use.
-func newEventsDispatch(s *settings.Settings) *cobra.Command {
-	cmd := newEventsMarkDispatched(s)
-	cmd.Use = strings.Replace(cmd.Use, cmd.Name(), "dispatch", 1)
-	cmd.Short = "Former name of mark-dispatched"
-	return cmd
-}
-
-func newEventsMarkDispatched(s *settings.Settings) *cobra.Command {
+func newEventsMarkHandled(s *settings.Settings) *cobra.Command {
 	var f eventFilter
-	one := action{name: "mark-dispatched", short: "Mark events handled without running their handler", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).DispatchEvent, (*actionFlags).plainBody)}
+	one := action{name: "mark-handled", short: "Mark events handled without running their handler", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).DispatchEvent, (*actionFlags).plainBody)}
 	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
 	f.register(cmd, markableEventStatuses)
 	return cmd

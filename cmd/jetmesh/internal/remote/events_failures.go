@@ -32,7 +32,7 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 	status := flags.Lookup("status")
 	status.Value = &f.states
 	status.Usage += "; states work too, such as retrying or exhausted"
-	for _, name := range []string{"status", "consumer", "type"} {
+	for _, name := range []string{"status", "subscriber", "type"} {
 		new(repeatedFlag).wrap(flags.Lookup(name))
 	}
 	f.aggregateTypes.wrap(flags.Lookup("aggregate-type"))
@@ -118,7 +118,7 @@ func (c *adminCall) showFailureGroups(f *recordFilter, text searchText) error {
 		c.printHint("Some groups mix errors with different codes. --group with --variant selects one of them.")
 	}
 	if err == nil && list.More {
-		c.printHint("There are more groups: filter by --consumer or --type.")
+		c.printHint("There are more groups: filter by --subscriber or --type.")
 	}
 	return err
 }

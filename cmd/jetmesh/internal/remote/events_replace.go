@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
 	"jetmesh/mesh"
@@ -21,14 +22,14 @@ func newEventsReplace(s *settings.Settings) *cobra.Command {
 		do: recordAction((*client.Client).ReplaceEvent, func(a *actionFlags) client.EventEdit {
 			return client.EventEdit{Reason: a.reason, PayloadBase64: base64.StdEncoding.EncodeToString(payload), ContentType: n.contentType, IdempotencyKey: n.key}
 		}),
-		describe: func(answer any) string {
+		describe: func(_ *operate.Table, answer any) string {
 			replacement = answer.(client.EventDetail)
 			return "was replaced by " + replacement.Id
 		}}
 	cmd := &cobra.Command{Use: "replace ID --payload-file FILE --reason TEXT", Short: "Edit and replay: skip a failed event and write a corrected copy", Args: settings.CheckArgs(cobra.ExactArgs(1)),
 		Long: `Edit and replay: skip a failed or skipped event, and write a copy with another payload in its place.
 
-The copy keeps the consumer, type, aggregate, headers and trace id. It follows all newer events, and taps get it too. A hidden field keeps its value if you leave it as "…". The original cannot be replayed afterwards.`}
+The copy keeps the subscriber, type, aggregate, headers and trace id. It follows all newer events, and taps get it too. A hidden field keeps its value if you leave it as "…". The original cannot be replayed afterwards.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
 		switch payload, err = n.readPayload(cmd.InOrStdin()); {
 		case err != nil:

@@ -11,7 +11,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/obs/errorgroup"
 )
 
 // errorFilter holds the flags that select events and dead letters by their error.
@@ -52,12 +51,21 @@ func (t *searchText) Set(value string) error {
 
 // showVariants prints a row for each variant of each failure group, with a sample error.
 func showVariants(t *operate.Table, groups []client.FailureGroup) {
-	t.Header("CONSUMER", "TYPE", "STATUS", "TOTAL", "VARIANT", "GROUP", "ERROR", "EXHAUSTED", "SUBSCRIPTION", "RETRYING", "SINCE", "LAST", "NEXT RETRY")
+	t.Header("GROUP", "VARIANT", "EVENTS", "SUBSCRIBER", "TYPE", "ERROR", "SINCE", "NEXT RETRY")
+	t.Terminal(operate.Whole("GROUP"), operate.Whole("VARIANT").Optional(1), operate.Whole("EVENTS"), operate.Cut("SUBSCRIBER", 10), typeColumn, operate.Cut("ERROR", 20),
+		operate.Whole("SINCE").Optional(2), operate.Whole("NEXT RETRY").Optional(3))
 	for _, g := range groups {
 		rest := client.FailureVariant{Total: g.Total, Exhausted: g.Exhausted, Retryable: g.Retryable}
 		row := func(v client.FailureVariant) {
-			t.Row(g.Consumer, g.EventType, groupStateCell(g.Status), v.Total, v.Key, g.Fingerprint, operate.Clip(errorgroup.Gist(cmp.Or(v.SampleError, g.Error, g.ErrorCode)), 200),
-				v.Exhausted, operate.Subscription(g.Subscription), v.Retryable, g.FirstSeenAt, g.LastSeenAt, g.NextRetryAt)
+			events := operate.Failing(v.Exhausted, v.Retryable)
+			if g.Status != "failed" {
+				events = operate.DualText{Terminal: operate.Number(v.Total) + " " + string(g.Status)}
+			}
+			if g.VariantCount < 2 {
+				v.Key = "" // the group is enough to select its events
+			}
+			t.Row(g.Fingerprint, v.Key, events, operate.Subscription(cmp.Or(g.Subscription, g.Consumer)), g.EventType, errorCell(g.ErrorCode, cmp.Or(v.SampleError, g.Error)),
+				g.FirstSeenAt, g.NextRetryAt)
 		}
 		for _, v := range variantsOf(&g) {
 			row(v)

@@ -13,7 +13,7 @@ import (
 
 func newJobs(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetJob
-	describe := func(answer any) string {
+	describe := func(_ *operate.Table, answer any) string {
 		job := answer.(client.Job)
 		return fmt.Sprintf("is %s, %s of %s done", job.State, operate.Number(job.Done), operate.Number(job.Total))
 	}
@@ -61,12 +61,14 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX", "FILTER", "REASON"},
 			piped:  []string{"ID", "KIND", "STATE", "DONE", "TOTAL", "REPLAYED", "REFUSED", "BY", "CREATED", "FINISHED"},
+			shown: []operate.Column{idColumn, operate.Cut("STATE", 20), operate.Cut("KIND", 20), operate.Whole("DONE"), operate.Cut("REFUSED", 20).Optional(3),
+				operate.Cut("FILTER", 14).Optional(1), operate.Cut("BY", 8).Optional(2), outboxColumn.Optional(4), operate.Cut("REASON", 14).Optional(5), ageColumn},
 			row: func(j client.Job) []any {
-				state := string(j.State) // piped output keeps the API's state, which scripts compare with "succeeded"
-				if operate.Width(c.out) > 0 {
-					state = operate.JobState(j)
-				}
-				return []any{j.Id, state, j.CreatedAt, j.Kind, j.Replayed, j.RefusedCount, j.Total, j.Done, j.By, j.FinishedAt, j.Outbox, j.Selection, j.Reason}
+				r := c.report(j)
+				state := operate.DualText{Terminal: r.Outcome(), Piped: string(j.State), Tone: r.Tone()} // scripts compare the API's state with "succeeded"
+				done := operate.DualText{Terminal: fmt.Sprint(j.Done, "/", j.Total), Piped: fmt.Sprint(j.Done)}
+				refused := operate.DualText{Terminal: unlessZero(r.RefusedCount), Piped: fmt.Sprint(j.RefusedCount)}
+				return []any{j.Id, state, j.CreatedAt, r.Action(), j.Replayed, refused, j.Total, done, j.By, j.FinishedAt, j.Outbox, j.Selection, j.Reason}
 			},
 		}.run(c, p)
 	})
@@ -75,16 +77,17 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 }
 
 func showJob(t *operate.Table, a operate.Answer[client.Job]) {
-	j := a.Value
+	j := t.ReportOn(a.Value)
 	t.Field("id", j.Id)
-	t.Field("kind", j.Kind)
+	t.Field("kind", j.Action())
 	t.Field("outbox", j.Outbox)
 	t.Field("state", j.State)
-	if result := operate.JobState(j); result != string(j.State) {
+	if result := j.Outcome(); result != string(j.State) {
 		t.Field("result", result)
 	}
-	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), operate.JobVerb(j.Kind), operate.Number(j.RefusedCount)))
-	if n := operate.FailedAgain(j); n > 0 {
+	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), j.Verb(), operate.Number(j.RefusedCount)))
+	t.Field("left out", j.Needless())
+	if n := operate.FailedAgain(j.Job); n > 0 {
 		t.Field("failed again", fmt.Sprintf("%s, of which %s still failing and not replayed since", operate.Number(n), operate.Number(j.FailedAgain)))
 	}
 	if j.Pending > 0 {

@@ -54,6 +54,7 @@ func newJobsFailed(s *settings.Settings) *cobra.Command {
 				return c.ListFailedAgain(ctx, ids[0], client.ListFailedAgainParams{Limit: p.limit, Cursor: p.cursor})
 			},
 			header: []string{"ID", "STATUS NOW", "TYPE", "AGGREGATE", "SUBSCRIPTION", "ERROR"},
+			shown:  []operate.Column{idColumn, operate.Cut("STATUS NOW", 20), typeColumn, aggregateColumn.Optional(1), operate.Cut("SUBSCRIPTION", 10).Optional(2), operate.Cut("ERROR", 14)},
 			row: func(f client.FailedAgain) []any {
 				return []any{cmp.Or(f.EventId, f.CommandId), groupStateCell(f.Status), f.Type, f.AggregateId, operate.Subscription(f.Subscription), operate.Clip(errorgroup.Gist(f.ErrorMessage), 60)}
 			},

@@ -21,10 +21,10 @@ func newMap(s *settings.Settings) *cobra.Command {
 Rates are events per minute, over the last five minutes.
 
 Without NAME or a flag, the map has one line for each service. Otherwise it has one for each type
-and handler. NAME is a service, event type, subscription or consumer.`,
+and handler. NAME is a service, event type or subscriber.`,
 		Example: "  jetmesh map\n  jetmesh map billing\n  jetmesh map order.placed\n  jetmesh map --flagged"}
 	var p client.GetMapParams
-	cmd.Flags().StringVar(&p.Search, "search", "", "only types with this `text` in their name, or in that of a service or consumer")
+	cmd.Flags().StringVar(&p.Search, "search", "", "only types with this `text` in their name, or in that of a service or subscriber")
 	cmd.Flags().BoolVar(&p.Flagged, "flagged", false, "only types that nobody handles, and handlers that get no events")
 	types := cmd.Flags().Bool("types", false, "list all types instead of the services")
 	settings.CommandLineOnly(cmd, "search", "flagged", "types")
@@ -33,7 +33,7 @@ and handler. NAME is a service, event type, subscription or consumer.`,
 		var m client.MeshMap
 		get := func(ctx context.Context) (_ client.MeshMap, err error) {
 			if m, err = c.GetMap(ctx, p); err == nil && m.Complete && len(m.Types)+len(m.Services) == 0 && p.Focus != "" && p == (client.GetMapParams{Focus: p.Focus}) {
-				err = operate.NotFound(fmt.Sprintf("the map has no service, type, subscription or consumer named %q: try --search", p.Focus))
+				err = operate.NotFound(fmt.Sprintf("the map has no service, type or subscriber named %q: try --search", p.Focus))
 			}
 			return m, err
 		}
@@ -55,6 +55,8 @@ and handler. NAME is a service, event type, subscription or consumer.`,
 
 func showServices(t *operate.Table, services []client.MapService) {
 	t.Header("SERVICE", "TYPES OUT", "OUT/MIN", "TYPES IN", "IN/MIN", "FAILING", "FLAGS", "SENDS TO")
+	t.Terminal(operate.Whole("SERVICE"), operate.Whole("TYPES OUT"), operate.Whole("OUT/MIN"), operate.Whole("TYPES IN"), operate.Whole("IN/MIN"), operate.Whole("FAILING"),
+		operate.Cut("FLAGS", 11).Optional(1), operate.Cut("SENDS TO", 10).Optional(2))
 	for _, s := range services {
 		var flags []string
 		if s.Unhandled > 0 {
@@ -72,6 +74,7 @@ func showServices(t *operate.Table, services []client.MapService) {
 // types, so the lines that the parameters do not concern are left out here.
 func showTypes(t *operate.Table, types []client.MapType, p client.GetMapParams) {
 	t.Header("TYPE", "FROM", "TO", "PER MIN", "FAILING", "NOTE")
+	t.Terminal(operate.Cut("TYPE", 30), operate.Cut("FROM", 12), operate.Cut("TO", 16), operate.Whole("PER MIN"), operate.Whole("FAILING"), operate.Cut("NOTE", 15))
 	for i := range types {
 		ty := &types[i]
 		row := func(from []string, names []string, flagged bool, cells ...any) {

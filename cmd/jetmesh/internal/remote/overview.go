@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -40,15 +41,22 @@ and otherwise names the rest in otherOutboxes.`}
 		if c.json {
 			return c.printJSON(answer.Body)
 		}
-		lines := strings.Split(overviewText(&answer.Value, *all), "\n")
-		for i, line := range lines {
-			if !strings.HasPrefix(line, "    jetmesh ") { // do not wrap commands, so that they can be copied
-				lines[i] = operate.Wrap(line, 2, operate.Width(c.out))
-			}
+		for line := range strings.Lines(operate.Reword(c.out, overviewText(&answer.Value, *all))) {
+			err = cmp.Or(err, printOverviewLine(c.out, strings.TrimSuffix(line, "\n")))
 		}
-		_, err = fmt.Fprint(c.out, strings.Join(lines, "\n"))
 		return err
 	})
+}
+
+func printOverviewLine(w io.Writer, line string) error {
+	if strings.HasPrefix(line, "    jetmesh ") { // do not wrap commands, so that they can be copied
+		_, err := fmt.Fprintln(w, line)
+		return err
+	}
+	if rest, urgent := strings.CutPrefix(line, "! "); urgent {
+		return operate.PrintMarked(w, operate.Red, "!", " "+rest, 2)
+	}
+	return operate.PrintMarked(w, operate.Plain, "", line, 2)
 }
 
 func overviewText(o *client.Overview, all bool) string {

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -35,8 +36,9 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 				return c.ListPublishedEvents(ctx, f)
 			},
 			header: []string{"ID", "TYPE", "SUBSCRIBERS", "AGGREGATE", "CREATED"},
+			shown:  []operate.Column{idColumn, typeColumn, aggregateColumn, operate.Cut("SUBSCRIBERS", 22), outboxColumn, ageColumn},
 			row: func(e client.PublishedEvent) []any {
-				return []any{e.Id, e.EventType, subscriberStates(&e), aggregateName(e.AggregateType, e.AggregateId), e.CreatedAt}
+				return []any{e.Id, e.EventType, subscriberStates(&e), aggregateCell(e.AggregateType, e.AggregateId), e.CreatedAt}
 			},
 		}.search(c, p, func(e client.PublishedEvent) string { return e.Outbox })
 	})
@@ -54,18 +56,18 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 }
 
 // subscriberStates counts an event's subscribers, such as "1 retrying, 2 handled".
-func subscriberStates(e *client.PublishedEvent) string {
-	switch {
-	case e.Position == 0:
-		return "waiting for the relay"
-	case len(e.States) == 0:
-		return "no subscribers"
-	}
+func subscriberStates(e *client.PublishedEvent) operate.DualText {
 	var counts []string
+	tone := operate.Plain
 	for _, c := range e.States {
 		counts = append(counts, fmt.Sprint(c.Count, " ", c.State))
+		tone = max(tone, operate.State(string(c.State), "").Tone)
 	}
-	return strings.Join(counts, ", ")
+	text := cmp.Or(strings.Join(counts, ", "), "no subscribers")
+	if e.Position == 0 {
+		text = "waiting for the relay"
+	}
+	return operate.DualText{Terminal: text, Piped: text, Tone: tone}
 }
 
 func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
@@ -87,7 +89,7 @@ func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
 			text += ", copy " + s.CopyId
 		}
 		if s.ErrorCode != "" {
-			text += ", " + errorCell(s.ErrorCode, s.ErrorMessage)
+			text += ", " + errorText(s.ErrorCode, s.ErrorMessage)
 		}
 		t.Field("subscriber", text)
 	}

@@ -42,7 +42,7 @@ type keyParams = struct {
 func newRecurringAction[P ~keyParams](s *settings.Settings, name, short string,
 	call func(*client.Client, context.Context, string, client.Action, ...P) (client.RecurringEvent, error), describe func(client.RecurringEvent) string) *cobra.Command {
 	return newAction(s, recurringResource, action{name: name, short: short,
-		describe: func(answer any) string { return describe(answer.(client.RecurringEvent)) },
+		describe: func(_ *operate.Table, answer any) string { return describe(answer.(client.RecurringEvent)) },
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return call(c, ctx, id, client.Action{Reason: a.reason}, P{a.idempotencyKey(id)})
 		}})
@@ -60,6 +60,7 @@ func newRecurringList(s *settings.Settings) *cobra.Command {
 				return c.ListRecurringEvents(ctx, client.ListRecurringEventsParams{Limit: p.limit, Cursor: p.cursor})
 			},
 			header: []string{"NAME", "STATE", "SCHEDULE", "LAST", "NEXT", "TYPE"},
+			shown:  []operate.Column{operate.Whole("NAME"), operate.Cut("STATE", 20), operate.Cut("SCHEDULE", 20), typeColumn.Optional(1), operate.Whole("LAST"), operate.Whole("NEXT")},
 			row: func(e client.RecurringEvent) []any {
 				return []any{e.Id, recurringState(e), e.Schedule, e.LastAt, e.NextAt, e.EventType}
 			},
@@ -91,7 +92,7 @@ func showRecurring(t *operate.Table, a operate.Answer[client.RecurringEvent]) {
 	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
 	t.Field("after an outage", map[string]string{"one": "one event", "all": "an event for each missed time", "none": "no event"}[e.Missed])
 	if e.SkipUnsettled {
-		t.Field("skips", "while the last event is unsettled")
+		t.Field("skips", operate.DualText{Terminal: "until the last event is handled or skipped", Piped: "while the last event is unsettled"})
 	}
 	t.Field("declared by", e.DeclaredBy)
 	t.Field("declared", e.DeclaredAt)

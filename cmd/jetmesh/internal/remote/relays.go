@@ -39,6 +39,8 @@ func (c *adminCall) showRelays(t *operate.Table, list *client.RelayList) {
 	}
 	t.Header(header[:columns]...)
 	t.Piped(piped[:columns]...)
+	t.Terminal(operate.Whole("OUTBOX"), operate.Whole("STATE"), operate.Whole("PENDING"), operate.Whole(unsent), operate.Whole("OLDEST UNSETTLED").As("OLDEST UNHANDLED"),
+		operate.Cut("RELAY", 16).Optional(1), operate.Whole("EPOCH").Optional(3), operate.Whole("LEASE LEFT").Optional(2))
 	row := func(source, name string, cells ...any) {
 		if name != "" && c.terminal() {
 			source = name
@@ -72,8 +74,8 @@ func NewOutboxRetire(s *settings.Settings) *cobra.Command {
 		Long: `Remove an outbox that is permanently gone from overviews, searches and alerts, and purge the
 outcomes that it has not read. NAME is its name or id. Stop its relay and its admin server first.
 
-Its database is not touched. If the outbox starts again, it is listed again, and its unsettled
-events are delivered again.`}
+Its database is not touched. If the outbox starts again, it is listed again, and delivers
+every event again that is not handled or skipped.`}
 	yes := cmd.Flags().Bool("yes", false, "do not ask for confirmation")
 	settings.CommandLineOnly(cmd, "yes")
 	flags.register(cmd)
@@ -90,7 +92,7 @@ events are delivered again.`}
 		return printOne(c, func(ctx context.Context) (client.RetiredOutbox, error) {
 			return c.RetireOutbox(ctx, args[0], flags.plainBody(), client.RetireOutboxParams{IdempotencyKey: flags.key})
 		}, func(t *operate.Table, a operate.Answer[client.RetiredOutbox]) {
-			t.Row(fmt.Sprintf("outbox %s was retired: %d messages with outcomes purged", a.Value.Name, a.Value.Purged))
+			t.Row(operate.Reword(c.out, fmt.Sprintf("outbox %s was retired: %d messages with outcomes purged", a.Value.Name, a.Value.Purged)))
 		})
 	})
 }

@@ -54,7 +54,7 @@ func newRules(s *settings.Settings) *cobra.Command {
 			}
 			return c.DeleteNotificationRule(ctx, id, client.DeleteNotificationRuleParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 		},
-		describe: func(any) string { return "was removed" }}
+		describe: func(*operate.Table, any) string { return "was removed" }}
 	return newGroup(s, "rules", "Manage the rules that notify people of failures",
 		newRulesList(s), newShow(s, ruleResource, "Show rules, by name or id", getRule, showRule), newRulesCreate(s), newRulesUpdate(s), newAction(s, ruleResource, rm), newRulesTest(s))
 }
@@ -65,6 +65,8 @@ func newRulesList(s *settings.Settings) *cobra.Command {
 		return printOne(c, c.ListNotificationRules, func(t *operate.Table, a operate.Answer[client.NotificationRuleList]) {
 			t.Header("ID", "NAME", "ENABLED", "SOURCE", "RECEIVERS", "CONSUMER", "TYPE", "WINDOW")
 			t.Piped("ID", "NAME", "ENABLED", "SOURCE", "CONSUMER", "TYPE", "RECEIVERS", "WINDOW")
+			t.Terminal(operate.Whole("NAME"), idUnlessNamed(a.Value.Items, func(r client.NotificationRule) string { return r.Name }), operate.Whole("ENABLED"), operate.Cut("SOURCE", 16),
+				subscriberColumn.Optional(1), typeColumn.Optional(2), operate.Cut("RECEIVERS", 24), operate.Whole("WINDOW").Optional(3))
 			for _, r := range a.Value.Items {
 				var to []string
 				for _, receiver := range r.Receivers {
@@ -74,6 +76,19 @@ func newRulesList(s *settings.Settings) *cobra.Command {
 			}
 		})
 	})
+}
+
+// idUnlessNamed returns the column of ids for records that commands also take by name. The ids are shown only if there
+// is room to spare, or if two records share a name.
+func idUnlessNamed[Row any](rows []Row, nameOf func(Row) string) operate.Column {
+	seen := map[string]bool{}
+	for _, row := range rows {
+		if seen[nameOf(row)] {
+			return idColumn
+		}
+		seen[nameOf(row)] = true
+	}
+	return idColumn.Optional(9)
 }
 
 func showRule(t *operate.Table, a operate.Answer[client.NotificationRule]) {

@@ -49,14 +49,14 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.name, "name", "", "name of the rule")
 	flags.StringVar(&f.source, "source", "", "source to report, see above (default for a new rule: all)")
-	flags.StringVar(&f.consumer, "consumer", "", "only failures of this consumer")
+	flags.StringVar(&f.consumer, "subscriber", "", "only failures of this subscriber")
 	flags.StringVar(&f.recordType, "type", "", "only failures of this event or command type")
 	flags.StringArrayVar(&f.to, "to", nil, "a receiver, see above; may be repeated")
 	flags.StringVar(&f.secretFile, "secret-file", "", "file with the secret that signs webhook: and alert: requests")
 	flags.StringVar(&f.keyFile, "pagerduty-key-file", "", "file with PagerDuty's integration key")
 	flags.DurationVar(&f.window, "dedupe-window", 0, "minimum time between repeats, 1m to 168h (default 1h)")
 	flags.BoolVar(&f.disabled, "disabled", false, "disable the rule")
-	settings.CommandLineOnly(cmd, "name", "source", "consumer", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
+	settings.CommandLineOnly(cmd, "name", "source", "subscriber", "type", "to", "secret-file", "pagerduty-key-file", "dedupe-window", "disabled")
 	if update {
 		flags.BoolVar(&f.enabled, "enabled", false, "enable the rule")
 		settings.CommandLineOnly(cmd, "enabled")
@@ -69,7 +69,7 @@ func (f *ruleFlags) register(cmd *cobra.Command, update bool) {
 func (f *ruleFlags) apply(cmd *cobra.Command, r *client.NotificationRuleInput) error {
 	given := cmd.Flags().Changed
 	for name, field := range map[string]struct{ from, to *string }{
-		"name": {&f.name, &r.Name}, "source": {&f.source, &r.Source}, "consumer": {&f.consumer, &r.Consumer}, "type": {&f.recordType, &r.Type},
+		"name": {&f.name, &r.Name}, "source": {&f.source, &r.Source}, "subscriber": {&f.consumer, &r.Consumer}, "type": {&f.recordType, &r.Type},
 	} {
 		if given(name) {
 			*field.to = *field.from
@@ -165,7 +165,7 @@ func newRulesCreate(s *settings.Settings) *cobra.Command {
 		})
 	})
 	f.register(cmd, false)
-	settings.CheckEmpty(cmd, "consumer", "type")
+	settings.CheckEmpty(cmd, "subscriber", "type")
 	return cmd
 }
 

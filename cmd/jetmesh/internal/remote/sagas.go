@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -14,15 +15,43 @@ import (
 
 var sagaResource = resource{noun: "saga", command: "sagas", id: "ID"}
 
-var sagaOutcomes = []string{"running", "committed", "aborting", "compensated", "dead"}
+var sagaOutcomes = []string{"running", "committed", "undoing", "undone", "dead"}
+
+// sagaWords maps the API's outcomes and states of steps to the words that flows have too.
+var sagaWords = map[string]string{"aborting": "undoing", "compensated": "undone", "COMPENSATING": "UNDOING", "COMPENSATED": "UNDONE"}
+
+func sagaCell[S ~string](outcome S) operate.DualText {
+	return operate.State(cmp.Or(sagaWords[string(outcome)], string(outcome)), string(outcome))
+}
+
+// outcomeOf returns the API's outcome for a value of --outcome.
+func outcomeOf(word string) client.SagaOutcome {
+	for outcome, shown := range sagaWords {
+		if shown == word {
+			return client.SagaOutcome(outcome)
+		}
+	}
+	return client.SagaOutcome(word)
+}
 
 func newSagas(s *settings.Settings) *cobra.Command {
-	replay := action{name: "replay", short: "Retry the compensation of dead or waiting sagas now", flags: actionFlags{hasIfMatch: true},
-		do: recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody), describe: describeSaga,
-		warn: func(answer any) string { return answer.(client.SagaDetail).ReplayWarning }}
+	replay := action{name: "replay", short: "Try again now: a saga's undo, or a flow's request, undo or failed code", flags: actionFlags{hasIfMatch: true},
+		do: replaySagaOrFlow, describe: describeSagaOrFlow,
+		warn: func(answer any) string {
+			saga, _ := answer.(client.SagaDetail)
+			return saga.ReplayWarning
+		}}
 	show := newShow(s, sagaResource, "Show sagas or flows in full, with their steps", getSagaOrFlow, showSagaOrFlow)
 	commands := []*cobra.Command{newSagasList(s), show, newAction(s, sagaResource, replay), newSagasSkipStep(s), newFlowsList(s)}
 	return newGroup(s, "sagas", "Inspect sagas and flows, and repair the dead ones", append(commands, newFlowActions(s)...)...)
+}
+
+// replaySagaOrFlow takes an id for a saga's unless it can read a flow with that id.
+func replaySagaOrFlow(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
+	if _, err := c.GetFlow(withoutLink(ctx), id); err == nil {
+		return retryFlow(ctx, c, id, a)
+	}
+	return recordAction((*client.Client).ReplaySaga, (*actionFlags).plainBody)(ctx, c, id, a)
 }
 
 func newSagasList(s *settings.Settings) *cobra.Command {
@@ -35,13 +64,14 @@ func newSagasList(s *settings.Settings) *cobra.Command {
 		err := listing[client.Saga]{
 			plural: "sagas",
 			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListSagas(ctx, client.ListSagasParams{Limit: p.limit, Cursor: p.cursor, Outcome: client.SagaOutcome(outcome), Name: name, TraceId: traceID,
+				return c.ListSagas(ctx, client.ListSagasParams{Limit: p.limit, Cursor: p.cursor, Outcome: outcomeOf(outcome), Name: name, TraceId: traceID,
 					CreatedFrom: since.Time, CreatedTo: until.Time})
 			},
 			header: []string{"ID", "OUTCOME", "CREATED", "NAME", "STEPS", "PASSES", "DUE", "CAUSE", "OWNER"},
 			piped:  []string{"ID", "NAME", "OUTCOME", "STEPS", "PASSES", "OWNER", "DUE", "CAUSE", "CREATED"},
+			shown:  []operate.Column{idColumn, operate.Cut("OUTCOME", 20), operate.Cut("NAME", 16), operate.Whole("STEPS").Optional(2), operate.Cut("CAUSE", 16).Optional(1), ageColumn},
 			row: func(e client.Saga) []any {
-				return []any{e.Id, e.Outcome, e.CreatedAt, e.Name, e.StepCount, e.Attempts, e.DueAt, operate.Clip(e.Cause, 60), e.Owner}
+				return []any{e.Id, sagaCell(e.Outcome), e.CreatedAt, e.Name, e.StepCount, e.Attempts, e.DueAt, operate.Clip(e.Cause, 60), e.Owner}
 			},
 		}.run(c, p)
 		if err == nil {
@@ -66,11 +96,11 @@ func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 	t.Field("id", d.Id)
 	t.Field("etag", etag)
 	t.Field("name", d.Name)
-	t.Field("outcome", d.Outcome)
+	t.Field("outcome", sagaCell(d.Outcome))
 	t.Field("cause", d.Cause)
 	t.Field("trace", d.TraceId)
 	t.Field("passes", d.Attempts)
-	t.Field("owner", d.Owner)
+	t.Field(t.Text(operate.DualText{Terminal: "process", Piped: "owner"}), d.Owner)
 	t.Field("created", d.CreatedAt)
 	t.Field("updated", d.UpdatedAt)
 	t.Field("settled", d.SettledAt)
@@ -79,12 +109,12 @@ func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 		t.Field("warning", d.ReplayWarning)
 	}
 	for _, s := range d.Steps {
-		text := fmt.Sprintf("%d, %s, %s", s.Step, s.Code, s.State)
+		text := fmt.Sprintf("%d, %s, %s", s.Step, s.Code, t.Text(sagaCell(s.State)))
 		if !s.Answered {
 			text += ", no response"
 		}
 		if s.Attempts > 0 {
-			text += fmt.Sprintf(", compensation tried %s", operate.Count(s.Attempts, "time", "times"))
+			text += fmt.Sprintf(", %s tried %s", t.Text(operate.DualText{Terminal: "undo", Piped: "compensation"}), operate.Count(s.Attempts, "time", "times"))
 		}
 		text += fmt.Sprintf(", started %s, updated %s", operate.PreciseTime(s.CreatedAt), operate.PreciseTime(s.UpdatedAt))
 		if s.Error != "" {
@@ -96,13 +126,13 @@ func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 
 func newSagasSkipStep(s *settings.Settings) *cobra.Command {
 	var step int
-	skip := action{flags: actionFlags{hasIfMatch: true}, describe: describeSaga,
+	skip := action{flags: actionFlags{hasIfMatch: true}, describe: describeSagaOrFlow,
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.SkipSagaStep(ctx, id, client.SagaSkipStep{Step: step, Reason: a.reason}, client.SkipSagaStepParams{IfMatch: a.ifMatch, IdempotencyKey: a.idempotencyKey(id)})
 		}}
-	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the compensation of a step", Args: settings.CheckArgs(cobra.ExactArgs(2)),
-		Long: `Skip the compensation of a step that you undid by hand, or whose effect may stay. If no other step
-is left to undo, the saga becomes compensated. STEP is the number that show prints.`}
+	cmd := &cobra.Command{Use: "skip-step ID STEP", Short: "Skip the undo of a saga's step", Args: settings.CheckArgs(cobra.ExactArgs(2)),
+		Long: `Skip the undo of a saga's step that you undid by hand, or whose effect may stay. If no other step
+is left to undo, the saga is undone. STEP is the number that show prints.`}
 	withAPI(s, cmd, func(c *adminCall, args []string) (err error) {
 		ids, err := sagaResource.ids(cmd, args[:1])
 		if err != nil {
@@ -117,8 +147,11 @@ is left to undo, the saga becomes compensated. STEP is the number that show prin
 	return cmd
 }
 
-// describeSaga describes a saga's outcome and how many steps are left to undo.
-func describeSaga(answer any) string {
+// describeSagaOrFlow describes a flow's state, or a saga's outcome and how many steps are left to undo.
+func describeSagaOrFlow(t *operate.Table, answer any) string {
+	if flow, ok := answer.(client.FlowDetail); ok {
+		return "is " + flowStatus(&flow)
+	}
 	d := answer.(client.SagaDetail)
 	open := 0
 	for _, s := range d.Steps {
@@ -127,5 +160,5 @@ func describeSaga(answer any) string {
 			open++
 		}
 	}
-	return fmt.Sprintf("is %s, %s to undo", d.Outcome, operate.Count(open, "step", "steps"))
+	return fmt.Sprintf("is %s, %s to undo", t.Text(sagaCell(d.Outcome)), operate.Count(open, "step", "steps"))
 }

@@ -36,8 +36,10 @@ func newFlowsList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "WAITS FOR", "NAME", "DUE", "CAUSE"},
 			piped:  []string{"ID", "STATE", "SINCE", "STEP", "AGGREGATE", "NAME", "DUE", "CAUSE", "WAITS FOR"},
+			shown: []operate.Column{idColumn, operate.Cut("STATE", 20), operate.Cut("NAME", 10), aggregateColumn, operate.Cut("STEP", 10),
+				operate.Cut("WAITS FOR", 14).Optional(2), operate.Cut("CAUSE", 14).Optional(1), operate.Whole("SINCE"), operate.Whole("DUE").Optional(3)},
 			row: func(f client.Flow) []any {
-				return []any{f.Id, flowCondition(string(f.State), f.Problem, f.Overdue), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
+				return []any{f.Id, sagaCell(flowCondition(string(f.State), f.Problem, f.Overdue)), f.Since, f.Step, f.AggregateId, f.WaitsFor, f.Name, f.DueAt,
 					operate.Clip(cmp.Or(f.Error, f.Cause), 60)}
 			},
 		}.run(c, p)
@@ -151,7 +153,8 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 	if d.Omitted > 0 {
 		t.Field("omitted", operate.Count(d.Omitted, "entry", "entries")+" of the history")
 	}
-	t.Field("actions", strings.ReplaceAll(strings.Join(d.Actions, ", "), "skip", "skip-undo"))
+	actions := strings.ReplaceAll(strings.Join(d.Actions, ", "), "skip", "skip-undo")
+	t.Field("actions", operate.DualText{Terminal: strings.ReplaceAll(actions, "retry", "replay"), Piped: actions})
 }
 
 func flowStatus(d *client.FlowDetail) string {
@@ -170,19 +173,20 @@ func warnOfWaitingUndo(answer any) string {
 	d := answer.(client.FlowDetail)
 	for _, s := range d.Steps {
 		if s.Status == "skipped" || s.Status == "undoing" && d.Step == "" {
-			return fmt.Sprintf("The undo %s may still wait for consumer %s. If you undid the step by hand, find that event with jetmesh trace %s, and skip it.",
+			return fmt.Sprintf("The undo %s may still wait for subscriber %s. If you undid the step by hand, find that event with jetmesh trace %s, and skip it.",
 				s.UndoType, s.Consumer, d.TraceId)
 		}
 	}
 	return ""
 }
 
+var retryFlow = recordAction((*client.Client).RetryFlow, (*actionFlags).plainBody)
+
 func newFlowActions(s *settings.Settings) []*cobra.Command {
-	describe := func(answer any) string { return "is " + flowStatus(new(answer.(client.FlowDetail))) }
 	decision := func(a *actionFlags) client.FlowDecision { return client.FlowDecision{Reason: a.reason} }
 	var commands []*cobra.Command
 	for _, a := range []action{
-		{name: "retry", short: "Send a flow's request or undo again, or repeat what failed", do: recordAction((*client.Client).RetryFlow, (*actionFlags).plainBody)},
+		{name: "retry", short: "Replay flows", do: retryFlow},
 		{name: "undo", short: "Undo the steps of an unfinished flow", do: recordAction((*client.Client).UndoFlow, decision)},
 		{name: "skip-undo", short: "Skip the undo of which a flow died, and undo the earlier steps", do: recordAction((*client.Client).SkipFlowUndo, decision),
 			warn: warnOfWaitingUndo},
@@ -190,8 +194,9 @@ func newFlowActions(s *settings.Settings) []*cobra.Command {
 			warn: warnOfWaitingUndo},
 	} {
 		a.flags = actionFlags{hasIfMatch: true}
-		a.describe = describe
+		a.describe = describeSagaOrFlow
 		cmd := newAction(s, flowResource, a)
+		cmd.Hidden = a.name == "retry" // replay has taken over, but must read a flow first, which a script's token may not
 		if run := cmd.RunE; a.name != "retry" {
 			cmd.Long += " --reason is required."
 			cmd.RunE = func(cmd *cobra.Command, args []string) error {

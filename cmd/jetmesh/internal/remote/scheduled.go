@@ -17,7 +17,9 @@ var scheduledResource = resource{noun: "event", command: "scheduled", id: "ID", 
 func newScheduled(s *settings.Settings) *cobra.Command {
 	to := operate.TimeFlag{Future: true}
 	move := newAction(s, scheduledResource, action{name: "move", short: "Reschedule events",
-		describe: func(answer any) string { return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore) },
+		describe: func(_ *operate.Table, answer any) string {
+			return "is scheduled for " + operate.Time(answer.(client.Event).NotBefore)
+		},
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.MoveScheduledEvent(ctx, id, client.MoveAction{NotBefore: to.Time, Reason: a.reason}, client.MoveScheduledEventParams{IdempotencyKey: a.idempotencyKey(id)})
 		}})
@@ -29,7 +31,7 @@ func newScheduled(s *settings.Settings) *cobra.Command {
 		}
 		return nil
 	})
-	cancel := newAction(s, scheduledResource, action{name: "cancel", short: "Delete scheduled events", describe: func(any) string { return "was cancelled" },
+	cancel := newAction(s, scheduledResource, action{name: "cancel", short: "Delete scheduled events", describe: func(*operate.Table, any) string { return "was cancelled" },
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.CancelScheduledEvent(ctx, id, client.Action{Reason: a.reason}, client.CancelScheduledEventParams{IdempotencyKey: a.idempotencyKey(id)})
 		}})
@@ -50,23 +52,24 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				f.Limit, f.Cursor = p.limit, p.cursor
 				page, err := c.ListScheduledEvents(ctx, f)
-				if e, ok := errors.AsType[*client.Error](err); ok && e.Status == 422 && f.WithoutFlows { // the admin server may be from before 0.4
+				if f.WithoutFlows && isInvalid(err) { // the admin server may be from before 0.4
 					f.WithoutFlows = false
 					return c.ListScheduledEvents(ctx, f)
 				}
 				return page, err
 			},
 			header: []string{"ID", "DUE", "CONSUMER", "TYPE", "AGGREGATE", "KEY"},
+			shown:  []operate.Column{idColumn, typeColumn, aggregateColumn, subscriberColumn, operate.Cut("KEY", 20).Optional(1), operate.Whole("DUE")},
 			row: func(e client.Event) []any {
-				return []any{e.Id, e.NotBefore, cmp.Or(e.Consumer, "(published)"), e.EventType, e.AggregateType + "/" + e.AggregateId, e.IdempotencyKey}
+				return []any{e.Id, e.NotBefore, cmp.Or(e.Consumer, "(published)"), e.EventType, operate.DualText{Terminal: e.AggregateId, Piped: e.AggregateType + "/" + e.AggregateId}, e.IdempotencyKey}
 			},
 		}.run(c, p)
 	})
 	p.register(cmd)
-	cmd.Flags().StringVar(&f.Consumer, "consumer", "", "only events for this consumer")
+	cmd.Flags().StringVar(&f.Consumer, "subscriber", "", "only events for this subscriber")
 	cmd.Flags().StringVar(&f.EventType, "type", "", "only events of this type")
 	cmd.Flags().StringVar(&f.AggregateId, "aggregate-id", "", "only events of this aggregate")
 	cmd.Flags().StringVar(&f.IdempotencyKey, "key", "", "only the event with this idempotency key")
-	settings.CommandLineOnly(cmd, "consumer", "type", "aggregate-id", "key")
+	settings.CommandLineOnly(cmd, "subscriber", "type", "aggregate-id", "key")
 	return cmd
 }

@@ -56,7 +56,7 @@ func showAttempts(t *operate.Table, name string, attempts []client.Attempt) {
 		if a.Instance != "" {
 			text += ", at " + a.Instance
 		}
-		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, errorCell(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
+		t.Field(name, strings.Join(slices.DeleteFunc([]string{text, a.Outcome, errorText(a.ErrorCode, a.ErrorMessage)}, func(s string) bool { return s == "" }), ", "))
 	}
 	if n := len(attempts); n > 0 {
 		t.Field("stack", attempts[n-1].Stack) // set only if the handler panicked
@@ -113,7 +113,7 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 			text += ", next attempt " + operate.Time(r.NextRetryAt)
 		}
 		if r.ErrorCode != "" {
-			text += ", " + errorCell(r.ErrorCode, r.ErrorMessage)
+			text += ", " + errorText(r.ErrorCode, r.ErrorMessage)
 		}
 		if r.DecidedBy != "" {
 			text += ", decided by " + r.DecidedBy
@@ -166,7 +166,7 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("event", d.EventId)
 	t.Field("outbox", d.Outbox)
 	t.Field("subscription", operate.Subscription(d.Subscription))
-	t.Field("consumer", d.Consumer)
+	t.Field(t.Text(operate.DualText{Terminal: "written for", Piped: "consumer"}), d.Consumer)
 	t.Field("type", d.EventType)
 	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
 	t.Field("key", d.IdempotencyKey)
@@ -174,7 +174,7 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("retries", d.RetryCount)
 	t.Field("error", d.ErrorCode)
 	t.Field("message", d.ErrorMessage)
-	t.Field(t.Text(operate.DualText{Terminal: "exhausted", Piped: "died"}), d.DiedAt)
+	t.Field("died", d.DiedAt)
 	showWithheld(t, d.Withheld)
 	recordContent{d.ContentType, d.Headers, d.Payload, d.PayloadBase64, d.PayloadHidden}.show(t)
 	showAttempts(t, "attempt", d.Attempts)

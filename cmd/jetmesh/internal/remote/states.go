@@ -14,7 +14,7 @@ func stateWord(status string, retrying bool) string {
 	switch {
 	case status == "dispatching":
 		return "in flight"
-	case status == "dispatched":
+	case status == "dispatched", status == "succeeded":
 		return "handled"
 	case status == "failed" && retrying:
 		return "retrying"
@@ -26,18 +26,16 @@ func stateWord(status string, retrying bool) string {
 
 // stateCell shows the state name on a terminal, and the API's status in piped output, which scripts compare.
 func stateCell[S ~string](status S, nextRetry time.Time) operate.DualText {
-	return operate.DualText{Terminal: stateWord(string(status), !nextRetry.IsZero()), Piped: string(status)}
+	return operate.State(stateWord(string(status), !nextRetry.IsZero()), string(status))
 }
 
 // groupStateCell is like stateCell, for groups that mix retrying and exhausted records.
 func groupStateCell[S ~string](status S) operate.DualText {
 	if status == "failed" {
-		return operate.DualText{Terminal: "failing", Piped: "failed"}
+		return operate.State("failing", "failed")
 	}
 	return stateCell(status, time.Time{})
 }
-
-var retryingColumn = operate.DualText{Terminal: "RETRYING", Piped: "RETRYABLE"}
 
 // statusOfState maps the state names that lists show to API statuses, so that --status accepts both.
 var statusOfState = map[string]string{

@@ -23,7 +23,7 @@ var subscriptionResource = resource{noun: "subscription", command: "subs", id: "
 // NewSubsPause returns `jetmesh subs pause`.
 func NewSubsPause(s *settings.Settings) *cobra.Command {
 	until := operate.TimeFlag{Future: true}
-	pause := action{name: "pause", short: "Pause subscriptions in all their processes, until a given time",
+	pause := action{name: "pause", short: "Pause subscribers in all their processes, until a given time",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.PauseSubscription(ctx, id, client.PauseAction{Until: until.Time, Reason: a.reason}, client.PauseSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
@@ -46,7 +46,7 @@ func NewSubsPause(s *settings.Settings) *cobra.Command {
 
 // NewSubsResume returns `jetmesh subs resume`.
 func NewSubsResume(s *settings.Settings) *cobra.Command {
-	resume := action{name: "resume", short: "Resume paused subscriptions",
+	resume := action{name: "resume", short: "Resume paused subscribers",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
 			return c.ResumeSubscription(ctx, id, client.Action{Reason: a.reason}, client.ResumeSubscriptionParams{IdempotencyKey: a.idempotencyKey(id)})
 		},
@@ -68,7 +68,7 @@ func NewSubsResume(s *settings.Settings) *cobra.Command {
 	return AddAPIFlags(s, cmd)
 }
 
-func describeSubscription(answer any) string {
+func describeSubscription(_ *operate.Table, answer any) string {
 	sub := answer.(client.Subscription)
 	switch {
 	case !sub.Paused:
@@ -92,25 +92,49 @@ func SubsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
 // HealthFlag makes `subs ls` print the same, whether it reads NATS or asks the admin API.
 const HealthFlag = "health"
 
-// A HealthRow is a line of `subs ls --health`.
+// A HealthRow is a line of `subs ls --health`, and of `subs ls` on a terminal.
 type HealthRow struct {
 	Name   string                    `json:"name"`
 	Kind   string                    `json:"kind"`
 	Health client.SubscriptionHealth `json:"health"`
+
+	// Only a terminal gets these. Without the admin API, types and processes are unknown.
+	Waiting          int `json:"-"` // unlike that of Health, without the retrying events
+	types, processes string
 }
 
-// PrintHealth prints `subs ls --health`.
+// PrintHealth prints the rows, with the console's columns on a terminal.
 func PrintHealth(w io.Writer, rows []HealthRow, label func(string) string, asJSON bool) error {
 	if asJSON {
 		return settings.PrintJSON(w, map[string][]HealthRow{"items": append([]HealthRow{}, rows...)})
 	}
-	t := operate.NewTable(w, "NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
+	t := operate.NewTable(w, "NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH", "FAILING", "EVENT TYPES", "PROCESSES")
 	t.Label = label
+	t.Piped("NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
+	t.Terminal(operate.Whole("NAME"), operate.Whole("HEALTH").As("STATE"), operate.Cut("EVENT TYPES", 16).Optional(2), operate.Whole("PROCESSES").Optional(3),
+		operate.Whole("WAITING"), operate.Whole("FAILING"), operate.Whole("OLDEST").Optional(1))
 	for _, r := range rows {
 		h := r.Health
-		t.Row(operate.Subscription(r.Name), r.Kind, h.Waiting, h.OldestAt, h.Retrying, h.Exhausted, operate.Health(&client.SubscriptionHealth{State: h.State, Level: h.Level}))
+		waiting := operate.DualText{Terminal: operate.Number(r.Waiting), Piped: fmt.Sprint(h.Waiting)}
+		t.Row(operate.Subscription(r.Name), r.Kind, waiting, h.OldestAt, h.Retrying, h.Exhausted, operate.Health(&h), operate.Failing(h.Exhausted, h.Retrying), r.types, r.processes)
 	}
 	return t.Flush()
+}
+
+// subscriptions lists the subscriptions for a command that can do without them. It returns nil after an error.
+func (c *adminCall) subscriptions() []client.Subscription {
+	list, _ := c.ListSubscriptions(client.WithOutbox(withoutLink(c.ctx), ""))
+	return list.Items
+}
+
+// ownerOf returns the subscription that handles a consumer's events, or nil.
+func ownerOf(subs []client.Subscription, consumer string) *client.Subscription {
+	for i := range subs {
+		if sub := &subs[i]; sub.Kind == mesh.KindOwner && sub.Exists && slices.Contains(sub.Consumers, consumer) {
+			return sub
+		}
+	}
+	return nil
 }
 
 func listHealth(c *adminCall) error {
@@ -121,7 +145,8 @@ func listHealth(c *adminCall) error {
 	var rows []HealthRow
 	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is too old to tell
 	for _, sub := range answer.Value.Items {
-		rows = append(rows, HealthRow{sub.Name, string(sub.Kind), *cmp.Or(sub.Health, unknown)})
+		rows = append(rows, HealthRow{Name: sub.Name, Kind: string(sub.Kind), Health: *cmp.Or(sub.Health, unknown),
+			Waiting: cmp.Or(sub.Counts, &client.Counts{Waiting: sub.Lag}).Waiting, types: strings.Join(sub.EventTypes, ", "), processes: fmt.Sprint(sub.Processes)})
 	}
 	endpoints, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookEndpointList, error) {
 		return c.ListWebhookEndpoints(withoutLink(ctx), client.ListWebhookEndpointsParams{})
@@ -132,21 +157,21 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued && !slices.ContainsFunc(answer.Value.Items, func(s client.Subscription) bool { return s.Name == e.Subscription && s.Exists }) {
-			rows = append(rows, HealthRow{e.Subscription, mesh.KindTap, *cmp.Or(e.Health, unknown)})
+			rows = append(rows, HealthRow{Name: e.Subscription, Kind: mesh.KindTap, Health: *cmp.Or(e.Health, unknown),
+				Waiting: cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting}).Waiting, types: typesCell(&e).Terminal})
 		}
 	}
 	return PrintHealth(c.out, rows, c.endpoints.Label, c.json)
 }
 
 func listSubscriptions(c *adminCall, _ []string) error {
-	if only, _ := c.cmd.Flags().GetBool(HealthFlag); only {
+	if only, _ := c.cmd.Flags().GetBool(HealthFlag); only || c.terminal() {
 		return listHealth(c)
 	}
 	return printOne(c, c.ListSubscriptions, func(t *operate.Table, a operate.Answer[client.SubscriptionList]) {
-		t.Header("NAME", "KIND", "HEALTH", "LAG", "ACK PENDING", "PARKED", "STATE", "FLOOR", "CONSUMERS")
-		t.Piped("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE", "HEALTH")
+		t.Header("NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "PARKED", "FLOOR", "STATE", "HEALTH")
 		for _, sub := range a.Value.Items {
-			t.Row(operate.Subscription(sub.Name), sub.Kind, operate.Health(sub.Health), sub.Lag, sub.AckPending, sub.Parked, WithHold(subscriptionState(sub), sub.HoldOnFailure), sub.Floor, strings.Join(sub.Consumers, ","))
+			t.Row(sub.Name, sub.Kind, strings.Join(sub.Consumers, ","), sub.Lag, sub.AckPending, sub.Parked, sub.Floor, WithHold(subscriptionState(sub), sub.HoldOnFailure), operate.Health(sub.Health))
 		}
 	})
 }
@@ -168,8 +193,8 @@ func showSubscription(c *adminCall, args []string) error {
 		t.Field("kind", sub.Kind)
 		t.Field("consumers", strings.Join(sub.Consumers, ", "))
 		t.Field("state", subscriptionState(sub))
-		t.Field("health", operate.Health(sub.Health))
-		for _, line := range operate.Conditions(sub.Health) {
+		t.Field("health", operate.HealthWithAge(sub.Health))
+		for _, line := range operate.Conditions(c.out, sub.Health) {
 			t.Field("condition", line)
 		}
 		if sub.HoldOnFailure {
@@ -203,7 +228,7 @@ func showSubscription(c *adminCall, args []string) error {
 		for _, p := range sub.PassedOver {
 			why := "no handler"
 			if p.NeedsRefill {
-				why = "has a handler now; jetmesh doctor prints the refill"
+				why = "has a handler now; jetmesh doctor prints the " + operate.Word(c.out, "command to resend them", "refill")
 			}
 			t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
 		}

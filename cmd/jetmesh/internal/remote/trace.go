@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,19 +17,21 @@ import (
 )
 
 func newTrace(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "trace ID", Short: "Show the tree and the timeline of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Show the timeline of an id: writes, messages, attempts, outcomes, webhook deliveries,
-notifications, operators' actions, and the saga that wrote an event. Attempts that failed the same
-way share a line. Planned retries come last.
+	cmd := &cobra.Command{Use: "trace ID", Short: "Show what became of an event, command, saga, key or aggregate", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Show what became of an event, command, saga, key or aggregate.
 
-On a terminal a tree comes first: each request in which the id occurs, its events, their handlers,
-and the events that those wrote, with the time that each step waited and took.
+A terminal gets the answer in a sentence, and a tree: each request in which the id occurs, its
+events, their handlers, and the events that those wrote, with the time that each step took.
+
+--timeline adds writes, attempts, outcomes, webhook deliveries, notifications and operators'
+actions. Attempts that failed the same way share a line. A pipe gets only the timeline.
 
 ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
 Webhook-Id of a batch. A published event is shown with each subscriber's status and its copies.`}
-	all := cmd.Flags().Bool("all", false, "show each attempt on its own line")
+	withTimeline := cmd.Flags().Bool("timeline", false, "on a terminal, show the timeline below the tree")
+	all := cmd.Flags().Bool("all", false, "show the timeline with each attempt on its own line")
 	onlyTree := cmd.Flags().Bool("tree", false, "show only the tree, also in a pipe or as JSON")
-	settings.CommandLineOnly(cmd, "all", "tree")
+	settings.CommandLineOnly(cmd, "timeline", "all", "tree")
 	withAPI(s, cmd, func(c *adminCall, args []string) error {
 		ids, err := resource{}.ids(cmd, args)
 		if err != nil {
@@ -46,44 +50,67 @@ Webhook-Id of a batch. A published event is shown with each subscriber's status 
 		if *onlyTree {
 			return explain(c.printTree(ids[0]))
 		}
-		showTree := func(bool) {}
 		if c.terminal() {
-			showTree = c.fetchTree(ids[0])
+			return explain(c.showTrace(ids[0], *withTimeline, *all))
 		}
-		var incomplete []string
-		var asked []client.OutboxAnswer
-		timeline := func(ctx context.Context) (client.Trace, error) {
-			trace, err := c.Trace(ctx, ids[0])
-			showTree(err == nil)
-			return trace, err
-		}
-		err = printOne(c, timeline,
-			func(t *operate.Table, a operate.Answer[client.Trace]) {
-				incomplete, asked = a.Value.Incomplete, a.Value.Asked
-				outboxes := outboxesOfRecords(&a.Value)
-				lines := traceLines(&a.Value)
-				if !*all {
-					lines = foldAttempts(lines)
-				}
-				lines = append(lines, nextAttempts(&a.Value, time.Now())...)
-				if c.terminal() {
-					showTimeline(t, lines, outboxes)
-					return
-				}
-				header := []string{"TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY"}
-				if len(asked) > 0 {
-					header = append(header, "OUTBOX")
-				}
-				t.Header(header...)
-				for _, l := range lines {
-					t.Row([]any{operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary, outboxes[l.record]}[:len(header)]...)
-				}
-			})
-		c.warnOfMissing("trace", incomplete)
-		c.warnOfUnanswered(asked)
+		var trace client.Trace
+		get := func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) }
+		err = printOne(c, get, func(t *operate.Table, a operate.Answer[client.Trace]) {
+			trace = a.Value
+			outboxes := outboxesOfRecords(&trace)
+			header := []string{"TIME", "WHAT", "OF", "SUBSCRIPTION", "STATUS", "SUMMARY"}
+			if len(trace.Asked) > 0 {
+				header = append(header, "OUTBOX")
+			}
+			t.Header(header...)
+			for _, l := range timelineOf(&trace, *all) {
+				t.Row([]any{operate.PreciseTime(l.at), l.kind, l.record, l.subscription, l.status, l.summary, outboxes[l.record]}[:len(header)]...)
+			}
+		})
+		c.warnOfMissing("trace", trace.Incomplete)
+		c.warnOfUnanswered(trace.Asked)
 		return explain(err)
 	})
 	return AddAPIFlags(s, cmd)
+}
+
+// showTrace prints the answer and the tree for a terminal. The timeline follows if it is wanted, or if there is no tree.
+func (c *adminCall) showTrace(id string, withTimeline, eachAttempt bool) error {
+	var tree client.TraceTree
+	var asking sync.WaitGroup
+	asking.Go(func() { tree = c.treeIfAny(id) })
+	answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, id) })
+	asking.Wait()
+	if err != nil {
+		return err
+	}
+	trace := &answer.Value
+	if len(tree.Nodes) > 0 {
+		verdict := findings{trace, &tree, recordsOf(trace), c.subscriptions}.verdictOn(id)
+		err = operate.PrintMarked(c.out, verdict.tone, verdict.sentence, "", 2)
+		fmt.Fprintln(c.out)
+		err = cmp.Or(err, operate.PrintTree(c.out, c.nameEndpoints(tree.Nodes), operate.Width(c.out)))
+		fmt.Fprintln(c.out)
+	}
+	c.warnOfMissing("tree", tree.Incomplete)
+	if withTimeline || eachAttempt || len(tree.Nodes) == 0 {
+		t := c.table()
+		showTimeline(t, timelineOf(trace, eachAttempt), outboxesOfRecords(trace))
+		err = cmp.Or(err, t.Flush())
+	} else {
+		c.printHint("--timeline adds each write, attempt and operator's action.")
+	}
+	c.warnOfMissing("trace", trace.Incomplete)
+	c.warnOfUnanswered(trace.Asked)
+	return err
+}
+
+func timelineOf(trace *client.Trace, eachAttempt bool) []traceLine {
+	lines := traceLines(trace)
+	if !eachAttempt {
+		lines = foldAttempts(lines)
+	}
+	return append(lines, nextAttempts(trace, time.Now())...)
 }
 
 // outboxesOfRecords returns the outbox of each event and saga in a trace of all outboxes.

@@ -30,31 +30,14 @@ func (c *adminCall) printTree(id string) error {
 	return err
 }
 
-// fetchTree asks for the tree of an id while the caller asks for the timeline. The caller must call the result once,
-// which waits for the tree and prints it if show is set.
-func (c *adminCall) fetchTree(id string) func(show bool) {
-	var tree client.TraceTree
-	done := make(chan error, 1)
-	go func(ctx context.Context) {
-		var err error
-		tree, err = c.TraceTree(withoutLink(ctx), id)
-		done <- err
-	}(c.ctx)
-	return func(show bool) {
-		err := <-done
-		// An admin server before 0.3 has no trees, and a saga without events has none either.
-		if e, ok := errors.AsType[*client.Error](err); !show || ok && e.Status == 404 {
-			return
-		}
-		if err == nil {
-			err = operate.PrintTree(c.out, c.nameEndpoints(tree.Nodes), operate.Width(c.out))
-		}
-		if err != nil {
-			tree.Incomplete = []string{"all steps: " + err.Error()}
-		}
-		c.warnOfMissing("tree", tree.Incomplete)
-		fmt.Fprintln(c.out)
+// treeIfAny returns the tree of an id. After an error, it returns an empty tree that says what is missing.
+func (c *adminCall) treeIfAny(id string) client.TraceTree {
+	tree, err := c.TraceTree(withoutLink(c.ctx), id)
+	// An admin server before 0.3 has no trees, and a saga without events has none either.
+	if e, ok := errors.AsType[*client.Error](err); err == nil || ok && e.Status == 404 {
+		return tree
 	}
+	return client.TraceTree{Incomplete: []string{"all steps: " + err.Error()}}
 }
 
 // warnOfMissing names the parts that a trace or its tree lacks.

@@ -3,7 +3,6 @@ package remote
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -21,7 +20,9 @@ var endpointResource = resource{noun: "endpoint", command: "webhooks", id: "ID"}
 
 func newWebhooks(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetWebhookEndpoint
-	describe := func(what string) func(any) string { return func(any) string { return what } }
+	describe := func(what string) func(*operate.Table, any) string {
+		return func(*operate.Table, any) string { return what }
+	}
 	actions := []action{
 		{name: "rm", short: "Remove endpoints, and drop their unsent events", describe: describe("was removed"),
 			do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
@@ -37,8 +38,8 @@ func newWebhooks(s *settings.Settings) *cobra.Command {
 				return c.DisableWebhookEndpoint(ctx, id, client.Action{Reason: a.reason}, client.DisableWebhookEndpointParams{IdempotencyKey: a.idempotencyKey(id), IfMatch: a.ifMatch})
 			}},
 	}
-	commands := []*cobra.Command{newShow(s, endpointResource, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s), newWebhooksRedeliver(s),
-		newWebhooksStats(s), newWebhooksReplay(s, false), newWebhooksReplay(s, true)}
+	commands := []*cobra.Command{newShow(s, endpointResource, "Show endpoints", get, showWebhook), newWebhooksUpdate(s), newWebhooksRotate(s), newWebhooksPing(s), newWebhooksDeliveries(s),
+		newWebhooksStats(s), newWebhooksResend(s), newWebhooksReplayExhausted(s)}
 	for _, a := range actions {
 		a.flags.hasIfMatch = true
 		commands = append(commands, newAction(s, endpointResource, a))
@@ -67,13 +68,42 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 	return withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		list := func(ctx context.Context) (client.WebhookEndpointList, error) { return c.ListWebhookEndpoints(ctx, p) }
 		return printOne(c, list, func(t *operate.Table, a operate.Answer[client.WebhookEndpointList]) {
-			t.Header("ID", "NAME", "ENABLED", "FAILING SINCE", "URL", "TYPES", "CONSUMERS", "PAUSED UNTIL")
+			t.Header("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE", "STATE", "WAITING", "FAILING")
 			t.Piped("ID", "NAME", "ENABLED", "URL", "CONSUMERS", "TYPES", "FAILING SINCE")
+			t.Terminal(operate.Whole("NAME"), idUnlessNamed(a.Value.Items, func(e client.WebhookEndpoint) string { return e.Name }), operate.Whole("STATE"),
+				operate.Cut("URL", 20).As("HOST"), operate.Cut("TYPES", 20).As("EVENT TYPES").Optional(1), operate.Whole("WAITING"), operate.Whole("FAILING"),
+				operate.Whole("FAILING SINCE").As("SINCE").Optional(2))
 			for _, e := range a.Value.Items {
-				t.Row(e.Id, e.Name, yesNo(e.Enabled), e.FailingSince, e.Url, operate.Clip(strings.Join(e.EventTypes, " "), 60), strings.Join(e.Consumers, " "), operate.Time(e.PausedUntil))
+				counts := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
+				name := operate.DualText{Terminal: cmp.Or(e.Name, e.Id), Piped: e.Name}
+				t.Row(e.Id, name, yesNo(e.Enabled), hostCell(&e), strings.Join(e.Consumers, " "), typesCell(&e), e.FailingSince, endpointState(&e),
+					operate.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying))
 			}
 		})
 	})
+}
+
+func hostCell(e *client.WebhookEndpoint) operate.DualText {
+	_, host, _ := strings.Cut(strings.TrimSuffix(e.Url, "/…"), "://")
+	return operate.DualText{Terminal: host, Piped: e.Url}
+}
+
+func typesCell(e *client.WebhookEndpoint) operate.DualText {
+	cell := operate.DualText{Terminal: strings.Join(e.EventTypes, ", "), Piped: operate.Clip(strings.Join(e.EventTypes, " "), 60)}
+	if len(e.EventTypes) == 0 && len(e.Consumers) > 0 {
+		cell.Terminal = "all from " + strings.Join(e.Consumers, ", ")
+	}
+	return cell
+}
+
+func endpointState(e *client.WebhookEndpoint) operate.DualText {
+	switch {
+	case e.Health != nil: // a server before 0.4 sends none
+		return operate.Health(e.Health)
+	case e.Enabled:
+		return operate.DualText{Terminal: "enabled"}
+	}
+	return operate.DualText{Terminal: "disabled"}
 }
 
 func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
@@ -99,7 +129,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	case e.Waiting > 0: // a server before 0.5 does not count them
 		t.Field("waiting", waiting+", before its filters")
 	}
-	t.Field("subscription", e.Subscription)
+	t.Field(t.Text(operate.DualText{Terminal: "name in logs", Piped: "subscription"}), e.Subscription)
 	if e.Configured {
 		t.Field("settings", "from a process's configuration")
 		return
@@ -127,7 +157,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 		unit  time.Duration
 	}{
 		{"success from", e.SuccessStatusMin, 0}, {"success to", e.SuccessStatusMax, 0}, {"request timeout", e.RequestTimeoutSeconds, time.Second},
-		{"concurrency", e.Concurrency, 0}, {"requests a second", e.RatePerSecond, 0}, {"retries", e.MaxRetries, 0}, {"disabled after", e.DisableAfterSeconds, time.Second},
+		{"concurrency", e.Concurrency, 0}, {"requests a second", e.RatePerSecond, 0}, {t.Text(operate.DualText{Terminal: "attempts", Piped: "retries"}), e.MaxRetries, 0}, {"disabled after", e.DisableAfterSeconds, time.Second},
 	} {
 		switch {
 		case setting.value == 0: // 0 means the default, which is not shown
@@ -172,47 +202,6 @@ func newWebhooksPing(s *settings.Settings) *cobra.Command {
 				err = operate.Failed("the ping was not delivered: "+operate.Printable(a.Error), operate.ExitFailed)
 			}
 			return err
-		})
-	})
-	flags.register(cmd)
-	return cmd
-}
-
-func newWebhooksRedeliver(s *settings.Settings) *cobra.Command {
-	var flags actionFlags
-	cmd := &cobra.Command{Use: "redeliver ID EVENT...", Short: "Send events to one endpoint again, whatever their earlier outcome",
-		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) < 2 {
-				return settings.NewUsageError(errors.New("give the endpoint's name or ID and at least one event id, or - for stdin"))
-			}
-			return nil
-		}}
-	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		endpoint, err := c.ids(endpointResource, args[:1])
-		if err != nil {
-			return err
-		}
-		ids, err := eventResource.ids(cmd, args[1:])
-		if err != nil {
-			return err
-		}
-		if err := flags.prepare(len(ids)); err != nil {
-			return err
-		}
-		return c.forEach(eventResource.noun, ids, flags.key, func(id string) error {
-			return c.inFoundOutbox(eventResource, findWrittenOrPublishedEvent, id, func() error {
-				answer, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookRedelivered, error) {
-					return c.RedeliverToWebhookEndpoint(ctx, endpoint[0], client.WebhookRedelivery{EventId: id, Reason: flags.reason}, client.RedeliverToWebhookEndpointParams{IdempotencyKey: flags.idempotencyKey(id)})
-				})
-				if err != nil {
-					return err
-				}
-				if c.json {
-					return c.printJSON(answer.Body)
-				}
-				_, err = fmt.Fprintf(c.out, "event %s is queued for the endpoint\n", operate.Printable(id))
-				return err
-			})
 		})
 	})
 	flags.register(cmd)

@@ -37,7 +37,7 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.StringVar(&in.Name, "name", "", "name of the endpoint")
 	flags.StringVar(&in.Url, "url", "", "URL that events are sent to")
 	flags.StringArrayVar(&in.EventTypes, "type", nil, "only events of this type, or of a prefix such as order.*; may be repeated")
-	flags.StringArrayVar(&f.topics, "topic", nil, "published event type that the endpoint gets, in place of --consumer and --type; may be repeated")
+	flags.StringArrayVar(&f.topics, "topic", nil, "published event type that the endpoint gets, in place of --subscriber and --type; may be repeated")
 	flags.StringArrayVar(&f.headers, "header", nil, "extra request header, NAME=VALUE; may be repeated")
 	flags.BoolVar(&f.signing, "signing", true, "sign the requests")
 	flags.StringVar(&f.scheme, "signature-scheme", "", "sha256, standard (Standard Webhooks) or both (default: both with a whsec_ secret, else sha256)")
@@ -49,10 +49,10 @@ func (f *endpointFlags) register(cmd *cobra.Command) {
 	flags.DurationVar(&f.requestTimeout, "request-timeout", 0, "request timeout, from connecting to the end of the response, 1s to 5m (default 15s)")
 	flags.IntVar(&in.Concurrency, "concurrency", 0, "concurrent requests (default 16)")
 	flags.IntVar(&in.RatePerSecond, "rate", 0, "requests per second (default: no limit)")
-	flags.IntVar(&in.MaxRetries, "max-retries", 0, "attempts in all: 3 means three attempts (default 300: about a day; 10 for an owner)")
+	flags.IntVar(&in.MaxRetries, "max-attempts", 0, "attempts, including the first (default 300: about a day; 10 with --owner)")
 	flags.DurationVar(&f.disableAfter, "disable-after", 0, "disable the endpoint after every request has failed for this long; negative: never (default 120h)")
 	settings.CommandLineOnly(cmd, "name", "url", "type", "topic", "header", "signing", "signature-scheme", "method", "content-type", "success-status-min", "success-status-max",
-		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-retries", "disable-after")
+		"retry-client-errors", "request-timeout", "concurrency", "rate", "max-attempts", "disable-after")
 	completeValues(cmd, "signature-scheme", "sha256", "standard", "both")
 	completeValues(cmd, "method", "POST", "PUT", "PATCH", "DELETE")
 	f.options.register(cmd)
@@ -75,7 +75,7 @@ func (f *endpointFlags) apply(cmd *cobra.Command, to *client.WebhookEndpointInpu
 		"success-status-min": func() { to.SuccessStatusMin = f.input.SuccessStatusMin }, "success-status-max": func() { to.SuccessStatusMax = f.input.SuccessStatusMax },
 		"retry-client-errors": func() { to.RetryClientErrors = &f.retryClientErrors },
 		"concurrency":         func() { to.Concurrency = f.input.Concurrency }, "rate": func() { to.RatePerSecond = f.input.RatePerSecond },
-		"max-retries": func() { to.MaxRetries = f.input.MaxRetries },
+		"max-attempts": func() { to.MaxRetries = f.input.MaxRetries },
 		"request-timeout": func() {
 			to.RequestTimeoutSeconds = int(f.requestTimeout / time.Second)
 			if f.requestTimeout%time.Second != 0 {
@@ -164,10 +164,10 @@ func checkTopicFlag(cmd *cobra.Command, e *client.WebhookEndpointInput) error {
 	switch {
 	case e.Owner != "":
 		return errors.New("--topic does not go with --owner: create the owner, then run `jetmesh topics subscribe " + e.Owner + " TYPE --from now`")
-	case cmd.Flags().Changed("type") || cmd.Flags().Changed("consumer"):
-		return errors.New("--topic replaces --consumer and --type: for written events too, add --consumer " + endpoints.TopicsConsumer + " and name every type with --type")
+	case cmd.Flags().Changed("type") || cmd.Flags().Changed("subscriber"):
+		return errors.New("--topic replaces --subscriber and --type: for written events too, add --subscriber " + endpoints.TopicsConsumer + " and name every type with --type")
 	case !slices.Contains(e.Consumers, endpoints.TopicsConsumer):
-		return errors.New("--topic needs an endpoint that was created with --topic, because its consumers are fixed: create another endpoint")
+		return errors.New("--topic needs an endpoint that was created with --topic, because its subscribers are fixed: create another endpoint")
 	}
 	return nil
 }
@@ -185,7 +185,7 @@ Requests are signed: give the receiver the secret that is printed. It is shown o
 
 With --topic the endpoint gets published events of those types, from every outbox.
 
-With --owner the endpoint is the handler of a consumer, for a service in any language. It also gets
+With --owner the endpoint is the handler of a subscriber, for a service in any language. It also gets
 the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422, and otherwise retried.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		f.input.Name = cmp.Or(f.input.Name, owner)
@@ -216,11 +216,11 @@ the events that are waiting. An event is handled on 2xx, exhausted on 410 or 422
 			})
 		})
 	})
-	cmd.Flags().StringArrayVar(&consumers, "consumer", nil, "consumer whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
-	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this consumer; --name is then optional")
+	cmd.Flags().StringArrayVar(&consumers, "subscriber", nil, "subscriber whose events the endpoint gets; may be repeated, and cannot be changed (default webhook)")
+	cmd.Flags().StringVar(&owner, "owner", "", "make it the handler of this subscriber, instead of a tap; --name is then optional")
 	cmd.Flags().StringVar(&tenant, "tenant", "", "only events whose header tenant has this value; cannot be changed")
 	cmd.Flags().BoolVar(&ordered, "ordered", false, "send the events of an aggregate one at a time; cannot be changed")
-	settings.CommandLineOnly(cmd, "consumer", "owner", "tenant", "ordered")
+	settings.CommandLineOnly(cmd, "subscriber", "owner", "tenant", "ordered")
 	settings.CheckEmpty(cmd, "owner", "tenant")
 	f.register(cmd)
 	secret.register(cmd)

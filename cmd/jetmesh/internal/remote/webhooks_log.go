@@ -2,9 +2,7 @@ package remote
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -13,7 +11,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
-	"jetmesh/internal/diagnose/subhealth"
 )
 
 func formatMillis(ms float32) string {
@@ -43,6 +40,8 @@ func newWebhooksDeliveries(s *settings.Settings) *cobra.Command {
 		}
 		return listing[client.WebhookAttempt]{
 			plural: "deliveries", header: header,
+			shown: []operate.Column{operate.Whole("EVENT"), operate.Cut("ENDPOINT", 10), operate.Whole("STATUS"), typeColumn, operate.Whole("ATTEMPT").Optional(2),
+				operate.Whole("TOOK").Optional(3), operate.Cut("ANSWER", 14).Optional(1), operate.Whole("AT").As("AGE")},
 			fetch: func(ctx context.Context, p paging) (any, error) {
 				q.Limit, q.Cursor = p.limit, p.cursor
 				if filtered || q.EndpointId == "" {
@@ -97,72 +96,4 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 	cmd.Use = "stats ID..."
 	cmd.Aliases = nil
 	return cmd
-}
-
-// hasMissed reports whether an endpoint's health says that it has missed events, as it does while a replay is owed.
-func (c *adminCall) hasMissed(ctx context.Context, endpoint string) bool {
-	e, err := c.GetWebhookEndpoint(ctx, endpoint)
-	if err != nil || e.Health == nil || e.Health.Conditions == nil {
-		return false
-	}
-	return slices.ContainsFunc(*e.Health.Conditions, func(c client.HealthCondition) bool { return c.State == subhealth.Missed })
-}
-
-// newWebhooksReplay returns `webhooks replay`, or `webhooks retry` if failedOnly is set.
-func newWebhooksReplay(s *settings.Settings, failedOnly bool) *cobra.Command {
-	var act actionFlags
-	var bulk bulkFlags
-	var since, until operate.TimeFlag
-	cmd := &cobra.Command{Use: "replay ID --since TIME", Short: "Resend all of an endpoint's events in a time range", Args: settings.CheckArgs(cobra.ExactArgs(1))}
-	when := "written"
-	if failedOnly {
-		cmd.Use = "retry ID --since TIME"
-		cmd.Short = "Resend an endpoint's exhausted events in a time range"
-		when = "exhausted"
-	}
-	withAPI(s, cmd, func(c *adminCall, args []string) error {
-		if since.Time.IsZero() {
-			return settings.NewUsageError(errors.New("give --since, such as 24h or 2026-01-31T08:00:00Z"))
-		}
-		ids, err := c.ids(endpointResource, args)
-		if err != nil {
-			return err
-		}
-		keyGiven := act.key != ""
-		if err := act.prepare(1); err != nil {
-			return err
-		}
-		r := client.WebhookReplay{From: since.Time, To: until.Time, FailedOnly: failedOnly, Reason: act.reason, PerSecond: bulk.perSecond}
-		times := "--since " + r.From.Format(time.RFC3339Nano) + " "
-		if !r.To.IsZero() {
-			times += "--until " + r.To.Format(time.RFC3339Nano) + " "
-		}
-		return c.runBatch(eventResource, verbReplay, batch{
-			repeatFlags: times,
-			startsEmpty: func(ctx context.Context) bool { return !failedOnly && c.hasMissed(ctx, ids[0]) },
-			preview: func(ctx context.Context) (client.BatchPreview, error) {
-				return c.PreviewReplayToWebhookEndpoint(ctx, ids[0], r)
-			},
-			start: func(ctx context.Context, key, preview string) (client.Job, error) {
-				r.Preview = preview
-				return c.ReplayToWebhookEndpoint(ctx, ids[0], r, client.ReplayToWebhookEndpointParams{IdempotencyKey: key})
-			},
-		}, bulk, act.key, keyGiven)
-	})
-	cmd.Flags().Var(&since, "since", "events "+when+" from this time on: 2026-01-31T08:00:00Z, or 90m ago")
-	cmd.Flags().Var(&until, "until", "end of the range (default: now)")
-	settings.CommandLineOnly(cmd, "since", "until")
-	act.register(cmd)
-	bulk.register(cmd, verbReplay)
-	if !failedOnly { // dead letters belong to the whole mesh
-		bulk.registerAllOutboxes(cmd)
-	}
-	return cmd
-}
-
-// hintAtMissingCopies says how many published events a webhook replay cannot send.
-func (c *adminCall) hintAtMissingCopies(n int) {
-	if n > 0 {
-		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
-	}
 }

@@ -26,6 +26,7 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 	list := withAPI(s, &cobra.Command{Use: "ls", Short: "List the event types", Args: settings.CheckArgs(cobra.NoArgs)}, func(c *adminCall, _ []string) error {
 		return printOne(c, c.ListWebhookEventTypes, func(t *operate.Table, a operate.Answer[client.WebhookEventTypeList]) {
 			t.Header("NAME", "SCHEMA", "DEPRECATED", "DESCRIPTION")
+			t.Terminal(operate.Whole("NAME"), operate.Whole("SCHEMA"), operate.Whole("DEPRECATED"), operate.Cut("DESCRIPTION", 20))
 			for _, e := range a.Value.Items {
 				schema := yesNo(e.Schema != nil)
 				if e.SchemaDerived {
@@ -43,7 +44,7 @@ func newWebhooksTypes(s *settings.Settings) *cobra.Command {
 		return operate.PrintJSON(c.out, answer.Body)
 	})
 	remove := newAction(s, eventTypeResource, action{name: "rm", short: "Remove event types from the catalogue; their events are still sent",
-		describe: func(any) string {
+		describe: func(*operate.Table, any) string {
 			return "was removed from the catalogue, but endpoints still receive its events: to stop that, use `jetmesh webhooks update --type`"
 		},
 		do: func(ctx context.Context, c *client.Client, name string, a *actionFlags) (any, error) {

@@ -52,7 +52,7 @@ func (a *AdminSettings) Register(flags *pflag.FlagSet) {
 	flags.StringVar(&a.userHeader, "admin-proxy-user-header", "", "header by which a trusted proxy names the user for the audit log, such as X-Forwarded-User (default: none)")
 	flags.StringSliceVar(&a.trustedProxies, "admin-trusted-proxies", nil, "networks of the proxies that may name the user, such as 10.0.0.0/8 (default: none)")
 	settings.RegisterBackupKey(flags, &a.backupKey)
-	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it succeeded (default 720h)")
+	flags.DurationVar(&a.commandRetention, "command-retention", 0, "how long a compensation command is kept after an operator skipped it or marked it handled (default 720h)")
 	a.Notify.register(flags)
 }
 

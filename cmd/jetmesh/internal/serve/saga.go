@@ -22,7 +22,7 @@ const DefaultOrphanAfter = time.Hour
 
 func (c *sagaSettings) register(flags *pflag.FlagSet) {
 	flags.DurationVar(&c.orphanAfter, "saga-orphan-after", DefaultOrphanAfter, "how long the role saga waits for a service to take a due saga; five passes later the saga is dead")
-	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were compensated (default 168h); negative: forever")
+	flags.DurationVar(&c.retention, "saga-retention", 0, "how long the role saga keeps sagas that committed or were undone (default 168h); negative: forever")
 }
 
 // runSaga runs the saga role. The role cannot compensate: it only marks abandoned sagas dead and reports them.

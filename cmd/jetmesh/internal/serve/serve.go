@@ -34,11 +34,11 @@ func Command(s *settings.Settings) *cobra.Command {
 		Short: "Run the relay and the other server roles until interrupted",
 		Long: `Run the relay and the other server roles until interrupted.
 
-The role relay sends events to NATS and settles their rows. The role commands submits the compensation commands that services
+The role relay sends events to NATS and stores their outcomes. The role commands submits the compensation commands that services
 wrote in their transactions, and wakes executors that missed a wake-up; services execute the commands. It connects as the
 handler user of nats.conf: set --commands-nats-url if --nats-url has the relay user.
 
-The role saga marks sagas dead that no service's saga.Relay finishes: only a service has the code to compensate
+The role saga marks sagas dead that no service's saga.Relay finishes: only a service has the code to undo
 its sagas. The role needs only Postgres.
 
 The role webhook delivers events by HTTP: to the endpoints in the --webhook settings, and to those that
@@ -125,14 +125,14 @@ Spans are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.`,
 	flags.DurationVar(&cfg.Grace, settings.OutboxFlagPrefix+"grace", 0, "how long the relay waits for NATS's ack before it sends an event again (default 10s)")
 	flags.IntVar(&cfg.BatchSize, settings.OutboxFlagPrefix+"batch-size", 0, "rows that the relay reads at once; if unset, more from a distant Postgres (default 1000)")
 	flags.IntVar(&cfg.MaxAttempts, settings.OutboxFlagPrefix+"max-attempts", 0, "how often NATS may reject an event, for example as too large, before the event fails (default 1)")
-	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per owner; above this limit its events wait in the table (default 100000)")
+	flags.IntVar(&cfg.MaxLag, "max-lag", 0, "unacked messages per subscriber; above this limit its events wait in the table (default 100000)")
 	flags.DurationVar(&cfg.ClaimTimeout, "claim-timeout", 0, "how long the relay waits for a handled event's outcome before it delivers the event again (default 10m)")
 	flags.DurationVar(&cfg.StreamRetention, "stream-retention", 0, "how long the stream keeps handled events for late taps (default 1h)")
-	flags.DurationVar(&cfg.Retention, "retention", 0, "how long settled events and their keys are kept (default 168h)")
+	flags.DurationVar(&cfg.Retention, "retention", 0, "how long handled or skipped events and their keys are kept (default 168h)")
 	flags.DurationVar(&cfg.TopicRetention, "topic-retention", 0, "how long published events are kept, unless their type has its own retention (default 168h)")
 	flags.DurationVar(&cfg.InboxRetention, "inbox-retention", 0, "how long inbox notes of transactional handlers are kept; must exceed --retention (default 720h)")
 	flags.StringVar(&profileFile, "cpu-profile", "", "file to write a CPU profile to, for go tool pprof")
-	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: send its waiting events and compensate its running sagas")
+	flags.BoolVar(&adoptCopy, "adopt-copy", false, "work on a copy of a database: send its waiting events and undo its running sagas")
 	settings.CommandLineOnly(cmd, "cpu-profile", "adopt-copy")
 	return cmd
 }

@@ -31,7 +31,7 @@ func (w *WebhookSettings) Register(flags *pflag.FlagSet) {
 	w.Config.Metrics = webhook.NewMetrics()
 	e := &w.Config.Endpoint
 	flags.BoolVar(&w.enabled, "webhook-enabled", false, "deliver the events of --webhook-consumer by HTTP with these settings; endpoints from jetmesh webhooks do not need them")
-	flags.StringVar(&w.Config.Consumer, "webhook-consumer", "webhook", "consumer whose events go to the configured endpoints")
+	flags.StringVar(&w.Config.Consumer, "webhook-consumer", "webhook", "subscriber whose events go to the configured endpoints")
 	flags.StringVar(&e.URL, "webhook-endpoint", "", "URL of the default endpoint (default: none)")
 	flags.StringVar(&w.secret, "webhook-secret", "", "signing secret; prefer JETMESH_WEBHOOK_SECRET, since other users can see command lines")
 	flags.BoolVar(&w.signing, "webhook-signing-enabled", true, "sign requests")

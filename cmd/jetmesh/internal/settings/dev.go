@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -62,7 +61,8 @@ func asTyped(cmd *cobra.Command, src sources) *typedCommand {
 }
 
 // UseDev fills the settings from the user's running `jetmesh dev` if a typed command lacks the server that it needs,
-// and says so on stderr. It takes all missing settings from one dev, and only if every explicit setting fits that dev.
+// and says so on stderr. Dev's NATS URL for programs counts as missing, because its user may not operate.
+// It takes all missing settings from one dev, and only if every explicit setting fits that dev.
 // Settings change at most once, so call it before you read the schema or the prefix.
 func (s *Settings) UseDev(need Need) {
 	typed := s.typed
@@ -90,6 +90,9 @@ func (s *Settings) UseDev(need Need) {
 			s.Origins[name] = devOrigin
 		}
 	}
+	if s.hasProgramURL(dev) {
+		delete(s.Origins, "nats-url")
+	}
 	fill("database-url", &s.DatabaseURL, dev.DatabaseURL)
 	fill("nats-url", &s.NATSURL, dev.OperatorURL)
 	fill(AdminURLFlag, &s.Admin.URL, dev.AdminURL)
@@ -104,32 +107,16 @@ func (s *Settings) lacks(need Need, dev Dev) bool {
 	case NeedPostgres:
 		return s.Origins["database-url"] == ""
 	case NeedNATS:
-		return s.Origins["nats-url"] == ""
+		return s.Origins["nats-url"] == "" || s.hasProgramURL(dev)
 	case NeedAdminAPI:
 		return s.Origins[AdminURLFlag] == "" && s.Admin.URL != dev.AdminURL && noAdminServerAt(s.typed.Context(), s.Admin.URL)
 	}
 	return s.lacks(NeedNATS, dev) && (s.Admin.URL == dev.AdminURL || s.lacks(NeedAdminAPI, dev))
 }
 
-// AdviceForProgramURL tells how to become dev's NATS user admin, if a command was typed after the lines that dev prints
-// for a program. Otherwise it returns "".
-func (s *Settings) AdviceForProgramURL() string {
-	if s.typed == nil || s.Origins["nats-url"] != VariableOf("nats-url") {
-		return ""
-	}
-	if dev, _ := s.typed.chooseDev(s.Environ, s.Admin.URL); s.NATSURL != dev.ProgramURL {
-		return ""
-	}
-	return "This terminal has your program's NATS user. To operate as admin, put JETMESH_NATS_URL= first:\n" +
-		"  JETMESH_NATS_URL= " + os.Args[0] + strings.TrimPrefix(s.typed.CommandPath(), s.typed.Root().Name()) + s.typed.ellipsis()
-}
-
-// ellipsis stands for the command's arguments and flags, which may hold secrets.
-func (c *typedCommand) ellipsis() string {
-	if c.Flags().NArg()+c.Flags().NFlag() == 0 {
-		return ""
-	}
-	return " …"
+// hasProgramURL reports whether the user has pasted the lines that dev prints for a program.
+func (s *Settings) hasProgramURL(dev Dev) bool {
+	return s.Origins["nats-url"] == VariableOf("nats-url") && s.NATSURL == dev.ProgramURL
 }
 
 // probeTimeout bounds noAdminServerAt.

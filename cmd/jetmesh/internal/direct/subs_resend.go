@@ -17,21 +17,21 @@ import (
 	"jetmesh/outbox"
 )
 
-func newSubsRefill(s *settings.Settings) *cobra.Command {
+func newSubsResend(s *settings.Settings) *cobra.Command {
 	opts := outbox.RefillOptions{CountIgnored: true}
 	var consumer, from, to, inbox string
 	var owner, dismiss bool
-	cmd := &cobra.Command{Use: "refill NAME --consumer C --from TIME [--to TIME]", Short: "Send a consumer's events to one subscription again, from the outbox", Args: settings.CheckArgs(cobra.ExactArgs(1)),
-		Long: `Send a consumer's events to one subscription again, from the outbox.
+	cmd := &cobra.Command{Use: "resend NAME --subscriber S --from TIME [--to TIME]", Short: "Send a subscriber's events again from the outbox, to a tap or to its handlers", Args: settings.CheckArgs(cobra.ExactArgs(1)),
+		Long: `Send a subscriber's events again from the outbox, to a tap or to its handlers.
 
-The events are those that were written before --to and sent at --from or later. Their rows do
-not change, and no other subscription gets them. Use it to fill a tap's gap (jetmesh subs show has
-the times), to give a new tap the past, or to give a tap the events that it passed over before it
-had their handler (jetmesh doctor prints the command). An ordered subscription gets them after
-newer events: its handler can tell them apart by Delivery.Sequence.
+NAME, as jetmesh subs ls shows it, gets the events that were written before --to and sent at --from
+or later. Their rows do not change, and nobody else gets them. Use it to fill a tap's gap (jetmesh
+subs show has the times), to give a new tap the past, or to give a tap the events that it passed over
+before it had their handler (jetmesh doctor prints the command). If NAME is ordered, it gets them
+after newer events: its handler can tell them apart by Delivery.Sequence.
 
-With --owner the consumer's owner gets the events that it has handled since --from, also those that
-were sent earlier. After a restored backup, jetmesh recover does this for transactional handlers.
+If NAME is no tap, give --owner. It then gets the events that it has handled since --from, also those
+that were sent earlier. After a restored backup, jetmesh recover does this for transactional handlers.
 
 A transactional handler ignores those that its inbox knows. If it handled them wrongly,
 --forget-notes deletes their notes, and it runs again: once for each time that you run the command.`,
@@ -45,7 +45,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				return err
 			}
 			if consumer == "" || since.IsZero() {
-				return settings.NewUsageError(errors.New("which events? Give --consumer and --from"))
+				return settings.NewUsageError(errors.New("which events? Give --subscriber and --from"))
 			}
 			if inbox != "" && !opts.ForgetNotes {
 				return settings.NewUsageError(errors.New("--inbox-url is for --forget-notes: give that too, or neither"))
@@ -64,7 +64,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 						return err
 					}
 					if n == 0 {
-						return fmt.Errorf("no refill of passed-over events of %s lies within these types and times: see `jetmesh doctor`", args[0])
+						return fmt.Errorf("no passed-over events of %s lie within these types and times: see `jetmesh doctor`", args[0])
 					}
 					fmt.Fprintf(cmd.OutOrStdout(), "dismissed: %s does not get the events that it passed over\n", args[0])
 					return nil
@@ -98,7 +98,7 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				case err != nil:
 					return err
 				case oldest.IsZero():
-					fmt.Fprintf(cmd.OutOrStdout(), "this outbox has no settled event of %s\n", consumer)
+					fmt.Fprintf(cmd.OutOrStdout(), "this outbox has no %s event of %s\n", operate.Word(cmd.OutOrStdout(), "handled or skipped", "settled"), consumer)
 				default:
 					fmt.Fprintf(cmd.OutOrStdout(), "this outbox has the events of %s from %s on\n", consumer, oldest.UTC().Format(time.RFC3339))
 				}
@@ -106,26 +106,26 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 			})
 		}}
 	flags := cmd.Flags()
-	flags.StringVar(&consumer, "consumer", "", "consumer whose events are sent again")
+	flags.StringVar(&consumer, "subscriber", "", "subscriber whose events are sent again")
 	flags.StringVar(&from, "from", "", "a time like 2026-01-31T08:00:00Z, or how long ago, like 30d")
 	flags.StringVar(&to, "to", "", "end of the range, in the same form (default now)")
 	flags.StringSliceVar(&opts.Types, "type", nil, "only events of these types")
 	flags.StringVar(&opts.AggregateType, "aggregate-type", "", "only events of this aggregate type")
 	flags.StringVar(&opts.AggregateID, "aggregate-id", "", "only events of this aggregate")
-	flags.BoolVar(&owner, "owner", false, "refill even the consumer's owner: its handler runs again for each event")
+	flags.BoolVar(&owner, "owner", false, "resend although NAME is no tap: its handler runs again for each event")
 	flags.BoolVar(&opts.ForgetNotes, "forget-notes", false, "transactional handlers run again, too")
 	flags.StringVar(&inbox, "inbox-url", "", "database of those handlers, URL[#SCHEMA] (default: --database-url)")
-	flags.BoolVar(&dismiss, "dismiss", false, "send nothing, and end doctor's advice to refill passed-over events")
-	settings.CommandLineOnly(cmd, "dismiss", "consumer", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
+	flags.BoolVar(&dismiss, "dismiss", false, "send nothing, and end doctor's advice to resend passed-over events")
+	settings.CommandLineOnly(cmd, "dismiss", "subscriber", "from", "to", "type", "aggregate-type", "aggregate-id", "owner", "forget-notes", "inbox-url")
 	settings.CheckEmpty(cmd, "type", "aggregate-type", "aggregate-id")
 	return cmd
 }
 
 func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.RefillOptions) {
-	fmt.Fprintf(w, "%d events sent to %s, %d were already there, %d no longer have a payload\n", done.Published, name, done.Duplicate, done.Missing)
+	_ = operate.Say(w, "%d events sent to %s, %d were already there, %d no longer have a payload", done.Published, name, done.Duplicate, done.Missing)
 	switch {
 	case done.Forgotten > 0:
-		fmt.Fprintf(w, "%d inbox notes deleted\n", done.Forgotten)
+		_ = operate.Say(w, "%d inbox notes deleted", done.Forgotten)
 	case opts.ForgetNotes && done.Published > 0:
 		fmt.Fprintln(w, "no inbox note was found: if the handlers use another database, name it with --inbox-url")
 	case done.Noted == 0 && done.Published > 0: // the handler's inbox may be in another database
@@ -135,16 +135,16 @@ func printRefilled(w io.Writer, name string, done outbox.Refilled, opts outbox.R
 
 func printRefillWarnings(w io.Writer, name, consumer string, done outbox.Refilled) {
 	if done.Purged > 0 {
-		fmt.Fprintf(w, "warning: %d published events were not sent, because their copies are past --retention;\n"+
+		_ = operate.Say(w, "warning: %d published events were not sent, because their copies are past --retention;\n"+
 			"  `jetmesh topics rebuild %s --from TIME` delivers them from the log. It repeats all later events too,\n"+
-			"  in spite of their inbox notes, so first undo the effects of those\n", done.Purged, consumer)
+			"  in spite of their inbox notes, so first undo the effects of those", done.Purged, consumer)
 	}
 	if done.Noted > 0 {
-		fmt.Fprintf(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it\n", done.Noted)
+		_ = operate.Say(w, "warning: %d events have an inbox note, so their handler does not run again;\n  add --forget-notes to run it", done.Noted)
 	}
 	if done.Recorded > 0 {
-		fmt.Fprintf(w, "warning: %d events have a failure record with their result, so their handler does not run again;\n"+
-			"  replay the exhausted ones with `jetmesh dead replay`\n", done.Recorded)
+		_ = operate.Say(w, "warning: %d events have a failure record with their result, so their handler does not run again;\n"+
+			"  replay the exhausted ones with `jetmesh dead replay`", done.Recorded)
 	}
 	if done.OutOfOrder {
 		fmt.Fprintf(w, "warning: %s is ordered, but gets these events after newer ones;\n  its handler can tell older from newer by Delivery.Sequence, or Position for a published event\n", name)

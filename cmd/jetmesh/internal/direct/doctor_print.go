@@ -1,0 +1,121 @@
+package direct
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/diagnose/doctor"
+)
+
+// printReport prints doctor's findings, and those that checkOthers returns for the other outboxes.
+func printReport(w io.Writer, r doctor.Report, checkOthers func() *othersReport, all bool) error {
+	if operate.Width(w) > 0 {
+		return showReport(w, r.Findings, checkOthers(), all)
+	}
+	if err := r.Write(w); err != nil {
+		return err
+	}
+	others := checkOthers()
+	if others == nil {
+		return nil
+	}
+	if _, err := fmt.Fprintf(w, "\n%s\n", operate.Printable(others.Text)); err != nil || len(others.Findings) == 0 {
+		return err
+	}
+	return reportOf(others.Findings).Write(w)
+}
+
+// A reportScreen prints for a terminal, and keeps the first error.
+type reportScreen struct {
+	w   io.Writer
+	err error
+}
+
+const findingIndent = len("warning  ")
+
+func (s *reportScreen) line(tone operate.Tone, mark, text string, indent int) {
+	s.err = cmp.Or(s.err, operate.PrintMarked(s.w, tone, mark, text, indent))
+}
+
+func (s *reportScreen) paragraph(text string) {
+	s.line(operate.Plain, "", "", 0)
+	s.line(operate.Plain, "", text, 0)
+}
+
+// showReport prints the verdict on all outboxes, as the console does, and then the problems. all adds the passed checks.
+func showReport(w io.Writer, own []doctor.Finding, others *othersReport, all bool) error {
+	s := reportScreen{w: w}
+	var theirs []doctor.Finding
+	if others != nil {
+		theirs = reportOf(others.Findings).Findings
+	}
+	tone, verdict := verdictOf(slices.Concat(own, theirs))
+	s.line(tone, verdict, "", 0)
+	s.problems(own)
+	if others != nil {
+		s.paragraph(others.Text)
+		s.problems(theirs)
+	}
+	passed := ofLevel(own, doctor.OK)
+	count := operate.Count(len(passed), "check", "checks")
+	if !all {
+		s.paragraph(count + " passed. --all lists them.")
+		return s.err
+	}
+	s.paragraph(count + " passed:")
+	t := operate.NewTable(w)
+	for _, f := range passed {
+		t.Row(f.Check, s.plain(strings.TrimPrefix(subjectOf(&f)+": "+f.Found, ": ")))
+	}
+	return cmp.Or(s.err, t.Flush())
+}
+
+func verdictOf(findings []doctor.Finding) (operate.Tone, string) {
+	errors, warnings := len(ofLevel(findings, doctor.Error)), len(ofLevel(findings, doctor.Warning))
+	switch {
+	case errors > 0 && warnings > 0:
+		return operate.Red, "Doctor found " + operate.Count(errors, "error", "errors") + " and " + operate.Count(warnings, "warning", "warnings") + "."
+	case errors > 0:
+		return operate.Red, "Doctor found " + operate.Count(errors, "error", "errors") + "."
+	case warnings > 0:
+		return operate.Amber, "Doctor found " + operate.Count(warnings, "warning", "warnings") + "."
+	}
+	return operate.Plain, "All checks passed."
+}
+
+func ofLevel(findings []doctor.Finding, level string) []doctor.Finding {
+	return slices.DeleteFunc(slices.Clone(findings), func(f doctor.Finding) bool { return f.Level != level })
+}
+
+// problems prints the errors and then the warnings, each with its remedies.
+func (s *reportScreen) problems(findings []doctor.Finding) {
+	margin := strings.Repeat(" ", findingIndent)
+	for _, f := range slices.Concat(ofLevel(findings, doctor.Error), ofLevel(findings, doctor.Warning)) {
+		tone := operate.Amber
+		if f.Level == doctor.Error {
+			tone = operate.Red
+		}
+		s.line(operate.Plain, "", "", 0)
+		s.line(tone, f.Level, margin[len(f.Level):]+strings.TrimSpace(f.Check+" "+subjectOf(&f)), findingIndent)
+		s.line(operate.Plain, "", margin+s.plain(f.Found), findingIndent)
+		for _, remedy := range f.Remedies() {
+			s.line(operate.Plain, "", margin+"-> "+s.plain(remedy), findingIndent+len("-> "))
+		}
+	}
+}
+
+// subjectOf returns "" for a webhook endpoint, whose finding begins with its name.
+func subjectOf(f *doctor.Finding) string {
+	if f.Facts[doctor.EndpointFact] != nil {
+		return ""
+	}
+	return f.Subject
+}
+
+func (s *reportScreen) plain(text string) string {
+	return operate.Reword(s.w, strings.Join(strings.Fields(text), " "))
+}
