@@ -48,8 +48,21 @@ func TestSweepingSettledDeadLettersClearsTheWarning(t *testing.T) {
 		return letters
 	}
 
-	fixed.Store(true)
 	op := outbox.Operator{DB: env.Pool, Mesh: m}
+	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
+		t.Fatal(err)
+	}
+	meshtest.Await(t, "a second dead letter of one event", func() bool {
+		letters, _, err := m.DeadLetters(t.Context(), mesh.DeadFilter{}, 10, "")
+		return err == nil && len(letters) == 3
+	})
+	env.AwaitStatus(ids[0], outbox.StatusFailed)
+	for url, want := range map[string]string{roles.URL(mesh.RoleAdmin): "2 events, the oldest for", roles.URL(mesh.RoleHandler): "3, the oldest for"} { // a handler may not read them
+		_, by := examine(t, doctor.Config{ConnectNATS: connect(url), Timeout: meshtest.Patience})
+		expect(t, by, "dead_letters", doctor.Warning, want)
+	}
+
+	fixed.Store(true)
 	if _, err := op.Replay(t.Context(), ids[0], outbox.Action{}); err != nil {
 		t.Fatal(err)
 	}

@@ -207,11 +207,17 @@ func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 		u.types("PGHOST=/nowhere PGDATABASE=other jetmesh migrate validate", exitOK, dev.notice())
 	})
 	run("after the lines for a program", func(u *user) {
+		u.writes("script", "#!/bin/sh\njetmesh \"$@\"\nexit\n")
 		pasted := dev.pasted() + "export JETMESH_SCHEMA=box JETMESH_PREFIX=shop; "
 		u.types(pasted+"jetmesh overview", exitOK, dev.notice())
-		u.types(pasted+"jetmesh doctor", exitOK, "shop-handler", "  JETMESH_NATS_URL= jetmesh doctor\r")
-		u.types(pasted+"JETMESH_NATS_URL= jetmesh doctor", exitOK, dev.notice(), "shop-admin")
-		u.types(pasted+"jetmesh token ls", exitFailure, "  JETMESH_NATS_URL= jetmesh token ls\r")
+		u.types(pasted+"jetmesh doctor --all", exitOK, dev.notice(), "shop-admin")
+		u.types(pasted+"JETMESH_NATS_URL= jetmesh doctor --all", exitOK, dev.notice(), "shop-admin")
+		if shown := u.types(pasted+"jetmesh subs ls", exitOK, dev.notice(), "order-booking"); strings.Contains(shown, "unknown") || strings.Contains(shown, "warning") {
+			u.t.Errorf("subs ls lacks facts:\n%s", shown)
+		}
+		u.types(pasted+"jetmesh token ls", exitOK, dev.notice())
+		u.types(pasted+`jetmesh token ls --nats-url "$JETMESH_NATS_URL"`, exitFailure, "needs the admin user")
+		u.types(pasted+"./script token ls", exitFailure, "needs the admin user")
 		u.types("set -a; . "+dev.data+"/depot.env; JETMESH_NATS_URL= jetmesh token ls", exitOK, dev.notice())
 	})
 	run("unless an admin server is at the default address", func(u *user) {

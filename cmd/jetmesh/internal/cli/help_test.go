@@ -6,14 +6,15 @@ import (
 	"strings"
 	"testing"
 
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
 func TestHelpListsEachCommandUnderAJobAndConnectionFlagsOnce(t *testing.T) {
 	t.Parallel()
 	_, help, _ := runCommand(t, "--help")
-	if !strings.Contains(help, "Start with jetmesh dev") {
-		t.Errorf("the help does not say where to start:\n%s", help)
+	if !strings.Contains(help, "JetStream.\n\nExamples:\n  jetmesh dev ") || strings.Count(help, "Exit codes") != 1 {
+		t.Errorf("want the examples first, and the exit codes once:\n%s", help)
 	}
 	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		if !cmd.IsAvailableCommand() {
@@ -24,7 +25,7 @@ func TestHelpListsEachCommandUnderAJobAndConnectionFlagsOnce(t *testing.T) {
 			t.Errorf("the help does not list %s once: add it to jobs", cmd.Name())
 		}
 		_, own, _ := runCommand(t, append(path, "--help")...)
-		if found := regexp.MustCompile(`(?m)\[=true\|false\]|^ +--(nats-url|admin-url) string`).FindString(own); found != "" {
+		if found := regexp.MustCompile(`(?m)Exit code|\[=true\|false\]|^ +--(nats-url|admin-url) string`).FindString(own); found != "" && cmd.HasParent() {
 			t.Errorf("the help of %s has %q", cmd.CommandPath(), found)
 		}
 	}
@@ -46,9 +47,61 @@ func TestExamplesAreValidCommandLines(t *testing.T) {
 			if err == nil {
 				err = cmd.ValidateArgs(cmd.Flags().Args())
 			}
-			if err != nil || cmd.CommandPath() != "jetmesh "+path {
+			if err != nil || path != "" && pathOf(cmd) != path {
 				t.Errorf("%s: runs %s: %v", line, cmd.CommandPath(), err)
 			}
+		}
+	}
+}
+
+func TestHelpHasNoRetiredWords(t *testing.T) {
+	t.Parallel()
+	retired := regexp.MustCompile(`(?i)\S*(consumer|subscription|durable|dispatch|succeeded|settle|parked|given up|redeliver|refill|-retries|retry count|compensat|rollback)\S*( \S+)?`)
+	// These are names in users' code, deployments and requests, and a term of NATS.
+	kept := regexp.MustCompile(`Subscription\.Name|--webhook-consumer|\{consumer\}|subscription\.un\w+|outbox\.(dispatch|compensation)-\S+|compensation\s+command|--allow-redelivery|` +
+		`--status string .*|succeeded or failed`)
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
+		if cmd.Hidden || strings.HasPrefix(pathOf(cmd), "bench") { // benchmarks measure the parts by their own names
+			continue
+		}
+		for _, found := range retired.FindAllString(kept.ReplaceAllString(help(cmd), ""), -1) {
+			t.Errorf("the help of %s says %q", cmd.CommandPath(), found)
+		}
+	}
+}
+
+func TestFormerNamesWorkButAreNotOffered(t *testing.T) {
+	t.Parallel()
+	for former, name := range operate.FormerCommands {
+		group, word, _ := strings.Cut(former, " ")
+		if _, help, _ := runCommand(t, group, word, "--help"); !strings.Contains(help, "\n  jetmesh "+former+" still works, and is now called jetmesh "+name) {
+			t.Errorf("jetmesh %s --help prints:\n%s", former, help)
+		}
+		_, help, _ := runCommand(t, group, "--help")
+		_, offered, _ := runCommand(t, "__complete", group, "")
+		if strings.Contains(help, "\n  "+word+" ") || strings.Contains("\n"+offered, "\n"+word+"\t") || !strings.Contains(offered, strings.Fields(name)[1]+"\t") {
+			t.Errorf("want %s in place of %s:\n%s%s", name, former, help, offered)
+		}
+	}
+	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
+		for former, name := range operate.FormerFlags {
+			if cmd.Flags().Lookup(name) != nil && (cmd.Flags().Lookup(former) == nil || settings.FlagsOf(cmd)[name] != nil) {
+				t.Errorf("%s: --%s must work, and --%s must be no setting", cmd.CommandPath(), former, name)
+			}
+		}
+	}
+	if _, offered, _ := runCommand(t, "__complete", "dead", "ls", "--"); strings.Contains(offered, "--consumer") || !strings.Contains(offered, "--subscriber\t") {
+		t.Errorf("dead ls offers:\n%s", offered)
+	}
+	for line, want := range map[string]string{
+		"events skip --consumer a --subscriber b 1":  "give ids or a filter",
+		"commands skip --consumer a --subscriber b":  "takes one value here",
+		"dead ls --subscription a --subscriber b":    "give only one",
+		"webhooks resend acme":                       "give --since",
+		"webhooks redeliver acme 0197c2f1 --dry-run": "not both",
+	} {
+		if code, _, errs := runCommand(t, append(strings.Fields(line), "--admin-url", nobody(t))...); code != exitUsage || !strings.Contains(errs, want) {
+			t.Errorf("jetmesh %s: exit code %d, %q; want 2 and %q", line, code, errs, want)
 		}
 	}
 }

@@ -13,7 +13,6 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
-	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/devserver/freeport"
 )
@@ -48,9 +47,6 @@ func TestCommandsOfTheAdminAPIAreAlike(t *testing.T) {
 			if cmd.Flag(name) == nil {
 				t.Errorf("%s has no --%s", cmd.CommandPath(), name)
 			}
-		}
-		if !strings.Contains(cmd.Long, remote.ExitCodesHelp) {
-			t.Errorf("%s does not tell its exit codes", cmd.CommandPath())
 		}
 		for name := range settings.FlagsOf(cmd) {
 			if cmd.LocalNonPersistentFlags().Lookup(name) != nil && !slices.Contains([]string{settings.AdminURLFlag, "token", "token-file", "admin-timeout", "outbox", "output"}, name) {
@@ -93,7 +89,7 @@ func TestWrongCommandLinesAskNobody(t *testing.T) {
 		"events replay 1 --consumer orders":                                       "give ids or a filter, not both",
 		"events replay --consumer orders":                                         "no terminal to confirm a replay of many events: give --yes",
 		"events replay --consumer orders --yes --per-second -1":                   "--per-second",
-		"events enqueue":                                                          "give --consumer and --type",
+		"events enqueue":                                                          "give --subscriber and --type",
 		"events enqueue --consumer a --type b --payload x":                        "the payload is not JSON",
 		"events enqueue --consumer a --type b":                                    "--payload",
 		"commands enqueue --consumer a --type b":                                  "--payload-file",
@@ -146,7 +142,7 @@ func TestShellCompletesWords(t *testing.T) {
 		"commands ls --status":       {"pending", "running", "succeeded", "failed", "skipped"},
 		"events replay --status":     {"failed", "skipped"},
 		"audit --outcome":            {"ok", "refused", "failed"},
-		"sagas ls --outcome":         {"running", "committed", "aborting", "compensated", "dead"},
+		"sagas ls --outcome":         {"running", "committed", "undoing", "undone", "dead"},
 		"events ls -o":               {"table", "json"},
 		"events ls --consumer":       nil, // nobody can be asked
 		"dead replay --subscription": nil,

@@ -44,6 +44,7 @@ func TestSagasAreOperated(t *testing.T) {
 	o.expect(exitOK, "step 1, reserve-stock, of saga place-order: DEAD", "", "trace "+id)
 
 	o.expect(exitOK, "saga "+id+" is aborting, 2 steps to undo", "", "sagas replay "+id+" --reason mended --if-match", shown[0].ETag)
+	o.expect(exitOK, id, "", "sagas ls --outcome undoing")
 	o.expect(operate.ExitConflict, "", "saga "+id, "sagas replay "+id+" --if-match", shown[0].ETag)
 	shop.Mend()
 	shop.Pass(t.Context())
@@ -128,6 +129,7 @@ func TestFlowsAreOperated(t *testing.T) {
 	o.expect(exitOK, "flow "+skipped+" is undoing", "may still wait", "sagas skip-undo "+skipped+" --reason by-hand")
 	shop.Mend()
 	o.expect(exitOK, "is undoing at stock.reserve", "", "sagas retry "+retried)
+	o.expect(exitOK, "flow "+waiting+" is running at payment.collect", "", "sagas replay "+waiting)
 	o.expect(exitOK, "is undoing at payment.collect", "", "sagas undo "+waiting+" --reason cancelled")
 	for _, id := range []string{retried, skipped, waiting} {
 		shop.Await(id, "undone")

@@ -27,17 +27,25 @@ import (
 // onScreen runs a command on a terminal of 100 columns, and returns its words joined by single spaces.
 func onScreen(t *testing.T, line string) string {
 	t.Helper()
+	_, shown := screenOf(t, line)
+	return strings.Join(strings.Fields(shown), " ")
+}
+
+// screenOf runs a command on a terminal of 100 columns.
+func screenOf(t *testing.T, line string) (code int, screen string) {
+	t.Helper()
 	ours, theirs := terminal(t)
 	if err := unix.IoctlSetWinsize(int(theirs.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 24, Col: 100}); err != nil {
 		t.Fatal(err)
 	}
+	ended := make(chan int, 1)
 	go func() {
 		defer theirs.Close()
-		runHere(t.Context(), t, strings.Fields(line), theirs, theirs)
+		ended <- runHere(t.Context(), t, strings.Fields(line), theirs, theirs)
 	}()
 	shown, _ := io.ReadAll(ours) // an error is the terminal's end
 	t.Logf("jetmesh %s\n%s", line, shown)
-	return strings.Join(strings.Fields(string(shown)), " ")
+	return <-ended, strings.ReplaceAll(string(shown), "\r", "")
 }
 
 func TestTraceFoldsIdenticalAttemptsAndShowsTheNextOne(t *testing.T) {
@@ -60,7 +68,10 @@ func TestTraceFoldsIdenticalAttemptsAndShowsTheNextOne(t *testing.T) {
 		t.Errorf("want folded attempts and one next attempt:\n%s", out)
 	}
 	o.expect(exitOK, "attempt 2 failed", "", "trace --all "+id)
-	if shown := onScreen(t, "trace "+id); !strings.Contains(shown, "attempts 1-4 failed") || !strings.Contains(shown, "mail: next attempt in ") {
+	if shown := onScreen(t, "trace "+id); !strings.HasPrefix(shown, "This request is retrying at mail: status 429 Request ") || strings.Contains(shown, "attempts 1-4") {
+		t.Error("want the answer and the tree, without the timeline")
+	}
+	if shown := onScreen(t, "trace --timeline "+id); !strings.Contains(shown, "attempts 1-4 failed") || !strings.Contains(shown, "mail: next attempt in ") {
 		t.Error("the terminal lacks the folded or the next attempt")
 	}
 }

@@ -84,7 +84,7 @@ func TestSubsCommands(t *testing.T) {
 
 	// Stock's first event is older than all that orders took since.
 	publish("stock")
-	o.Expect(exitUsage, "", "Give --consumers", "subs", "filter", "orders")
+	o.Expect(exitUsage, "", "Give --subscribers", "subs", "filter", "orders")
 	o.Expect(exitUsage, "", "consumer must be", "subs", "filter", "orders", "--consumers", "a.b")
 	o.Expect(exitOK, "subscription orders takes stock, orders; 0 handled messages", "", "subs", "filter", "orders", "--consumers", "stock,orders")
 	if s := o.State("orders"); strings.Join(s.Consumers, " ") != "orders stock" || s.Durable.Pending != 1 {
@@ -158,7 +158,7 @@ func TestSubsRefillFillsAGap(t *testing.T) {
 		t.Errorf("the list %q does not show the gap", list)
 	}
 	from, to := gap.Since.Format(time.RFC3339), gap.Until.Add(time.Second).Format(time.RFC3339)
-	o.Expect(exitUsage, "", "Give --consumer and --from", "subs", "refill", "hooks")
+	o.Expect(exitUsage, "", "Give --subscriber and --from", "subs", "refill", "hooks")
 	o.Expect(exitUsage, "", "RFC 3339", "subs", "refill", "hooks", "--consumer", "orders", "--from", "yesterday")
 	o.Expect(exitFailure, "", "takes the events of orders, not of stock", "subs", "refill", "hooks", "--consumer", "stock", "--from", from)
 	if out := o.Expect(exitFailure, "", "add --owner", "subs", "refill", "orders", "--consumer", "orders", "--from", from); out != "" {

@@ -44,7 +44,7 @@ func TestTracePrintsTheTreeWithin100Columns(t *testing.T) {
 	}
 	go func() {
 		defer theirs.Close()
-		runHere(t.Context(), t, []string{"trace", first.TraceID}, theirs, theirs)
+		runHere(t.Context(), t, []string{"trace", "--timeline", first.TraceID}, theirs, theirs)
 	}()
 	shown, _ := io.ReadAll(ours) // an error is the terminal's end
 	piped := o.expect(exitOK, "  └ handler billing", "The tree is incomplete", "trace --tree "+first.ID)

@@ -40,7 +40,7 @@ func TestWebhooks(t *testing.T) {
 	o.expect(exitUsage, "", "--header must be NAME=VALUE", "webhooks create --name n --url u --header s3cr3t")
 	o.expect(exitUsage, "", "no such file", "webhooks create --name n --url u --secret-file /nowhere")
 	o.expect(exitUsage, "", "url cannot be used", "webhooks create --name n --url ftp://example.com")
-	o.expect(exitUsage, "", "give the endpoint's name or ID", "webhooks redeliver x")
+	o.expect(exitUsage, "", "at least one event id", "webhooks redeliver x")
 	r.Knows(clitest.SecretIn(t, o.expect(exitOK, "was created", "", "webhooks create --name acme --url "+r.URL+"/s3cr3t-path --consumer orders --type order.*")))
 	list := answers[client.WebhookEndpointList](o, exitOK, "webhooks ls")[0].Items
 	if len(list) != 1 || !list[0].Enabled || !slices.Equal(list[0].Consumers, []string{"orders"}) || !slices.Equal(list[0].EventTypes, []string{"order.*"}) {

@@ -27,7 +27,8 @@ func newErase(s *settings.Settings) *cobra.Command {
 keys, types, times and statuses stay. The report names the places that jetmesh cannot reach.
 
 It needs the URLs of Postgres, as the schema's owner, and of NATS, as admin. It cannot be undone,
-and may be repeated. Exit code 5: work is unfinished, and nothing was erased. 6: partly erased.
+and may be repeated. It exits with 5 and erases nothing if work is unfinished, and with 6 if it has
+erased only a part.
 
 With --all-outboxes or --outbox NAME, the admin servers erase, each in a job. That needs no URLs
 but the admin server's, and a token with the permission outbox:aggregate:erase.`,

@@ -33,9 +33,9 @@ func ReportOn(w io.Writer, job client.Job) JobReport {
 // ReportOn words a job for the table's output.
 func (t *Table) ReportOn(job client.Job) JobReport { return ReportOn(t.w, job) }
 
-// Tone is red if records are left that the job was meant to mend.
+// Tone is red if the job has ended, and records that it replayed are failing again.
 func (r JobReport) Tone() Tone {
-	if r.FailedAgain > 0 {
+	if r.State == client.JobStateSucceeded && r.FailedAgain > 0 {
 		return Red
 	}
 	return Plain

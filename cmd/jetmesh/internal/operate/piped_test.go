@@ -12,6 +12,7 @@ func TestColumnsHaveAnotherOrderOnATerminal(t *testing.T) {
 		table := &Table{w: &out, width: width}
 		table.Header("ID", "STATUS", "TYPE")
 		table.Piped("ID", "TYPE", "STATUS")
+		table.Terminal(Whole("ID"), Whole("STATUS"), Whole("TYPE"))
 		table.Row(1, "failed", "mail")
 		if err := table.Flush(); err != nil || out.String() != want {
 			t.Errorf("width %d: got %q, %v; want %q", width, out.String(), err, want)

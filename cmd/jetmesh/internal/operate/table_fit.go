@@ -76,7 +76,7 @@ func currentWidth(c *filledColumn) int { return c.width }
 // fitted returns the rows with one line for each.
 func (t *Table) fitted() string {
 	columns := t.fill()
-	var common []string
+	var common layout
 	if len(t.rows) > 1 && columns.width(currentWidth) > t.width {
 		columns, common = columns.withoutCommon()
 	}
@@ -90,10 +90,23 @@ func (t *Table) fitted() string {
 		}
 		b.WriteString(strings.TrimRight(line, " ") + "\n")
 	}
-	if len(common) > 0 {
-		b.WriteString(Wrap("In every row: "+strings.Join(common, "; "), 2, t.width) + "\n")
+	return b.String() + t.describeCommon(common)
+}
+
+// describeCommon returns the line for the columns that are the same in every row, or "".
+func (t *Table) describeCommon(common layout) string {
+	if len(common) == 0 {
+		return ""
 	}
-	return b.String()
+	var parts []string
+	for _, c := range common {
+		parts = append(parts, strings.ToLower(c.cells[0].text)+" "+c.cells[1].text)
+	}
+	text := Wrap("In every row: "+strings.Join(parts, "; "), 2, t.width)
+	for _, c := range common {
+		text = strings.Replace(text, c.cells[1].text, paint(t.w, c.cells[1].tone, c.cells[1].text), 1)
+	}
+	return text + "\n"
 }
 
 func (t *Table) fill() (columns layout) {
@@ -116,14 +129,14 @@ func (t *Table) fill() (columns layout) {
 	return columns
 }
 
-// withoutCommon returns the columns that tell rows apart, and describes the others.
-func (l layout) withoutCommon() (rest layout, common []string) {
+// withoutCommon returns the columns that tell rows apart, and the others unless they are empty.
+func (l layout) withoutCommon() (rest, common layout) {
 	for i, c := range l {
 		switch {
 		case i == 0 || c.least == 0 || !c.same():
 			rest = append(rest, c)
 		case !c.empty():
-			common = append(common, strings.ToLower(c.cells[0].text)+" "+c.cells[1].text)
+			common = append(common, c)
 		}
 	}
 	return rest, common

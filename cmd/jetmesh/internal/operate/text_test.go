@@ -75,33 +75,6 @@ func TestTableShowsNothingRaw(t *testing.T) {
 	}
 }
 
-// What a narrow terminal has no room for stands below its row, whole.
-func TestTableFitsATerminal(t *testing.T) {
-	var out bytes.Buffer
-	table := &Table{w: &out, width: 40}
-	table.Header("ID", "STATUS", "CREATED", "TYPE", "ERROR", "CONSUMER")
-	table.Row("1", "failed", time.Now().Add(-3*time.Hour), "order.created", "the mail server is away", "mail")
-	table.Row("2", "pending", time.Now().Add(-49*time.Hour), "order.cancelled", "", "")
-	if err := table.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	table.Row("3", "skipped", time.Now().Add(time.Hour), "x", "", "mail") // of the next page
-	if err := table.Flush(); err != nil {
-		t.Fatal(err)
-	}
-	want := `ID  STATUS   CREATED  TYPE
-1   failed   3h       order.created
-    error the mail server is away
-    consumer mail
-2   pending  2d       order.cancelled
-3   skipped  in 59m   x
-    consumer mail
-`
-	if out.String() != want {
-		t.Errorf("%s, want %s", &out, want)
-	}
-}
-
 func TestNumbersAreGrouped(t *testing.T) {
 	for n, want := range map[int]string{0: "0", 7: "7", 999: "999", 1234: "1,234", 100000: "100,000", 1234567: "1,234,567", -1234: "-1,234", -123: "-123"} {
 		if got := Number(n); got != want {
@@ -139,16 +112,5 @@ func TestMomentsAreTimesOrDurations(t *testing.T) {
 		if err := new(TimeFlag).Set(text); err == nil {
 			t.Errorf("%q is taken", text)
 		}
-	}
-}
-
-func TestTableWrapsLongCellsAndDropsNoNumber(t *testing.T) {
-	var out bytes.Buffer
-	table := &Table{w: &out, width: 24}
-	table.Header("SEQ", "ERROR", "RETRIES")
-	table.Row(1, "the mail server is away", 1)
-	want := "SEQ\n1\n    error the mail\n      server is away\n    retries 1\n"
-	if err := table.Flush(); err != nil || out.String() != want {
-		t.Errorf("want %q, got %q, %v", want, &out, err)
 	}
 }

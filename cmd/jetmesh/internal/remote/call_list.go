@@ -92,9 +92,11 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		switch {
 		case next == "":
 			return nil
+		case !p.all && c.terminal(): // a cursor may fill several lines
+			c.printHint("%s shown. For more, raise --limit, or use --all.", operate.Count(rows, "record", "records"))
+			return nil
 		case !p.all:
-			hint := fmt.Sprintf("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
-			c.printHint("%s", operate.Wrap(hint, 2, operate.Width(c.errs)))
+			c.printHint("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
 			return nil
 		case next == p.cursor:
 			return operate.Failed("the server's list of "+l.plural+" does not advance", operate.ExitFailed)

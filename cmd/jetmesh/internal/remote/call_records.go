@@ -214,11 +214,19 @@ var (
 	subscriberColumn = operate.Cut("CONSUMER", 10)
 	outboxColumn     = operate.Cut("OUTBOX", 8).Optional(2)
 	ageColumn        = operate.Whole("CREATED").As("AGE")
-
-	// recordColumns are those of events and commands.
-	recordColumns = []operate.Column{idColumn, statusColumn, typeColumn, aggregateColumn, subscriberColumn, outboxColumn,
-		operate.Cut("RETRIES", 20).As("ATTEMPTS").Optional(3), operate.Whole("NEXT RETRY").Optional(4), operate.Cut("ERROR", 14).Optional(1), ageColumn}
 )
+
+// recordColumns returns the columns of events and commands. In a list of failures, the error matters more than the aggregate.
+func recordColumns(onlyFailures bool) []operate.Column {
+	aggregate, failure := aggregateColumn, operate.Cut("ERROR", 14)
+	if onlyFailures {
+		aggregate = aggregate.Optional(1)
+	} else {
+		failure = failure.Optional(1)
+	}
+	return []operate.Column{idColumn, statusColumn, typeColumn, aggregate, subscriberColumn, outboxColumn,
+		operate.Whole("RETRIES").As("ATTEMPTS").Optional(3), operate.Whole("NEXT RETRY").Optional(4), failure, ageColumn}
+}
 
 // countOfLimit joins a count and its limit with sep. It omits the limit if replays have pushed the count beyond it.
 func countOfLimit(count int, sep string, limit int) string {

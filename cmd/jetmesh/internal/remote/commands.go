@@ -44,7 +44,7 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
-			shown:  recordColumns,
+			shown:  recordColumns(f.status == "failed"),
 			row: func(e client.Command) []any {
 				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},

@@ -123,8 +123,8 @@ A pipe, -o json and --export have all of them.`}
 			},
 			header: []string{"SEQ", "SUBSCRIPTION", "DIED", "TYPE", "AGGREGATE", "ERROR", "RETRIES", "CONSUMER", "EVENT", "OUTBOX"},
 			piped:  []string{"SEQ", "SUBSCRIPTION", "EVENT", "CONSUMER", "TYPE", "AGGREGATE", "RETRIES", "ERROR", "DIED"},
-			shown: []operate.Column{operate.Whole("SEQ"), typeColumn, aggregateColumn, operate.Cut("SUBSCRIPTION", 14), outboxColumn, operate.Cut("ERROR", 30),
-				operate.Cut("RETRIES", 20).As("ATTEMPTS").Optional(1), operate.Whole("DIED").As("AGE")},
+			shown: []operate.Column{operate.Whole("SEQ"), operate.Cut("TYPE", 20), aggregateColumn, operate.Cut("SUBSCRIPTION", 14), outboxColumn, operate.Cut("ERROR", 30),
+				operate.Whole("RETRIES").As("ATTEMPTS").Optional(1), operate.Whole("DIED").As("AGE")},
 			row: func(d client.DeadLetter) []any {
 				return []any{d.Seq, operate.Subscription(d.Subscription), d.DiedAt, d.EventType, aggregateCell(d.AggregateType, d.AggregateId), errorCell(d.ErrorCode, d.ErrorMessage), d.RetryCount, d.Consumer, d.EventId, d.Outbox}
 			},

@@ -57,7 +57,7 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 			},
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
-			shown:  recordColumns,
+			shown:  recordColumns(f.status == "failed" || f.errorFilter.isSet() || f.isExhausted() != nil),
 			row: func(e client.Event) []any {
 				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
@@ -74,7 +74,7 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 }
 
 // summaryColumns are those of the summaries of events and commands.
-var summaryColumns = []operate.Column{subscriberColumn, typeColumn, operate.Cut("AGGREGATE TYPE", 14).Optional(3), statusColumn, operate.Whole("TOTAL"),
+var summaryColumns = []operate.Column{subscriberColumn, operate.Cut("TYPE", 26), operate.Cut("AGGREGATE TYPE", 14).Optional(3), statusColumn, operate.Whole("TOTAL"),
 	operate.Whole("RETRYABLE"), operate.Whole("EXHAUSTED"), operate.Whole("POSTPONED").Optional(4), operate.Whole("SINCE").Optional(1),
 	operate.Whole("LAST UPDATED").As("LAST").Optional(2), operate.Whole("NEXT RETRY").Optional(5)}
 

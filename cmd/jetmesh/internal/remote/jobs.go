@@ -61,7 +61,7 @@ func newJobsList(s *settings.Settings) *cobra.Command {
 			},
 			header: []string{"ID", "STATE", "CREATED", "KIND", "REPLAYED", "REFUSED", "TOTAL", "DONE", "BY", "FINISHED", "OUTBOX", "FILTER", "REASON"},
 			piped:  []string{"ID", "KIND", "STATE", "DONE", "TOTAL", "REPLAYED", "REFUSED", "BY", "CREATED", "FINISHED"},
-			shown: []operate.Column{idColumn, operate.Cut("STATE", 20), operate.Cut("KIND", 20), operate.Whole("DONE"), operate.Cut("REFUSED", 20).Optional(3),
+			shown: []operate.Column{idColumn, operate.Cut("STATE", 20), operate.Cut("KIND", 20), operate.Whole("DONE"), operate.Whole("REFUSED").Optional(3),
 				operate.Cut("FILTER", 14).Optional(1), operate.Cut("BY", 8).Optional(2), outboxColumn.Optional(4), operate.Cut("REASON", 14).Optional(5), ageColumn},
 			row: func(j client.Job) []any {
 				r := c.report(j)

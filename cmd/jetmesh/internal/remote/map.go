@@ -55,8 +55,8 @@ and handler. NAME is a service, event type or subscriber.`,
 
 func showServices(t *operate.Table, services []client.MapService) {
 	t.Header("SERVICE", "TYPES OUT", "OUT/MIN", "TYPES IN", "IN/MIN", "FAILING", "FLAGS", "SENDS TO")
-	t.Terminal(operate.Whole("SERVICE"), operate.Whole("TYPES OUT"), operate.Whole("OUT/MIN"), operate.Whole("TYPES IN"), operate.Whole("IN/MIN"), operate.Whole("FAILING"),
-		operate.Cut("FLAGS", 11).Optional(1), operate.Cut("SENDS TO", 10).Optional(2))
+	t.Terminal(operate.Whole("SERVICE"), operate.Whole("TYPES OUT").Optional(3), operate.Whole("OUT/MIN"), operate.Whole("TYPES IN").Optional(4), operate.Whole("IN/MIN"), operate.Whole("FAILING"),
+		operate.Cut("FLAGS", 20).Optional(1), operate.Cut("SENDS TO", 16).Optional(2))
 	for _, s := range services {
 		var flags []string
 		if s.Unhandled > 0 {

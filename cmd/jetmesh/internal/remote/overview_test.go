@@ -29,7 +29,7 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 }
 
 func TestRetriesBeyondTheLimitAreShownWithoutIt(t *testing.T) {
-	if within, beyond := retriesCell(10, 10), retriesCell(11, 10); within != "10/10" || beyond != "11" {
+	if within, beyond := attemptsCell("failed", 10, 10).Piped, attemptsCell("failed", 11, 10).Piped; within != "10/10" || beyond != "11" {
 		t.Errorf("want 10/10 and 11, got %q and %q", within, beyond)
 	}
 }

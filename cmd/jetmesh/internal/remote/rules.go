@@ -78,8 +78,8 @@ func newRulesList(s *settings.Settings) *cobra.Command {
 	})
 }
 
-// idUnlessNamed returns the column of ids for records that commands also take by name. The ids are shown only if there
-// is room to spare, or if two records share a name.
+// idUnlessNamed returns the column of ids for records that commands also take by name. It is no column unless two
+// records share a name.
 func idUnlessNamed[Row any](rows []Row, nameOf func(Row) string) operate.Column {
 	seen := map[string]bool{}
 	for _, row := range rows {
@@ -88,7 +88,7 @@ func idUnlessNamed[Row any](rows []Row, nameOf func(Row) string) operate.Column 
 		}
 		seen[nameOf(row)] = true
 	}
-	return idColumn.Optional(9)
+	return operate.Column{}
 }
 
 func showRule(t *operate.Table, a operate.Answer[client.NotificationRule]) {

@@ -166,7 +166,11 @@ func showDeadLetter(t *operate.Table, a operate.Answer[client.DeadLetter]) {
 	t.Field("event", d.EventId)
 	t.Field("outbox", d.Outbox)
 	t.Field("subscription", operate.Subscription(d.Subscription))
-	t.Field(t.Text(operate.DualText{Terminal: "written for", Piped: "consumer"}), d.Consumer)
+	consumer := operate.DualText{Piped: d.Consumer}
+	if d.Consumer != d.Subscription {
+		consumer.Terminal = d.Consumer
+	}
+	t.Field(t.Text(operate.DualText{Terminal: "written for", Piped: "consumer"}), consumer)
 	t.Field("type", d.EventType)
 	t.Field("aggregate", aggregateName(d.AggregateType, d.AggregateId))
 	t.Field("key", d.IdempotencyKey)

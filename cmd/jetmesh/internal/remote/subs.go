@@ -103,7 +103,7 @@ type HealthRow struct {
 	types, processes string
 }
 
-// PrintHealth prints the rows, with the console's columns on a terminal.
+// PrintHealth prints the rows. A terminal gets the console's columns, and those in trouble first.
 func PrintHealth(w io.Writer, rows []HealthRow, label func(string) string, asJSON bool) error {
 	if asJSON {
 		return settings.PrintJSON(w, map[string][]HealthRow{"items": append([]HealthRow{}, rows...)})
@@ -113,6 +113,11 @@ func PrintHealth(w io.Writer, rows []HealthRow, label func(string) string, asJSO
 	t.Piped("NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
 	t.Terminal(operate.Whole("NAME"), operate.Whole("HEALTH").As("STATE"), operate.Cut("EVENT TYPES", 16).Optional(2), operate.Whole("PROCESSES").Optional(3),
 		operate.Whole("WAITING"), operate.Whole("FAILING"), operate.Whole("OLDEST").Optional(1))
+	if operate.Width(w) > 0 {
+		slices.SortStableFunc(rows, func(a, b HealthRow) int {
+			return cmp.Compare(operate.Health(&b.Health).Tone, operate.Health(&a.Health).Tone)
+		})
+	}
 	for _, r := range rows {
 		h := r.Health
 		waiting := operate.DualText{Terminal: operate.Number(r.Waiting), Piped: fmt.Sprint(h.Waiting)}

@@ -135,7 +135,7 @@ func TestChangeAConsumerIsGivenUp(t *testing.T) {
 	c.Schedule("telex")
 	c.Schedule("mail")
 
-	c.Jetmesh(operate.ExitNotFound, "no event for consumer", "subs", "give-up", "fox")
+	c.Jetmesh(operate.ExitNotFound, "no event for subscriber", "subs", "give-up", "fox")
 	c.Jetmesh(exitOK, "LAST WRITTEN order.created 2 2 2", "subs", "give-up", "fax", "--dry-run")
 	c.Jetmesh(exitOK, "order.created 2 0 2", "subs", "give-up", "fax", "--before", "1d", "--yes")
 	c.Jetmesh(exitOK, "2 events skipped, 0 of them only in Postgres", "subs", "give-up", "fax", "--type", "order.created", "--yes")

@@ -1,0 +1,88 @@
+//go:build full
+
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// adminAnswering stands in for an admin server of another release.
+func adminAnswering(t *testing.T, answer func(r *http.Request) (status int, body string)) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		status, body := answer(r)
+		w.Header().Set("Content-Type", "application/json")
+		if status != http.StatusOK {
+			w.Header().Set("Content-Type", "application/problem+json")
+		}
+		w.WriteHeader(status)
+		_, _ = io.WriteString(w, body)
+	}))
+	t.Cleanup(server.Close)
+	setVariable(t, "JETMESH_ADMIN_URL", server.URL)
+}
+
+func TestOnlyATerminalAsksForTheLatestDeadLetters(t *testing.T) {
+	t.Parallel()
+	adminAnswering(t, func(r *http.Request) (int, string) {
+		switch query := r.URL.Query(); {
+		case !query.Has("latest"):
+			return http.StatusOK, `{"items": [{"seq": 222}, {"seq": 111}]}`
+		case query.Get("eventType") == "old": // as before 0.6
+			return http.StatusUnprocessableEntity, `{"status": 422, "code": "invalid_request", "detail": "unknown parameter"}`
+		}
+		return http.StatusOK, `{"items": [{"seq": 222}]}`
+	})
+	for line, wantEarlier := range map[string]bool{"dead ls": false, "dead ls --history": true, "dead ls -o json": true, "dead ls --type old": true} {
+		if code, shown := screenOf(t, line); code != exitOK || !strings.Contains(shown, "222") || strings.Contains(shown, "111") != wantEarlier {
+			t.Errorf("jetmesh %s: exit code %d; want the earlier letter: %t", line, code, wantEarlier)
+		}
+	}
+	if _, out, _ := runCommand(t, "dead", "ls"); !strings.Contains(out, "111") {
+		t.Errorf("a pipe lacks the earlier letter:\n%s", out)
+	}
+}
+
+func TestAlreadyHandledEventsAreNoRefusalsOnATerminal(t *testing.T) {
+	t.Parallel()
+	adminAnswering(t, func(*http.Request) (int, string) {
+		return http.StatusOK, `{"id": "j", "kind": "replay-events", "state": "succeeded", "finishedAt": "2026-01-31T08:00:00Z", "total": 3, "done": 3, "replayed": 2,
+			"refusedCount": 1, "alreadyHandled": 1, "refused": [{"id": "e", "code": "illegal_transition", "status": "dispatched", "detail": "it is dispatched"}]}`
+	})
+	code, shown := screenOf(t, "jobs wait j")
+	if code != operate.ExitPartial || !strings.Contains(shown, "0 refused; 1 event was already handled and needed no replay") || strings.Contains(shown, "illegal_transition") {
+		t.Errorf("exit code %d, want 6 and no refusal", code)
+	}
+	if code, out, _ := runCommand(t, "jobs", "wait", "j"); code != operate.ExitPartial || !strings.Contains(out, "2 replayed, 1 refused\n") || !strings.Contains(out, "illegal_transition") {
+		t.Errorf("a pipe gets exit code %d and:\n%s", code, out)
+	}
+}
+
+func TestDeadLettersTakeEitherNameOfASubscriber(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	refuse := func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("refused")) }
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), refuse)
+	sub.Name = "shop"
+	o.Handle(sub)
+	id := o.Write(meshtest.Event("mail"))[0].Row.ID
+	o.await(id, "dead ls --subscriber shop")
+	o.await(id, "dead ls --subscriber mail")
+	for flags, want := range map[string]int{"--subscriber mail": 1, "--subscriber fax": 0, "--consumer mail": 1, "--consumer shop": 0, "--subscription mail": 0} {
+		if got := answers[client.BatchPreview](o, exitOK, "dead replay --dry-run "+flags)[0].Count; got != want {
+			t.Errorf("dead replay %s counts %d, want %d", flags, got, want)
+		}
+	}
+}
