@@ -34,7 +34,8 @@ type listing[Row any] struct {
 	plural string                                           // the records' name in messages, such as "events"
 	fetch  func(ctx context.Context, p paging) (any, error) // requests one page; its result is ignored, because rows are decoded from the raw body
 	header []string
-	piped  []string // column order for piped output, if it differs from header
+	piped  []string         // the columns of piped output, if they differ from header
+	shown  []operate.Column // the columns of a terminal
 	row    func(Row) []any
 }
 
@@ -64,9 +65,8 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		return l.printJSON(c, p)
 	}
 	table, rows, warned := c.table(l.header...), 0, map[string]bool{}
-	if l.piped != nil {
-		table.Piped(l.piped...)
-	}
+	table.Piped(l.piped...)
+	table.Terminal(l.shown...)
 	for {
 		_, page, err := fetchPage[Row](c, l.fetch, p)
 		if err != nil {
@@ -91,6 +91,9 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		}
 		switch {
 		case next == "":
+			return nil
+		case !p.all && c.terminal(): // a cursor may fill several lines
+			c.printHint("%s shown. For more, raise --limit, or use --all.", operate.Count(rows, "record", "records"))
 			return nil
 		case !p.all:
 			c.printHint("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
