@@ -24,7 +24,22 @@ func (s *Handlers) Trace(ctx context.Context, r peers.Request) (handler.Out, err
 	if len(all.found()) == 0 {
 		return handler.Out{}, all.notFound()
 	}
+	dropLooseMatches(all)
 	return handler.Out{Body: mergeTraces(all)}, nil
+}
+
+// dropLooseMatches applies one outbox's rule to all: an id that is "order/O-1" wins over the order O-1. An answer has
+// the id that its outbox found.
+func dropLooseMatches(all parts[client.Trace]) {
+	found := all.found()
+	for i, p := range all {
+		beats := func(other part[client.Trace]) bool {
+			return strings.HasSuffix(other.body.Id, "/"+p.body.Id) || strings.HasSuffix(other.body.Id, " "+p.body.Id)
+		}
+		if p.body != nil && slices.ContainsFunc(found, beats) {
+			all[i].body = nil
+		}
+	}
 }
 
 // mergeTraces merges the items by time. It keeps each outbox's own order, which is causal where clocks disagree.

@@ -59,6 +59,7 @@ func (s *Handlers) jobsOf(ctx context.Context, docs []jobs.Job) []client.Job {
 		}
 		list[i].FailedAgainTotal = len(failed)
 		list[i].Pending = pending
+		list[i].AlreadyHandled = docs[i].AlreadyHandled()
 		if !docs[i].Finished() { // a running job's stored progress lags behind the outcomes
 			list[i].Done = min(max(list[i].Done, len(failed)+pending+docs[i].Refused), docs[i].Total)
 		}

@@ -8,6 +8,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/internal/owedreplay"
 	"jetmesh/internal/upkeep"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 // A Job holds a bulk action's settings and progress. It is stored under job.<id>.
@@ -36,9 +38,11 @@ type Job struct {
 	Done          int       `json:"done"` // targets done in the chunks before Next
 	Replayed      int       `json:"replayed"`
 	Refused       int       `json:"refused"`
+	Handled       int       `json:"handled,omitempty"`       // among Refused: targets of a replay that were handled before their turn
 	RefusedIn     []int     `json:"refusedIn,omitempty"`     // indexes of the chunks that hold the first MaxRefusals refusals
 	Partly        int       `json:"partly,omitempty"`        // targets done in the current chunk
 	PartlyRefused int       `json:"partlyRefused,omitempty"` // refusals among Partly
+	PartlyHandled int       `json:"partlyHandled,omitempty"` // the same as Handled, among PartlyRefused
 	Interrupted   bool      `json:"interrupted,omitempty"`   // a holder died in the current chunk, so Partly may lack its last steps
 	Holder        string    `json:"holder,omitempty"`
 	CreatedAt     time.Time `json:"createdAt"`
@@ -60,15 +64,28 @@ func (j *Job) Counts() (done, replayed, refused int) {
 	return j.Done + j.Partly, j.Replayed + j.Partly - j.PartlyRefused, j.Refused + j.PartlyRefused
 }
 
+// AlreadyHandled counts the refused targets that needed no replay, including those of the current chunk.
+func (j *Job) AlreadyHandled() int { return j.Handled + j.PartlyHandled }
+
+// needsNoReplay reports whether a target that was refused in this status has reached the job's goal by itself. A replay
+// to a webhook endpoint also resends handled events.
+func (j *Job) needsNoReplay(status string) bool {
+	handled := status == outbox.StatusDispatched || status == command.StatusSucceeded
+	return handled && j.IsReplay() && j.Kind != string(client.ReplayWebhooks)
+}
+
 // notePart records the progress in the current chunk. A new holder starts the chunk again, so the higher count stands.
 func (j *Job) notePart(c *Chunk) {
 	if c.Done < j.Partly {
 		return
 	}
 	j.Partly = c.Done
-	j.PartlyRefused = 0
+	j.PartlyRefused, j.PartlyHandled = 0, 0
 	for _, r := range c.Refused {
 		j.PartlyRefused += len(r.IDs)
+		if j.needsNoReplay(r.Status) {
+			j.PartlyHandled += len(r.IDs)
+		}
 	}
 }
 
@@ -79,7 +96,8 @@ func (j *Job) endChunk(c *Chunk) {
 		j.RefusedIn = append(j.RefusedIn, j.Next)
 	}
 	j.Done, j.Replayed, j.Refused = j.Counts()
-	j.Partly, j.PartlyRefused = 0, 0
+	j.Handled = j.AlreadyHandled()
+	j.Partly, j.PartlyRefused, j.PartlyHandled = 0, 0, 0
 	j.Interrupted = j.Interrupted && j.Canceled // otherwise every target was counted
 	j.Next++
 }

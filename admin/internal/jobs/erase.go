@@ -69,7 +69,11 @@ func (w *worker) erase(ctx context.Context, target Target, ended *Chunk) (rest [
 	case errors.Is(failure, erase.ErrUnfinished) && e.SkipUnfinished:
 		ended.refuse(target, problem.New(409, problem.CodeConflict, "nothing was erased: "+problem.Message(failure)))
 	case errors.Is(failure, erase.ErrUnfinished):
-		ended.refuse(target, problem.New(409, problem.CodeTransition, fmt.Sprintf("nothing was erased, because %d of its events or commands are not handled yet", len(report.Unfinished))))
+		verb := "are"
+		if len(report.Unfinished) == 1 {
+			verb = "is"
+		}
+		ended.refuse(target, problem.New(409, problem.CodeTransition, fmt.Sprintf("nothing was erased, because %d of its events or commands %s not handled yet", len(report.Unfinished), verb)))
 	case failure != nil:
 		ended.refuse(target, problem.New(409, problem.CodeConflict, "not erased completely: "+problem.Message(failure)))
 	}

@@ -141,6 +141,12 @@ func (j *Runner) replayDead(ctx context.Context, t Target, a outbox.Action) erro
 	if rec != nil && rec.DecisionID == a.ID {
 		return nil
 	}
+	if rec != nil && rec.Status == mesh.RecordDispatched { // a sweep has removed the letter
+		gone := problem.Of(err)
+		gone.CurrentStatus = outbox.StatusDispatched
+		gone.Cause = err
+		return gone
+	}
 	return err
 }
 
@@ -163,9 +169,18 @@ func isRefusal(err error) bool {
 	return outbox.Refused(err) || command.Refused(err) || errors.Is(err, mesh.ErrNoDeadLetter) || errors.As(err, &denied) && denied.Status == 403
 }
 
+// refusalOf returns why the job has refused a target.
+func (j *Job) refusalOf(err error) *problem.Problem {
+	p := *problem.Of(err)
+	if j.needsNoReplay(p.CurrentStatus) {
+		p.Detail = "already handled, so it needs no replay"
+	}
+	return &p
+}
+
 // refuse records a refused target, grouped with the others that were refused for the same reason.
-func (c *Chunk) refuse(t Target, err error) {
-	p, id := problem.Of(err), RefusedID(t)
+func (c *Chunk) refuse(t Target, p *problem.Problem) {
+	id := RefusedID(t)
 	r := refusalGroup{Code: p.Code, Status: p.CurrentStatus, Detail: strings.ReplaceAll(p.Detail, id, "$id")}
 	for i := range c.Refused {
 		if o := &c.Refused[i]; o.Code == r.Code && o.Status == r.Status && o.Detail == r.Detail {

@@ -36,7 +36,7 @@ func (w *worker) step(ctx context.Context, todo []Target, ended *Chunk) (rest []
 					ended.Done++
 				case isRefusal(err):
 					ended.Done++
-					ended.refuse(targets[i], err)
+					ended.refuse(targets[i], doc.refusalOf(err))
 				case last && isPermanent(err):
 					w.log.Error().Err(err).Str("job", doc.ID).Str("target", RefusedID(targets[i])).Msg("job refused a target that keeps failing")
 					ended.Done++

@@ -60,7 +60,7 @@ func (w *worker) run(ctx context.Context) {
 		}
 		return
 	}
-	if w.doc.Result() == client.JobResultRefused {
+	if w.doc.Result() == client.JobResultRefused && w.doc.Refused > w.doc.Handled {
 		log.Warn().Int("refused", w.doc.Refused).Msg("job refused every record")
 	}
 	_, replayed, refused := w.doc.Counts()

@@ -22,7 +22,11 @@ func (s *Handlers) ListDeadLetters(ctx context.Context, r handler.In[client.List
 	p, limit := r.Params, cmp.Or(r.Params.Limit, 50)
 	by := s.ErrorFilter(ctx, render.OrZero(p.Fingerprint), render.OrZero(p.Variant), p.ErrorText)
 	by.Source = s.SourceOf(ctx, p.Source)
-	page, next, err := s.Failures.DeadLetters(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
+	list := s.Failures.DeadLetters
+	if p.Latest {
+		list = s.Failures.LatestDeadLetters
+	}
+	page, next, err := list(ctx, mesh.DeadFilter{Subscription: p.Subscription, Consumer: p.Consumer, Type: p.EventType}, by, limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox/topics"
+	"jetmesh/webhook/endpoints"
 )
 
 func (s *Handlers) topicOperator() topics.Operator {
@@ -31,9 +32,16 @@ func (s *Handlers) ListTopics(ctx context.Context, _ handler.In[handler.None, ha
 	facts := snap.HealthFacts(ctx, snap.Tally(s.Failures))
 	clear(facts.Emptying) // the list has newer news of rebuilds
 	health, body := facts.All(snap.Subscriptions), out.Body.(client.TopicList)
+	ofEndpoints := endpointsByTopic(ctx, &snap, facts, health)
 	for i, t := range list.Topics {
-		for j := range t.Subscribers {
-			body.Items[i].Subscribers[j].Health = snapshot.ToAPI(subhealth.OfSubscriber(&t.Subscribers[j], &t, list.Outboxes, health))
+		for j, subscriber := range t.Subscribers {
+			item, known := &body.Items[i].Subscribers[j], health
+			if subscriber.Consumer == endpoints.TopicsConsumer { // its endpoints stand in for a subscription
+				subscriber.Subscription = subscriber.Consumer
+				known = map[string]subhealth.Health{subscriber.Subscription: ofEndpoints[t.Type]}
+				item.Waiting = int64(ofEndpoints[t.Type].Waiting)
+			}
+			item.Health = snapshot.ToAPI(subhealth.OfSubscriber(&subscriber, &t, list.Outboxes, known))
 		}
 	}
 	return out, nil

@@ -75,7 +75,7 @@ func tooManyRequests(limit int) *problem.Problem {
 }
 
 func (x *exchange) run(ctx context.Context) error {
-	method, path := x.c.Method(), x.c.Path()
+	method, path := x.c.Method(), x.c.Path(escapeTracedID(x.c.Path()))
 	if method == fiber.MethodHead { // treat HEAD as GET: the HTTP server omits the body
 		method = fiber.MethodGet
 	}

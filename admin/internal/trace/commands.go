@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
 	"golang.org/x/sync/errgroup"
 
 	"jetmesh/admin/internal/render"
@@ -21,8 +20,8 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 		return 0, nil
 	}
 	found := map[string]command.Command{}
-	for _, f := range []command.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}} {
-		page, next, fresh, err := t.s.CommandView.List(f, maxCommands, "")
+	for _, by := range t.selectors() {
+		page, next, fresh, err := t.s.CommandView.List(by.commands(), maxCommands, "")
 		if err != nil {
 			return 0, err
 		}
@@ -36,7 +35,7 @@ func (t *tracer) commands(ctx context.Context) (int, error) {
 			found[c.ID] = c
 		}
 	}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
+	if t.mayBeRecord() {
 		switch c, _, err := t.s.Commands.Get(ctx, t.id); {
 		case err == nil:
 			found[c.ID] = c

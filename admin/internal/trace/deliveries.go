@@ -24,7 +24,7 @@ var batchID = regexp.MustCompile(`^` + webhook.BatchIDPrefix + `[0-9a-f]{32}$`)
 
 // eventsOfBatch returns the event ids of a webhook batch, if the traced id is a batch id.
 func (t *tracer) eventsOfBatch(ctx context.Context) (ids []string, err error) {
-	if !batchID.MatchString(t.id) || !t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
+	if t.onlyAggregate() || !batchID.MatchString(t.id) || !t.may(ctx, access.ViewEndpoints, "webhook deliveries") {
 		return nil, nil
 	}
 	for _, failures := range []bool{false, true} { // try the failure log too, which keeps older entries

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/sync/errgroup"
 
@@ -24,9 +23,8 @@ import (
 // rows finds the events whose id, aggregate id, trace id, idempotency key or webhook batch matches the traced id. It
 // adds the given copies of published events.
 func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, err error) {
-	filters := []outbox.Filter{{AggregateID: t.id}, {TraceID: t.id}, {IdempotencyKey: t.id}}
-	for _, f := range filters {
-		page, err := t.s.Schema.List(ctx, t.s.DB, f, maxEvents, "")
+	for _, by := range t.selectors() {
+		page, err := t.s.Schema.List(ctx, t.s.DB, by.written(), maxEvents, "")
 		if err != nil {
 			return nil, err
 		}
@@ -39,7 +37,7 @@ func (t *tracer) rows(ctx context.Context, copies []string) (rows []outbox.Row, 
 	if err != nil {
 		return nil, err
 	}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
+	if t.mayBeRecord() {
 		ids = append(ids, t.id)
 	}
 	copies = slices.DeleteFunc(copies, func(id string) bool { return slices.ContainsFunc(rows, func(r outbox.Row) bool { return r.ID == id }) })

@@ -22,19 +22,26 @@ func (t *tracer) flows(ctx context.Context, rows []outbox.Row) (found int, err e
 	if ok, err := store.Readable(ctx); !ok {
 		return 0, t.ignoreOutage(err, "the flows")
 	}
-	ids := []string{t.id}
+	var ids []string
 	add := func(id string) {
 		if id != "" && !slices.Contains(ids, id) {
 			ids = append(ids, id)
 		}
 	}
-	for _, f := range []flowstore.Filter{{AggregateID: t.id}, {TraceID: t.id}} {
+	filters := []flowstore.Filter{{AggregateID: t.id}}
+	if !t.onlyAggregate() {
+		add(t.id)
+		filters = append(filters, flowstore.Filter{TraceID: t.id})
+	}
+	for _, f := range filters {
 		page, _, err := store.List(ctx, f, maxSagas+1, "")
 		if err != nil {
 			return 0, t.ignoreOutage(err, "the flows")
 		}
 		for i := range page {
-			add(page[i].ID)
+			if !t.onlyAggregate() || page[i].AggregateType == t.aggregateType {
+				add(page[i].ID)
+			}
 		}
 	}
 	for i := range rows {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -43,7 +42,7 @@ func (t *tracer) published(ctx context.Context) (n int, copies []string, err err
 
 func (t *tracer) findPublished(ctx context.Context) (events []published.Event, err error) {
 	log := published.Log{DB: t.s.DB, Schema: t.s.Schema}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
+	if t.mayBeRecord() {
 		e, err := log.Get(ctx, t.id)
 		if err == nil {
 			events = append(events, e)
@@ -51,8 +50,8 @@ func (t *tracer) findPublished(ctx context.Context) (events []published.Event, e
 			return nil, err
 		}
 	}
-	for _, q := range []published.Query{{IdempotencyKey: t.id}, {AggregateID: t.id}, {TraceID: t.id}} {
-		page, err := log.Find(ctx, q, maxEvents, "")
+	for _, by := range t.selectors() {
+		page, err := log.Find(ctx, by.published(), maxEvents, "")
 		if err != nil {
 			return nil, err
 		}

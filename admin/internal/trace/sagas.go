@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/google/uuid"
-
 	"jetmesh/internal/text/clip"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -15,6 +13,9 @@ import (
 
 // sagas adds the sagas whose id, trace id or request id matches the traced id, and returns their number.
 func (t *tracer) sagas(ctx context.Context) (int, error) {
+	if t.onlyAggregate() { // a saga has none
+		return len(t.addedSagas), nil
+	}
 	page, err := t.s.Sagas.List(ctx, saga.Filter{TraceID: t.id}, maxSagas, "")
 	if err != nil {
 		return 0, t.ignoreOutage(err, "the sagas")
@@ -28,7 +29,7 @@ func (t *tracer) sagas(ctx context.Context) (int, error) {
 		t.markIncomplete(fmt.Sprintf("sagas beyond the latest %d", maxSagas))
 	}
 	ids := []string{}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id && !t.addedSagas[t.id] {
+	if t.mayBeRecord() && !t.addedSagas[t.id] {
 		ids = append(ids, t.id)
 	}
 	for _, s := range page.Items {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
@@ -19,12 +18,12 @@ import (
 // scheduled adds the matching scheduled events, and returns their number. Call it after the outbox's events were added,
 // so that an event that moves to the outbox in between is listed at most once.
 func (t *tracer) scheduled(ctx context.Context) (n int, err error) {
-	filters := []outbox.ScheduledFilter{{AggregateID: t.id}, {IdempotencyKey: t.id}, {TraceID: t.id}}
-	if id, err := uuid.Parse(t.id); err == nil && id.String() == t.id {
-		filters = append(filters, outbox.ScheduledFilter{ID: t.id})
+	selectors := t.selectors()
+	if t.mayBeRecord() {
+		selectors = append(selectors, selector{id: t.id})
 	}
-	for _, f := range filters {
-		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, f, maxEvents, "")
+	for _, by := range selectors {
+		page, err := t.s.Schema.ListScheduled(ctx, t.s.DB, by.scheduled(), maxEvents, "")
 		if pg, ok := errors.AsType[*pgconn.PgError](err); ok && pg.Code == pgerrcode.InsufficientPrivilege {
 			t.withheld = append(t.withheld, "scheduled events: the database user may not read them")
 			return n, nil

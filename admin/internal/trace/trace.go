@@ -15,7 +15,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/text/input"
 	"jetmesh/outbox"
 )
 
@@ -37,8 +36,8 @@ type Handlers struct {
 
 // A tracer collects the history of one id.
 type tracer struct {
-	s  *Handlers
-	id string
+	reading
+	s *Handlers
 	// natsCtx ends before the request does, so that a slow NATS leaves time for Postgres.
 	natsCtx context.Context
 
@@ -88,7 +87,11 @@ const (
 
 // Trace returns the timeline of one id. It lists the sources that were unavailable, and returns the rest.
 func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	t := &tracer{s: s, id: r.Id, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, addedSagas: map[string]bool{}}
+	return s.trace(ctx, reading{id: r.Id})
+}
+
+func (s *Handlers) trace(ctx context.Context, as reading) (handler.Out, error) {
+	t := &tracer{s: s, reading: as, subjects: map[string]string{}, jobs: map[string]bool{}, failed: map[string]bool{}, writers: map[string]string{}, addedSagas: map[string]bool{}}
 	var cancel context.CancelFunc
 	t.natsCtx, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
@@ -131,10 +134,7 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 		if len(t.incomplete) > 0 {
 			return handler.Out{}, fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(t.incomplete, ", "))
 		}
-		if len(t.withheld) > 0 {
-			return handler.Out{}, fmt.Errorf("%w: nothing that the token may see has the id, key, aggregate id or trace id %.300q; not searched: %s", problem.ErrNotFound, r.Id, strings.Join(t.withheld, ", "))
-		}
-		return handler.Out{}, fmt.Errorf("%w: no event, command or saga has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, r.Id)
+		return handler.Out{}, notFound(t.id, t.withheld)
 	}
 	if err := t.addRelated(t.natsCtx, rows); err != nil {
 		return handler.Out{}, err
@@ -146,7 +146,7 @@ func (s *Handlers) Trace(ctx context.Context, r handler.In[handler.None, handler
 	}
 	t.incomplete = append(t.incomplete, t.withheld...)
 	slices.Sort(t.incomplete)
-	answer := client.Trace{Id: r.Id, Items: make([]traceItem, len(t.items)), Incomplete: slices.Compact(t.incomplete)}
+	answer := client.Trace{Id: t.id, Items: make([]traceItem, len(t.items)), Incomplete: slices.Compact(t.incomplete)}
 	for i := range t.items {
 		answer.Items[i] = t.items[i].traceItem
 	}
@@ -221,13 +221,19 @@ func (t *tracer) ignoreOutage(err error, what string) error {
 	return err
 }
 
-// TraceAnyForm is Trace, with a second try for the canonical form of a UUID. It tries the text as given first, because
-// an aggregate id or a key may be a UUID in upper case.
+// TraceAnyForm is Trace for the first reading of the id that finds something. The answer has that reading's id.
 func (s *Handlers) TraceAnyForm(ctx context.Context, r handler.In[handler.None, handler.None]) (handler.Out, error) {
-	answer, err := s.Trace(ctx, r)
-	if id := input.ID(r.Id); id != r.Id && errors.Is(err, problem.ErrNotFound) {
-		r.Id = id
-		return s.Trace(ctx, r)
+	var missing error
+	for _, as := range readingsOf(r.Id) {
+		answer, err := s.trace(ctx, as)
+		switch {
+		case errors.Is(err, problem.ErrUnavailable):
+			missing = err
+		case errors.Is(err, problem.ErrNotFound):
+			missing = cmp.Or(missing, err)
+		default:
+			return answer, err
+		}
 	}
-	return answer, err
+	return handler.Out{}, missing
 }

@@ -14,7 +14,6 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
-	"jetmesh/internal/text/input"
 )
 
 // A tree shows the latest maxTraces traces of an id. An outbox adds no further trace once it has found maxRecords.
@@ -27,18 +26,25 @@ var moreTraces = fmt.Sprintf("requests beyond the latest %d", maxTraces)
 
 type treeRequest = handler.In[client.TraceTreeParams, handler.None]
 
-// Tree returns the traces in which an id occurs, as far as this outbox knows them.
+// Tree returns the traces in which an id occurs, as far as this outbox knows them. If the id names an aggregate with its
+// type, the answer has only the aggregate's id.
 func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error) {
 	c := newCollector(ctx, s)
 	var cancel context.CancelFunc
 	c.natsCtx, cancel = s.Snapshots.OptionalNATS(ctx, s.Mesh)
 	defer cancel()
-	err := c.findAnyField(ctx, r.Id)
-	if id := input.ID(r.Id); err == nil && id != r.Id && len(c.traces) == 0 {
-		err = c.findAnyField(ctx, id)
-	}
-	if err != nil {
-		return handler.Out{}, err
+	answer := client.TraceTree{Id: r.Id}
+	for _, as := range readingsOf(r.Id) {
+		if err := c.findAnyField(ctx, as); err != nil {
+			return handler.Out{}, err
+		}
+		if len(c.traces) == 0 {
+			continue
+		}
+		if as.onlyAggregate() {
+			answer.Id = as.id
+		}
+		break
 	}
 	traces := latest(c.traces)
 	if len(traces) > maxTraces {
@@ -67,8 +73,9 @@ func (s *Handlers) Tree(ctx context.Context, r treeRequest) (handler.Out, error)
 	if len(steps) == 0 {
 		return handler.Out{}, nothingFound(r.Id, c.incomplete)
 	}
-	incomplete := slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))
-	return handler.Out{Body: client.TraceTree{Id: r.Id, Nodes: arrangeByCause(steps), Incomplete: incomplete}}, nil
+	answer.Nodes = arrangeByCause(steps)
+	answer.Incomplete = slices.Compact(slices.Sorted(slices.Values(append(c.incomplete, c.withheld...))))
+	return handler.Out{Body: answer}, nil
 }
 
 // latest returns the ids of traces, the latest first.
@@ -86,7 +93,7 @@ func nothingFound(id string, unsearched []string) error {
 		unsearched = slices.Compact(slices.Sorted(slices.Values(unsearched)))
 		return fmt.Errorf("%w: nothing was found, and these could not be searched: %s", problem.ErrUnavailable, strings.Join(unsearched, ", "))
 	}
-	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q", problem.ErrNotFound, id)
+	return fmt.Errorf("%w: no event or command that the token may see has the id, key, aggregate id or trace id %.300q; %s", problem.ErrNotFound, id, searchAdvice)
 }
 
 // TreeInAllOutboxes joins the trees of all outboxes. An outbox may have events of a trace and none with the id, so a
@@ -102,6 +109,12 @@ func (s *Handlers) TreeInAllOutboxes(ctx context.Context, r treeRequest) (handle
 	parts, found := make([]part, len(answers)), map[string]time.Time{}
 	for i, a := range answers {
 		parts[i].read(a)
+	}
+	literal := slices.ContainsFunc(parts, func(p part) bool { return p.has(r.Id) })
+	for i := range parts {
+		if literal && parts[i].tree.Id != r.Id { // the id as given wins over an aggregate in another outbox, too
+			continue
+		}
 		for _, n := range parts[i].tree.Nodes {
 			if n.At.After(found[n.TraceId]) {
 				found[n.TraceId] = n.At
@@ -179,6 +192,11 @@ func (p *part) read(a peers.Answer) {
 		return
 	}
 	p.tree = answer
+}
+
+// has reports whether a record of the part has the id as given.
+func (p *part) has(id string) bool {
+	return slices.ContainsFunc(p.tree.Nodes, func(n client.TraceNode) bool { return n.Matches || n.AggregateId == id || n.TraceId == id })
 }
 
 func (p *part) askAgain(ctx context.Context, others *peers.Peers, r peers.Request) {

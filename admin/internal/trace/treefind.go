@@ -51,38 +51,33 @@ func newCollector(ctx context.Context, s *Handlers) *collector {
 	return c
 }
 
-// A selector has one field set.
-type selector struct{ id, key, aggregateID, traceID string }
-
 func (c *collector) size() int { return len(c.written) + len(c.log) + len(c.commands) }
 
-// findAnyField finds the records that the timeline of an id starts from.
-func (c *collector) findAnyField(ctx context.Context, id string) error {
-	c.id = id
+// findAnyField finds the records that the timeline of a reading starts from.
+func (c *collector) findAnyField(ctx context.Context, as reading) error {
+	c.reading = as
 	batch, err := c.eventsOfBatch(c.natsCtx)
 	if err != nil {
 		return err
 	}
-	selectors := []selector{{key: id}, {aggregateID: id}, {traceID: id}}
+	selectors := as.selectors()
 	for _, id := range batch {
 		selectors = append(selectors, selector{id: id})
 	}
-	parsed, err := uuid.Parse(id)
-	isUUID := err == nil && parsed.String() == id
-	if isUUID {
-		selectors = append(selectors, selector{id: id})
+	if as.mayBeRecord() {
+		selectors = append(selectors, selector{id: as.id})
 	}
 	for _, by := range selectors {
 		if err := c.find(ctx, by); err != nil {
 			return err
 		}
 	}
-	if !isUUID || len(c.traces) > 0 || !c.may(ctx, access.ViewSagas, "sagas") {
+	if !as.mayBeRecord() || len(c.traces) > 0 || !c.may(ctx, access.ViewSagas, "sagas") {
 		return nil
 	}
-	d, err := c.s.Sagas.Get(ctx, id)
+	d, err := c.s.Sagas.Get(ctx, as.id)
 	if errors.Is(err, saga.ErrNotFound) {
-		return c.findFlow(ctx, id)
+		return c.findFlow(ctx, as.id)
 	}
 	if err == nil {
 		c.traces[d.TraceID] = d.CreatedAt
@@ -184,16 +179,14 @@ func (c *collector) addRows(by selector, rows ...outbox.Row) {
 }
 
 func (c *collector) findScheduled(ctx context.Context, by selector) (bool, error) {
-	f := outbox.ScheduledFilter{ID: by.id, IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}
-	page, err := c.s.Schema.ListScheduled(ctx, c.s.DB, f, maxEvents, "")
+	page, err := c.s.Schema.ListScheduled(ctx, c.s.DB, by.scheduled(), maxEvents, "")
 	c.addRows(by, page.Items...)
 	return page.NextCursor != "", err
 }
 
 func (c *collector) findWritten(ctx context.Context, by selector) (bool, error) {
 	if by.id == "" {
-		f := outbox.Filter{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}
-		page, err := c.s.Schema.List(ctx, c.s.DB, f, maxEvents, "")
+		page, err := c.s.Schema.List(ctx, c.s.DB, by.written(), maxEvents, "")
 		c.addRows(by, page.Items...)
 		return page.NextCursor != "", err
 	}
@@ -207,7 +200,7 @@ func (c *collector) findWritten(ctx context.Context, by selector) (bool, error) 
 func (c *collector) findInLog(ctx context.Context, by selector) (_ bool, err error) {
 	log, page := published.Log{DB: c.s.DB, Schema: c.s.Schema}, published.Page{Items: make([]published.Event, 1)}
 	if by.id == "" {
-		page, err = log.Find(ctx, published.Query{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}, maxEvents, "")
+		page, err = log.Find(ctx, by.published(), maxEvents, "")
 	} else {
 		page.Items[0], err = log.Get(ctx, by.id)
 	}
@@ -252,7 +245,7 @@ func (c *collector) listCommands(by selector) (_ []command.Command, more bool, _
 		cmd, _, err := c.s.Commands.Get(c.natsCtx, by.id)
 		return []command.Command{cmd}, false, err
 	}
-	list, next, fresh, err := c.s.CommandView.List(command.Filter{IdempotencyKey: by.key, AggregateID: by.aggregateID, TraceID: by.traceID}, maxCommands, "")
+	list, next, fresh, err := c.s.CommandView.List(by.commands(), maxCommands, "")
 	if fresh.Stale {
 		c.markIncomplete("the latest commands")
 	}

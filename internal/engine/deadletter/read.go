@@ -23,13 +23,21 @@ import (
 
 // DeadLetters lists dead letters, newest first, without their payloads. mesh.Mesh.DeadLetters has the full contract.
 func (st *Store) DeadLetters(ctx context.Context, f meshtype.DeadFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
-	return st.Search(ctx, f, limit, cursor, Narrowing{func(*meshtype.DeadLetter) bool { return true }, func(below uint64) uint64 { return below }})
+	return st.Search(ctx, f, limit, cursor, Everything())
 }
 
 // A Narrowing filters a search of dead letters beyond its subject filter.
 type Narrowing struct {
 	Keep func(*meshtype.DeadLetter) bool
 	Skip func(below uint64) uint64 // lowers the upper bound past letters that Keep would reject
+	// LettersOf, unless it is nil, leaves out a letter if its event has a later one at the same subscription. It returns a
+	// copy of the sequences that an event's letters may have.
+	LettersOf func(eventID string) []uint64
+}
+
+// Everything returns a [Narrowing] that keeps all letters.
+func Everything() Narrowing {
+	return Narrowing{Keep: func(*meshtype.DeadLetter) bool { return true }, Skip: func(below uint64) uint64 { return below }}
 }
 
 // Search is [Store.DeadLetters] for the letters that a [Narrowing] keeps.
@@ -52,6 +60,7 @@ func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, c
 			return nil, "", err
 		}
 	}
+	latest := latestFilter{store: st, subjects: filters, lettersOf: by.LettersOf, latest: map[exhaustion]uint64{}}
 	// Scan backwards, doubling the window until the page is full.
 	for window := uint64(256); below > state.FirstSeq && len(page) <= limit; window *= 2 {
 		if lower := by.Skip(below); lower <= state.FirstSeq {
@@ -65,6 +74,9 @@ func (st *Store) Search(ctx context.Context, f meshtype.DeadFilter, limit int, c
 			from = below - window
 		}
 		found, err := st.deadBetween(ctx, filters, max(from, 1), below)
+		if err == nil && by.LettersOf != nil {
+			found, err = latest.apply(ctx, found, below)
+		}
 		if err != nil {
 			return nil, "", err
 		}

@@ -37,11 +37,16 @@ func (v *View) followDead(ctx context.Context) {
 	})
 }
 
+// lettersOf returns the sequences of an event's dead letters, including deleted ones.
+func (v *View) lettersOf(eventID string) []uint64 {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return slices.Clone(v.dead[eventID])
+}
+
 // DeadLettersOf reads an event's latest 20 dead letters, oldest first. It may miss one that was stored a moment ago.
 func (v *View) DeadLettersOf(ctx context.Context, eventID string) ([]meshtype.DeadLetter, error) {
-	v.mu.Lock()
-	seqs := slices.Clone(v.dead[eventID])
-	v.mu.Unlock()
+	seqs := v.lettersOf(eventID)
 	var list []meshtype.DeadLetter
 	for _, seq := range seqs[max(0, len(seqs)-20):] {
 		d, err := v.letters.DeadLetter(ctx, seq)

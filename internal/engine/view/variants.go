@@ -60,11 +60,22 @@ func (v *View) Matches(d *meshtype.DeadLetter, f ErrorFilter) bool {
 
 // DeadLetters is mesh.Mesh.DeadLetters for the letters whose errors match.
 func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
+	return v.letters.Search(ctx, f, limit, cursor, v.narrowing(by))
+}
+
+// LatestDeadLetters is [View.DeadLetters] without the letters whose event has a later one at the same subscription.
+func (v *View) LatestDeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorFilter, limit int, cursor string) (page []meshtype.DeadLetter, next string, err error) {
+	narrowing := v.narrowing(by)
+	narrowing.LettersOf = v.lettersOf
+	return v.letters.Search(ctx, f, limit, cursor, narrowing)
+}
+
+func (v *View) narrowing(by ErrorFilter) deadletter.Narrowing {
 	if by.empty() {
-		return v.letters.DeadLetters(ctx, f, limit, cursor)
+		return deadletter.Everything()
 	}
 	candidates, indexed := v.candidates(by)
-	return v.letters.Search(ctx, f, limit, cursor, deadletter.Narrowing{
+	return deadletter.Narrowing{
 		Keep: func(d *meshtype.DeadLetter) bool { return v.Matches(d, by) },
 		Skip: func(below uint64) uint64 {
 			if below > indexed+1 {
@@ -75,7 +86,7 @@ func (v *View) DeadLetters(ctx context.Context, f meshtype.DeadFilter, by ErrorF
 			}
 			return 0
 		},
-	})
+	}
 }
 
 // candidates returns the sorted numbers of the dead letters that may match, among those up to indexed. Reading all

@@ -26,7 +26,11 @@ begin
     elsif (new.status, new.generation, new.attempt) is distinct from (old.status, old.generation, old.attempt) then
         insert into {{schema}}.failure as f values (new.seq,
             {{schema}}.error_fingerprint(new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''), coalesce(new.error_message, '')),
-            new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at, new.updated_at, new.updated_at, new.created_at,
+            new.status = 'skipped', coalesce(new.tracked_status = 'redeliver', false) and new.next_retry_at is not null, new.next_retry_at,
+            -- A replay has deleted the row that had the time of the first failure.
+            least(new.updated_at, (select min(a.started_at + a.duration_ms * interval '1 ms') from {{schema}}.outbox_attempt a
+                where new.generation > 0 and a.event_id = new.id and a.generation < new.generation and a.error_code <> '')),
+            new.updated_at, new.created_at,
             new.consumer, new.event_type, new.aggregate_type, coalesce(new.error_code, ''),
             {{schema}}.error_variant(new.error_message), {{schema}}.error_searchable(new.error_message))
         on conflict (seq) do update set fingerprint = excluded.fingerprint, skipped = excluded.skipped, postponed = excluded.postponed,
