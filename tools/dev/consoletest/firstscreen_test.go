@@ -45,7 +45,7 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 		b.sees("no process")
 	}
 	b.sees("2 need attention")
-	b.sees("Subscriptions 2")
+	b.sees("Subscribers 2")
 	b.open("/")
 	b.sees("2 problems need attention.")
 	if first := eval[string](b, `document.querySelector('.need h3').textContent`); !strings.HasPrefix(first, "No process is running loyalty") {

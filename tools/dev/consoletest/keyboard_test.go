@@ -25,7 +25,7 @@ func TestDialogsByKeyboard(t *testing.T) {
 	for _, c := range []struct{ path, opener string }{
 		{"/", "Search /"}, {"/", "Keyboard shortcuts"},
 		{"/failures", "Try one"}, {"/failures", "Replay all…"}, {"/failures", "Skip all…"},
-		{"/events", "Write an event"}, {"/events", "Consumer"},
+		{"/events", "Write an event"}, {"/events", "Subscriber"},
 		{"/events/" + id, "Replay"}, {"/events/" + id, "Skip…"}, {"/events/" + id, "Mark as handled…"},
 		{"/subscriptions/mail", "Pause…"},
 		{"/webhooks", "New endpoint"}, {"/notifications", "Create a rule"},

@@ -27,7 +27,7 @@ func TestRuleFormWarnsAndKeepsAHiddenKey(t *testing.T) {
 	}
 	b.open("/notifications")
 	b.press("Create a rule")
-	fill("Consumer", "biling")
+	fill("Subscriber", "biling")
 	fill("Channel", "pagerduty")
 	fill("Destination", base+"/v2/enqueue")
 	fill("Integration key", "short")

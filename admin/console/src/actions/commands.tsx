@@ -13,7 +13,7 @@ interface Target {
 const base = '/api/v1/admin/outbox/compensation-commands/{id}';
 
 const deeds = {
-  replay: { title: (name: string) => `Replay ${name}?`, text: 'The command is sent to its handler again, and its retries are reset.', button: 'Replay', did: 'Replayed' },
+  replay: { title: (name: string) => `Replay ${name}?`, text: 'The command is sent to its handler again, and its attempts are reset.', button: 'Replay', did: 'Replayed' },
   skip: { title: (name: string) => `Skip ${name}?`, text: 'The command will not run. You can replay it until its retention period ends.', button: 'Skip', did: 'Skipped', danger: true },
   running: { title: (name: string) => `Take over ${name}?`, text: 'No handler runs the command while you work on it. When you are done, mark it as handled or failed.', button: 'Take over', did: 'Took over' },
   succeed: { title: (name: string) => `Mark ${name} as handled?`, text: 'The command is recorded as handled and will not run again.', button: 'Mark as handled', did: 'Marked as handled:', danger: true },

@@ -28,14 +28,19 @@ const deeds: Record<Job['kind'], [doing: string, did: string, noun: string]> = {
   'fail-events': ['marking as failed', 'marked as failed', 'event'], 'dispatch-events': ['marking as handled', 'marked as handled', 'event'],
   'replay-commands': ['replaying', 'replayed', 'command'], 'skip-commands': ['skipping', 'skipped', 'command'],
   'fail-commands': ['marking as failed', 'marked as failed', 'command'], 'succeed-commands': ['marking as handled', 'marked as handled', 'command'],
-  'erase-aggregate': ['erasing', 'erased', 'aggregate'], 'replay-webhooks': ['replaying', 'replayed', 'webhook'],
+  'erase-aggregate': ['erasing', 'erased', 'aggregate'], 'replay-webhooks': ['resending', 'resent', 'webhook'],
   'replay-dead-letters': ['replaying', 'replayed', 'dead letter'], 'discard-dead-letters': ['discarding', 'discarded', 'dead letter'],
 };
+
+/** The server counts what was already handled as refused, too. */
+export function refusedOf(job: Job): number {
+  return job.refusedCount - (job.alreadyHandled ?? 0);
+}
 
 /** "Replaying 1,281 events"; when it has ended "Replayed 1,281 events", "Replayed 9 of 1,281 events", "Nothing replayed" or "Stopped replaying". */
 function titleOf(job: Job): string {
   const [doing, did, noun] = deeds[job.kind];
-  if (job.result === 'refused') return `Nothing ${did}: ${count(job.total, noun)} refused`;
+  if (job.result === 'refused') return refusedOf(job) > 0 ? `Nothing ${did}: ${count(refusedOf(job), noun)} refused` : `No replay needed: ${count(job.total, noun)} already handled`;
   if (job.result === 'partial') return capital(`${did} ${number(job.replayed)} of ${count(job.total, noun)}`);
   const verb = job.state === 'succeeded' ? did : job.state === 'cancelled' ? `stopped ${doing}` : doing;
   return capital(`${verb} ${count(job.total, noun)}`);
@@ -46,6 +51,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
   const [, did] = deeds[job.kind];
   const running = job.state === 'running';
   const replayed = job.finishedAt ? job.replayed : job.done - job.refusedCount; // the server counts them at the end
+  const handled = job.alreadyHandled ?? 0, refused = refusedOf(job);
   const page = link('jobs', job.id, { outbox: other(job.outbox) });
   const again = job.failedAgainTotal ?? job.failedAgain ?? 0;
   const elapsed = now.value - Date.parse(job.createdAt);
@@ -61,9 +67,9 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
   return (
     <div class="job">
       <div class="job-top">
-        <a href={page}><b class={job.result === 'refused' ? 'is-dead' : ''}>{titleOf(job)}</b></a>
+        <a href={page}><b class={job.result === 'refused' && refused > 0 ? 'is-dead' : ''}>{titleOf(job)}</b></a>
         <span class="end">
-          {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
+          {job.undercounted && 'at least '}{number(job.result === 'refused' || job.result === 'partial' ? job.replayed + handled : job.done)} of {number(job.total)}{left > 0 && `, ${span(left)} left`}{job.state === 'paused' && ', paused'}
         </span>
         {(running || job.state === 'paused') && may('outbox:job:update') && (
           <>
@@ -75,12 +81,13 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
       <p class="dim job-facts">
         <At at={job.createdAt} />{job.by && ` by ${job.by}`}{job.selection && `: ${displayName(job.selection)}`}{job.reason && <> <q>{job.reason}</q></>}
       </p>
-      <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed : job.done} aria-label={titleOf(job)} />
+      <progress class={job.finishedAt && again === 0 ? 'done' : ''} max={Math.max(job.total, 1)} value={job.finishedAt ? job.replayed + handled : job.done} aria-label={titleOf(job)} />
       <p class="faint">
         {job.undercounted && 'At least '}{number(replayed)} {did}
         {again > 0 && <>, of which <a class="link" href={page}><b class="is-failed">{number(again)} failed again</b></a></>}
         {job.pending ? `; ${number(job.pending)} pending` : null}
-        {job.refusedCount > 0 && <>; <a class="link" href={page}>{number(job.refusedCount)} refused</a></>}.
+        {handled > 0 && `; ${count(handled, 'was already handled, and needs', 'were already handled, and need')} no replay`}
+        {refused > 0 && <>; <a class="link" href={page}>{number(refused)} refused</a></>}.
         {namesOutbox && job.outbox && ` Outbox ${findOutbox(job.outbox)?.name ?? job.outbox}.`}
       </p>
     </div>

@@ -12,7 +12,7 @@ export function letterName(d: Letter): string {
 
 export function replayLetter(d: Letter, after: () => void): void {
   act({
-    title: `Replay ${letterName(d)}?`, text: `The event is sent to ${displayName(d.subscription)} only, and its retries are reset. The dead letter is removed.`, button: 'Replay',
+    title: `Replay ${letterName(d)}?`, text: `The event is sent to ${displayName(d.subscription)} only, and its attempts are reset. The dead letter is removed.`, button: 'Replay',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/dead-letters/{seq}/replay', {
       params: { path: { seq: d.seq }, header: { 'Idempotency-Key': key } }, body: { resetRetries: true, ...(reason ? { reason } : {}) },
     })),

@@ -8,7 +8,7 @@ import { newKey } from '../key';
 import { Bar, Loading } from '../parts/states';
 import { chosenOutbox } from '../router';
 import { clock, second, span } from '../time';
-import { capital, count, doing, list, number } from '../words';
+import { capital, count, doing, list, number, stateWord } from '../words';
 import { Refused } from './act';
 import { follow, type Job } from './jobs';
 
@@ -72,6 +72,12 @@ function sumOf(parts: readonly Part[]): Preview {
 /** The outbox that a filter of dead letters names; '' if it covers all. */
 function sourceOf(choice: Choice): string {
   return ('filter' in choice && 'source' in choice.filter ? choice.filter.source : undefined) ?? '';
+}
+
+function whyLeftOut({ refused, refusedCount }: Preview, replays: boolean): string {
+  const real = refused.find((r) => !replays || stateWord(r.status ?? '') !== 'handled');
+  if (!real && refused.length === refusedCount) return 'already handled: no replay is needed';
+  return `will be refused: ${(real ?? refused[0])?.detail ?? 'their status does not allow it'}`;
 }
 
 const paces = [5, 20, 100, undefined];
@@ -175,7 +181,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
       {preview && (n > 0 || preview.refusedCount > 0) && (
         <div class="sum">
           {n > 0 && <><b>{number(taken)}</b><span>{replays ? 'will be replayed, oldest first' : `will be ${past[verb]}`}</span></>}
-          {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">will be refused: {preview.refused.at(0)?.detail ?? 'their status does not allow it'}</span></>}
+          {preview.refusedCount > 0 && <><b>{number(preview.refusedCount)}</b><span class="dim">{whyLeftOut(preview, replays)}</span></>}
           {preview.examined < preview.total && <><b /><span class="dim">Only the oldest {number(preview.examined)} were checked. Others may be refused too.</span></>}
         </div>
       )}
@@ -206,7 +212,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
           )}
           {replays && (
             <label class="opt"><input class="check" type="checkbox" checked={resetRetries} onChange={(e) => setReset(e.currentTarget.checked)} />
-              <span>Reset retries<small>Without a reset, exhausted ones get only one more attempt.</small></span>
+              <span>Reset attempts<small>Without a reset, exhausted ones get only one more attempt.</small></span>
             </label>
           )}
           <div class="field"><label for="many-why">Reason{replays && <small> (optional)</small>}</label>

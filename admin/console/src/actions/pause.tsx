@@ -26,7 +26,7 @@ function Until({ change }: { change: (hours: number) => void }): JSX.Element {
 export function pause(name: string, after?: () => void, called = name): void {
   let hours = 1;
   act({
-    title: `Pause ${called}?`, text: 'Events wait without using up retries. Other subscriptions are not affected.', button: `Pause ${called}`, fields: <Until change={(h) => (hours = h)} />,
+    title: `Pause ${called}?`, text: 'Events wait without using up attempts. Other subscribers are not affected.', button: `Pause ${called}`, fields: <Until change={(h) => (hours = h)} />,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/subscriptions/{name}/pause', {
       params: { path: { name }, header: { 'Idempotency-Key': key } }, body: { until: new Date(now.peek() + hours * hour).toISOString(), ...(reason ? { reason } : {}) },
     })),

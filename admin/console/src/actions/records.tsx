@@ -15,7 +15,7 @@ const headers = (key: string, etag?: string) => ({ 'Idempotency-Key': key, ...(e
 export function replayEvent({ id, name, etag, after }: Target, pausedSubscription?: string): void {
   act({
     title: `Replay ${name}?`, button: 'Replay',
-    text: pausedSubscription ? `${pausedSubscription} is paused. The event will wait until it is resumed.` : 'The event is sent to its handler again, and its retries are reset.',
+    text: pausedSubscription ? `${pausedSubscription} is paused. The event will wait until it is resumed.` : 'The event is sent to its handler again, and its attempts are reset.',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/events/{id}/replay', {
       params: { path: { id }, header: headers(key, etag) }, body: { resetRetries: true, ...(reason ? { reason } : {}) },
     })),

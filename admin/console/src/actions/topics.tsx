@@ -36,11 +36,11 @@ export function subscribe(eventType: string, after: () => void): void {
   let name = '', from = '';
   const done = { text: '' };
   act({
-    title: `Subscribe a consumer to ${eventType}?`, button: 'Subscribe', text: 'The consumer gets every event from its start on, from every outbox. The log keeps events until it has got them.',
+    title: `Add a subscriber to ${eventType}?`, button: 'Subscribe', text: 'The subscriber gets every event from its start on, from every outbox. The log keeps events until it has got them.',
     fields: (
       <>
         <div class="field">
-          <label for="consumer">Consumer</label>
+          <label for="consumer">Subscriber</label>
           <input class="input" id="consumer" data-first required maxLength={64} autocomplete="off" spellcheck={false} onInput={(e) => (name = e.currentTarget.value.trim())} />
         </div>
         <Start change={(value) => (from = value)} />

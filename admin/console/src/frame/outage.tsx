@@ -20,7 +20,7 @@ const effects: Record<Server['name'] | 'both', Effects> = {
     refused: 'Replay, skip, pause and all other changes, because the audit log is in NATS.',
   },
   Postgres: {
-    works: 'Published events still reach their handlers. You can pause subscriptions, and manage commands and webhooks.',
+    works: 'Published events still reach their handlers. You can pause subscribers, and manage commands and webhooks.',
     waits: 'Unpublished events, and the results of handlers, until Postgres is back.',
     refused: 'Writing, reading and changing events and sagas.',
   },

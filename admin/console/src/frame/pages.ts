@@ -22,7 +22,7 @@ export const pages: readonly PageLink[] = [
   { path: 'topics', word: 'Topics', icon: 'stream', key: 't', group: 'Messages', kinds: [], more: true },
   { path: 'scheduled', word: 'Scheduled', icon: 'clock', key: 'l', group: 'Messages', kinds: [], more: true },
   { path: 'commands', word: 'Commands', icon: 'commands', key: 'c', group: 'Messages', kinds: ['commands'], more: true },
-  { path: 'subscriptions', word: 'Subscriptions', icon: 'subs', key: 's', group: 'Services', kinds: ['subscription'] },
+  { path: 'subscriptions', word: 'Subscribers', icon: 'subs', key: 's', group: 'Services', kinds: ['subscription'] },
   { path: 'map', word: 'Map', icon: 'mesh', key: 'm', group: 'Services', kinds: [], more: true },
   { path: 'sagas', word: 'Sagas', icon: 'sagas', key: 'a', group: 'Services', kinds: ['saga'], more: true },
   { path: 'webhooks', word: 'Webhooks', icon: 'webhooks', key: 'w', group: 'Services', kinds: ['webhook'], more: true },

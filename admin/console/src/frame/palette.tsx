@@ -4,14 +4,16 @@ import { useEffect, useState } from 'preact/hooks';
 import { pause, resume } from '../actions/pause';
 import { Problem, type Schemas } from '../api/client';
 import { several, unanswered } from '../api/outboxes';
+import { type Endpoint, useEndpointNames } from '../pages/webhooks/endpoints';
 import { lookUp, recordsOf } from '../parts/found';
 import { Icon } from '../parts/icon';
 import { namesOf } from '../parts/outboxes';
-import { called, useSubscriptions, useTopicNames } from '../parts/subscriptions';
+import { called, endpointOf, useSubscriptions, useTopicNames } from '../parts/subscriptions';
 import { go, link, type Query } from '../router';
 import { may } from '../session';
 import { changeTheme } from '../theme';
 import { changeZone } from '../time';
+import { capital, count } from '../words';
 import { allowed } from './allowed';
 import { close, Modal } from './dialog';
 import { pages } from './pages';
@@ -48,24 +50,36 @@ export function cleaned(text: string): string {
   return /^[0-9a-f]{2}-([0-9a-f]{32})-[0-9a-f]{16}-[0-9a-f]{2}$/.exec(id)?.[1] ?? id;
 }
 
-/** Whether it is rather an id than a word of this console. */
+/** Whether it is rather an id than a word of this console. This only orders the hits: any text is looked up. */
 function idLike(text: string): boolean {
-  return /[0-9]/.test(text) || text.includes(':');
+  return /[0-9:/@]/.test(text);
 }
 
-/** Finds anything by its id, and pages, consumers and types by their names. */
+/** Records come first. Until some are found, Enter opens the likeliest hit. */
+function ranked(id: string, trace: Trace | Problem | undefined, names: Hit[], errors: Hit[]): Hit[] {
+  if (trace && !(trace instanceof Problem)) return [...found(id, trace), ...names, ...errors];
+  const standIn = searching(id, trace);
+  if (idLike(id)) return [standIn, ...names, ...errors];
+  return trace ? [...names, ...errors, standIn] : [...names, standIn, ...errors];
+}
+
+/** Finds anything by its id, and pages, subscribers, endpoints and types by their names. */
 export function Palette({ start = '' }: { start?: string }): JSX.Element {
   const [text, setText] = useState(start);
   const [at, setAt] = useState(0);
   const id = cleaned(text);
   const subscriptions = useSubscriptions(0);
   const topics = useTopicNames();
-  const trace = useTrace(idLike(id) ? id : '');
-  const hits = [...(id ? found(id, trace) : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }))), ...named(id, subscriptions.value ?? []), ...inTopics(id, topics), ...inErrors(text.trim())];
+  const endpoints = useEndpointNames();
+  const asks = id !== '' && may('outbox:event:view');
+  const trace = useTrace(asks ? id : '');
+  const names = [...named(id, subscriptions.value ?? [], [...endpoints.values()]), ...inTopics(id, topics)];
+  const earlier = id ? [] : recent().map((r): Hit => ({ icon: 'clock', word: r, to: link('find', { id: r }) }));
+  const hits = asks ? ranked(id, trace, names, inErrors(text.trim())) : [...earlier, ...names];
   const current = Math.min(at, hits.length - 1);
   const open = (hit: Hit | undefined) => {
     if (!hit) return;
-    if (idLike(id) && trace && !(trace instanceof Problem)) remember(id);
+    if (trace && !(trace instanceof Problem)) remember(id);
     close();
     if (typeof hit.to === 'string') go(hit.to);
     else hit.to();
@@ -81,7 +95,7 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
   return (
     <Modal class="palette" label="Search">
       <input
-        class="input" type="text" data-first enterkeyhint="go" autocomplete="off" spellcheck={false} placeholder="Search by id, page, consumer or type" aria-label="Search"
+        class="input" type="text" data-first enterkeyhint="go" autocomplete="off" spellcheck={false} placeholder="Search by id, page, subscriber or type" aria-label="Search"
         role="combobox" aria-expanded={hits.length > 0} aria-controls="hits" aria-activedescendant={hits[current] ? `hit-${current}` : undefined}
         value={text} onInput={(e) => { setText(e.currentTarget.value); setAt(0); }} onKeyDown={keys}
       />
@@ -92,7 +106,7 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
           </a>
         ))}
       </div>
-      <p class="vh" role="status">{hits.length} results</p>
+      <p class="vh" role="status">{count(hits.length, 'result')}</p>
     </Modal>
   );
 }
@@ -103,7 +117,7 @@ function inTopics(text: string, types: readonly string[]): Hit[] {
 }
 
 function inErrors(errorText: string): Hit[] {
-  return errorText && may('outbox:event:view') ? [{ icon: 'failures', word: `Search errors for “${errorText}”`, to: link('failures', { errorText }) }] : [];
+  return [{ icon: 'failures', word: `Search errors for “${errorText}”`, to: link('failures', { errorText }) }];
 }
 
 type Trace = Awaited<ReturnType<typeof lookUp>>;
@@ -124,23 +138,28 @@ function useTrace(id: string): Trace | Problem | undefined {
   return state?.id === id ? state.trace : undefined;
 }
 
-function found(id: string, trace: Trace | Problem | undefined): Hit[] {
-  if (trace === undefined || trace instanceof Problem) return idLike(id) ? [{ icon: 'search', word: id, more: !trace ? 'searching…' : trace.status === 404 ? 'not found' : trace.message, to: link('find', { id }) }] : [];
-  const letter: Hit[] = trace.letter === undefined ? [] : [{ icon: 'failures', word: `Dead letter ${trace.letter}`, to: link('dead-letters', trace.letter) }];
+/** Stands in for the results while there are none. */
+function searching(id: string, problem: Problem | undefined): Hit {
+  const more = !problem ? 'searching…' : problem.status === 404 ? 'nothing has this id' : problem.message;
+  return { icon: 'search', word: id, more, to: link('find', { id }) };
+}
+
+function found(id: string, trace: Trace): Hit[] {
+  const also: Hit[] = trace.also ? [{ ...trace.also, word: capital(trace.also.word) }] : [];
   const records = recordsOf(trace);
   const missing = unanswered(trace.asked);
   const partial = missing.length > 0 ? `incomplete: ${namesOf(missing)} did not answer` : '';
-  if (records.length === 0) return partial ? [...letter, { icon: 'search', word: id, more: partial, to: link('find', { id }) }] : letter;
+  if (records.length === 0) return partial ? [...also, { icon: 'search', word: id, more: partial, to: link('find', { id }) }] : also;
   const exact = records.filter((r) => r.id === id);
   return [
-    ...letter,
     ...[...exact, ...records.filter((r) => r.id !== id)].slice(0, 8).map((r): Hit => ({ icon: r.page, word: r.name, more: `${several.value && r.outbox ? `in ${r.outbox}, ` : ''}${r.text}, ${r.status}`, to: r.to })),
     { icon: 'overview', word: `Everything related to ${id}`, more: partial, to: link('find', { id }) },
+    ...also,
   ];
 }
 
-/** What has a name: consumers, types, pages, and what can be done from anywhere. */
-function named(text: string, subscriptions: readonly Subscription[]): Hit[] {
+/** What has a name: subscribers, types, pages, and what can be done from anywhere. */
+function named(text: string, subscriptions: readonly Subscription[], endpoints: readonly Endpoint[]): Hit[] {
   const like = (word: string) => word.toLowerCase().includes(text.toLowerCase());
   const causes = overview.peek()?.value?.causes ?? [];
   const names = (all: readonly (string | undefined)[]) => [...new Set(all)].filter((n): n is string => n !== undefined && n !== '*' && like(n));
@@ -151,6 +170,8 @@ function named(text: string, subscriptions: readonly Subscription[]): Hit[] {
   const lists = [
     ...names([...causes.map((c) => c.consumer), ...subscriptions.flatMap((s) => s.consumers)]).map((consumer) => of(consumer, { consumer })),
     ...names([...causes.map((c) => c.eventType), ...subscriptions.flatMap((s) => s.eventTypes ?? [])]).map((eventType) => of(eventType, { eventType })),
+    ...subscriptions.filter((s) => !endpointOf(s.name) && like(s.name)).map((s): Hit => ({ icon: 'subs', word: s.name, more: 'subscriber', to: link('subscriptions', s.name) })),
+    ...endpoints.filter((e) => like(e.name)).map((e): Hit => ({ icon: 'webhooks', word: e.name, more: 'webhook endpoint', to: link('webhooks', e.id) })),
   ];
   const actions: Hit[] = !may('outbox:subscription:update') ? [] : subscriptions.filter((s) => s.exists).map((s) => (s.paused
     ? { icon: 'replay', word: `Resume ${called(s)}`, to: () => resume(s.name, undefined, called(s)) }

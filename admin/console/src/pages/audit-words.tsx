@@ -3,6 +3,7 @@ import type { ComponentChildren } from 'preact';
 import type { Schemas } from '../api/client';
 import { displayName } from '../parts/names';
 import { link } from '../router';
+import { count } from '../words';
 
 // A bulk request only starts a job, which may refuse every record.
 const verbs: Record<string, string> = {
@@ -17,13 +18,13 @@ const verbs: Record<string, string> = {
   pauseSubscription: 'paused', resumeSubscription: 'resumed', cancelJob: 'cancelled job', pauseJob: 'paused job', resumeJob: 'resumed job',
   createNotificationRule: 'created notification rule', updateNotificationRule: 'updated notification rule', deleteNotificationRule: 'deleted notification rule', testNotificationRule: 'tested notification rule',
   createWebhookEndpoint: 'created endpoint', updateWebhookEndpoint: 'updated endpoint', deleteWebhookEndpoint: 'deleted endpoint', enableWebhookEndpoint: 'enabled endpoint',
-  disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'sent an event again to endpoint',
-  replayToWebhookEndpoint: 'asked to replay events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
+  disableWebhookEndpoint: 'disabled endpoint', rotateWebhookSecret: 'rotated the secret of endpoint', pingWebhookEndpoint: 'pinged endpoint', redeliverToWebhookEndpoint: 'resent an event to endpoint',
+  replayToWebhookEndpoint: 'asked to replay or resend events to endpoint', putWebhookEventType: 'described event type', deleteWebhookEventType: 'removed event type',
   moveScheduledEvent: 'rescheduled event', cancelScheduledEvent: 'cancelled scheduled event', eraseAggregate: 'erased',
   pauseRecurringEvent: 'paused recurring event', resumeRecurringEvent: 'resumed recurring event', runRecurringEvent: 'ran recurring event', removeRecurringEvent: 'removed recurring event',
   subscribeToTopic: 'subscribed', unsubscribeFromTopic: 'unsubscribed', rebuildSubscriber: 'rebuilt subscriber', setTopicRetention: 'set the retention of topic',
-  removeSubscription: 'removed subscription', renameSubscription: 'renamed', filterSubscription: 'set the consumers of', moveSubscription: 'moved', setSubscription: 'changed',
-  refillSubscription: 'refilled', dismissRefillOfSubscription: 'dismissed a refill of', giveUpConsumer: 'skipped the events of consumer', adoptOutbox: 'adopted outbox', forgetOutbox: 'forgot outbox',
+  removeSubscription: 'removed subscriber', renameSubscription: 'renamed', filterSubscription: 'chose the events of', moveSubscription: 'moved', setSubscription: 'changed',
+  refillSubscription: 'refilled', dismissRefillOfSubscription: 'dismissed a refill of', giveUpConsumer: 'skipped the events of subscriber', adoptOutbox: 'adopted outbox', forgetOutbox: 'forgot outbox',
   restoreTopology: 'restored tokens, rules and endpoints', createToken: 'created token', revokeToken: 'revoked token',
   pushContracts: 'pushed the contracts of', removeContracts: 'removed the contracts of',
   createSession: 'logged in', deleteSession: 'logged out',
@@ -69,7 +70,7 @@ export function sentenceOf(e: Schemas['AuditEntry']): ComponentChildren {
       {e.code === 'repeated' && <span class="who"> (repeated request, not applied again)</span>}
       {e.late && <span class="who"> (recorded after an outage)</span>}
       {e.reason && <span class="who"> <q>{e.reason}</q></span>}
-      {e.count && <span class="who"> ({e.count} similar requests)</span>}
+      {e.count && <span class="who"> ({count(e.count, 'similar request')})</span>}
     </>
   );
 }

@@ -99,12 +99,12 @@ function Facts({ letter: d }: { letter: Letter }): JSX.Element {
     ['Event', <><a class="link" href={link('events', d.eventId, { outbox })}>{d.eventId}</a> <Copy text={d.eventId} what="the event id" /></>],
     [d.aggregateType ?? 'Aggregate', d.aggregateId && <a class="link" href={link('events', { outbox, aggregateType: d.aggregateType, aggregateId: d.aggregateId })}>{d.aggregateId}</a>],
     ['Outbox', several.value && d.outbox],
-    ['Consumer', d.consumer],
-    ['Subscription', <a class="link" href={link('subscriptions', d.subscription)}>{displayName(d.subscription)}</a>],
+    ['Addressed to', d.consumer !== d.subscription && d.consumer],
+    ['Subscriber', <a class="link" href={link('subscriptions', d.subscription)}>{displayName(d.subscription)}</a>],
     ['Error code', d.errorCode],
     ['Idempotency key', d.idempotencyKey],
     ['Trace', d.traceId && (trace ? <a class="link" href={trace} target="_blank" rel="noreferrer">{d.traceId}</a> : <>{d.traceId} <Copy text={d.traceId} what="the trace id" /></>)],
-    ['Sequence', String(d.seq)],
+    ['Number', String(d.seq)],
   ];
   return <dl class="kv">{facts.filter(([, value]) => value).map(([name, value]) => <><dt key={name}>{name}</dt><dd>{value}</dd></>)}</dl>;
 }

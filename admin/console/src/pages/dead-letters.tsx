@@ -4,7 +4,7 @@ import type { JSX } from 'preact';
 
 import { ActButton } from '../actions/act';
 import { type Choice, many } from '../actions/many';
-import { api, ask, type Schemas } from '../api/client';
+import { api, ask, inOutbox, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { findOutbox, several } from '../api/outboxes';
 import { discardLetter, letterName, replayLetter } from '../actions/letters';
@@ -26,7 +26,7 @@ type Letter = Schemas['DeadLetter'];
 const columns: readonly Column<Letter>[] = [
   { head: 'Event', class: 'main-cell c1', width: 'w-event', cell: (d) => <a href={link('dead-letters', d.seq)}>{d.eventType}</a> },
   { head: 'Aggregate', class: 'dim c5', width: 'w-agg', cell: (d) => d.aggregateId },
-  { head: 'Subscription', class: 'dim', width: 'w-agg', cell: (d) => displayName(d.subscription) },
+  { head: 'Subscriber', class: 'dim', width: 'w-agg', cell: (d) => displayName(d.subscription) },
   { head: 'Error', class: 'dim c3', cell: (d) => <span title={d.errorMessage}>{gist(d.errorMessage ?? d.errorCode)}</span> },
   { head: 'Attempts', class: 'num dim', width: 'w-n', cell: (d) => d.retryCount },
   { head: 'Stored', class: 'num dim c2', width: 'w-ago', cell: (d) => <Ago at={d.diedAt} /> },
@@ -40,8 +40,8 @@ export function DeadLetters(): JSX.Element {
   const cursor = query.get('cursor') ?? undefined;
   const subs = useSubscriptions(0);
   const filters: readonly Filter[] = [
-    { name: 'subscription', word: 'Subscription', show: displayName, values: subs.value?.map((s) => s.name) ?? [] },
-    { name: 'consumer', word: 'Consumer', values: [...new Set(subs.value?.flatMap((s) => s.consumers))] },
+    { name: 'subscription', word: 'Subscriber', show: displayName, values: subs.value?.map((s) => s.name) ?? [] },
+    { name: 'consumer', word: 'Addressed to', rare: true, values: [...new Set(subs.value?.flatMap((s) => s.consumers))] },
     { name: 'eventType', word: 'Type', values: [...new Set(subs.value?.flatMap((s) => s.eventTypes ?? []))].filter((t) => t !== '*') },
     errorTextFilter, { name: 'fingerprint', word: 'Group', several: true, rare: true, show: (v) => v.slice(0, 6) }, variantFilter,
     { name: 'source', word: 'Outbox', rare: true, show: (v) => findOutbox(v)?.name ?? v },
@@ -50,7 +50,8 @@ export function DeadLetters(): JSX.Element {
   const filter = { ...(chosenOutbox.value && { source: chosenOutbox.value }), ...typed };
   const live = useLive(
     `dead letters ${JSON.stringify([filter, cursor])}`,
-    (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters', { params: { query: { ...filter, cursor, limit: 50 } }, signal })),
+    // This server has the dead letters of all outboxes, and an older one would refuse "latest".
+    (signal) => ask(api.GET('/api/v1/admin/outbox/dead-letters', { params: { query: { ...filter, latest: true, cursor, limit: 50 } }, signal, ...inOutbox('') })),
     { newer: (shown, fresh) => fresh.items.filter((d) => d.seq > (shown.items[0]?.seq ?? 0)).length },
   );
   const selection = useSelection(live.value?.items.map((d) => String(d.seq)) ?? []);
@@ -58,7 +59,7 @@ export function DeadLetters(): JSX.Element {
   const all: Choice = { filter };
   return (
     <>
-      <Head tab="Dead letters" title="Dead letters" live={live} text="Stored copies of exhausted events, with their attempts. A replay goes only to the subscription that failed." />
+      <Head tab="Dead letters" title="Dead letters" live={live} text="The latest stored copy of each exhausted event, with its attempts. A replay goes only to the subscriber that failed." />
       {!query.has('source') && <OnlyOne />}
       <section class="sec" aria-labelledby="letters">
         <h2 class="vh" id="letters">Results</h2>
@@ -66,8 +67,8 @@ export function DeadLetters(): JSX.Element {
           <span class="btns">
             <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter }]} />
             {some && !!live.value?.items.length && <>
-              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, after: live.again })}>Replay all matching…</ActButton>
-              <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: gone, after: live.again })}>Discard all matching…</ActButton>
+              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, note: `${earlier} Only the latest is replayed.`, after: live.again })}>Replay all matching…</ActButton>
+              <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: `${earlier} ${gone}`, after: live.again })}>Discard all matching…</ActButton>
             </>}
           </span>
         )} />
@@ -78,7 +79,7 @@ export function DeadLetters(): JSX.Element {
               keys={{ r: (d) => replayLetter(d, live.again), s: (d) => discardLetter(d, live.again), y: (d) => void copy(d.eventId, 'the event id') }}
             />
             <Selected selection={selection} again={live.again} />
-            <Pager next={nextCursor}>{some ? '' : 'Filter by subscription or type to replay or discard in bulk.'}</Pager>
+            <Pager next={nextCursor}>{some ? '' : 'Filter by subscriber or type to replay or discard in bulk.'}</Pager>
           </>
         )}</Part>
       </section>
@@ -86,6 +87,7 @@ export function DeadLetters(): JSX.Element {
   );
 }
 
+const earlier = 'If an event was exhausted several times, the count includes its earlier dead letters.';
 const gone = 'The dead letters are deleted permanently. The events in the outbox are not changed.';
 
 function Selected({ selection, again }: { selection: Selection; again: () => void }): JSX.Element | null {

@@ -126,8 +126,8 @@ function Choose({ groups, whole }: { groups: readonly Group[]; whole: Schemas['C
   const rest = groups.filter((g) => matches(g, others));
   const values = (of: (g: Group) => string) => [...new Set(groups.map(of).filter(Boolean))].sort();
   const filters: readonly Filter[] = [
-    { name: 'consumer', word: 'Consumer', values: values((g) => g.consumer) },
-    { name: 'handler', word: 'Subscription', show: displayName, values: values((g) => g.handler ?? '') },
+    { name: 'consumer', word: 'Subscriber', values: values((g) => g.consumer) },
+    { name: 'handler', word: 'Handler', show: displayName, values: values((g) => g.handler ?? '') },
     { name: 'eventType', word: 'Type', values: values((g) => g.eventType) },
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', values: values((g) => g.errorCode) },
@@ -173,7 +173,7 @@ function More({ answer }: { answer: Answer }): JSX.Element {
   const groups = answer.groups.length > 0 ? count(answer.groups.length, 'group') : '';
   return (
     <p class="pager">
-      <span>{answer.more ? 'Showing the first 1,000 groups. Filter by consumer or type to see the rest.' : shown < answer.groups.length ? `${number(shown)} of ${groups}` : groups}</span>
+      <span>{answer.more ? 'Showing the first 1,000 groups. Filter by subscriber or type to see the rest.' : shown < answer.groups.length ? `${number(shown)} of ${groups}` : groups}</span>
       {commands > 0 && shown === answer.groups.length && !place.value.query.has('consumer') && <a class="link" href={link('commands', { status: 'failed' })}>{count(commands, 'command')} also exhausted</a>}
     </p>
   );

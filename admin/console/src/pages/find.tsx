@@ -38,8 +38,8 @@ function All({ id }: { id: string }): JSX.Element {
   const first = found?.[0];
   const whole = unanswered(live.value?.asked).length === 0; // a missing outbox may have more
   const only = found?.find((r) => r.id === id) ?? (whole && found?.every((r) => r === first || (r.publishedId === first?.id && r.rank === 2)) ? first : undefined);
-  const letter = live.value?.letter;
-  const to = letter === undefined ? only?.to : whole && found?.length === 0 ? link('dead-letters', letter) : undefined;
+  const also = live.value?.also;
+  const to = also === undefined ? only?.to : whole && found?.length === 0 ? also.to : undefined;
   useEffect(() => {
     if (to) go(to, 'replace');
   }, [to]);
@@ -50,10 +50,14 @@ function All({ id }: { id: string }): JSX.Element {
       <>
         <Head tab="No results" title={<>No results for <span class="mono">{id}</span></>} />
         <h2 class="vh">Help</h2>
-        <State icon="search" title="What you can search for">
-          <p>The id of an event, command, saga, aggregate or trace, an idempotency key, a traceparent, or a dead letter number. Handled and skipped records are purged after the retention period.</p>
-          {/token|account/.test(live.error.message) && <p>{live.error.message}</p>}
-          <button class="btn" type="button" onClick={() => show(<Palette start={id} />)}>Search again</button>
+        <State icon="search" title="Nothing has this id">
+          <p>The search covers the ids of events, commands, sagas, aggregates and traces, idempotency keys, and the numbers of dead letters. It does not look inside payloads or headers.</p>
+          <p>Try the whole id in its exact case, or the aggregate that the events are about, such as <code>order/O-1</code>. Handled and skipped events are purged after their retention.</p>
+          {live.error.message.includes('also not searched') && <p>{live.error.message}</p>}
+          <div class="btns">
+            <button class="btn" type="button" onClick={() => show(<Palette start={id} />)}>Search again</button>
+            <a class="btn" href={link('failures', { errorText: id })}>Search errors</a>
+          </div>
         </State>
       </>
     );
@@ -70,7 +74,7 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
     seen.current = states;
   });
   const subscriptions = useSubscriptions(30 * second).value ?? [];
-  const letter = live.value?.letter;
+  const also = live.value?.also;
   const answer = found && live.value && tree.value?.nodes.length ? answerOf({ id, records: found, trace: live.value, tree: tree.value, subscriptions }) : undefined;
   return (
     <>
@@ -79,11 +83,11 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
       </Head>
       <Unanswered of={live.value?.asked} />
       <Part live={live} what="the results">{(trace) => {
-        if (trace.items.length === 0 && letter === undefined) return null;
+        if (trace.items.length === 0 && also === undefined) return null;
         const moments = momentsOf(trace);
         return (
           <>
-            {letter !== undefined && <p>See also <a class="link" href={link('dead-letters', letter)}>dead letter {letter}</a>.</p>}
+            {also && <p>See also <a class="link" href={also.to}>{also.word}</a>.</p>}
             <Requests live={tree} />
             <Incomplete what={trace.incomplete} />
             <details class="fold" open={!tree.value && tree.error !== undefined}>

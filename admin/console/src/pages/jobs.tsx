@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 
-import { type Job, JobView } from '../actions/jobs';
+import { type Job, JobView, refusedOf } from '../actions/jobs';
 import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
 import { Pager } from '../parts/filters';
@@ -11,7 +11,7 @@ import { At } from '../parts/when';
 import { go, link, place } from '../router';
 import { may } from '../session';
 import { second } from '../time';
-import { count } from '../words';
+import { count, stateWord } from '../words';
 import { AuditLog, useAuditLog } from './audit';
 import { FailedAgain } from './failed-again';
 
@@ -74,19 +74,25 @@ function OneJob({ id }: { id: string }): JSX.Element {
             {job.perSecond ? <><dt>Rate</dt><dd>{job.perSecond} per second</dd></> : null}
           </dl>
           {job.failedAgainTotal ? <FailedAgain job={job.id} total={job.failedAgainTotal} /> : null}
-          {job.refused && job.refused.length > 0 && (
-            <section class="sec" aria-labelledby="refused">
-              <div class="sec-head"><h2 id="refused">Refused</h2>{job.refusedCount > job.refused.length && <span class="faint">first {job.refused.length}</span>}</div>
-              <div class="scroll-x">
-                <table class="table">
-                  <thead><tr><th>Id</th><th>Reason</th></tr></thead>
-                  <tbody>{job.refused.map((r) => <tr key={r.id}><td class="mono"><a class="link" href={link('find', { id: r.id })}>{r.id}</a></td><td class="dim">{r.detail}</td></tr>)}</tbody>
-                </table>
-              </div>
-            </section>
-          )}
+          <Refusals job={job} />
         </>
       )}</Part>
     </>
+  );
+}
+
+function Refusals({ job }: { job: Job }): JSX.Element | null {
+  const listed = job.refused?.filter((r) => !job.alreadyHandled || stateWord(r.status ?? '') !== 'handled') ?? [];
+  if (listed.length === 0) return null;
+  return (
+    <section class="sec" aria-labelledby="refused">
+      <div class="sec-head"><h2 id="refused">Refused</h2>{refusedOf(job) > listed.length && <span class="faint">first {listed.length}</span>}</div>
+      <div class="scroll-x">
+        <table class="table">
+          <thead><tr><th>Id</th><th>Reason</th></tr></thead>
+          <tbody>{listed.map((r) => <tr key={r.id}><td class="mono"><a class="link" href={link('find', { id: r.id })}>{r.id}</a></td><td class="dim">{r.detail}</td></tr>)}</tbody>
+        </table>
+      </div>
+    </section>
   );
 }

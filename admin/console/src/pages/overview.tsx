@@ -54,8 +54,8 @@ function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
       <Needs needs={causes} subscriptions={subs.value ?? []} again={() => { live.again(); subs.again(); }} />
       <OutageEffects />
       <Outboxes asked={o.asked} />
-      {!seen && <p class="dim">{caller()} cannot view subscriptions, so the pipeline and throughput are hidden.</p>}
-      {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscriptions">{flow}</Part>)}
+      {!seen && <p class="dim">{caller()} cannot view subscribers, so the pipeline and throughput are hidden.</p>}
+      {seen && (away().some((s) => s.name === 'NATS') ? flow(subs.value) : <Part live={subs} what="the subscribers">{flow}</Part>)}
       {may('outbox:event:view') && <History />}
       {seen && <Rates live={rates} />}
       <div class="cols cols-2">
@@ -88,7 +88,7 @@ function explain(o: Answer): string {
 function Rates({ live }: { live: Live<Schemas['RateList']> }): JSX.Element {
   return (
     <section class="sec" aria-labelledby="rates">
-      <div class="sec-head"><h2 id="rates">Throughput in the last hour</h2><span class="faint not-small">drag across a chart to list its events</span></div>
+      <div class="sec-head"><h2 id="rates">Throughput</h2><span class="faint not-small">drag across a chart to list its events</span></div>
       <Part live={live} what="the rates">{({ items }) => {
         const last = items.at(-1);
         if (!last) return <p class="dim">{away().length > 0 ? 'No data while a server is down.' : 'Collecting the first minute of data.'}</p>;

@@ -103,9 +103,9 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
             {e.nextAt && <><dt>Next</dt><dd><At at={e.nextAt} /></dd></>}
             {e.lastEventId && <><dt>Last</dt><dd><a class="link" href={link('find', { id: e.lastEventId })}><At at={e.lastAt} /></a></dd></>}
             <dt>Event</dt><dd>{e.eventType} of {e.aggregateType} {e.aggregateId}</dd>
-            <dt>Consumer</dt><dd>{e.consumer ?? '(published)'}</dd>
+            <dt>Subscriber</dt><dd>{e.consumer ?? '(published)'}</dd>
             <dt>After an outage</dt><dd>{afterOutage[e.missed]}</dd>
-            {e.skipUnsettled && <><dt>Skips</dt><dd>while the last event is unsettled</dd></>}
+            {e.skipUnsettled && <><dt>Skips</dt><dd>until the last event is handled or skipped</dd></>}
             <dt>Declared by</dt><dd>{declarers[e.declaredBy]}</dd>
           </dl>
         </>

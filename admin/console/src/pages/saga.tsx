@@ -42,13 +42,13 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   const header = (key: string) => ({ 'Idempotency-Key': key, ...(etag ? { 'If-Match': etag } : {}) });
   const replay = () => act({
     title: `Retry undoing ${saga.name}?`, button: 'Retry undo',
-    text: `The compensation for ${list(stuck.map((s) => s.code))} runs again, and its retries are reset. Steps that are already undone are not affected.${saga.replayWarning ? ` ${saga.replayWarning}` : ''}`,
+    text: `The undo of ${list(stuck.map((s) => s.code))} runs again, and its attempts are reset. Steps that are already undone are not affected.${saga.replayWarning ? ` ${saga.replayWarning}` : ''}`,
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/replay', { params: { path: { id: saga.id }, header: header(key) }, body: reason ? { reason } : {} })),
     done: { text: `Retrying the undo of ${saga.name}` }, after,
   });
   const skip = (step: Step) => act({
     title: `Skip undoing ${step.code}?`, button: 'Skip step', danger: true, reason: 'required',
-    text: 'Its compensation will not run again. The effects of the step remain unless you have undone them manually.',
+    text: 'Its undo will not run again. The effects of the step remain unless you have undone them manually.',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/sagas/{id}/skip-step', { params: { path: { id: saga.id }, header: header(key) }, body: { step: step.step, ...(reason ? { reason } : {}) } })),
     done: { text: `Skipped ${step.code} of ${saga.name}` }, after,
   });
@@ -56,7 +56,7 @@ function Detail({ saga, etag, after }: { saga: Saga; etag: string | undefined; a
   return (
     <>
       <div class="saga">
-        <span class="h" /><span class="h">Step</span><span class="h" /><span class="h">{undone ? 'Compensation' : ''}</span>
+        <span class="h" /><span class="h">Step</span><span class="h" /><span class="h">{undone ? 'Undo' : ''}</span>
         {saga.steps.map((s, i) => (
           <>
             <span class="no">{s.step}</span>
@@ -92,7 +92,7 @@ function sentence(s: Saga): string {
   const why = refused ? `Step ${refused.step} was rejected at ${clock(refused.updatedAt)}, so the earlier steps must be undone. ` : s.cause ? `Aborted: ${s.cause}. ` : '';
   switch (s.outcome) {
     case 'running': return 'This saga is running.';
-    case 'committed': return s.steps.length === 0 ? 'Committed without calling another service.' : `All ${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` in ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
+    case 'committed': return s.steps.length === 0 ? 'Committed without calling another service.' : `${count(s.steps.length, 'step')} succeeded${s.settledAt ? ` in ${span(Date.parse(s.settledAt) - Date.parse(s.createdAt))}` : ''}.`;
     case 'aborting': return why + (s.dueAt ? `The next attempt is at ${clock(s.dueAt)}.` : '');
     case 'compensated': return why + 'No effects remain.';
     case 'dead': return why + `${list(stuckOf(s).map((x) => x.code))} could not be undone after ${count(s.attempts, 'attempt')}. The effects remain.`;

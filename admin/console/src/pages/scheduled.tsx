@@ -24,7 +24,7 @@ import { RecurringEvents, ScheduledTabs } from './recurring';
 type Event = Schemas['Event'];
 
 const filters: readonly Filter[] = [
-  { name: 'consumer', word: 'Consumer' }, { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, { name: 'idempotencyKey', word: 'Key' },
+  { name: 'consumer', word: 'Subscriber' }, { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, { name: 'idempotencyKey', word: 'Key' },
 ];
 
 const linkTo = (...path: string[]) => link('scheduled', ...path, Object.fromEntries(place.value.query));
@@ -35,7 +35,7 @@ const consumerOf = (e: Event) => e.consumer || '(published)';
 const columns: readonly Column<Event>[] = [
   { head: 'Event', class: 'main-cell c1', cell: (e) => <OpenLink href={linkTo(e.id)}>{e.eventType}</OpenLink> },
   { head: 'Aggregate', class: 'dim c5', cell: (e) => e.aggregateId },
-  { head: 'Consumer', class: 'dim c3', cell: consumerOf },
+  { head: 'Subscriber', class: 'dim c3', cell: consumerOf },
   { head: 'Due', class: 'c2', width: 'w-cond', cell: (e) => <Due event={e} /> },
 ];
 
@@ -116,7 +116,7 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
           <dl class="kv">
             <dt>Due</dt><dd>{full(e.notBefore ?? e.createdAt)}</dd>
             <dt>Created</dt><dd><At at={e.createdAt} /></dd>
-            <dt>Consumer</dt><dd>{consumerOf(e)}</dd>
+            <dt>Subscriber</dt><dd>{consumerOf(e)}</dd>
             {!e.consumer && <><dt>Topic</dt><dd><a class="link" href={link('topics', e.eventType)}>{e.eventType}</a></dd></>}
             <dt>Id</dt><dd class="mono">{e.id}</dd>
             {e.idempotencyKey && <><dt>Key</dt><dd class="mono">{e.idempotencyKey}</dd></>}

@@ -34,11 +34,11 @@ export function Subscriptions({ name }: { name: string | undefined }): JSX.Eleme
   if (narrow.value && pane) return pane;
   return (
     <>
-      <Head tab={name ? `${displayName(name)}, subscriptions` : 'Subscriptions'} title="Subscriptions" text={live.value && summary(rows)} live={live} />
+      <Head tab={name ? `${displayName(name)}, subscriptions` : 'Subscribers'} title="Subscribers" text={live.value && summary(rows)} live={live} />
       <div class={`cols ${pane ? 'cols-pane-s' : ''}`}>
-        <section class="sec" aria-label="Subscriptions">
-          <h2 class="vh">All subscriptions</h2>
-          <Part live={live} what="the subscriptions" rows={10}>{() => <List rows={rows} open={name} />}</Part>
+        <section class="sec" aria-label="Subscribers">
+          <h2 class="vh">All subscribers</h2>
+          <Part live={live} what="the subscribers" rows={10}>{() => <List rows={rows} open={name} />}</Part>
         </section>
         {pane}
       </div>
@@ -53,7 +53,7 @@ function summary(rows: readonly Row[]): string {
   const said = [...others].map(([word, { length: n }]) => `${number(n)} ${stateWords(word, n)}`);
   if (urgent > 0) said.unshift(`${number(urgent)} ${urgent === 1 ? 'needs' : 'need'} attention`);
   const well = rows.filter((r) => r.condition.shape === 'done').length;
-  if (said.length === 0) return well === 1 ? 'The subscription is healthy.' : `All ${number(well)} are healthy.`;
+  if (said.length === 0) return well === 1 ? 'The subscriber is healthy.' : `All ${number(well)} are healthy.`;
   return `${list(said)}. ${well > 0 ? `${number(well)} healthy.` : ''}`;
 }
 
@@ -76,16 +76,16 @@ function List({ rows, open }: { rows: readonly Row[]; open: string | undefined }
           { word: <>All {count1('')}</>, query: { show: undefined } }, { word: <>Unhealthy {count1('trouble')}</>, query: { show: 'trouble' } },
           { word: <>Paused {count1('paused')}</>, query: { show: 'paused' } }, { word: <>Taps {count1('taps')}</>, query: { show: 'taps' } },
         ]} />
-        <Search label="Name, consumer or type" />
+        <Search label="Name or type" />
       </div>
-      {shown.length > 0 && <Table label="Subscriptions" rows={shown} columns={open ? columns(hrefOf).filter((c) => !['Event types', 'Processes', 'Oldest wait'].some((head) => head === c.head)) : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
+      {shown.length > 0 && <Table label="Subscribers" rows={shown} columns={open ? columns(hrefOf).filter((c) => !['Event types', 'Processes', 'Oldest wait'].some((head) => head === c.head)) : columns(hrefOf)} id={(r) => r.sub.name} name={(r) => r.name} href={hrefOf} open={open} keys={{ y: (r) => void copy(r.sub.name, 'the name') }} />}
       {found.length > shown.length && <p class="pager"><span>{number(shown.length)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + step)}>Show more</button></p>}
       {found.length === 0 && rows.length > 0 && (
-        <State icon="search" title="No matching subscriptions">
-          <p>{count(rows.length, 'subscription')} in total.</p><button class="btn" type="button" onClick={() => refine({ q: undefined, show: undefined })}>Show all</button>
+        <State icon="search" title="No matching subscribers">
+          <p>{count(rows.length, 'subscriber')} in total.</p><button class="btn" type="button" onClick={() => refine({ q: undefined, show: undefined })}>Show all</button>
         </State>
       )}
-      {rows.length === 0 && <State icon="subs" title="No subscriptions yet"><p>A subscription appears here when its service first starts.</p></State>}
+      {rows.length === 0 && <State icon="subs" title="No subscribers yet"><p>A subscriber appears here when its service first starts.</p></State>}
     </>
   );
 }

@@ -21,7 +21,7 @@ interface Props {
   /** Seconds since 1970. */
   at: readonly number[];
   lines: readonly Line[];
-  /** The period shown and the distance of samples, in seconds; by default the last hour, by the minute. */
+  /** The period shown and the distance of samples, in seconds; by default the last hour, by the minute. The chart begins at its first sample. */
   from?: number;
   to?: number;
   step?: number;
@@ -37,7 +37,7 @@ interface Props {
 
 /** A plot without a box, drawn anew when its numbers or the theme change. */
 export function Chart({ title, unit, at, lines, marks = [], onRange, label, format, step = 60, to = exactNow() / second, from = to - 59 * step }: Props): JSX.Element {
-  const data = fill(at, lines.map((l) => l.values), from, to, step);
+  const data = fill(at, lines.map((l) => l.values), Math.max(from, Math.min(to, ...at)), to, step);
   const box = useRef<HTMLDivElement>(null);
   const bars = lines.some((l) => l.kind === 'bars');
   const shown = JSON.stringify([data, lines, marks, zone.value]);
@@ -83,6 +83,10 @@ function describe(gaps: Filled['gaps'], step: number): string {
 // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- the enum has no values at run time
 const right = 1 as uPlot.Axis.Side;
 
+const fewestSteps = 5;
+const day = 86_400;
+const tickMinutes = [1, 2, 5, 10, 15, 30, 60, 120, 180, 240, 360, 720, 1440];
+
 interface Drawn { lines: readonly Line[]; marks: NonNullable<Props['marks']>; data: Filled; step: number; format: Props['format'] }
 
 function options(el: HTMLElement, { lines, marks, data, step, format }: Drawn, range: { current: Props['onRange'] }): uPlot.Options {
@@ -95,14 +99,16 @@ function options(el: HTMLElement, { lines, marks, data, step, format }: Drawn, r
     return `rgba(${r ?? 0}, ${g ?? 0}, ${b ?? 0}, ${opacity})`;
   };
   const text = colour('--text-3');
-  const tick: Intl.DateTimeFormatOptions = step >= 3600 ? { weekday: 'short', day: 'numeric' } : { hour: '2-digit', minute: '2-digit' };
+  const start = data.at[0] ?? 0, end = start + Math.max(data.at.length, fewestSteps) * step;
+  const inDays = end - start > 2 * day;
+  const tick: Intl.DateTimeFormatOptions = inDays ? { weekday: 'short', day: 'numeric' } : { hour: '2-digit', minute: '2-digit' };
   const axis: uPlot.Axis = { stroke: text, font: `11px ${style.fontFamily}`, ticks: { show: false }, gap: 4 };
   return {
     width: el.clientWidth, height: 110, legend: { show: false }, tzDate: (s) => (zone.value === 'utc' ? uPlot.tzDate(new Date(s * 1000), 'Etc/UTC') : new Date(s * 1000)),
     cursor: { x: range.current !== undefined, y: false, points: { show: false }, drag: { x: range.current !== undefined, y: false, setScale: false } },
-    scales: { x: { range: () => [data.at[0] ?? 0, (data.at.at(-1) ?? 0) + step] }, y: { range: (_u, _min, max) => [0, Math.max(max * 1.1, 2)] } },
+    scales: { x: { range: () => [start, end] }, y: { range: (_u, _min, max) => [0, Math.max(max * 1.1, 2)] } },
     axes: [
-      { ...axis, size: 20, grid: { show: false }, ...(step >= 3600 ? { incrs: [86_400, 172_800, 259_200] } : {}), values: (_u, ticks) => ticks.map((s) => new Intl.DateTimeFormat('en-GB', { ...tick, ...(zone.value === 'utc' ? { timeZone: 'UTC' } : {}) }).format(s * 1000)) },
+      { ...axis, size: 20, grid: { show: false }, incrs: inDays ? [day, 2 * day, 3 * day] : tickMinutes.map((m) => m * 60), values: (_u, ticks) => ticks.map((s) => new Intl.DateTimeFormat('en-GB', { ...tick, ...(zone.value === 'utc' ? { timeZone: 'UTC' } : {}) }).format(s * 1000)) },
       { ...axis, side: right, size: 44, space: 28, grid: { stroke: colour('--line'), width: 1 }, ...(format ? { size: 64, values: (_u, ticks) => ticks.map((v) => (v ? format(v) : '0')) } : {}) },
     ],
     series: [{}, ...lines.map((l, i): uPlot.Series => ({

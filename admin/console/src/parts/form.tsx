@@ -5,7 +5,7 @@ import { Refused } from '../actions/act';
 import { Problem } from '../api/client';
 import { close, closer, Dialog } from '../frame/dialog';
 import { newKey } from '../key';
-import { doing } from '../words';
+import { count, doing } from '../words';
 
 /** Server errors by field. Each field takes its own; what no field has taken stands at the form's end. */
 const Errors = createContext<{ of: (name: string) => string | undefined }>({ of: () => undefined });
@@ -96,8 +96,8 @@ export function Field({ name, label, hint, children }: FieldProps & { children: 
 function plain(error: string): string {
   const [, rule, got, want] = /^(\w+): got ([^,]+), want (.+)$/.exec(error) ?? [];
   if (rule === undefined) return error.charAt(0).toUpperCase() + error.slice(1);
-  if (rule === 'minLength') return got === '0' ? 'Required' : `Must be at least ${want ?? ''} characters`;
-  if (rule === 'maxLength') return `Must be at most ${want ?? ''} characters`;
+  if (rule === 'minLength') return got === '0' ? 'Required' : `Must be at least ${count(Number(want), 'character')}`;
+  if (rule === 'maxLength') return `Must be at most ${count(Number(want), 'character')}`;
   if (rule === 'minimum') return `Must be at least ${want ?? ''}`;
   if (rule === 'maximum') return `Must be at most ${want ?? ''}`;
   return error;

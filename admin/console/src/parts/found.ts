@@ -1,8 +1,9 @@
-import { api, ask, inOutbox, Problem, type Schemas } from '../api/client';
+import { api, ask, Problem, type Schemas } from '../api/client';
 import { everywhere } from '../api/outboxes';
 import { link } from '../router';
 import { sagaWord, stateWord } from '../words';
 import type { Shape } from './icon';
+import { letterNumbered, type Named, otherWithId } from './named';
 
 type Trace = Schemas['Trace'];
 
@@ -63,14 +64,15 @@ export function recordsOf(trace: Trace): Found[] {
   return found.filter((r) => !ids.has(r.publishedId)).flatMap((r) => [r, ...(copies.get(r.id) ?? [])]);
 }
 
-/** All that has to do with an id, in all outboxes. A number may be that of a dead letter, too. */
-export async function lookUp(id: string, signal: AbortSignal): Promise<Trace & { letter?: number }> {
-  const letter = /^\d{1,15}$/.test(id) && await ask(api.GET('/api/v1/admin/outbox/dead-letters/{seq}', { params: { path: { seq: Number(id) } }, signal, ...inOutbox('') })).catch(() => undefined);
+/** All that has to do with an id, in all outboxes, and what else has that id. */
+export async function lookUp(id: string, signal: AbortSignal): Promise<Trace & { also: Named | undefined }> {
+  const letter = letterNumbered(id, signal); // an aggregate may have the same number
   try {
-    const trace = await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() }));
-    return letter ? { ...trace, letter: letter.seq } : trace;
+    return { ...await ask(api.GET('/api/v1/admin/outbox/trace/{id}', { params: { path: { id } }, signal, ...everywhere() })), also: await letter };
   } catch (e) {
-    if (letter && e instanceof Problem && (e.status === 404 || e.status === 503)) return { id, items: [], letter: letter.seq };
+    const missing = e instanceof Problem && (e.status === 404 || e.status === 503);
+    const also = missing && (await letter ?? await otherWithId(id, signal));
+    if (also) return { id, items: [], also };
     throw e;
   }
 }

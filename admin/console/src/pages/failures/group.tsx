@@ -83,7 +83,7 @@ function Sentence({ group: g }: { group: Group }): JSX.Element {
   return (
     <>
       {listed(g.total)} {g.total === 1 ? 'event' : 'events'} failing since <At at={g.firstSeenAt} />{(retried || dead) && ': '}{retried}{retried && dead && '; '}{dead}.
-      {g.postponed > 0 && <> {number(g.postponed)} {g.postponed === 1 ? 'is waiting' : 'are waiting'} {g.subscription ? 'without using up retries, because the endpoint is not accepting events' : 'in the outbox for the next delivery'}.</>}
+      {g.postponed > 0 && <> {number(g.postponed)} {g.postponed === 1 ? 'is waiting' : 'are waiting'} {g.subscription ? 'without using up attempts, because the endpoint is not accepting events' : 'in the outbox for the next delivery'}.</>}
     </>
   );
 }

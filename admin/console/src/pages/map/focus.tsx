@@ -14,7 +14,7 @@ export function Section({ title, children }: { title: string; children: Componen
 }
 
 export function NotOnMap(): JSX.Element {
-  return <State icon="search" title="Not on the map"><p>The map shows what outboxes keep and what subscriptions handle.</p><a class="btn" href={link('map')}>Show the whole map</a></State>;
+  return <State icon="search" title="Not on the map"><p>The map shows what outboxes keep and what subscribers handle.</p><a class="btn" href={link('map')}>Show the whole map</a></State>;
 }
 
 export function describeService(s: Service): string {

@@ -108,7 +108,7 @@ export function conditionOfHandler(h: Handler): Condition {
 /** A topic without subscribers loses nothing, so it is no warning. */
 export function conditionOfGap(gap: Unhandled): Condition {
   if (gap.reason === 'no_subscriber') return { shape: 'skipped', word: 'no subscriber', rank: 2 };
-  return { shape: 'failed', word: gap.reason === 'no_handler' ? 'no handler' : 'no subscription', rank: 4 };
+  return { shape: 'failed', word: gap.reason === 'no_handler' ? 'no handler' : 'not started', rank: 4 };
 }
 
 export function worst(conditions: readonly Condition[]): Condition {
@@ -125,8 +125,8 @@ export function flagsOf(s: Service): string {
 
 export function explain(gap: Unhandled): string {
   if (gap.reason === 'no_subscriber') return 'Nobody subscribes to this type. Its events stay in the log for their retention.';
-  if (gap.reason === 'no_subscription') return `No subscription takes the consumer ${gap.consumer ?? ''}. Its events wait until one starts.`;
-  return gap.subscription ? `${gap.subscription} owns the consumer ${gap.consumer ?? ''}, and has no handler for this type.` : `No subscription of the consumer ${gap.consumer ?? ''} has a handler for this type.`;
+  if (gap.reason === 'no_subscription') return `No service has started the subscriber ${gap.consumer ?? ''}. Its events wait until one does.`;
+  return `${gap.subscription ?? gap.consumer ?? ''} has no handler for this type${gap.subscription && gap.subscription !== gap.consumer ? `, which is addressed to ${gap.consumer ?? ''}` : ''}.`;
 }
 
 /** Whether a handler's events stand still, or fail. */

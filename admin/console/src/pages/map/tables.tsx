@@ -87,7 +87,7 @@ const handlerColumns: readonly Column<HandlerRow>[] = [
   { head: 'State', class: 'c3', width: 'w-of', cell: state },
   { head: 'Type', class: 'main-cell c1', cell: (r) => <a href={typeLink(r.type.eventType)}>{typeName(r.type)}</a> },
   { head: 'From', class: 'dim c5', cell: (r) => few(r.handler.from.map((input) => input.service)) },
-  { head: 'Subscription', class: 'c4', cell: subscription },
+  { head: 'Subscriber', class: 'c4', cell: subscription },
   { head: 'Per min', class: 'num c2', width: 'w-n', cell: (r) => perMinute(r.handler.perMinute) },
   { head: 'Last event', class: 'num dim', width: 'w-con', cell: (r) => <Ago at={r.handler.lastAt} /> },
 ];

@@ -85,7 +85,7 @@ function RuleForm({ rule, etag, again }: { rule?: Rule; etag?: string | undefine
       <Text name="name" label="Name" value={v.name} change={put('name')} />
       <Pick name="source" label="When" value={v.source} change={put('source')} choices={v.source in sources ? known : [...known, [v.source, v.source]]} />
       <div class="cols cols-2">
-        <Text name="consumer" label="Consumer" value={v.consumer} change={put('consumer')} placeholder="Any" />
+        <Text name="consumer" label="Subscriber" value={v.consumer} change={put('consumer')} placeholder="Any" />
         <Text name="type" label="Type" value={v.type} change={put('type')} placeholder="Any" />
       </div>
       <fieldset class="told">

@@ -36,7 +36,7 @@ export function Flow({ overview: { relay, counts, servers }, subscriptions, rate
   const old = staleSince(rate?.at);
   return (
     <section class="sec" aria-labelledby="flow">
-      <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">stream and subscriptions as of {clock(nats.asOf)}</span>}</div>
+      <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">stream and subscribers as of {clock(nats.asOf)}</span>}</div>
       <div class="flow">
         <a class="stage" href={link('events', { status: 'pending' })}>
           <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending{several.value && ` in ${shownOutbox.value?.name ?? ''}`}</span>
@@ -48,7 +48,7 @@ export function Flow({ overview: { relay, counts, servers }, subscriptions, rate
           {shown.map((l, i) => <path key={l.name} class={l.kind} d={curve(height / 2, (i + 0.5) * laneHeight)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
         <table class="lanes">
-          <thead><tr><th>Subscription</th><th class="wide-lane">Processes</th><th>Waiting</th><th>Failing</th></tr></thead>
+          <thead><tr><th>Subscriber</th><th class="wide-lane">Processes</th><th>Waiting</th><th>Failing</th></tr></thead>
           <tbody>
             {!subscriptions && <tr><td class="dim" colSpan={4}>Unknown while NATS is down</td></tr>}
             {shown.map((l) => (

@@ -33,7 +33,7 @@ function Events({ of }: { of: Detail }): JSX.Element {
       const group = groupOf(of, groups);
       const alike = everywhere.value?.groups.filter((g) => group && g.fingerprint !== group.fingerprint && g.status === group.status && g.error === group.error) ?? [];
       const n = alike.reduce((sum, g) => sum + g.total, 0);
-      const elsewhere = n > 0 && <> <a class="link" href={link('failures', { status: of.status })}>{count(n, 'event')}</a> of other types or consumers {n === 1 ? 'has' : 'have'} this error.</>;
+      const elsewhere = n > 0 && <> <a class="link" href={link('failures', { status: of.status })}>{count(n, 'event')}</a> of other types or subscribers {n === 1 ? 'has' : 'have'} this error.</>;
       if (!group || group.total < 2) return <p class="dim">No other event of this type {of.status === 'skipped' ? 'was skipped after' : 'is failing with'} this error.{elsewhere}</p>;
       return (
         <p class="dim">

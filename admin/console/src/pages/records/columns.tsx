@@ -38,7 +38,7 @@ export function columns(kind: Kind): readonly Column<Row>[] {
     { head: 'Status', width: 'w-st', class: 'c3', cell: (r) => <Status of={r} brief /> },
     { head: kind.noun === 'event' ? 'Type' : 'Command', width: 'w-name', class: 'main-cell c1', cell: (r) => <>{narrow.value && <OutboxTag name={r.outbox} />}<a href={link(kind.path, r.id, { outbox: r.outbox })} tabIndex={-1} title={r.type}>{r.type}</a></> },
     { head: 'Aggregate', width: 'w-what', class: 'c5', cell: (r) => <span class="agg" title={`${r.aggregateType ?? ''} ${r.aggregateId ?? ''}`}><span class="clip dim">{r.aggregateType}</span><span class="clip">{r.aggregateId}</span></span> },
-    ...(narrow.value ? [] : [{ head: 'Consumer', width: 'w-of', class: 'dim', cell: (r: Row) => <span title={r.consumer}>{r.consumer}</span> }]),
+    ...(narrow.value ? [] : [{ head: 'Subscriber', width: 'w-of', class: 'dim', cell: (r: Row) => <span title={r.consumer}>{r.consumer}</span> }]),
     ...(kind.noun === 'event' && place.value.all && !narrow.value ? [{ head: 'Outbox', width: 'w-of', cell: (r: Row) => <OutboxTag name={r.outbox} /> }] : []),
     ...choosable.filter((c) => names.includes(c.name)),
     ...(names.includes('error') ? [] : [{ head: '', cell: () => '' }]), // takes what is left

@@ -17,7 +17,7 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
       <div class="sec-head"><h2 id="facts">Details</h2></div>
       <dl class="kv">
         {row('Id', <span class="mono">{r.id}</span>, r.id)}
-        {row('Consumer', owner ? <a class="link" href={link('subscriptions', owner.name)}>{r.consumer}</a> : <a class="link" href={link(kind.path, { consumer: r.consumer })}>{r.consumer}</a>)}
+        {row('Subscriber', owner ? <a class="link" href={link('subscriptions', owner.name)}>{r.consumer}</a> : <a class="link" href={link(kind.path, { consumer: r.consumer })}>{r.consumer}</a>)}
         {row(capital(r.aggregateType || 'aggregate'), r.aggregateId && <a class="link" href={link('find', { id: r.aggregateId })}>{r.aggregateId}</a>, r.aggregateId)}
         {row('Idempotency key', r.idempotencyKey && <span class="mono">{r.idempotencyKey}</span>, r.idempotencyKey)}
         {row('Trace', r.traceId && <><a class="link mono" href={link('find', { id: r.traceId })}>{r.traceId}</a>{traceUrl && <> <a class="link nowrap" href={traceUrl} target="_blank" rel="noreferrer">Open trace</a></>}</>, r.traceId)}

@@ -76,7 +76,7 @@ export interface Kind {
 }
 
 const common: Record<'consumer' | 'aggregateId' | 'idempotencyKey' | 'traceId' | 'createdFrom' | 'createdTo', Filter> = {
-  consumer: { name: 'consumer', word: 'Consumer' },
+  consumer: { name: 'consumer', word: 'Subscriber' },
   aggregateId: { name: 'aggregateId', word: 'Aggregate' },
   idempotencyKey: { name: 'idempotencyKey', word: 'Key' },
   traceId: { name: 'traceId', word: 'Trace' },

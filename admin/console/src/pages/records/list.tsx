@@ -105,7 +105,7 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
   const t = live.value;
   if (!t) return null;
   const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { exhausted } : { status: 'failed' });
-  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'No failing events.' : 'Compensation commands undo earlier work. None are failing.'}</>;
+  if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'No failing events.' : 'Commands undo earlier work. None are failing.'}</>;
   if (kind.noun === 'command') {
     const all = t.exhausted + t.retried;
     return <><a class="link" href={failed(true)}>{count(all, 'command')}</a> {all === 1 ? 'is' : 'are'} failing: {failingText({ exhausted: t.exhausted, retrying: t.retried })}.</>;

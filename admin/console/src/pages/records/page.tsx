@@ -155,7 +155,7 @@ function Known({ kind, read: { record: r, etag, trace }, live, beside }: { kind:
 }
 
 function endOf(state: ReturnType<typeof stands>, r: Detail): string | undefined {
-  if (state === 'waits') return 'No more retries.';
+  if (state === 'waits') return 'No attempts are left.';
   const wait = r.status === 'failed' && r.nextRetryAt ? Date.parse(r.nextRetryAt) - now.value : 0;
   return wait > 0 ? `Next attempt in ${span(wait)}` : undefined;
 }

@@ -49,7 +49,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
         const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with a permanent error';
         return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused}</>;
       }
-      if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up a retry.`}</>;
+      if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up an attempt.`}</>;
       return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;
     case 'pending':
     default:

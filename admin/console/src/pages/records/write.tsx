@@ -87,7 +87,7 @@ export function Write({ kind, like }: { kind: Kind; like?: Detail }): JSX.Elemen
       foot={<><button class="btn" type="button" onClick={close}>Cancel</button><button class="btn btn-main" disabled={busy}>{busy ? 'Writing…' : 'Write'}</button></>}
     >
       <div class="pairs">
-        {text('consumer', 'Consumer', { values: known['consumer'] ?? [], first: true })}
+        {text('consumer', 'Subscriber', { values: known['consumer'] ?? [], first: true })}
         {text('type', kind.noun === 'event' ? 'Type' : 'Command', { values: known[kind.typeField] ?? [], field: kind.typeField })}
         {text('aggregateType', 'Aggregate type', { values: known['aggregateType'] ?? [] })}
         {text('aggregateId', 'Aggregate id')}

@@ -40,10 +40,10 @@ export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Elemen
   };
   const row = live.value && rowOf(live.value, endpoint);
   return (
-    <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscriptions' }} live={live}>
+    <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscribers' }} live={live}>
       {live.error?.status === 404 && !live.value
-        ? <p class="dim">Subscription not found.</p>
-        : <Part live={live} what="this subscription">{() => row && <Whole row={row} again={again} />}</Part>}
+        ? <p class="dim">Subscriber not found.</p>
+        : <Part live={live} what="this subscriber">{() => row && <Whole row={row} again={again} />}</Part>}
     </Pane>
   );
 }
@@ -63,7 +63,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         {row.counts.exhausted > 0 && <a class={`btn ${sub.paused ? '' : 'btn-main'}`} href={link('failures', { handler: sub.name, show: 'exhausted' })}>Review and replay</a>}
         {sub.paused || sub.awaitsEmptying
           ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
-          : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscription was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
+          : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscriber was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
         {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>View endpoint</a>}
         {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>View events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
@@ -97,7 +97,7 @@ function matter({ sub, endpoint, counts }: Row): string {
   const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
   const rest = [are(eventsIn(heldOf(sub)), 'held'), are(waiting, 'waiting')].filter(Boolean).join(' ');
   const wait = failing + (rest || 'No events are waiting.');
-  if (!sub.exists) return 'This subscription was removed and receives no events.';
+  if (!sub.exists) return 'This subscriber was removed and receives no events.';
   if (sub.awaitsEmptying) return `A rebuild waits for you: empty the read model of ${sub.awaitsEmptying.join(' and ')}, then resume.`;
   if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
@@ -139,9 +139,9 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
 
 function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
   const facts: [string, ComponentChildren][] = [
-    ['Consumers', sub.consumers.join(', ')],
+    ['Events addressed to', sub.consumers.join() !== sub.name && sub.consumers.join(', ')],
     ['Event types', (endpoint ? endpoint.eventTypes : (sub.eventTypes ?? [])).map((t) => (t === '*' ? 'all types' : t)).join(', ')],
-    ['Kind', sub.kind === 'owner' ? 'Owner: its result sets the event status' : 'Tap: its result does not affect the event status'],
+    ['Kind', sub.kind !== 'owner' && 'Tap: only the owner’s result sets an event’s status'],
     ['Order', sub.holdOnFailure && 'An exhausted event holds its aggregate'],
     ['Fair by', sub.fairBy],
     ['Processes', number(sub.processes ?? 0)],

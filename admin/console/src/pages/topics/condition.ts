@@ -1,5 +1,6 @@
 import type { Schemas } from '../../api/client';
 import { type Look, lookOf } from '../../parts/health';
+import { topicsConsumer } from '../webhooks/endpoints';
 
 export type Topic = Schemas['Topic'];
 export type Subscriber = Schemas['TopicSubscriber'];
@@ -15,8 +16,10 @@ const whyStopped: Record<string, string> = {
 
 export function conditionOf(s: Subscriber): Condition {
   let why = whyStopped[s.stopped ?? ''];
-  if (s.awaitsEmptying) why = 'Empty its read model, then resume its subscription.';
-  if (s.health?.state === 'no-owner') why = 'No subscription owns this consumer. Its events wait until one starts.';
+  if (s.awaitsEmptying) why = 'Empty its read model, then resume it.';
+  if (s.health?.state === 'no-owner') why = 'No service has started this subscriber. Its events wait until one does.';
+  const worst = s.health?.conditions?.[0];
+  if (s.consumer === topicsConsumer && worst) why ??= `It ${worst.evidence}.`;
   return { ...lookOf(s.health), why };
 }
 

@@ -75,13 +75,13 @@ function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string;
       <b class="clip">{s.subscription ? <a class="link" href={link('subscriptions', s.subscription)}>{s.consumer}</a> : s.consumer}</b>
       <Mark shape={c.shape}>{c.word}</Mark>
       <small class="dim">
-        Lag {number(s.lag)}{s.waiting > 0 && `, ${number(s.waiting)} waiting at its subscription`}{oldestWait(s.health) && `, the oldest for ${oldestWait(s.health)}`}. From {s.start ? clock(s.start) : 'the oldest event'}.
+        Lag {number(s.lag)}{s.waiting > 0 && `, ${number(s.waiting)} waiting${s.consumer === topicsConsumer ? ' at its endpoints' : ''}`}{oldestWait(s.health) && `, the oldest for ${oldestWait(s.health)}`}. From {s.start ? clock(s.start) : 'the oldest event'}.
         {s.run > 0 && ` Rebuilt ${s.run === 1 ? 'once' : `${s.run} times`}.`} {c.why}
       </small>
       <div class="btns" role="group" aria-label={s.consumer}>
         {s.consumer === topicsConsumer ? <a class="btn" href={link('webhooks', { q: eventType })}>View endpoints</a> : ( // its types follow those of the endpoints
           <>
-            <ActButton permission={update} not={!s.subscription && 'No subscription owns this consumer.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
+            <ActButton permission={update} not={!s.subscription && 'No service has started this subscriber.'} onClick={() => rebuild(s.consumer, changed)}>Rebuild…</ActButton>
             <ActButton permission={update} onClick={() => unsubscribe(s.consumer, eventType, changed)}>Unsubscribe…</ActButton>
           </>
         )}

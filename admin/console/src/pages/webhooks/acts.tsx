@@ -30,7 +30,7 @@ export function enable({ endpoint: { id, name }, etag, again }: Target): void {
 export function disable({ endpoint, etag, again }: Target): void {
   const { id, name } = endpoint;
   act({
-    title: `Disable ${name}?`, text: 'Events wait without using up retries until the endpoint is enabled again.', button: 'Disable', reason: 'required',
+    title: `Disable ${name}?`, text: 'Events wait without using up attempts until the endpoint is enabled again.', button: 'Disable', reason: 'required',
     run: ({ reason, key }) => ask(api.POST(`${base}/disable`, { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Disabled ${name}`, then: { word: 'Undo: enable', go: () => enable({ endpoint, etag: undefined, again }) } }, after: again,
   });
@@ -65,17 +65,18 @@ function Replay({ endpoint: { id, name }, again }: Target): JSX.Element {
   const [opened] = useState(() => Date.now()); // a repeated request must be the same
   const [which, setWhich] = useState('failed');
   const [seconds, setSeconds] = useState('86400');
+  const verb = which === 'failed' ? 'Replay' : 'Resend';
   const send = async (key: string) => {
     const body = { from: new Date(opened - Number(seconds) * second).toISOString(), failedOnly: which === 'failed' };
     const job = await ask(api.POST(`${base}/replay`, { params: { path: { id }, header: { 'Idempotency-Key': key } }, body, ...everywhere() }));
     const but = job.otherOutboxes ? `, but none of ${job.otherOutboxes.join(', ')}` : '';
     const leftOut = job.withoutCopy ? `. Left out: ${count(job.withoutCopy, 'published event')} without a copy for endpoints` : '';
-    if ('id' in job) say({ text: `Replaying ${count(job.total, 'event')} to ${name}${but}${leftOut}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
+    if ('id' in job) say({ text: `${verb}ing ${count(job.total, 'event')} to ${name}${but}${leftOut}`, then: { word: 'View job', go: () => go(link('jobs', job.id)) } });
     again();
   };
   return (
-    <FormDialog title={`Replay events to ${name}`} text="Other endpoints and handlers are not affected." button="Replay events" send={send}>
-      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Exhausted only'], ['all', 'All, including delivered']]} />
+    <FormDialog title={`${verb} events to ${name}`} text="Other endpoints and handlers are not affected." button={`${verb} events`} send={send}>
+      <Pick name="failedOnly" label="Events" value={which} change={setWhich} choices={[['failed', 'Replay the exhausted'], ['all', 'Resend all, including delivered']]} />
       <Pick name="from" label="From the last" value={seconds} change={setSeconds} choices={[3600, 28_800, 86_400, 604_800].map((s) => [String(s), span(s * second)])} />
     </FormDialog>
   );

@@ -8,6 +8,7 @@ import { Mark } from '../../parts/status';
 import { At, Ago } from '../../parts/when';
 import { link, place } from '../../router';
 import { span } from '../../time';
+import { count } from '../../words';
 import { sendAgain } from './acts';
 import { type Attempt, answerOf, shapeOf } from './deliveries';
 import type { Endpoint } from './endpoints';
@@ -21,7 +22,7 @@ export function Delivery({ endpoint, attempt: a, again }: { endpoint: Endpoint; 
       name={a.status ? `Response ${a.status}` : 'No response'} back={back}
       text={<>
         <p><Mark shape={shapeOf(a)}>{a.succeeded ? 'delivered' : 'failed'}</Mark></p>
-        <p class="dim">{a.eventType === 'webhook.ping' ? 'Ping' : a.halvedEventIds ? `Batch of ${String(a.halvedEventIds.length)} events` : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
+        <p class="dim">{a.eventType === 'webhook.ping' ? 'Ping' : a.halvedEventIds ? `Batch of ${count(a.halvedEventIds.length, 'event')}` : <a class="link" href={link('events', a.eventId)}>{a.eventType}</a>}, attempt {a.attempt}, sent <Ago at={a.startedAt} /> ago at <At at={a.startedAt} />.</p>
       </>}
     >
       <div class="btns">

@@ -113,7 +113,7 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
         {endpoint.enabled
           ? <ActButton permission={right} onClick={() => disable(target)}>Disable…</ActButton>
           : <ActButton main={gaveUp(endpoint)} permission={right} onClick={() => enable(target)}>Enable…</ActButton>}
-        <ActButton icon="replay" permission={right} not={not || (endpoint.owner !== undefined && 'This endpoint owns its consumer. Replay its events from the Events page.')} onClick={() => replay(target)}>Replay…</ActButton>
+        <ActButton icon="replay" permission={right} not={not || (endpoint.owner !== undefined && 'This endpoint is a subscriber itself. Replay its events from the Events page.')} onClick={() => replay(target)}>Replay or resend…</ActButton>
         <ActButton permission={right} not={not} onClick={() => edit(endpoint, etag, again)}>Edit…</ActButton>
         <ActButton icon="key" permission={right} not={not || (!endpoint.signingEnabled && 'Signing is off. Edit the endpoint to turn it on.')} onClick={() => rotate(target)}>Rotate secret…</ActButton>
         <ActButton danger permission={right} not={not} onClick={() => remove(target)}>Delete…</ActButton>
@@ -143,7 +143,7 @@ function Facts({ endpoint: e }: { endpoint: Endpoint }): JSX.Element {
   const facts: [string, ComponentChildren][] = [
     ['URL', e.url],
     ['Event types', `${e.eventTypes.length ? e.eventTypes.join(', ') : 'all'} from ${e.consumers.map((c) => (c === topicsConsumer ? 'topics' : c)).join(', ')}`],
-    ['Owner of', e.owner],
+    ['Subscriber', e.owner],
     ['Tenant', e.tenant],
     ['Header filter', Object.entries(e.match ?? {}).map(([name, value]) => `${name}=${value}`).join(', ')],
     ['Delivery', [e.ordered && 'ordered by aggregate', (e.batchSize ?? 1) > 1 && `batches of up to ${e.batchSize ?? 1}`].filter(Boolean).join(', ')],

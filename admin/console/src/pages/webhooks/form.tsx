@@ -78,7 +78,7 @@ function useConsumers(wanted: boolean): string[] {
   return names.length > 20 ? [] : names;
 }
 
-const sources = [['written', 'Written for consumers'], ['published', 'Published to topics']] as const;
+const sources = [['written', 'Written for subscribers'], ['published', 'Published to topics']] as const;
 
 const mostOffered = 12;
 
@@ -124,8 +124,8 @@ function EndpointForm({ endpoint, etag, again }: { endpoint?: Endpoint; etag?: s
       <Text name="url" label="URL" keyboard="url" value={v.url} change={put('url')} placeholder="https://hooks.example.com/orders" hint={endpoint && 'Only the host is shown. Leave it as is to keep the current URL.'} />
       {!endpoint && <Pick name="source" label="Events" value={v.source} change={put('source')} choices={sources} hint="Cannot be changed later." />}
       {v.source === 'written' && <Text
-        name="consumers" label="Consumers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
-        hint={endpoint ? 'Cannot be changed. Create another endpoint for other consumers.' : `Comma-separated. Cannot be changed later.${known.length ? ` Available: ${list(known)}.` : ''}`}
+        name="consumers" label="Subscribers" value={v.consumers} change={put('consumers')} placeholder="webhook" readOnly={endpoint !== undefined}
+        hint={endpoint ? 'Cannot be changed. Create another endpoint for other subscribers.' : `Comma-separated. Cannot be changed later.${known.length ? ` Available: ${list(known)}.` : ''}`}
       />}
       {consumersOf(v).includes(topicsConsumer)
         ? <TopicsField value={v.eventTypes} change={put('eventTypes')} />
