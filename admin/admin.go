@@ -122,7 +122,7 @@ func (a *Admin) newHandlers() server.Handlers {
 	a.snapshots = snapshots
 	h := server.Handlers{
 		Ops:      &ops.Handlers{Deps: a.deps, Snapshots: snapshots},
-		Bulk:     &bulk.Handlers{Deps: a.deps},
+		Bulk:     &bulk.Handlers{Deps: a.deps, Snapshots: snapshots},
 		Webhooks: hooks,
 		Flows:    &flowops.Handlers{Deps: a.deps},
 		Trace:    &trace.Handlers{Deps: a.deps, Snapshots: snapshots},

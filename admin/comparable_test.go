@@ -13,7 +13,8 @@ import (
 // Released programs may compare these with ==, which a slice among their fields would break.
 func TestReleasedTypesStayComparable(t *testing.T) {
 	t.Parallel()
-	for _, v := range []any{view.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{}} {
+	for _, v := range []any{view.FailureGroup{}, outbox.FailureGroup{}, client.FailureGroup{}, client.ListDeadLettersParams{}, endpoints.Attempt{},
+		client.Event{}, client.SubscriberStatus{}, client.Cause{}, client.GetMapParams{}} {
 		if !reflect.TypeOf(v).Comparable() {
 			t.Errorf("%T is not comparable", v)
 		}

@@ -22,12 +22,15 @@ paths:
       description: >-
         Filters must all match; of one that is repeated, as in ?status=failed&status=skipped, one value must. With errorCode, fingerprint, variant,
         errorText, exhausted, failedFrom or sort=failed only events match that are failed or skipped now. A page is full, or the last; while `jetmesh
-        migrate up` builds indexes, and where next to no event of very many of the consumers and types has the status, it may be short, and nextCursor goes on.
+        migrate up` builds indexes, and where next to no event of very many of the consumers and types has the status, state or tenant, it may be short or empty, and nextCursor goes on.
+        Scheduled events are listed only if state asks for them. They then come first, the earliest first.
       x-permission: outbox:event:view
       parameters:
         - {$ref: '#/components/parameters/Limit'}
         - {$ref: '#/components/parameters/Cursor'}
         - {$ref: '#/components/parameters/Statuses'}
+        - {$ref: '#/components/parameters/EventStates'}
+        - {$ref: '#/components/parameters/EventTenant'}
         - {$ref: '#/components/parameters/Consumers'}
         - {$ref: '#/components/parameters/EventTypes'}
         - {$ref: '#/components/parameters/AggregateTypes'}
@@ -77,6 +80,40 @@ paths:
         '409': {$ref: '#/components/responses/Problem'}
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/event-counts:
+    get:
+      operationId: countEvents
+      tags: [events]
+      summary: "How many events are in each state"
+      description: >-
+        Each count is the length of GET events with the same filters and that state. A count reads about 100,000 rows at most;
+        atLeast names those that stopped there. With outbox=*, the counts are sums.
+      x-permission: outbox:event:view
+      parameters:
+        - {$ref: '#/components/parameters/Statuses'}
+        - {$ref: '#/components/parameters/EventTenant'}
+        - {$ref: '#/components/parameters/Consumers'}
+        - {$ref: '#/components/parameters/EventTypes'}
+        - {$ref: '#/components/parameters/AggregateTypes'}
+        - {$ref: '#/components/parameters/AggregateId'}
+        - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/TraceId'}
+        - {$ref: '#/components/parameters/CreatedFrom'}
+        - {$ref: '#/components/parameters/CreatedTo'}
+        - {$ref: '#/components/parameters/ErrorCodes'}
+        - {$ref: '#/components/parameters/Fingerprints'}
+        - {$ref: '#/components/parameters/Variants'}
+        - {$ref: '#/components/parameters/ErrorText'}
+        - {$ref: '#/components/parameters/Exhausted'}
+        - {$ref: '#/components/parameters/FailedFrom'}
+      responses:
+        '200':
+          description: "The counts"
+          content: {application/json: {schema: {$ref: '#/components/schemas/EventCounts'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/events/export:
     get:
       operationId: exportEvents
@@ -87,6 +124,8 @@ paths:
         - {$ref: '#/components/parameters/FormatOfExport'}
         - {$ref: '#/components/parameters/WithPayloads'}
         - {$ref: '#/components/parameters/Statuses'}
+        - {$ref: '#/components/parameters/EventStates'}
+        - {$ref: '#/components/parameters/EventTenant'}
         - {$ref: '#/components/parameters/Consumers'}
         - {$ref: '#/components/parameters/EventTypes'}
         - {$ref: '#/components/parameters/AggregateTypes'}
@@ -786,6 +825,7 @@ paths:
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/TraceId'}
+        - {$ref: '#/components/parameters/EventTenant'}
         - {$ref: '#/components/parameters/AuditFrom'}
         - {$ref: '#/components/parameters/AuditTo'}
       responses:
@@ -826,6 +866,7 @@ paths:
         - {$ref: '#/components/parameters/EventType'}
         - {$ref: '#/components/parameters/AggregateId'}
         - {$ref: '#/components/parameters/IdempotencyKey'}
+        - {$ref: '#/components/parameters/EventTenant'}
         - {$ref: '#/components/parameters/ScheduledId'}
         - {$ref: '#/components/parameters/WithoutFlows'}
       responses:
@@ -1418,6 +1459,21 @@ paths:
         '413': {$ref: '#/components/responses/Problem'}
         '415': {$ref: '#/components/responses/Problem'}
         '409': {$ref: '#/components/responses/Problem'}
+  /api/v1/admin/outbox/services:
+    get:
+      operationId: listServices
+      tags: [subscriptions]
+      summary: "The programs that run subscriptions, with their processes and running handlers"
+      description: "The answer is a few seconds old. With outbox=*, states counts the events of all outboxes, as it does for subscriptions."
+      x-permission: outbox:subscription:view
+      responses:
+        '200':
+          description: "All of them, by name"
+          content: {application/json: {schema: {$ref: '#/components/schemas/ServiceList'}}}
+        '401': {$ref: '#/components/responses/Problem'}
+        '403': {$ref: '#/components/responses/Problem'}
+        '422': {$ref: '#/components/responses/Problem'}
+        '503': {$ref: '#/components/responses/Problem'}
   /api/v1/admin/outbox/subscriptions:
     get:
       operationId: listSubscriptions
@@ -1510,6 +1566,7 @@ paths:
         - {$ref: '#/components/parameters/MapFocus'}
         - {$ref: '#/components/parameters/MapSearch'}
         - {$ref: '#/components/parameters/MapFlagged'}
+        - {$ref: '#/components/parameters/MapByService'}
       responses:
         '200':
           description: "The map"
@@ -2732,12 +2789,13 @@ components:
       description: What went wrong and what to do
       content: {application/problem+json: {schema: {$ref: '#/components/schemas/Problem'}}}
   parameters:
-    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
+    InOutbox: {name: outbox, in: query, description: 'the name or id of the outbox that runs the operation; default: this server''s. 404 no_such_outbox if the mesh has none of that name, 503 if it does not answer. * means all outboxes, for listEvents, countEvents, listServices, listSubscriptions, getSubscription, listPublishedEvents, getEvent, getPublishedEvent, getSaga, getFlow, getOverview, listRelays, getDoctorReport, eraseAggregate, trace, and where an operation says so', schema: {type: string, minLength: 1, maxLength: 200}}
     Tenant: {name: tenant, in: query, description: 'only the endpoints of this tenant', schema: {type: string, minLength: 1, maxLength: 128}}
     MapFocus: {name: focus, in: query, description: 'the exact name of a service, event type, subscription or consumer', schema: {type: string, minLength: 1, maxLength: 200}}
     MapSearch: {name: search, in: query, description: 'a part of such a name, in any letter case', schema: {type: string, minLength: 1, maxLength: 200}}
     WithoutFlows: {name: withoutFlows, in: query, description: 'leave out the deadlines of flows, and the events that they keep', schema: {type: boolean}}
     MapFlagged: {name: flagged, in: query, description: 'only types that are unhandled, or that have an idle handler', schema: {type: boolean}}
+    MapByService: {name: byService, in: query, description: 'group subscriptions by the services of GET services, where those are known', schema: {type: boolean}}
     DeliveryEndpoint: {name: endpointId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     DeliveryOutcome: {name: outcome, in: query, description: 'failed searches the log of failures, which reaches further back', schema: {type: string, pattern: '^(succeeded|failed)$'}}
     DeliveryStatus: {name: status, in: query, description: 'of the answer', schema: {type: integer, minimum: 100, maximum: 999}}
@@ -2758,6 +2816,8 @@ components:
     Cursor: {name: cursor, in: query, description: nextCursor of the page before, schema: {type: string, maxLength: 8192}}
     Status: {name: status, in: query, schema: {$ref: '#/components/schemas/EventStatus'}}
     Statuses: {name: status, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 5, items: {$ref: '#/components/schemas/EventStatus'}}}
+    EventStates: {name: state, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 7, items: {$ref: '#/components/schemas/EventState'}}}
+    EventTenant: {name: tenant, in: query, description: 'the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages', schema: {type: string, minLength: 1, maxLength: 256}}
     Consumers: {name: consumer, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}}
     EventTypes: {name: eventType, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 128}}}
     AggregateTypes: {name: aggregateType, in: query, description: may be repeated, schema: {type: array, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}}
@@ -2829,6 +2889,112 @@ components:
           type: array
           items: {type: object, required: [field, detail], properties: {field: {type: string}, detail: {type: string}}}
     EventStatus: {type: string, enum: [pending, dispatching, dispatched, failed, skipped]}
+    EventState:
+      type: string
+      enum: [scheduled, waiting, running, retrying, exhausted, skipped, handled]
+      x-enum-varnames: [EventScheduled, EventWaiting, EventRunning, EventRetrying, EventExhausted, EventSkipped, EventHandled]
+      description: >-
+        The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler
+        has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+    WaitReason:
+      type: object
+      description: Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+      required: [code, text]
+      properties:
+        code:
+          type: string
+          description: >-
+            no_relay; no_subscription: none owns its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
+            queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
+        text: {type: string, description: in a sentence or two}
+        subscription: {type: string, description: the owner of its consumer}
+        service: {type: string, description: that runs the subscription}
+        eventId: {type: string, description: 'of earlier_event; absent if that has just been settled'}
+        until: {type: string, format: date-time, description: of paused}
+        by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
+        ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
+    RunningHandler:
+      type: object
+      description: A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+      required: [eventId, eventType, subscription, instance, since, attempt]
+      properties:
+        eventId: {type: string}
+        eventType: {type: string}
+        subscription: {type: string}
+        instance: {type: string, description: the process}
+        since: {type: string, format: date-time}
+        attempt: {type: integer}
+        pastTimeout: {type: boolean, description: 'the attempt has failed, but the handler ignores its context and still runs'}
+    EventCounts:
+      type: object
+      description: >-
+        Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers
+        of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+      required: [waiting, running, retrying, exhausted, skipped, withoutCopy, listed]
+      properties:
+        scheduled: {type: integer, description: absent if 0}
+        waiting: {type: integer, description: 'wherever they wait: in Postgres, in NATS or in a process'}
+        running: {type: integer}
+        retrying: {type: integer}
+        exhausted: {type: integer}
+        skipped: {type: integer}
+        handled: {type: integer, description: absent if 0}
+        withoutCopy:
+          type: integer
+          description: >-
+            Published events that wait too, once for each subscriber, but have no copy yet: no relay runs, or the subscriber has 5,000 unsettled copies.
+            They are not in waiting, since GET events and bulk actions cannot reach them. GET published-events shows them as not copied.
+        listed: {type: boolean, description: 'false for taps and webhook queues, whose events have no rows: no list has what these counts count'}
+        atLeast: {type: array, description: 'the names of the counts that may be higher, because counting stopped or an outbox did not answer', items: {type: string}}
+        asked: {type: array, description: 'of GET event-counts with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
+    Service:
+      type: object
+      description: A program, by the name in its mesh.Config. It stays listed while one of its subscriptions exists
+      required: [name, subscriptions, consumers, processes, running, health]
+      properties:
+        name: {type: string, description: 'empty for the subscriptions that only processes from before 0.6 have run, once those are gone'}
+        subscriptions: {type: array, items: {$ref: '#/components/schemas/ServiceSubscription'}}
+        consumers: {type: array, description: that its subscriptions own, items: {type: string}}
+        processes: {type: array, description: 'the oldest first; none if it is stopped. A killed process stays for 80 s', items: {$ref: '#/components/schemas/ServiceProcess'}}
+        running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
+        states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        health: {$ref: '#/components/schemas/ServiceHealth'}
+    ServiceSubscription:
+      type: object
+      required: [name, kind, health]
+      properties:
+        name: {type: string}
+        kind: {type: string, description: owner or tap}
+        states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        health: {$ref: '#/components/schemas/SubscriptionHealth'}
+    ServiceProcess:
+      type: object
+      required: [instance, startedAt, seenAt, version]
+      properties:
+        instance: {type: string}
+        startedAt: {type: string, format: date-time}
+        seenAt: {type: string, format: date-time, description: it reports at least once a minute}
+        version: {type: string, description: of jetmesh}
+        build: {type: string, description: 'a digest of its executable; absent before 0.5'}
+        stopping: {type: boolean, description: 'it takes no new events, and waits for its handlers'}
+    ServiceHealth:
+      type: object
+      description: that the service is stopped, or else the worst condition of its subscriptions
+      required: [state, level]
+      properties:
+        state: {type: string, description: as in SubscriptionHealth}
+        level: {type: string, description: 'ok, notice or attention'}
+        text: {type: string, description: 'in a sentence; absent if it is healthy'}
+        remedy: {type: string}
+        subscription: {type: string, description: 'that has the condition; absent if it concerns the whole service'}
+    ServiceList:
+      type: object
+      required: [items, asOf]
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Service'}}
+        asOf: {type: string, format: date-time}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     CommandStatus: {type: string, enum: [pending, running, succeeded, failed, skipped]}
     MoveAction:
       type: object
@@ -2926,6 +3092,10 @@ components:
         unowned: {type: boolean, description: 'sent to taps alone: no owner has handled it. An owner that starts within its retention gets it'}
         settledAt: {type: string, format: date-time}
         outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
+        state: {$ref: '#/components/schemas/EventState'}
+        waitReason: {$ref: '#/components/schemas/WaitReason'}
+        running: {$ref: '#/components/schemas/RunningHandler'}
+        tenant: {type: string, description: the header tenant}
     EventDetail:
       allOf:
         - {$ref: '#/components/schemas/Event'}
@@ -3018,6 +3188,8 @@ components:
         states: {type: array, description: 'all subscribers, counted by state', items: {$ref: '#/components/schemas/StateCount'}}
         subscribers: {type: array, description: those that need attention come first, items: {$ref: '#/components/schemas/SubscriberStatus'}}
         outbox: {type: string, description: 'with outbox=*: the name of its outbox'}
+        eventStates: {type: array, description: 'the subscribers that have an eventState, counted by it; one that is not copied is waiting', items: {$ref: '#/components/schemas/StateCount'}}
+        tenant: {type: string, description: the header tenant}
     PublishedEventPage:
       type: object
       required: [items]
@@ -3048,6 +3220,9 @@ components:
         errorCode: {type: string}
         errorMessage: {type: string, description: its first 500 characters}
         updatedAt: {type: string, format: date-time}
+        eventState: {$ref: '#/components/schemas/EventState'}
+        waitReason: {$ref: '#/components/schemas/WaitReason'}
+        running: {$ref: '#/components/schemas/RunningHandler'}
     EventNew:
       type: object
       additionalProperties: false
@@ -3092,6 +3267,8 @@ components:
       additionalProperties: false
       properties:
         status: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)', pattern: '^(failed|skipped|pending|dispatching)$', minItems: 1, maxItems: 4, items: {type: string, enum: [failed, skipped, pending, dispatching]}}
+        state: {x-go-type: Values, type: [string, array], description: 'one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted', pattern: '^(scheduled|waiting|running|retrying|exhausted|skipped|handled)$', minItems: 1, maxItems: 7, items: {type: string, pattern: '^(scheduled|waiting|running|retrying|exhausted|skipped|handled)$'}}
+        tenant: {type: string, minLength: 1, maxLength: 256, description: 'the exact value of the header tenant; needs the permission to view events'}
         consumer: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 64, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 64}}
         eventType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 128, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 128}}
         aggregateType: {x-go-type: Values, type: [string, array], description: one or several, minLength: 1, maxLength: 256, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}
@@ -3603,7 +3780,8 @@ components:
         previewEndsAt: {type: string, format: date-time}
         otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
-        withoutCopy: {type: integer, description: 'of a webhook replay: published events that it leaves out, because endpoints have no copy of them'}
+        withoutCopy: {type: integer, description: 'published events that a filter or a webhook replay leaves out, because the subscriber or the endpoints have no copy of them yet'}
+        warning: {type: string, description: 'of a filter with withoutCopy: what it leaves out, and what to do. Show it'}
     Refusal:
       type: object
       required: [id, code, detail]
@@ -3663,7 +3841,8 @@ components:
         erasure: {$ref: '#/components/schemas/Erasure', x-go-type-skip-optional-pointer: false}
         otherOutboxes: {type: array, description: 'in the response to a bulk request: the outboxes whose events it leaves out', items: {type: string}}
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
-        withoutCopy: {type: integer, description: 'in the response to a webhook replay: published events that it leaves out, because endpoints have no copy of them'}
+        withoutCopy: {type: integer, description: 'in the response to a request with a filter, or to a webhook replay: published events that it leaves out, because they have no copy yet'}
+        warning: {type: string, description: 'of a filter with withoutCopy: what it leaves out, and what to do. Show it'}
         otherJobs: {type: array, description: 'in the response to a webhook replay in all outboxes: the ids of the jobs in the others', items: {type: string}}
     JobPage:
       type: object
@@ -3699,6 +3878,10 @@ components:
         versions: {type: array, description: 'of jetmesh in its processes', items: {type: string}}
         awaitsEmptying: {type: array, description: 'consumers whose rebuild goes on at the next resume: empty their read models first', items: {type: string}}
         health: {$ref: '#/components/schemas/SubscriptionHealth', x-go-type-skip-optional-pointer: false}
+        service: {type: string, description: 'that runs it, or ran it last; absent if unknown'}
+        states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
+        pausedBy: {type: string, description: absent unless the pause was set through this API}
     SubscriptionHealth:
       type: object
       description: whether the events of a subscription move, and if not, why. All pages and commands share this verdict
@@ -3738,7 +3921,9 @@ components:
     SubscriptionList:
       type: object
       required: [items]
-      properties: {items: {type: array, items: {$ref: '#/components/schemas/Subscription'}}}
+      properties:
+        items: {type: array, items: {$ref: '#/components/schemas/Subscription'}}
+        asked: {type: array, description: 'with outbox=*: each outbox, and whether states counts its events', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     MeshMap:
       type: object
       required: [at, windowSeconds, complete, outboxes, services, types]
@@ -3753,7 +3938,7 @@ components:
       type: object
       description: >-
         An outbox with the subscriptions that are named after it, such as billing and billing-refunds; any other subscription;
-        or all webhook endpoints
+        or all webhook endpoints. With byService, an outbox or a service of GET services
       required: [name, subscriptions, sendsTo, writes, handles, outPerMinute, inPerMinute, retrying, exhausted, unhandled, idle]
       properties:
         name: {type: string}
@@ -4142,6 +4327,10 @@ components:
         outboxes: {type: array, description: 'all that have an admin server in this mesh', items: {$ref: '#/components/schemas/Outbox'}}
         counts: {$ref: '#/components/schemas/MeshCounts', x-go-type-skip-optional-pointer: false}
         causeTotals: {type: array, description: 'of all causes, including those beyond the first 100', items: {$ref: '#/components/schemas/CauseTotal'}}
+        problems: {type: array, description: 'what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none, and before 0.6', items: {$ref: '#/components/schemas/Cause'}}
+        problemTotals: {type: array, description: 'as causeTotals, of all problems', items: {$ref: '#/components/schemas/CauseTotal'}}
+        states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
+        tapStates: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         health: {$ref: '#/components/schemas/HealthCounts', x-go-type-skip-optional-pointer: false}
         unused: {type: array, description: 'features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications', items: {type: string}}
         withheld: {type: array, description: permissions that the token lacks for the rest, items: {type: string}}
@@ -4246,6 +4435,7 @@ components:
             events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health.
             events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name).
             endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused.
+            subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service.
             relay-silent and outbox-unanswered occur only with outbox=*.
         text: {type: string, description: in a sentence}
         remedy: {type: string, description: 'what to do, in a sentence or two'}
@@ -4271,6 +4461,7 @@ components:
         command: {type: string, description: 'of jetmesh, which shows it'}
         ofType: {$ref: '#/components/schemas/TypeFailures'}
         outbox: {type: string, description: 'with outbox=*: the name of its outbox; absent if it concerns the whole mesh'}
+        service: {type: string, description: that runs the subscription}
     ServerState:
       type: object
       required: [name, answers]

@@ -32,6 +32,7 @@ import (
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/obs/version"
 )
 
 // Config holds the settings of a [Mesh]. A zero field means the documented default.
@@ -39,6 +40,9 @@ type Config struct {
 	Prefix       string        // prefix of stream, subject and bucket names; default "mesh"
 	Instance     string        // names this process in the delivery log; default host-pid-random
 	DrainTimeout time.Duration // how long Run waits for running handlers at shutdown; default 30s
+	// Service names the program. The console and the command line group subscriptions and processes by it. The default is
+	// the name of the main package's folder: billing for shop/cmd/billing, and shop-server for shop/cmd/server.
+	Service string
 	// Domain is the JetStream domain that holds the mesh's streams. Set it in a process that connects to a leaf node, whose
 	// NATS user then needs [Permissions.InDomain]. The default is the JetStream of the connected server.
 	Domain string
@@ -122,6 +126,10 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err := check.Text("instance", cfg.Instance, bounds.MaxAggregate); err != nil {
 		return nil, err
 	}
+	if err := check.Text("service", cfg.Service, bounds.MaxAggregate); cfg.Service != "" && err != nil {
+		return nil, err
+	}
+	cfg.Service = cmp.Or(cfg.Service, version.Service())
 	cfg.MetricEventTypes = cmp.Or(cfg.MetricEventTypes, 100)
 	if cfg.MetricEventTypes < 0 {
 		return nil, check.Errorf("metricEventTypes", "must be positive, not %d", cfg.MetricEventTypes)
@@ -138,7 +146,9 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	}
 	natsconn.LogOutages(nc, log)
 	cfg.Logger = logging.Or(log, logging.Default())
-	b, err := bus.New(nc, names, bus.Config{Domain: cfg.Domain, Instance: cfg.Instance, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider})
+	b, err := bus.New(nc, names, bus.Config{
+		Domain: cfg.Domain, Instance: cfg.Instance, Service: cfg.Service, Role: cfg.Role, Logger: cfg.Logger, TracerProvider: cfg.TracerProvider,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func (m *Mesh) Gaps(ctx context.Context, subscription string) ([]Gap, error) {
 // durable, the admin API restores the stored state. PauseSubscription returns [ErrNoSubscription] if there is no
 // durable to pause.
 func (m *Mesh) PauseSubscription(ctx context.Context, name string, until time.Time) (SubscriptionState, error) {
-	return m.registry.PauseSubscription(ctx, name, until)
+	return m.registry.PauseSubscription(ctx, name, until, "")
 }
 
 // ResumeSubscription ends a pause. It does nothing if the subscription is not paused.

@@ -38,7 +38,7 @@ func (q *Query) hash() []byte {
 		all.CreatedFrom = q.CreatedFrom.UTC()
 		all.CreatedTo = q.CreatedTo.UTC()
 		all.FailedFrom = q.FailedFrom.UTC()
-		for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints} {
+		for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints, &all.States} {
 			*list = slices.Sorted(slices.Values(*list))
 		}
 		data, _ = json.Marshal(all)

@@ -70,3 +70,10 @@ func AddMigrations(t *testing.T, files map[string]string) (undo func()) {
 }
 
 const AwakeFor = awakeFor
+
+// SetCountedRows bounds the rows that a count reads, and returns what puts it back.
+func SetCountedRows(most int) (undo func()) {
+	before := maxCountedRows
+	maxCountedRows = most
+	return func() { maxCountedRows = before }
+}

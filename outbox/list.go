@@ -55,7 +55,7 @@ func (f Filter) query() Query {
 
 // filter converts the query to an equivalent Filter. ok is false if there is none.
 func (q *Query) filter() (f Filter, ok bool) {
-	if q.hasFailureFilter() {
+	if q.hasFailureFilter() || len(q.States) > 0 || q.Tenant != "" {
 		return f, false
 	}
 	f = Filter{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo}

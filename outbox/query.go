@@ -11,8 +11,10 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/obs/errorgroup"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -27,6 +29,15 @@ type Query struct {
 	TraceID        string
 	CreatedFrom    time.Time // inclusive
 	CreatedTo      time.Time // exclusive
+
+	// Tenant is the exact value of the header "tenant". No index has it, so a page may be short or empty, and yet have a
+	// NextCursor.
+	Tenant string `json:",omitempty"`
+	// States selects by the words that people see: scheduled, waiting, running, retrying, exhausted, skipped and handled.
+	// [Find] lists scheduled events only if this asks for them. They then come first, the earliest first.
+	States []string `json:",omitempty"`
+	// Running has the ids of the events whose handlers run now, which no row shows. The others count as waiting or retrying.
+	Running []string `json:"-"`
 
 	// If any of the following fields is set, only events that are now failed or skipped match.
 
@@ -71,6 +82,15 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 	if err := q.check(); err != nil {
 		return Page{}, err
 	}
+	var page Page
+	if q.wantsScheduled() && (cursor == "" || strings.HasPrefix(cursor, scheduledCursor)) {
+		var err error
+		if page, err = s.findScheduled(ctx, db, q, limit, cursor); err != nil || page.NextCursor != "" {
+			return page, err
+		}
+		limit -= len(page.Items)
+		cursor = ""
+	}
 	after := pagePosition{seq: math.MaxInt64}
 	if cursor != "" {
 		var err error
@@ -78,10 +98,18 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 			return Page{}, err
 		}
 	}
+	ofRows, possible := q.withStatuses()
+	if !possible {
+		return page, nil
+	}
+	if limit == 0 { // scheduled events have filled the page
+		page.NextCursor = q.cursor(after)
+		return page, nil
+	}
 	var items []Row
 	var next pagePosition
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) (err error) {
-		items, next, err = search{schema: s, tx: tx, query: q, after: after, limit: limit}.run(ctx)
+		items, next, err = search{schema: s, tx: tx, query: ofRows, after: after, limit: limit}.run(ctx)
 		if err != nil {
 			return err
 		}
@@ -90,7 +118,10 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 	if err != nil {
 		return Page{}, fmt.Errorf("outbox: list events: %w", s.explainMissing(err))
 	}
-	page := Page{Items: items}
+	if len(page.Items) > 0 {
+		items = append(page.Items, items...)
+	}
+	page.Items = items
 	if next.seq > 0 {
 		page.NextCursor = q.cursor(next)
 	}
@@ -106,12 +137,17 @@ func (q *Query) check() error {
 			return &mesh.FieldError{Field: "status", Reason: fmt.Sprintf("must be pending, dispatching, dispatched, failed or skipped, not %.40q", status)}
 		}
 	}
+	for _, state := range q.States {
+		if !slices.Contains(eventstate.All, state) {
+			return &mesh.FieldError{Field: "state", Reason: fmt.Sprintf("must be one of %s, not %.40q", strings.Join(eventstate.All, ", "), state)}
+		}
+	}
 	for _, v := range []struct {
 		field  string
 		values []string
 	}{{"consumer", q.Consumers}, {"eventType", q.Types}, {"aggregateType", q.AggregateTypes}, {"aggregateId", []string{q.AggregateID}},
 		{"idempotencyKey", []string{q.IdempotencyKey}}, {"traceId", []string{q.TraceID}}, {"errorCode", q.ErrorCodes}, {"fingerprint", q.Fingerprints},
-		{"variant", q.Variants}, {"errorText", []string{q.ErrorText}}} {
+		{"variant", q.Variants}, {"errorText", []string{q.ErrorText}}, {"tenant", []string{q.Tenant}}} {
 		if len(v.values) > maxQueryValues {
 			return &mesh.FieldError{Field: v.field, Reason: fmt.Sprintf("has %d values: give at most %d", len(v.values), maxQueryValues)}
 		}
@@ -167,6 +203,12 @@ func (c *clauses) add(condition string, value any) {
 	c.conditions = append(c.conditions, fmt.Sprintf(condition, len(c.args)))
 }
 
+// parameter appends an argument, and returns its placeholder.
+func (c *clauses) parameter(value any) string {
+	c.args = append(c.args, value)
+	return fmt.Sprintf("$%d", len(c.args))
+}
+
 // where joins the conditions with "and". It returns "true" if there are none.
 func (c *clauses) where() string {
 	return strings.Join(append([]string{"true"}, c.conditions...), " and ")
@@ -184,12 +226,29 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 			c.add("o."+v.column+" = any($%d)", v.values)
 		}
 	}
+	if len(q.States) > 0 {
+		c.add(q.stateOfRow(c)+" = any($%d)", q.States)
+	}
+	if q.Tenant != "" {
+		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)
+	}
 	if !q.CreatedFrom.IsZero() {
 		c.add("o.created_at >= $%d", q.CreatedFrom)
 	}
 	if !q.CreatedTo.IsZero() {
 		c.add("o.created_at < $%d", q.CreatedTo)
 	}
+}
+
+// identifiers returns the query's conditions on row o that have a selective index, or "".
+func (q *Query) identifiers(c *clauses) string {
+	if q.AggregateID+q.IdempotencyKey+q.TraceID == "" {
+		return ""
+	}
+	of := clauses{args: c.args}
+	(&Query{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID}).addTo(&of, func(string) bool { return false })
+	c.args = of.args
+	return of.where()
 }
 
 // listOf returns a list with one value, or nil for "".

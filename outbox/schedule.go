@@ -39,7 +39,8 @@ const defaultDeliveryColumns = `0::bigint as seq, 0 as generation, 0 as attempt,
 type ScheduledFilter struct {
 	ID, Consumer, Type, AggregateType, AggregateID, IdempotencyKey, TraceID string
 
-	WithoutFlows bool // leave out what flows schedule for themselves
+	Tenant       string // the exact value of the header "tenant"
+	WithoutFlows bool   // leave out what flows schedule for themselves
 }
 
 // ListScheduled reads a page of the events that wait for their time, the earliest first, without their payloads. limit
@@ -79,26 +80,32 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 	if err := store.CheckUUID("id", f.ID); f.ID != "" && err != nil {
 		return page, err
 	}
+	var c clauses
+	for _, field := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
+		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}, {"trace_id", f.TraceID}, {tenant.OfSQL("headers"), f.Tenant}} {
+		if field[1] != "" {
+			c.add(field[0]+" = $%d", store.CleanText(field[1]))
+		}
+	}
+	if f.WithoutFlows {
+		c.conditions = append(c.conditions, `event_type not in ('flow.timer', 'flow.kept')`)
+	}
+	return s.pageOfScheduled(ctx, db, c, f.Consumer == "", limit, cursor)
+}
+
+// pageOfScheduled reads the scheduled events o that meet the conditions. Published ones have no consumer.
+func (s Schema) pageOfScheduled(ctx context.Context, db Querier, c clauses, published bool, limit int, cursor string) (page Page, err error) {
 	micros, id, _ := strings.Cut(cmp.Or(cursor, "-1_"+uuid.Nil.String()), "_")
 	after, err := strconv.ParseInt(micros, 10, 56)
 	if err != nil || store.CheckUUID("", id) != nil {
 		return page, &mesh.FieldError{Field: "cursor", Reason: "is not from a page of scheduled events"}
 	}
-	where, args := "(not_before, id) > ($2::timestamptz, $3::uuid)", []any{limit + 1, time.UnixMicro(after), id}
-	for _, c := range [][2]string{{"id", f.ID}, {"consumer", f.Consumer}, {"event_type", f.Type}, {"aggregate_type", f.AggregateType},
-		{"aggregate_id", f.AggregateID}, {"idempotency_key", f.IdempotencyKey}, {"trace_id", f.TraceID}} {
-		if c[1] != "" {
-			args = append(args, store.CleanText(c[1]))
-			where += fmt.Sprintf(" and %s = $%d", c[0], len(args))
-		}
-	}
-	if f.WithoutFlows {
-		where += ` and event_type not in ('flow.timer', 'flow.kept')`
-	}
+	c.add("(not_before, id) > ("+c.parameter(time.UnixMicro(after))+"::timestamptz, $%d::uuid)", id)
+	most := c.parameter(limit + 1)
 	conn := anydriver.PgxQuerier{DB: withOwnSettings(db)}
 	list := func(rows string) error {
 		_, err := s.queryScheduled(ctx, conn, `select `+strings.Replace(hexColumns, "o.payload", "''", 1)+` from `+rows+
-			` o where `+where+` order by not_before, id limit $1`, args, func(scan scanner) error {
+			` o where `+c.where()+` order by not_before, id limit `+most, c.args, func(scan scanner) error {
 			r, err := scanHexColumns(scan)
 			page.Items = append(page.Items, r)
 			return err
@@ -106,7 +113,7 @@ func (s Schema) ListScheduled(ctx context.Context, db Querier, f ScheduledFilter
 		return err
 	}
 	page.Items = []Row{}
-	if err = list(scheduledRows); err == nil && f.Consumer == "" {
+	if err = list(scheduledRows); err == nil && published {
 		err = s.ifScheduledPublishes(ctx, conn, "select", func() error { return list(scheduledPublishedRows) })
 		slices.SortFunc(page.Items, func(a, b Row) int { return cmp.Or(a.NotBefore.Compare(b.NotBefore), cmp.Compare(a.ID, b.ID)) })
 	}

@@ -22,6 +22,9 @@ var (
 	scanBudget  = 40 * time.Millisecond
 )
 
+// tenantBudget replaces scanBudget in a search for a tenant, whose events are often few among many.
+const tenantBudget = 500 * time.Millisecond
+
 // maxTraceRows bounds the events of one trace that are read by the trace index and sorted. A larger trace is searched
 // by a plain scan.
 var maxTraceRows = 10_000
@@ -54,18 +57,26 @@ func (p indexScan) has(column string) bool {
 	return slices.ContainsFunc(p.equal, func(e equality) bool { return e.column == column })
 }
 
+const (
+	// Planning each search costs less than reusing a wrong plan.
+	searchSettings = `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_custom_plan', true), set_config('statement_timeout', '5s', true)`
+	// A plan that sorts or reads the whole outbox is never right.
+	indexesOnly = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)`
+)
+
 // run returns the page's events and the position of the next page. next.seq is 0 on the last page.
 func (q search) run(ctx context.Context) (items []Row, next pagePosition, err error) {
-	// Planning each search costs less than reusing a wrong plan.
-	if _, err := q.tx.Exec(ctx, `select set_config('jit', 'off', true), set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_custom_plan', true), set_config('statement_timeout', '5s', true)`); err != nil {
+	if _, err := q.tx.Exec(ctx, searchSettings); err != nil {
 		return nil, next, err
 	}
 	if q.query.onlyFailures() {
 		return q.failures(ctx)
 	}
-	// A plan that sorts or reads the whole table is never right here.
-	if _, err := q.tx.Exec(ctx, `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true)`); err != nil {
+	if _, err := q.tx.Exec(ctx, indexesOnly); err != nil {
 		return nil, next, err
+	}
+	if q.query.onlyRunning() {
+		return q.running(ctx)
 	}
 	if q.byTime() {
 		items, next, ok, err := q.latest(ctx)
@@ -77,6 +88,28 @@ func (q search) run(ctx context.Context) (items []Row, next pagePosition, err er
 	return items, next, err
 }
 
+// budget returns how long the search may go on reading rows that do not match.
+func (q search) budget() time.Duration {
+	if q.query.Tenant != "" {
+		return tenantBudget
+	}
+	return scanBudget
+}
+
+// running reads a page of the running events, by their ids.
+func (q search) running(ctx context.Context) (items []Row, next pagePosition, err error) {
+	c := clauses{args: []any{q.limit + 1}}
+	rows := q.query.runningRows(&c)
+	c.add("o.seq < $%d", q.after.seq)
+	q.query.addTo(&c, func(string) bool { return false })
+	items, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(`select `+listColumns+` from (`+rows+`) o where `+c.where()+` order by o.seq desc limit $1`), c.args...)
+	if len(items) > q.limit {
+		items = items[:q.limit]
+		next.seq = items[q.limit-1].Seq
+	}
+	return items, next, err
+}
+
 // scan reads a bounded number of rows without needing the late indexes. It returns the seq below which the next page
 // begins.
 func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
@@ -84,7 +117,7 @@ func (q search) scan(ctx context.Context) (items []Row, next int64, err error) {
 	if err != nil {
 		return nil, 0, err
 	}
-	q.deadline = time.Now().Add(scanBudget)
+	q.deadline = time.Now().Add(q.budget())
 	cut := int64(0) // highest seq at which an index scan stopped; the page ends there
 	for _, p := range parts {
 		found, reached, err := q.read(ctx, p)

@@ -10,10 +10,39 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// failures reads one page of failed and skipped events, using table failure.
+// failures reads one page of failed and skipped events, using table failure. That table has no tenant, so a search for
+// one takes further steps while its budget lasts.
 func (q search) failures(ctx context.Context) (items []Row, next pagePosition, err error) {
+	ends := time.Now().Add(q.budget())
+	for step := q.limit + 1; ; step = min(4*step, minScanRows) {
+		rows, positions, err := q.failuresStep(ctx, step)
+		if err != nil {
+			return nil, pagePosition{}, err
+		}
+		for i := range rows {
+			if !q.query.keeps(&rows[i]) {
+				continue
+			}
+			if len(items) == q.limit {
+				return items, next, nil
+			}
+			items = append(items, rows[i])
+			next = positions[i]
+		}
+		if len(rows) < step {
+			return items, pagePosition{}, nil
+		}
+		q.after = positions[step-1]
+		if time.Now().After(ends) {
+			return items, q.after, nil
+		}
+	}
+}
+
+// failuresStep reads up to step rows after the search's position, of any tenant, and returns each with its position.
+func (q search) failuresStep(ctx context.Context, step int) (items []Row, positions []pagePosition, err error) {
 	f := &q.query
-	c := clauses{args: []any{q.limit + 1}}
+	c := clauses{args: []any{step}}
 	order := "f.seq desc"
 	switch first := q.after.seq == math.MaxInt64; {
 	case f.LatestFailed:
@@ -31,29 +60,26 @@ func (q search) failures(ctx context.Context) (items []Row, next pagePosition, e
 			lateral (select * from {{schema}}.outbox o where o.seq = f.seq offset 0) o
 		order by `+order), c.args...)
 	if err != nil {
-		return nil, next, err
+		return nil, nil, err
 	}
-	var failedAt []time.Time
 	items, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Row, error) {
 		var at time.Time
 		r, err := scanColumns(func(to ...any) error { return row.Scan(append(to, &at)...) })
-		failedAt = append(failedAt, at)
+		if !f.LatestFailed {
+			at = time.Time{}
+		}
+		positions = append(positions, pagePosition{r.Seq, at})
 		return r, err
 	})
-	if err != nil || len(items) <= q.limit {
-		return items, next, err
-	}
-	items = items[:q.limit]
-	next.seq = items[q.limit-1].Seq
-	if f.LatestFailed {
-		next.at = failedAt[q.limit-1]
-	}
-	return items, next, nil
+	return items, positions, err
 }
 
-// addFailures adds the query's conditions on f, a row of table failure.
+// addFailures adds the query's conditions on f, a row of table failure, except that on the tenant.
 func (q *Query) addFailures(c *clauses) {
 	q.addFailureStatus(c)
+	if len(q.States) > 0 {
+		c.add(q.stateOfFailure(c)+" = any($%d)", q.States)
+	}
 	for _, v := range []struct {
 		column string
 		values []string
@@ -86,11 +112,8 @@ func (q *Query) addFailures(c *clauses) {
 			c.add(v.condition, v.at)
 		}
 	}
-	if q.AggregateID+q.IdempotencyKey+q.TraceID != "" {
-		of := clauses{args: c.args}
-		(&Query{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID}).addTo(&of, func(string) bool { return false })
-		c.args = of.args
-		c.conditions = append(c.conditions, "f.seq = any(array(select o.seq from {{schema}}.outbox o where o.tracked_status is not null and "+of.where()+"))")
+	if named := q.identifiers(c); named != "" {
+		c.conditions = append(c.conditions, "f.seq = any(array(select o.seq from {{schema}}.outbox o where o.tracked_status is not null and "+named+"))")
 	}
 }
 

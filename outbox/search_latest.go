@@ -28,8 +28,8 @@ func (q search) byTime() bool {
 }
 
 // latest reads a page of the newest rows of the matching consumers, event types and aggregate types. Every row that it
-// reads matches, unless the query filters by status. ok is false if the indexes are not built yet, or more than
-// maxKinds combinations match.
+// reads matches, unless the query filters by status, state or tenant. ok is false if the indexes are not built yet, or
+// more than maxKinds combinations match.
 func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
 	if missing, err := q.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexKind, indexCreated); err != nil || len(missing) > 0 {
 		return nil, next, false, err
@@ -54,7 +54,7 @@ func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok 
 			return nil, next, false, err
 		}
 	}
-	ends := time.Now().Add(scanBudget)
+	ends := time.Now().Add(q.budget())
 	for looked, step := 0, q.limit+1; ; step = min(4*step, minScanRows) {
 		found, last, more, err := q.latestStep(ctx, positions, args, after, step)
 		if err != nil {
@@ -109,9 +109,7 @@ func (q search) latestStep(ctx context.Context, positions string, kinds []any, a
 	}
 	last = pagePosition{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}
 	more = len(items) == step
-	if len(q.query.Statuses) > 0 {
-		items = slices.DeleteFunc(items, func(r Row) bool { return !slices.Contains(q.query.Statuses, r.Status) })
-	}
+	items = slices.DeleteFunc(items, func(r Row) bool { return !q.query.keeps(&r) })
 	return items, last, more, nil
 }
 

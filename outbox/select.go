@@ -8,7 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -28,7 +30,7 @@ type Selected struct {
 
 // Select calls take for each event that matches q, in seq order. It accepts all filters of [Find], and selects failed
 // events by default. The statuses must be ones that the operation op accepts: except for [OpReplay], pending,
-// dispatching or failed.
+// dispatching or failed. The same holds for the states.
 func (o Operator) Select(ctx context.Context, op string, q Query, take func(Selected) error) error {
 	if err := o.schema().Check(); err != nil {
 		return err
@@ -40,6 +42,13 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 	}
 	if err := q.check(); err != nil {
 		return err
+	}
+	if err := checkStates(op, q.States); err != nil {
+		return err
+	}
+	q, possible := q.withStatuses()
+	if !possible {
+		return nil
 	}
 	if len(q.Statuses) == 0 {
 		q.Statuses = []string{StatusFailed}
@@ -70,12 +79,35 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 	return nil
 }
 
+// checkStates refuses a state that has events which the operation does not accept.
+func checkStates(op string, states []string) error {
+	accepted := slices.DeleteFunc(slices.Clone(eventstate.All), func(state string) bool {
+		refused := func(status string) bool { return !slices.Contains(allowedFrom[op], status) }
+		return state == eventstate.Scheduled || slices.ContainsFunc(eventstate.Statuses(state), refused)
+	})
+	for _, state := range states {
+		if slices.Contains(accepted, state) {
+			continue
+		}
+		reason := fmt.Sprintf("must be %s, not %q", strings.Join(accepted, " or "), state)
+		if state == eventstate.Scheduled {
+			reason += ": cancel or move a scheduled event instead"
+		}
+		return &mesh.FieldError{Field: "state", Reason: reason}
+	}
+	return nil
+}
+
 // selectStatement returns the statement for Select. It is written to use indexes even if the statistics are stale.
 func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
 	if q.onlyFailures() {
 		q.addFailures(&c)
-		return `select f.seq, o.id::text, o.generation, f.consumer from {{schema}}.failure f, lateral (select id, generation from {{schema}}.outbox o where o.seq = f.seq offset 0) o where ` + c.where(), c.args
+		if q.Tenant != "" {
+			c.add("o.tenant = $%d", q.Tenant)
+		}
+		return `select f.seq, o.id::text, o.generation, f.consumer from {{schema}}.failure f, lateral (
+			select id, generation, ` + tenant.OfSQL("headers") + ` as tenant from {{schema}}.outbox o where o.seq = f.seq offset 0) o where ` + c.where(), c.args
 	}
 	var tracked []string
 	for _, status := range q.Statuses {

@@ -17,6 +17,11 @@ func (c *Client) Events(ctx context.Context, p ...ListEventsParams) iter.Seq2[Ev
 	return pages[Event](ctx, c, p, eventsPath)
 }
 
+// CountEvents counts the events that match, by state.
+func (c *Client) CountEvents(ctx context.Context, p ...CountEventsParams) (EventCounts, error) {
+	return get[EventCounts](ctx, c, p, "event-counts")
+}
+
 // GetEvent returns an event with its payload, attempts and failures.
 func (c *Client) GetEvent(ctx context.Context, id string) (EventDetail, error) {
 	return get[EventDetail](ctx, c, nil, eventsPath, id)

@@ -9,6 +9,11 @@ func (c *Client) ListSubscriptions(ctx context.Context) (SubscriptionList, error
 	return get[SubscriptionList](ctx, c, nil, subscriptionsPath)
 }
 
+// ListServices returns the programs that run subscriptions, with their processes and running handlers.
+func (c *Client) ListServices(ctx context.Context) (ServiceList, error) {
+	return get[ServiceList](ctx, c, nil, "services")
+}
+
 // GetSubscription returns a subscription.
 func (c *Client) GetSubscription(ctx context.Context, name string) (Subscription, error) {
 	return get[Subscription](ctx, c, nil, subscriptionsPath, name)

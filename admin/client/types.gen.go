@@ -203,6 +203,39 @@ func (e DoctorFindingLevel) Valid() bool {
 	}
 }
 
+// Defines values for EventState.
+const (
+	EventExhausted EventState = "exhausted"
+	EventHandled   EventState = "handled"
+	EventRetrying  EventState = "retrying"
+	EventRunning   EventState = "running"
+	EventScheduled EventState = "scheduled"
+	EventSkipped   EventState = "skipped"
+	EventWaiting   EventState = "waiting"
+)
+
+// Valid indicates whether the value is a known member of the EventState enum.
+func (e EventState) Valid() bool {
+	switch e {
+	case EventExhausted:
+		return true
+	case EventHandled:
+		return true
+	case EventRetrying:
+		return true
+	case EventRunning:
+		return true
+	case EventScheduled:
+		return true
+	case EventSkipped:
+		return true
+	case EventWaiting:
+		return true
+	default:
+		return false
+	}
+}
+
 // Defines values for EventStatus.
 const (
 	EventStatusDispatched  EventStatus = "dispatched"
@@ -1141,7 +1174,10 @@ type BatchPreview struct {
 	// Total how many are meant
 	Total int `json:"total"`
 
-	// WithoutCopy of a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	// Warning of a filter with withoutCopy: what it leaves out, and what to do. Show it
+	Warning string `json:"warning,omitempty,omitzero"`
+
+	// WithoutCopy published events that a filter or a webhook replay leaves out, because the subscriber or the endpoints have no copy of them yet
 	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
@@ -1163,7 +1199,7 @@ type BlockedAggregate struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. relay-silent and outbox-unanswered occur only with outbox=*.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -1216,8 +1252,11 @@ type Cause struct {
 	SampleError string `json:"sampleError,omitempty,omitzero"`
 
 	// SampleId id of one of the events or commands
-	SampleId string    `json:"sampleId,omitempty,omitzero"`
-	Since    time.Time `json:"since,omitempty,omitzero"`
+	SampleId string `json:"sampleId,omitempty,omitzero"`
+
+	// Service that runs the subscription
+	Service string    `json:"service,omitempty,omitzero"`
+	Since   time.Time `json:"since,omitempty,omitzero"`
 
 	// Source id of the outbox that failing events belong to
 	Source string `json:"source,omitempty,omitzero"`
@@ -1232,7 +1271,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. relay-silent and outbox-unanswered occur only with outbox=*.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
@@ -1957,15 +1996,27 @@ type Event struct {
 	ReplacedBy string `json:"replacedBy,omitempty,omitzero"`
 
 	// Replaces id of the event that it is an edited copy of
-	Replaces   string      `json:"replaces,omitempty,omitzero"`
-	RetryCount int         `json:"retryCount"`
-	SettledAt  time.Time   `json:"settledAt,omitempty,omitzero"`
-	Status     EventStatus `json:"status"`
-	TraceId    string      `json:"traceId,omitempty,omitzero"`
+	Replaces   string `json:"replaces,omitempty,omitzero"`
+	RetryCount int    `json:"retryCount"`
+
+	// Running A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+	Running   RunningHandler `json:"running,omitempty,omitzero"`
+	SettledAt time.Time      `json:"settledAt,omitempty,omitzero"`
+
+	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	State  EventState  `json:"state,omitempty,omitzero"`
+	Status EventStatus `json:"status"`
+
+	// Tenant the header tenant
+	Tenant  string `json:"tenant,omitempty,omitzero"`
+	TraceId string `json:"traceId,omitempty,omitzero"`
 
 	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
+
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 }
 
 // EventBatch One of ids, filter and preview
@@ -1982,6 +2033,34 @@ type EventBatch struct {
 	// Preview of a dryRun of the same kind: the job takes just the set that it has shown
 	Preview string `json:"preview,omitempty,omitzero"`
 	Reason  string `json:"reason,omitempty,omitzero"`
+}
+
+// EventCounts Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+type EventCounts struct {
+	// Asked of GET event-counts with outbox=*: each outbox, and whether it answered
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
+
+	// AtLeast the names of the counts that may be higher, because counting stopped or an outbox did not answer
+	AtLeast   []string `json:"atLeast,omitempty,omitzero"`
+	Exhausted int      `json:"exhausted"`
+
+	// Handled absent if 0
+	Handled int `json:"handled,omitempty,omitzero"`
+
+	// Listed false for taps and webhook queues, whose events have no rows: no list has what these counts count
+	Listed   bool `json:"listed"`
+	Retrying int  `json:"retrying"`
+	Running  int  `json:"running"`
+
+	// Scheduled absent if 0
+	Scheduled int `json:"scheduled,omitempty,omitzero"`
+	Skipped   int `json:"skipped"`
+
+	// Waiting wherever they wait: in Postgres, in NATS or in a process
+	Waiting int `json:"waiting"`
+
+	// WithoutCopy Published events that wait too, once for each subscriber, but have no copy yet: no relay runs, or the subscriber has 5,000 unsettled copies. They are not in waiting, since GET events and bulk actions cannot reach them. GET published-events shows them as not copied.
+	WithoutCopy int `json:"withoutCopy"`
 }
 
 // EventDetail defines model for EventDetail.
@@ -2040,15 +2119,27 @@ type EventDetail struct {
 	ReplacedBy string `json:"replacedBy,omitempty,omitzero"`
 
 	// Replaces id of the event that it is an edited copy of
-	Replaces   string      `json:"replaces,omitempty,omitzero"`
-	RetryCount int         `json:"retryCount"`
-	SettledAt  time.Time   `json:"settledAt,omitempty,omitzero"`
-	Status     EventStatus `json:"status"`
-	TraceId    string      `json:"traceId,omitempty,omitzero"`
+	Replaces   string `json:"replaces,omitempty,omitzero"`
+	RetryCount int    `json:"retryCount"`
+
+	// Running A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+	Running   RunningHandler `json:"running,omitempty,omitzero"`
+	SettledAt time.Time      `json:"settledAt,omitempty,omitzero"`
+
+	// State The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	State  EventState  `json:"state,omitempty,omitzero"`
+	Status EventStatus `json:"status"`
+
+	// Tenant the header tenant
+	Tenant  string `json:"tenant,omitempty,omitzero"`
+	TraceId string `json:"traceId,omitempty,omitzero"`
 
 	// Unowned sent to taps alone: no owner has handled it. An owner that starts within its retention gets it
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
+
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
@@ -2127,8 +2218,14 @@ type EventFilter struct {
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
 
+	// State one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted
+	State Values `json:"state,omitempty,omitzero"`
+
 	// Status one or several; to be replayed: failed or skipped (default: failed); else failed, pending or dispatching (default: failed)
-	Status  Values `json:"status,omitempty,omitzero"`
+	Status Values `json:"status,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant; needs the permission to view events
+	Tenant  string `json:"tenant,omitempty,omitzero"`
 	TraceId string `json:"traceId,omitempty,omitzero"`
 
 	// Variant key of a failure group's variant; one or several
@@ -2212,6 +2309,9 @@ type EventReplayBatch struct {
 	Reason       string `json:"reason,omitempty,omitzero"`
 	ResetRetries bool   `json:"resetRetries,omitempty,omitzero"`
 }
+
+// EventState The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+type EventState string
 
 // EventStatus defines model for EventStatus.
 type EventStatus string
@@ -2639,7 +2739,10 @@ type Job struct {
 	Undercounted bool      `json:"undercounted,omitempty,omitzero"`
 	UpdatedAt    time.Time `json:"updatedAt"`
 
-	// WithoutCopy in the response to a webhook replay: published events that it leaves out, because endpoints have no copy of them
+	// Warning of a filter with withoutCopy: what it leaves out, and what to do. Show it
+	Warning string `json:"warning,omitempty,omitzero"`
+
+	// WithoutCopy in the response to a request with a filter, or to a webhook replay: published events that it leaves out, because they have no copy yet
 	WithoutCopy int `json:"withoutCopy,omitempty,omitzero"`
 }
 
@@ -2702,7 +2805,7 @@ type MapInput struct {
 	Service string `json:"service"`
 }
 
-// MapService An outbox with the subscriptions that are named after it, such as billing and billing-refunds; any other subscription; or all webhook endpoints
+// MapService An outbox with the subscriptions that are named after it, such as billing and billing-refunds; any other subscription; or all webhook endpoints. With byService, an outbox or a service of GET services
 type MapService struct {
 	// Exhausted at its handlers
 	Exhausted int `json:"exhausted"`
@@ -3024,12 +3127,21 @@ type Overview struct {
 	Health *HealthCounts `json:"health,omitempty"`
 
 	// Outboxes all that have an admin server in this mesh
-	Outboxes []Outbox      `json:"outboxes"`
+	Outboxes []Outbox `json:"outboxes"`
+
+	// ProblemTotals as causeTotals, of all problems
+	ProblemTotals []CauseTotal `json:"problemTotals,omitempty,omitzero"`
+
+	// Problems what to show to people, and what verdict counts: the causes, but one for each stopped service. At most 100; absent if there is none, and before 0.6
+	Problems []Cause       `json:"problems,omitempty,omitzero"`
 	Relay    Relay         `json:"relay,omitempty,omitzero"`
 	Servers  []ServerState `json:"servers"`
 
 	// State of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer
-	State         OverviewState `json:"state"`
+	State OverviewState `json:"state"`
+
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	States        *EventCounts `json:"states,omitempty"`
 	Subscriptions struct {
 		Paused int `json:"paused"`
 		Total  int `json:"total"`
@@ -3037,6 +3149,9 @@ type Overview struct {
 		// Unattended no process runs them, and messages wait
 		Unattended int `json:"unattended"`
 	} `json:"subscriptions,omitempty,omitzero"`
+
+	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	TapStates *EventCounts `json:"tapStates,omitempty"`
 
 	// Unused features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications
 	Unused []string `json:"unused,omitempty,omitzero"`
@@ -3091,10 +3206,13 @@ type Problem struct {
 
 // PublishedEvent defines model for PublishedEvent.
 type PublishedEvent struct {
-	AggregateId    string            `json:"aggregateId"`
-	AggregateType  string            `json:"aggregateType"`
-	ContentType    string            `json:"contentType,omitempty,omitzero"`
-	CreatedAt      time.Time         `json:"createdAt"`
+	AggregateId   string    `json:"aggregateId"`
+	AggregateType string    `json:"aggregateType"`
+	ContentType   string    `json:"contentType,omitempty,omitzero"`
+	CreatedAt     time.Time `json:"createdAt"`
+
+	// EventStates the subscribers that have an eventState, counted by it; one that is not copied is waiting
+	EventStates    []StateCount      `json:"eventStates,omitempty,omitzero"`
 	EventType      string            `json:"eventType"`
 	Headers        map[string]string `json:"headers,omitempty,omitzero"`
 	Id             string            `json:"id"`
@@ -3124,7 +3242,10 @@ type PublishedEvent struct {
 
 	// Subscribers those that need attention come first
 	Subscribers []SubscriberStatus `json:"subscribers"`
-	TraceId     string             `json:"traceId,omitempty,omitzero"`
+
+	// Tenant the header tenant
+	Tenant  string `json:"tenant,omitempty,omitzero"`
+	TraceId string `json:"traceId,omitempty,omitzero"`
 }
 
 // PublishedEventPage defines model for PublishedEventPage.
@@ -3271,6 +3392,21 @@ type RetiredOutbox struct {
 	Source string `json:"source"`
 }
 
+// RunningHandler A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+type RunningHandler struct {
+	Attempt   int    `json:"attempt"`
+	EventId   string `json:"eventId"`
+	EventType string `json:"eventType"`
+
+	// Instance the process
+	Instance string `json:"instance"`
+
+	// PastTimeout the attempt has failed, but the handler ignores its context and still runs
+	PastTimeout  bool      `json:"pastTimeout,omitempty,omitzero"`
+	Since        time.Time `json:"since"`
+	Subscription string    `json:"subscription"`
+}
+
 // Saga defines model for Saga.
 type Saga struct {
 	// Attempts passes of relays since it began or was replayed
@@ -3404,6 +3540,86 @@ type ServerState struct {
 // ServerStateName defines model for ServerState.Name.
 type ServerStateName string
 
+// Service A program, by the name in its mesh.Config. It stays listed while one of its subscriptions exists
+type Service struct {
+	// Consumers that its subscriptions own
+	Consumers []string `json:"consumers"`
+
+	// Health that the service is stopped, or else the worst condition of its subscriptions
+	Health ServiceHealth `json:"health"`
+
+	// Name empty for the subscriptions that only processes from before 0.6 have run, once those are gone
+	Name string `json:"name"`
+
+	// Processes the oldest first; none if it is stopped. A killed process stays for 80 s
+	Processes []ServiceProcess `json:"processes"`
+
+	// Running up to 20, the longest first
+	Running []RunningHandler `json:"running"`
+
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	States        *EventCounts          `json:"states,omitempty"`
+	Subscriptions []ServiceSubscription `json:"subscriptions"`
+
+	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	TapStates *EventCounts `json:"tapStates,omitempty"`
+}
+
+// ServiceHealth that the service is stopped, or else the worst condition of its subscriptions
+type ServiceHealth struct {
+	// Level ok, notice or attention
+	Level  string `json:"level"`
+	Remedy string `json:"remedy,omitempty,omitzero"`
+
+	// State as in SubscriptionHealth
+	State string `json:"state"`
+
+	// Subscription that has the condition; absent if it concerns the whole service
+	Subscription string `json:"subscription,omitempty,omitzero"`
+
+	// Text in a sentence; absent if it is healthy
+	Text string `json:"text,omitempty,omitzero"`
+}
+
+// ServiceList defines model for ServiceList.
+type ServiceList struct {
+	AsOf time.Time `json:"asOf"`
+
+	// Asked with outbox=*: each outbox, and whether it answered
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
+	Items []Service      `json:"items"`
+}
+
+// ServiceProcess defines model for ServiceProcess.
+type ServiceProcess struct {
+	// Build a digest of its executable; absent before 0.5
+	Build    string `json:"build,omitempty,omitzero"`
+	Instance string `json:"instance"`
+
+	// SeenAt it reports at least once a minute
+	SeenAt    time.Time `json:"seenAt"`
+	StartedAt time.Time `json:"startedAt"`
+
+	// Stopping it takes no new events, and waits for its handlers
+	Stopping bool `json:"stopping,omitempty,omitzero"`
+
+	// Version of jetmesh
+	Version string `json:"version"`
+}
+
+// ServiceSubscription defines model for ServiceSubscription.
+type ServiceSubscription struct {
+	// Health whether the events of a subscription move, and if not, why. All pages and commands share this verdict
+	Health SubscriptionHealth `json:"health"`
+
+	// Kind owner or tap
+	Kind string `json:"kind"`
+	Name string `json:"name"`
+
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	States *EventCounts `json:"states,omitempty"`
+}
+
 // StateCount defines model for StateCount.
 type StateCount struct {
 	Count int `json:"count"`
@@ -3421,16 +3637,25 @@ type SubscriberStatus struct {
 	ErrorCode string `json:"errorCode,omitempty,omitzero"`
 
 	// ErrorMessage its first 500 characters
-	ErrorMessage string    `json:"errorMessage,omitempty,omitzero"`
-	NextRetryAt  time.Time `json:"nextRetryAt,omitempty,omitzero"`
+	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
+
+	// EventState The word that people see; absent before 0.6. waiting: not settled, not failed and not running. running: a process reports that its owner's handler has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
+	EventState  EventState `json:"eventState,omitempty,omitzero"`
+	NextRetryAt time.Time  `json:"nextRetryAt,omitempty,omitzero"`
 
 	// Removed an operator has removed the subscriber
 	Removed    bool `json:"removed,omitempty,omitzero"`
 	RetryCount int  `json:"retryCount,omitempty,omitzero"`
 
+	// Running A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
+	Running RunningHandler `json:"running,omitempty,omitzero"`
+
 	// State With a copy: pending, in flight, handled, retrying, exhausted, held, skipped or taps only. Without one: not copied, before start, purged or erased. More states may be added.
 	State     string    `json:"state"`
 	UpdatedAt time.Time `json:"updatedAt,omitempty,omitzero"`
+
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 }
 
 // Subscription defines model for Subscription.
@@ -3479,12 +3704,24 @@ type Subscription struct {
 	Parked int `json:"parked"`
 
 	// PassedOver not in a list
-	PassedOver  []PassedOverType `json:"passedOver,omitempty,omitzero"`
-	Paused      bool             `json:"paused"`
-	PausedUntil time.Time        `json:"pausedUntil,omitempty,omitzero"`
+	PassedOver []PassedOverType `json:"passedOver,omitempty,omitzero"`
+	Paused     bool             `json:"paused"`
+
+	// PausedBy absent unless the pause was set through this API
+	PausedBy    string    `json:"pausedBy,omitempty,omitzero"`
+	PausedUntil time.Time `json:"pausedUntil,omitempty,omitzero"`
 
 	// Processes that run it
 	Processes int `json:"processes,omitempty,omitzero"`
+
+	// Running up to 20, the longest first
+	Running []RunningHandler `json:"running,omitempty,omitzero"`
+
+	// Service that runs it, or ran it last; absent if unknown
+	Service string `json:"service,omitempty,omitzero"`
+
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	States *EventCounts `json:"states,omitempty"`
 
 	// Tenants the ten tenants with the most events that wait for their turn, in all outboxes
 	Tenants []TenantEvents `json:"tenants,omitempty,omitzero"`
@@ -3521,6 +3758,8 @@ type SubscriptionHealth struct {
 
 // SubscriptionList defines model for SubscriptionList.
 type SubscriptionList struct {
+	// Asked with outbox=*: each outbox, and whether states counts its events
+	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
 	Items []Subscription `json:"items"`
 }
 
@@ -3940,6 +4179,33 @@ type UnknownReader struct {
 	Subscription string `json:"subscription"`
 }
 
+// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+type WaitReason struct {
+	// Ahead of queued: about how many waiting events of its consumer and outbox are older
+	Ahead int `json:"ahead,omitempty,omitzero"`
+
+	// By of paused; absent unless the pause was set through this API
+	By string `json:"by,omitempty,omitzero"`
+
+	// Code no_relay; no_subscription: none owns its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
+	Code string `json:"code"`
+
+	// EventId of earlier_event; absent if that has just been settled
+	EventId string `json:"eventId,omitempty,omitzero"`
+
+	// Service that runs the subscription
+	Service string `json:"service,omitempty,omitzero"`
+
+	// Subscription the owner of its consumer
+	Subscription string `json:"subscription,omitempty,omitzero"`
+
+	// Text in a sentence or two
+	Text string `json:"text"`
+
+	// Until of paused
+	Until time.Time `json:"until,omitempty,omitzero"`
+}
+
 // WaitResult defines model for WaitResult.
 type WaitResult struct {
 	Consumers []ConsumerResult `json:"consumers"`
@@ -4356,6 +4622,12 @@ type ErrorCodes = []string
 // ErrorText defines model for ErrorText.
 type ErrorText = string
 
+// EventStates defines model for EventStates.
+type EventStates = []EventState
+
+// EventTenant defines model for EventTenant.
+type EventTenant = string
+
 // EventType defines model for EventType.
 type EventType = string
 
@@ -4412,6 +4684,9 @@ type LetterVariants = []string
 
 // Limit defines model for Limit.
 type Limit = int
+
+// MapByService defines model for MapByService.
+type MapByService = bool
 
 // MapFlagged defines model for MapFlagged.
 type MapFlagged = bool
@@ -4744,6 +5019,51 @@ type EraseAggregateParams struct {
 	IdempotencyKey IdempotencyKeyHeader `json:"Idempotency-Key,omitempty,omitzero"`
 }
 
+// CountEventsParams defines parameters for CountEvents.
+type CountEventsParams struct {
+	// Status may be repeated
+	Status Statuses `form:"status,omitempty" json:"status,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
+	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
+
+	// Consumer may be repeated
+	Consumer Consumers `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
+
+	// EventType may be repeated
+	EventType EventTypes `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
+
+	// AggregateType may be repeated
+	AggregateType  AggregateTypes `form:"aggregateType,omitempty" json:"aggregateType,omitempty,omitzero"`
+	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
+	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+	TraceId        TraceId        `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+
+	// CreatedFrom inclusive
+	CreatedFrom CreatedFrom `form:"createdFrom,omitempty" json:"createdFrom,omitempty,omitzero"`
+
+	// CreatedTo exclusive
+	CreatedTo CreatedTo `form:"createdTo,omitempty" json:"createdTo,omitempty,omitzero"`
+
+	// ErrorCode of the last failure; may be repeated
+	ErrorCode ErrorCodes `form:"errorCode,omitempty" json:"errorCode,omitempty,omitzero"`
+
+	// Fingerprint of a failure group; may be repeated
+	Fingerprint Fingerprints `form:"fingerprint,omitempty" json:"fingerprint,omitempty,omitzero"`
+
+	// Variant key of a failure group's variant; may be repeated
+	Variant Variants `form:"variant,omitempty" json:"variant,omitempty,omitzero"`
+
+	// ErrorText part of the last error's message, in any case; no character is a wildcard
+	ErrorText ErrorText `form:"errorText,omitempty" json:"errorText,omitempty,omitzero"`
+
+	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
+	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
+
+	// FailedFrom of the last failure, inclusive
+	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
+}
+
 // ListEventsParams defines parameters for ListEvents.
 type ListEventsParams struct {
 	Limit Limit `form:"limit,omitempty" json:"limit,omitempty,omitzero"`
@@ -4753,6 +5073,12 @@ type ListEventsParams struct {
 
 	// Status may be repeated
 	Status Statuses `form:"status,omitempty" json:"status,omitempty,omitzero"`
+
+	// State may be repeated
+	State EventStates `form:"state,omitempty" json:"state,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
+	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
 
 	// Consumer may be repeated
 	Consumer Consumers `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
@@ -4818,6 +5144,12 @@ type ExportEventsParams struct {
 
 	// Status may be repeated
 	Status Statuses `form:"status,omitempty" json:"status,omitempty,omitzero"`
+
+	// State may be repeated
+	State EventStates `form:"state,omitempty" json:"state,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
+	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
 
 	// Consumer may be repeated
 	Consumer Consumers `form:"consumer,omitempty" json:"consumer,omitempty,omitzero"`
@@ -5059,6 +5391,9 @@ type GetMapParams struct {
 
 	// Flagged only types that are unhandled, or that have an idle handler
 	Flagged MapFlagged `form:"flagged,omitempty" json:"flagged,omitempty,omitzero"`
+
+	// ByService group subscriptions by the services of GET services, where those are known
+	ByService MapByService `form:"byService,omitempty" json:"byService,omitempty,omitzero"`
 }
 
 // CreateNotificationRuleParams defines parameters for CreateNotificationRule.
@@ -5108,6 +5443,9 @@ type ListPublishedEventsParams struct {
 	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
 	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
 	TraceId        TraceId        `form:"traceId,omitempty" json:"traceId,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
+	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
 
 	// From inclusive
 	From AuditFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`
@@ -5202,6 +5540,9 @@ type ListScheduledEventsParams struct {
 	EventType      EventType      `form:"eventType,omitempty" json:"eventType,omitempty,omitzero"`
 	AggregateId    AggregateId    `form:"aggregateId,omitempty" json:"aggregateId,omitempty,omitzero"`
 	IdempotencyKey IdempotencyKey `form:"idempotencyKey,omitempty" json:"idempotencyKey,omitempty,omitzero"`
+
+	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
+	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
 
 	// Id of one event
 	Id ScheduledId `form:"id,omitempty" json:"id,omitempty,omitzero"`

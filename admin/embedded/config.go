@@ -30,6 +30,7 @@ type Config struct {
 	// Dir is the folder of the NATS store, the console's first token and the file env. It is created if it is missing.
 	Dir string
 
+	Service       string // see [service.Config]
 	Subscriptions []mesh.Subscription
 	Middleware    []mesh.Middleware                         // see [service.Config]
 	RetryFor      time.Duration                             // see [service.Config]
@@ -114,6 +115,6 @@ func (cfg *Config) service(handlerURL, relayURL string) service.Config {
 	return service.Config{
 		DB: cfg.DB, Schema: cfg.Schema, NATSURL: handlerURL, RelayNATSURL: relayURL, NATSOptions: noReconnect, RelayNATSOptions: noReconnect,
 		Subscriptions: cfg.Subscriptions, Middleware: cfg.Middleware, RetryFor: cfg.RetryFor, Workers: cfg.Workers, Commands: cfg.Commands,
-		RelayConfig: cfg.RelayConfig, Mesh: cfg.Mesh, Logger: cfg.Logger,
+		Service: cfg.Service, RelayConfig: cfg.RelayConfig, Mesh: cfg.Mesh, Logger: cfg.Logger,
 	}
 }

@@ -10,6 +10,7 @@ var packages = []string{
 	"internal/slowlock",
 	"internal/retry",
 	"internal/tenant",
+	"internal/eventstate",
 	"internal/text/input",
 	"internal/text/consoleurl",
 	"internal/text/setting",

@@ -16,6 +16,8 @@ type Checkpoint struct {
 	Seq           uint64    `json:"seq"`                     // stream sequence up to which every message is acked
 	At            time.Time `json:"at"`                      // when it was saved, by the server's clock
 	PausedUntil   time.Time `json:"pausedUntil,omitzero"`    // set by mesh.Mesh.PauseSubscription
+	PausedBy      string    `json:"pausedBy,omitempty"`      // who set the pause through the admin API
+	Service       string    `json:"service,omitempty"`       // the service that last started the subscription
 	Ahead         *Ahead    `json:"ahead,omitempty"`         // pending messages; only for a lagging tap
 	Gaps          []Gap     `json:"gaps,omitempty"`          // a tap's latest 100 ranges of missed events
 	// Counted maps each consumer to the stream sequence up to which Gaps already counts the tap's trimmed events.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -29,6 +30,9 @@ type Query struct {
 	AggregateID    string
 	IdempotencyKey string
 	TraceID        string
+	// Tenant is the exact value of the header "tenant". No index has it, so a page may be short or empty, and yet have a
+	// NextCursor.
+	Tenant string
 	// From (inclusive) and To (exclusive) compare with NumberedAt, as a subscriber's start does. For an event that is not
 	// numbered yet, they compare with CreatedAt.
 	From, To time.Time
@@ -56,13 +60,13 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 	if q.AggregateType != "" && q.AggregateID == "" {
 		return Page{}, &mesh.FieldError{Field: "aggregateType", Reason: "needs aggregateId: add it, or filter by event type"}
 	}
-	for _, text := range []string{q.Type, q.AggregateType, q.AggregateID, q.IdempotencyKey, q.TraceID} {
+	for _, text := range []string{q.Type, q.AggregateType, q.AggregateID, q.IdempotencyKey, q.TraceID, q.Tenant} {
 		if store.CleanText(text) != text { // Postgres would refuse such text, and no event contains it
 			return Page{}, nil
 		}
 	}
 	err = l.read(ctx, func(r reader) error {
-		events, err := r.find(ctx, q, before, limit+1)
+		events, reached, err := r.search(ctx, q, before, limit+1)
 		if err != nil {
 			return err
 		}
@@ -72,7 +76,10 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 		}
 		page.Items = events[:n]
 		if n < len(events) {
-			page.NextCursor = sortKey{cmp.Or(events[n-1].Position, unnumberedPosition), events[n-1].seq}.String()
+			reached = events[n-1].sortKey()
+		}
+		if reached != (sortKey{}) {
+			page.NextCursor = reached.String()
 		}
 		return r.addStatuses(ctx, page.Items)
 	})
@@ -86,6 +93,34 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 type sortKey struct{ position, seq int64 }
 
 func (k sortKey) String() string { return fmt.Sprintf("%x-%x", k.position, k.seq) }
+
+func (e *Event) sortKey() sortKey { return sortKey{cmp.Or(e.Position, unnumberedPosition), e.seq} }
+
+// A search for a tenant reads up to maxStep events at a time, while tenantBudget lasts.
+const (
+	maxStep      = 1000
+	tenantBudget = 500 * time.Millisecond
+)
+
+// search returns at least limit events, or all that are left. If its time runs out first, reached is the last event read.
+func (r reader) search(ctx context.Context, q Query, before sortKey, limit int) (events []Event, reached sortKey, err error) {
+	ends := time.Now().Add(tenantBudget)
+	for step := limit; ; step = min(4*step, maxStep) {
+		read, err := r.find(ctx, q, before, step)
+		for i := range read {
+			if q.Tenant == "" || tenant.Of(read[i].Headers) == q.Tenant {
+				events = append(events, read[i])
+			}
+		}
+		if err != nil || len(events) >= limit || len(read) < step {
+			return events, sortKey{}, err
+		}
+		before = read[step-1].sortKey()
+		if time.Now().After(ends) {
+			return events, before, nil
+		}
+	}
+}
 
 // These SQL fragments make up the statement in reader.find.
 const (

@@ -3,12 +3,14 @@ package published
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/outbox"
+	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -47,6 +49,9 @@ type Status struct {
 
 	// The other fields describe the copy, and are zero if there is none.
 	CopyID       string // id of the subscriber's copy, for outbox.Get
+	CopySeq      int64  // its Seq
+	CopyStatus   string // its Status
+	HeldBy       string // see outbox.Row
 	RetryCount   int
 	NextRetryAt  time.Time
 	ErrorCode    string
@@ -74,7 +79,7 @@ func (e *Event) Counts() (counts []Count) {
 var selectStatuses = `
 select e.id::text, s.consumer, s.removed, coalesce(e.numbered_at < s.start_at, false), coalesce(e.position <= s.place, false),
 	coalesce(o.id::text, ''),
-	case when o.status = 'pending' and o.tracked_status = 'held' then 'held' else coalesce(o.status, '') end,
+	coalesce(o.seq, 0), coalesce(o.status, ''), (o.status = 'pending' and o.tracked_status = 'held') is true,
 	coalesce(o.unowned, false), coalesce(o.retry_count, 0), o.next_retry_at,
 	coalesce(o.error_code, ''), coalesce(left(o.error_message, 500), ''), o.updated_at
 from {{schema}}.topic_event e join {{schema}}.topic_subscriber s using (event_type) left join ` + topiclog.CopyOf + ` o on true
@@ -95,20 +100,22 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 		return err
 	}
 	var (
-		s                            Status
-		id, status                   string
-		beforeStart, passed, unowned bool
-		nextRetryAt, updatedAt       *time.Time
+		s                                  Status
+		id                                 string
+		beforeStart, passed, held, unowned bool
+		nextRetryAt, updatedAt             *time.Time
 	)
-	dest := []any{&id, &s.Consumer, &s.Removed, &beforeStart, &passed, &s.CopyID, &status, &unowned, &s.RetryCount, &nextRetryAt,
+	dest := []any{&id, &s.Consumer, &s.Removed, &beforeStart, &passed, &s.CopyID, &s.CopySeq, &s.CopyStatus, &held, &unowned, &s.RetryCount, &nextRetryAt,
 		&s.ErrorCode, &s.ErrorMessage, &updatedAt}
 	_, err = pgx.ForEachRow(rows, dest, func() error {
 		e := byID[id]
 		s.NextRetryAt = orZero(nextRetryAt)
 		s.UpdatedAt = orZero(updatedAt)
 		switch {
+		case held:
+			s.State = Held
 		case s.CopyID != "":
-			s.State = stateOfCopy(status, nextRetryAt != nil, unowned)
+			s.State = stateOfCopy(s.CopyStatus, nextRetryAt != nil, unowned)
 		case beforeStart:
 			s.State = BeforeStart
 		case e.Erased():
@@ -126,6 +133,32 @@ func (r reader) addStatuses(ctx context.Context, events []Event) error {
 			return cmp.Or(slices.Index(statesByUrgency, a.State)-slices.Index(statesByUrgency, b.State), cmp.Compare(a.Consumer, b.Consumer))
 		})
 	}
+	if err != nil {
+		return err
+	}
+	return r.addHeads(ctx, events)
+}
+
+// addHeads sets HeldBy.
+func (r reader) addHeads(ctx context.Context, events []Event) error {
+	held := map[int64]*Status{}
+	for i := range events {
+		for j := range events[i].Subscribers {
+			if s := &events[i].Subscribers[j]; s.State == Held {
+				held[s.CopySeq] = s
+			}
+		}
+	}
+	if len(held) == 0 {
+		return nil
+	}
+	var seq int64
+	var head string
+	rows, _ := r.tx.Query(ctx, r.SQL(hold.SelectHeads), slices.Collect(maps.Keys(held))) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, []any{&seq, &head}, func() error {
+		held[seq].HeldBy = head
+		return nil
+	})
 	return err
 }
 
@@ -141,8 +174,6 @@ func stateOfCopy(status string, retries, unowned bool) State {
 		return TapsOnly
 	case status == outbox.StatusDispatched:
 		return Handled
-	case status == string(Held):
-		return Held
 	case status == outbox.StatusSkipped:
 		return Skipped
 	}

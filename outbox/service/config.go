@@ -22,6 +22,9 @@ import (
 
 // Config holds the settings of a [Service]. A zero field means the documented default.
 type Config struct {
+	// Service names the program in the console and on the command line; see [mesh.Config] for the default.
+	Service string
+
 	// DB is the database with the migrated outbox. The relay needs it, with at least 4 connections. Without a relay it
 	// is only checked for readiness, and may be nil. The relay and the probes use a second pool with DB's configuration,
 	// so handlers may share DB. The service never closes it.
@@ -75,6 +78,7 @@ func (cfg *Config) prepare() error {
 	cfg.Mesh.Logger = cfg.Logger
 	cfg.Mesh.Slog = nil
 	cfg.Mesh.Middleware = slices.Concat(cfg.Middleware, cfg.Mesh.Middleware)
+	cfg.Mesh.Service = cmp.Or(cfg.Service, cfg.Mesh.Service)
 	cfg.Mesh.RetryFor = cmp.Or(cfg.RetryFor, cfg.Mesh.RetryFor)
 
 	cfg.Schema = cmp.Or(cfg.Schema, cfg.RelayConfig.Schema, outbox.DefaultSchema)

@@ -17,13 +17,14 @@ import (
 // that event also affects the command, so it needs the permissions for both events and commands.
 
 const (
-	ViewEvents      = "outbox:event:view"
-	ViewCommands    = "outbox:compensation-command:view"
-	ViewDeadLetters = "outbox:dead-letter:view"
-	ViewSagas       = "outbox:saga:view"
-	ViewEndpoints   = "outbox:webhook-endpoint:view"
-	ViewRules       = "outbox:notification-rule:view"
-	ViewAudit       = "outbox:audit:view"
+	ViewEvents        = "outbox:event:view"
+	ViewCommands      = "outbox:compensation-command:view"
+	ViewDeadLetters   = "outbox:dead-letter:view"
+	ViewSagas         = "outbox:saga:view"
+	ViewEndpoints     = "outbox:webhook-endpoint:view"
+	ViewRules         = "outbox:notification-rule:view"
+	ViewSubscriptions = "outbox:subscription:view"
+	ViewAudit         = "outbox:audit:view"
 )
 
 // Denied returns the 403 problem for a missing permission.
@@ -137,6 +138,7 @@ func (a Actor) RedactEvent(d *client.EventDetail) {
 		d.Headers = nil
 		d.Attempts = nil
 		d.Records = nil
+		d.Tenant = ""
 		d.ErrorMessage = ""
 	}
 }
@@ -184,7 +186,7 @@ func UnsearchableConsumer(ctx context.Context) string {
 	return command.BridgeConsumer
 }
 
-// CheckSearch returns an error if a bulk action filters by error text, and the caller lacks the permission view.
+// CheckSearch returns an error if a bulk action filters by error text or tenant, and the caller lacks the permission view.
 func CheckSearch(ctx context.Context, text, view string) error {
 	if text != "" && !ActorOf(ctx).May(view) {
 		return Denied(view)

@@ -44,6 +44,10 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Asked[i].State = stateOf(p, causes)
 		merged.Causes = append(merged.Causes, causes...)
 	}
+	merged.Problems = mergedProblems(all, access.ActorOf(ctx).May(viewRelays))
+	if merged.Counts != nil {
+		merged.States = sumStates(all, func(o *client.Overview) *client.EventCounts { return o.States })
+	}
 	for _, p := range found[1:] {
 		merged.Unused = slices.DeleteFunc(slices.Clone(merged.Unused), func(feature string) bool { return !slices.Contains(p.body.Unused, feature) })
 	}
@@ -69,6 +73,22 @@ func (s *Handlers) GetOverview(ctx context.Context, r peers.Request) (handler.Ou
 		merged.Verdict += fmt.Sprintf(" %d of %d outboxes did not answer: %s.", len(missing), len(all), firstFew(missing))
 	}
 	return handler.Out{Body: merged}, nil
+}
+
+// mergedProblems merges the problems in the same way as the causes. A server before 0.6 has only causes.
+func mergedProblems(all parts[client.Overview], mayViewRelays bool) []client.Cause {
+	all = slices.Clone(all)
+	for i, p := range all {
+		if p.body != nil && p.body.Problems != nil {
+			all[i].body = new(*p.body)
+			all[i].body.Causes = p.body.Problems
+		}
+	}
+	problems := meshCauses(all, all.found()[0])
+	for _, p := range all {
+		problems = append(problems, outboxCauses(p, mayViewRelays)...)
+	}
+	return problems
 }
 
 // recountFailures counts failed and skipped events from each outbox's rows. One outbox knows the others' events only by

@@ -86,7 +86,16 @@ func (s *Handlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handl
 }
 
 func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch[client.EventFilter]) (handler.Out, error) {
-	return handleBatch(ctx, s, kind, "ids", b, func() (jobs.Selection, error) { return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter) })
+	var missed unreached
+	out, err := handleBatch(ctx, s, kind, "ids", b, func() (_ jobs.Selection, err error) {
+		// Count first: an event that gets its copy meanwhile is then reported too often, and not missed.
+		if missed, err = s.findUnreached(ctx, b.Filter); err != nil {
+			return nil, err
+		}
+		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter)
+	})
+	out.Body = missed.addTo(out.Body)
+	return out, err
 }
 
 func (s *Handlers) bulkCommands(ctx context.Context, kind client.JobKind, b *Batch[client.CommandFilter]) (handler.Out, error) {

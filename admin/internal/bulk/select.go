@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/jobs"
+	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/text/clip"
 	"jetmesh/mesh"
@@ -36,18 +37,20 @@ func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f 
 		}
 		return jobs.FixedSelection(targets), nil
 	}
-	if err := access.CheckSearch(ctx, f.ErrorText, access.ViewEvents); err != nil {
+	query, err := s.eventQuery(ctx, f)
+	if err != nil {
 		return nil, err
-	}
-	query := outbox.Query{
-		Statuses: f.Status, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
-		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
-		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
-		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx),
 	}
 	return func(take func(jobs.Target) error) error {
 		return s.Operator.Select(ctx, op, query, func(c outbox.Selected) error { return take(targetOf(c)) })
 	}, nil
+}
+
+func (s *Handlers) eventQuery(ctx context.Context, f *client.EventFilter) (outbox.Query, error) {
+	if err := access.CheckSearch(ctx, f.ErrorText+f.Tenant, access.ViewEvents); err != nil {
+		return outbox.Query{}, err
+	}
+	return (&ops.Handlers{Deps: s.Deps, Snapshots: s.Snapshots}).EventQuery(ctx, f)
 }
 
 // compareSeq sorts sequence numbers in ascending order. 0 means unknown and comes last.
@@ -146,7 +149,8 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 // filterLabels pairs each field of a bulk filter with its label, in the order in which describeFilter lists them.
 var filterLabels = [][2]string{
 	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
-	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
+	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"state", "state"}, {"tenant", "tenant"},
+	{"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
 	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
 	{"fingerprint", "group"}, {"source", "outbox"},
 }

@@ -3,6 +3,6 @@
 // Each outbox reports its traffic from its own tables, on request. The subscriptions, their processes' handlers, the
 // subscribers and the failures come from the snapshot. Nothing is stored, and nothing runs while nobody looks.
 //
-// A service is a name: that of an outbox, of a subscription, or of both. A process cannot name it, because one program
-// may run the subscriptions of many services, and a service may be scaled to zero.
+// A service is a name: that of an outbox, of a subscription, or of both. With the parameter byService, subscriptions
+// take the name of the program that runs them instead.
 package meshmap

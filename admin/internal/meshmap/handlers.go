@@ -65,7 +65,13 @@ func (s *Handlers) GetMap(ctx context.Context, r handler.In[client.GetMapParams,
 		return handler.Out{}, err
 	}
 	t := snap.Tally(s.Failures)
-	f := facts{snap: &snap, failures: t.ByType(), health: snap.HealthFacts(ctx, t).All(snap.Subscriptions)}
+	known := snap.HealthFacts(ctx, t)
+	f := facts{snap: &snap, failures: t.ByType(), health: known.All(snap.Subscriptions), services: map[string]string{}}
+	for i := range snap.Subscriptions {
+		if sub := &snap.Subscriptions[i]; r.Params.ByService && sub.Durable != nil {
+			f.services[sub.Name] = known.ServiceOf(sub)
+		}
+	}
 	if f.tapTypes, err = s.typesOfStoppedTaps(ctx, &snap); err != nil {
 		return handler.Out{}, err
 	}

@@ -18,6 +18,7 @@ type facts struct {
 	failures []snapshot.TypeFailures
 	tapTypes map[string]taptypes.Types
 	health   map[string]subhealth.Health
+	services map[string]string // by subscription; empty unless the map is grouped by them
 }
 
 type outboxTraffic struct {

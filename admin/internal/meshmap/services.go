@@ -74,7 +74,7 @@ func servicesOf(all []client.MapType, outboxes []client.OutboxAnswer) []client.M
 // narrow keeps the types that match all parameters, and their services. The services' figures stay those of the whole
 // map.
 func narrow(m client.MeshMap, p client.GetMapParams) client.MeshMap {
-	if p == (client.GetMapParams{}) {
+	if p.Focus == "" && p.Search == "" && !p.Flagged {
 		return m
 	}
 	search, kept := strings.ToLower(p.Search), map[string]bool{p.Focus: true}

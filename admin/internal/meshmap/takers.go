@@ -54,7 +54,7 @@ func (f *facts) takers() map[string][]*taker {
 
 func (f *facts) takerOf(sub *mesh.SubscriptionState, consumer string, processes []*roster.SubscriptionInfo) *taker {
 	t := &taker{
-		service: f.serviceOf(sub.Name), subscription: sub.Name, kind: client.MapHandlerKind(sub.Kind),
+		service: cmp.Or(f.services[sub.Name], f.serviceOf(sub.Name)), subscription: sub.Name, kind: client.MapHandlerKind(sub.Kind),
 		state: client.MapRunning, owner: sub.Kind == mesh.KindOwner, health: snapshot.ToAPI(f.health[sub.Name]),
 	}
 	for _, p := range processes {

@@ -11,7 +11,9 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -21,20 +23,23 @@ import (
 
 // ListEvents returns a page of events, newest first, without payloads.
 func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEventsParams, handler.None]) (handler.Out, error) {
-	p := r.Params
-	page, err := s.Schema.Find(ctx, s.DB, outbox.Query{
-		Statuses: stringsOf(p.Status), Consumers: p.Consumer, Types: p.EventType, AggregateTypes: p.AggregateType, AggregateID: p.AggregateId,
-		IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
-		ErrorCodes: p.ErrorCode, Fingerprints: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, LatestFailed: p.Sort == "failed",
-		Variants: p.Variant, ErrorText: p.ErrorText, Unsearched: access.UnsearchableConsumer(ctx), Hidden: s.HiddenFromSearch(ctx),
-	}, p.Limit, p.Cursor)
+	p, reader := r.Params, s.eventReader(ctx)
+	q, err := reader.query(&client.EventFilter{
+		Status: stringsOf(p.Status), State: stringsOf(p.State), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
+		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
+		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
+	})
+	if err != nil {
+		return handler.Out{}, err
+	}
+	q.LatestFailed = p.Sort == "failed"
+	page, err := s.Schema.Find(ctx, s.DB, q, p.Limit, p.Cursor)
 	if err != nil {
 		return handler.Out{}, err
 	}
 	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
-		answer.Items[i] = eventOf(&page.Items[i])
-		answer.Items[i].MaxRetries = s.Failures.Retries(page.Items[i].Consumer, page.Items[i].MaxRetries)
+		answer.Items[i] = reader.describe(&page.Items[i])
 	}
 	return handler.Out{Body: answer}, nil
 }
@@ -76,7 +81,7 @@ func (s *Handlers) EnqueueEvent(ctx context.Context, r handler.In[client.Enqueue
 		return handler.Out{}, err
 	}
 	written := all[0]
-	body := client.EventEnqueued{Record: EventDetailOf(&written.Row), Existing: written.Existed, Differs: written.Differs}
+	body := client.EventEnqueued{Record: EventDetailOf(eventOf(&written.Row), &written.Row), Existing: written.Existed, Differs: written.Differs}
 	body.Record.MaxRetries = s.Failures.Retries(b.Consumer, written.Row.MaxRetries)
 	if written.Existed && written.Row.Status == outbox.StatusScheduled {
 		return handler.Out{ETag: handler.ETag(outbox.Version(written.Row, nil)), Body: body}, nil
@@ -116,14 +121,13 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	if err != nil {
 		return client.EventDetail{}, "", err
 	}
-	d := EventDetailOf(&row)
-	d.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
-	d.Attempts = render.DeliveryLog(&row, attempts)
-	d.Records = s.failureRecords(id, rec)
 	dead, err := s.Failures.DeadLettersOf(optional, id)
 	if err != nil && problem.Outage(err) == nil {
-		return d, "", err
+		return client.EventDetail{}, "", err
 	}
+	d := EventDetailOf(s.eventReader(ctx).describe(&row), &row)
+	d.Attempts = render.DeliveryLog(&row, attempts)
+	d.Records = s.failureRecords(id, rec)
 	d.Incomplete = incomplete
 	if err != nil || incomplete != nil && s.Failures.Freshness().Stale {
 		d.Incomplete = append(incomplete, "dead letters")
@@ -221,7 +225,7 @@ func eventOf(r *outbox.Row) client.Event {
 		TraceId: r.TraceID, Status: eventStatusOf(r), RetryCount: r.RetryCount, MaxRetries: mesh.MaxRetries(r.MaxRetries), NextRetryAt: render.OptionalTime(r.NextRetryAt),
 		ErrorCode: r.ErrorCode, ErrorMessage: message, LockedBy: r.LockedBy, LockedAt: render.OptionalTime(r.LockedAt), CreatedAt: r.CreatedAt.UTC(), UpdatedAt: r.UpdatedAt.UTC(),
 		PublishedAt: render.OptionalTime(r.PublishedAt), DuplicateOf: r.DuplicateOf, Unowned: r.Unowned, SettledAt: render.OptionalTime(r.SettledAt), NotBefore: r.NotBefore.UTC(),
-		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(), Held: r.Held, HeldBy: r.HeldBy,
+		ReplacedBy: r.ReplacedBy(), Replaces: r.Replaces(), Held: r.Held, HeldBy: r.HeldBy, State: stateAtRest(r), Tenant: tenant.Of(r.Headers),
 	}
 	if e.ReplacedBy != "" {
 		e.DuplicateOf = "" // one column stores both ReplacedBy and DuplicateOf
@@ -229,15 +233,20 @@ func eventOf(r *outbox.Row) client.Event {
 	return e
 }
 
-// EventDetailOf converts a row for a response, with its payload and headers.
-func EventDetailOf(r *outbox.Row) client.EventDetail {
-	e := eventOf(r)
+// stateAtRest returns the state of a row on which no handler runs.
+func stateAtRest(r *outbox.Row) client.EventState {
+	return client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, false))
+}
+
+// EventDetailOf adds to an event the payload and headers of its row.
+func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
 	d := client.EventDetail{
 		Id: e.Id, Consumer: e.Consumer, EventType: e.EventType, AggregateType: e.AggregateType, AggregateId: e.AggregateId, IdempotencyKey: e.IdempotencyKey,
 		TraceId: e.TraceId, Status: e.Status, RetryCount: e.RetryCount, MaxRetries: e.MaxRetries, NextRetryAt: e.NextRetryAt,
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event),
+		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant,
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	return d

@@ -1,12 +1,17 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
+	"jetmesh/internal/eventstate"
+	"jetmesh/internal/tenant"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 	"jetmesh/webhook"
 )
@@ -20,14 +25,17 @@ const (
 
 // ListPublishedEvents returns a page of published events, newest first, without payloads.
 func (s *Handlers) ListPublishedEvents(ctx context.Context, r handler.In[client.ListPublishedEventsParams, handler.None]) (handler.Out, error) {
-	p := r.Params
+	p, reader := r.Params, s.eventReader(ctx)
+	if err := s.checkTenantFilter(ctx, p.Tenant); err != nil {
+		return handler.Out{}, err
+	}
 	page, err := published.Log{DB: s.DB, Schema: s.Schema}.Find(ctx, published.Query{
 		Type: p.EventType, AggregateType: p.AggregateType, AggregateID: p.AggregateId, IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId,
-		From: p.From, To: p.To,
+		Tenant: p.Tenant, From: p.From, To: p.To,
 	}, p.Limit, p.Cursor)
 	answer := client.PublishedEventPage{Items: make([]client.PublishedEvent, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
-		answer.Items[i] = publishedEventOf(ctx, &page.Items[i], maxListedSubscribers)
+		answer.Items[i] = reader.describePublished(&page.Items[i], maxListedSubscribers)
 	}
 	return handler.Out{Body: answer}, err
 }
@@ -38,30 +46,54 @@ func (s *Handlers) GetPublishedEvent(ctx context.Context, r handler.In[handler.N
 	if err != nil {
 		return handler.Out{}, err
 	}
-	answer := publishedEventOf(ctx, &e, maxShownSubscribers)
+	answer := s.eventReader(ctx).describePublished(&e, maxShownSubscribers)
 	answer.Headers = webhook.ShownHeaders(e.Headers)
 	answer.Payload, answer.PayloadBase64 = render.Payload(e.Payload, e.ContentType)
 	return handler.Out{Body: answer}, nil
 }
 
-func publishedEventOf(ctx context.Context, e *published.Event, maxSubscribers int) client.PublishedEvent {
+func (r eventReader) describePublished(e *published.Event, maxSubscribers int) client.PublishedEvent {
 	answer := client.PublishedEvent{
 		Id: e.ID, EventType: e.Type, AggregateType: e.AggregateType, AggregateId: e.AggregateID, IdempotencyKey: e.IdempotencyKey, TraceId: e.TraceID,
 		ContentType: e.ContentType, CreatedAt: e.CreatedAt.UTC(), NumberedAt: render.UTC(e.NumberedAt), Position: e.Position,
-		SubscriberCount: len(e.Subscribers), Subscribers: []client.SubscriberStatus{}, States: []client.StateCount{},
+		SubscriberCount: len(e.Subscribers), Subscribers: []client.SubscriberStatus{}, States: []client.StateCount{}, Tenant: tenant.Of(e.Headers),
 	}
 	for _, c := range e.Counts() {
 		answer.States = append(answer.States, client.StateCount{State: string(c.State), Count: c.Count})
 	}
-	for _, s := range e.Subscribers[:min(len(e.Subscribers), maxSubscribers)] {
+	byState := map[client.EventState]int{}
+	for i, s := range e.Subscribers {
 		status := client.SubscriberStatus{
 			Consumer: s.Consumer, State: string(s.State), Removed: s.Removed, CopyId: s.CopyID, RetryCount: s.RetryCount,
 			NextRetryAt: render.UTC(s.NextRetryAt), ErrorCode: s.ErrorCode, UpdatedAt: render.UTC(s.UpdatedAt),
 		}
-		if access.ActorOf(ctx).MissingPermission(access.ViewEvents, s.Consumer) == "" {
+		if row, found := copyOf(e, &s); found {
+			status.EventState, status.Running, status.WaitReason = r.explain(&row)
+			byState[status.EventState]++
+		}
+		if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, s.Consumer) == "" {
 			status.ErrorMessage, _ = render.SplitStack(s.ErrorMessage)
 		}
-		answer.Subscribers = append(answer.Subscribers, status)
+		if i < maxSubscribers {
+			answer.Subscribers = append(answer.Subscribers, status)
+		}
+	}
+	for _, state := range eventstate.All {
+		if n := byState[client.EventState(state)]; n > 0 {
+			answer.EventStates = append(answer.EventStates, client.StateCount{State: state, Count: n})
+		}
 	}
 	return answer
+}
+
+// copyOf returns the columns of a subscriber's copy that decide its state. A copy that is yet to be made is pending.
+func copyOf(e *published.Event, s *published.Status) (_ outbox.Row, found bool) {
+	row := outbox.Row{
+		Event: mesh.Event{ID: s.CopyID, Consumer: s.Consumer, AggregateType: e.AggregateType, AggregateID: e.AggregateID},
+		Seq:   s.CopySeq, Status: cmp.Or(s.CopyStatus, outbox.StatusPending), Held: s.State == published.Held, HeldBy: s.HeldBy,
+	}
+	if !s.NextRetryAt.IsZero() {
+		row.NextRetryAt = &s.NextRetryAt
+	}
+	return row, s.CopyID != "" || s.State == published.NotCopied
 }

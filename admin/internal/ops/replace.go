@@ -52,7 +52,7 @@ func (s *Handlers) ReplaceEvent(ctx context.Context, r handler.In[client.Replace
 	if err != nil {
 		return handler.Out{}, err
 	}
-	detail := EventDetailOf(&row)
+	detail := EventDetailOf(eventOf(&row), &row)
 	detail.MaxRetries = s.Failures.Retries(row.Consumer, row.MaxRetries)
 	return handler.Out{Status: 201, ETag: handler.ETag(outbox.Version(row, nil)), Body: detail}, nil
 }

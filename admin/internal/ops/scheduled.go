@@ -13,12 +13,15 @@ import (
 
 // ListScheduledEvents returns a page of scheduled events, earliest first.
 func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.ListScheduledEventsParams, handler.None]) (handler.Out, error) {
-	p := r.Params
+	p, reader := r.Params, s.eventReader(ctx)
+	if err := s.checkTenantFilter(ctx, p.Tenant); err != nil {
+		return handler.Out{}, err
+	}
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
-		IdempotencyKey: p.IdempotencyKey, WithoutFlows: p.WithoutFlows}, p.Limit, p.Cursor)
+		IdempotencyKey: p.IdempotencyKey, Tenant: p.Tenant, WithoutFlows: p.WithoutFlows}, p.Limit, p.Cursor)
 	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
 	for i := range page.Items {
-		answer.Items[i] = eventOf(&page.Items[i])
+		answer.Items[i] = reader.describe(&page.Items[i])
 	}
 	return handler.Out{Body: answer}, err
 }
@@ -43,6 +46,7 @@ func (s *Handlers) CancelScheduledEvent(ctx context.Context, r handler.In[client
 		return handler.Out{}, err
 	}
 	e.Status = outbox.StatusSkipped
+	e.State = client.EventSkipped
 	return handler.Out{Body: e}, s.Schema.Cancel(ctx, s.DB, e.Id)
 }
 
@@ -67,7 +71,7 @@ func (s *Handlers) scheduledEvent(ctx context.Context, id string, cancels bool) 
 		return client.Event{}, problem.New(409, problem.CodeTransition,
 			"a flow for "+e.AggregateID+" would miss the event: leave it, and it is gone within a minute")
 	}
-	return eventOf(e), nil
+	return s.eventReader(ctx).describe(e), nil
 }
 
 // eventStatusOf reports a scheduled event as pending, because released clients accept only the known statuses. They can

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
@@ -37,7 +38,7 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
 		sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 		sub.BlockedKeys = blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
-		sub.Health = snapshot.ToAPI(facts.Of(&list[i]))
+		addActivity(&sub, &list[i], t, facts)
 		answer.Items = append(answer.Items, sub)
 	}
 	s.nameEndpoints(ctx, answer.Items)
@@ -80,10 +81,18 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 			sub.AwaitsEmptying = append(sub.AwaitsEmptying, rebuilt.Consumer)
 		}
 	}
-	sub.Health = snapshot.ToAPI(facts.Of(&state))
+	addActivity(&sub, &state, t, facts)
 	all := []client.Subscription{sub}
 	s.nameEndpoints(ctx, all)
 	return handler.Out{Body: all[0]}, nil
+}
+
+// addActivity adds a subscription's health, service, states and running handlers. It needs the subscription's Counts.
+func addActivity(sub *client.Subscription, state *mesh.SubscriptionState, t *snapshot.Tally, facts *subhealth.Facts) {
+	sub.Health = snapshot.ToAPI(facts.Of(state))
+	sub.Service = facts.ServiceOf(state)
+	sub.States = t.States(state, *sub.Counts)
+	sub.Running = t.RunningHandlers(sub.Name)
 }
 
 // nameEndpoints uses each webhook endpoint's name as the title of its subscription.
@@ -102,7 +111,7 @@ func (s *Handlers) nameEndpoints(ctx context.Context, subs []client.Subscription
 
 // PauseSubscription stops a subscription's deliveries, in all processes, until a given time.
 func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.PauseSubscriptionParams, client.PauseAction]) (handler.Out, error) {
-	state, err := s.Mesh.PauseSubscription(ctx, r.Name, r.Body.Until)
+	state, err := meshaccess.Engine(s.Mesh).Registry.PauseSubscription(ctx, r.Name, r.Body.Until, access.ActorOf(ctx).Name)
 	if err != nil {
 		return handler.Out{}, err
 	}
@@ -155,6 +164,7 @@ func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Sub
 		to.Floor = int64(d.AckFloor)
 		to.Paused = d.Paused
 		to.PausedUntil = render.UTC(d.PausedUntil)
+		to.PausedBy = snapshot.PausedBy(s)
 		to.HoldOnFailure = d.HoldOnFailure
 		to.FairBy = d.FairBy
 		if d.FairQueue != nil {

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"slices"
 	"strings"
 
 	"jetmesh/admin/client"
@@ -25,22 +24,13 @@ func IsOfOutbox(c *client.Cause) bool {
 // IsOfRows reports whether a cause's failing events are rows of the reporting server's outbox, which lists them.
 func IsOfRows(c *client.Cause) bool { return strings.HasPrefix(c.Command, "events ls ") }
 
-// ConcludeMerged updates the verdict, order and totals of an overview whose causes were replaced with those of all
-// outboxes. Each outbox lists at most maxCauses, so no total falls below the one that the overview had.
+// ConcludeMerged updates the verdict, order and totals of an overview whose causes and problems were replaced with
+// those of all outboxes. Each outbox lists at most maxCauses, so no total falls below the one that the overview had.
 func ConcludeMerged(o *client.Overview) {
 	if state, text := verdict(o, false); o.State != "away" && (o.State != "ok" || state != "ok") { // a calm verdict may name idle subscriptions
 		o.State, o.Verdict = state, text
 		warnIfSlow(o)
 	}
-	sortCauses(o.Causes)
-	before := o.CauseTotals
-	o.CauseTotals = causeTotals(o.Causes)
-	for _, old := range before {
-		if i := slices.IndexFunc(o.CauseTotals, func(t client.CauseTotal) bool { return t.Kind == old.Kind }); i < 0 {
-			o.CauseTotals = append(o.CauseTotals, old)
-		} else if t := &o.CauseTotals[i]; t.NeedsPerson+t.Ongoing < old.NeedsPerson+old.Ongoing {
-			*t = old
-		}
-	}
-	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
+	o.Causes, o.CauseTotals = shortlist(o.Causes, o.CauseTotals)
+	o.Problems, o.ProblemTotals = shortlist(o.Problems, o.ProblemTotals)
 }

@@ -71,6 +71,11 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	if access.ActorOf(ctx).May(access.ViewEndpoints) {
 		nameEndpoints(o.Causes, snap.Endpoints)
 	}
+	if access.ActorOf(ctx).May(access.ViewSubscriptions) {
+		s.addProblems(&o, &snap, t, facts)
+	} else {
+		o.Problems = slices.Clone(o.Causes)
+	}
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	if idle := idleSubscriptions(&snap, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
 		o.Verdict = "No process is running " + idle[0] + ", but no event waits for it."
@@ -80,12 +85,12 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 		o.Verdict += unchecked(&o)
 	}
 	warnIfSlow(&o)
-	sortCauses(o.Causes)
 	addTotals(ctx, &o, &snap, t)
 	if len(o.Withheld) == 0 {
 		o.Unused = s.unusedFeatures(&snap)
 	}
-	o.Causes = o.Causes[:min(len(o.Causes), maxCauses)]
+	o.Causes, o.CauseTotals = shortlist(o.Causes, nil)
+	o.Problems, o.ProblemTotals = shortlist(o.Problems, nil)
 	if o.Outboxes == nil {
 		o.Outboxes = []client.Outbox{}
 	}
@@ -132,7 +137,7 @@ func causePriority(c client.Cause) int {
 func verdict(o *client.Overview, away bool) (client.OverviewState, string) {
 	needed, others := 0, 0
 	var servers []string
-	for _, c := range o.Causes {
+	for _, c := range o.Problems {
 		switch {
 		case c.Kind == "server":
 			servers = append(servers, c.Text)
@@ -198,19 +203,35 @@ func warnIfSlow(o *client.Overview) {
 	}
 }
 
-// addTotals adds the event counts and the totals for each kind of cause. Call it before the causes are cut to
-// maxCauses.
+// addTotals adds the event counts, and those of the failing types.
 func addTotals(ctx context.Context, o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally) {
 	if a := access.ActorOf(ctx); a.May("outbox:event:view") || a.May("outbox:subscription:view") {
 		o.Counts = new(t.Totals(snap))
+		o.States = snap.States()
+		o.TapStates = t.TapStates()
 	}
-	for i := range o.Causes {
-		c := &o.Causes[i]
-		if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
-			c.OfType = sum
+	for _, list := range [][]client.Cause{o.Causes, o.Problems} {
+		for i := range list {
+			c := &list[i]
+			if sum := t.FailuresOfType(c); c.Code == client.EventsFailing && sum.Groups > 1 {
+				c.OfType = sum
+			}
 		}
 	}
-	o.CauseTotals = causeTotals(o.Causes)
+}
+
+// shortlist returns the worst causes, and the totals of all. No total falls below the one in atLeast.
+func shortlist(causes []client.Cause, atLeast []client.CauseTotal) ([]client.Cause, []client.CauseTotal) {
+	sortCauses(causes)
+	totals := causeTotals(causes)
+	for _, old := range atLeast {
+		if i := slices.IndexFunc(totals, func(t client.CauseTotal) bool { return t.Kind == old.Kind }); i < 0 {
+			totals = append(totals, old)
+		} else if t := &totals[i]; t.NeedsPerson+t.Ongoing < old.NeedsPerson+old.Ongoing {
+			*t = old
+		}
+	}
+	return causes[:min(len(causes), maxCauses)], totals
 }
 
 func causeTotals(causes []client.Cause) (totals []client.CauseTotal) {

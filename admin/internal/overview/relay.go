@@ -59,7 +59,7 @@ func missingRelay(snap *snapshot.Snapshot) []client.Cause {
 	}
 	text := "No active relay: new events will wait."
 	if r.Pending > 0 {
-		text = fmt.Sprintf("No active relay: %s pending.", render.Count(r.Pending, "event"))
+		text = fmt.Sprintf("No active relay: %s waiting.", render.Count(r.Pending, "event"))
 	}
 	return []client.Cause{{Kind: "relay", Code: client.RelayMissing, Text: text, NeedsPerson: true, Count: r.Pending, Since: since.UTC(),
 		Remedy: "Run `jetmesh serve`, or a service with a relay.", Command: "relays"}}
@@ -76,7 +76,7 @@ func slowRelay(snap *snapshot.Snapshot) []client.Cause {
 	}
 	return []client.Cause{{
 		Kind: "relay", Code: client.EventsWaiting, ErrorCode: "relay_behind", Source: snap.Relay.Source, NeedsPerson: snap.OldestUnsent > subhealth.RelayStuckAfter,
-		Text: fmt.Sprintf("The relay is behind: %s pending.", render.Count(snap.Relay.Pending, "event")), Count: snap.Relay.Pending,
+		Text: fmt.Sprintf("The relay is behind: %s waiting.", render.Count(snap.Relay.Pending, "event")), Count: snap.Relay.Pending,
 		Since: snap.At.Add(-snap.OldestUnsent), Command: "doctor",
 	}}
 }
@@ -89,18 +89,18 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
 		if inTurn[w.Consumer] {
 			continue
 		}
-		pending := render.Count(int(w.Rows), "event")
+		waiting := render.Count(int(w.Rows), "event")
 		c := client.Cause{
-			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("Consumer %s has no owner, or its owner is behind: %s pending.", w.Consumer, pending), Count: int(w.Rows),
+			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The subscriber %s is not taking events, or is behind: %s waiting.", w.Consumer, waiting), Count: int(w.Rows),
 			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer,
 		}
 		switch {
 		case c.Subscription != "" || !snap.IsCurrent(snapshot.NATSServer):
 		case w.Consumer == saga.DefaultDeadConsumer:
-			c.Text = fmt.Sprintf("Consumer %s, which is told of dead sagas, has no owner: %s pending.", w.Consumer, pending)
-			c.Remedy = "An owner is optional. Once the sagas are repaired, skip the events."
+			c.Text = fmt.Sprintf("No service handles %s, which is told of dead sagas: %s waiting.", w.Consumer, waiting)
+			c.Remedy = "A handler is optional. Once the sagas are repaired, skip the events."
 		default:
-			c.Text = fmt.Sprintf("Consumer %s has no owner: %s pending.", w.Consumer, pending)
+			c.Text = fmt.Sprintf("No service handles %s: %s waiting.", w.Consumer, waiting)
 			c.Remedy = "Start the service that handles it. If its name is a mistake, skip the events."
 			c.NeedsPerson = w.Oldest >= subhealth.UnservedAfter
 		}

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -44,7 +43,7 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 		}
 	}
 	if unsent.n > 0 {
-		unsent.Text = fmt.Sprintf("No process is sending webhooks: %s pending.", render.Count(unsent.Count, "event"))
+		unsent.Text = fmt.Sprintf("No process is sending webhooks: %s waiting.", render.Count(unsent.Count, "event"))
 		o.Causes = append(o.Causes, unsent.Cause)
 	}
 	if unknown.n > 1 {
@@ -110,7 +109,7 @@ func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) 
 	case from.State == subhealth.NoProcess:
 		c.Code = client.SubscriptionUnattended
 		c.ErrorCode = ""
-		c.Text = fmt.Sprintf("No process is running %s: %s pending.", name, render.Count(h.Waiting, "event"))
+		c.Text = fmt.Sprintf("No process is running %s: %s waiting.", name, render.Count(h.Waiting, "event"))
 	case h.Waiting > 0 && from.State != subhealth.Behind:
 		c.Text += fmt.Sprintf(" %s waiting.", render.Count(h.Waiting, "event"))
 	}
@@ -132,12 +131,7 @@ func idleSubscriptions(snap *snapshot.Snapshot, facts *subhealth.Facts) (names [
 	return slices.Compact(names)
 }
 
-func sentence(clause string) string {
-	if clause == "" {
-		return ""
-	}
-	return strings.ToUpper(clause[:1]) + strings.TrimSuffix(clause[1:], ".") + "."
-}
+func sentence(clause string) string { return render.Sentence(clause) }
 
 // aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because released clients
 // accept only the known codes.

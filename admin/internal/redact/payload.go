@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/rawjson"
+	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 )
 
@@ -31,6 +32,11 @@ func Payloads(v reflect.Value, fields []string) {
 		for i := range v.NumField() {
 			Payloads(v.Field(i), fields)
 		}
+		if slices.Contains(withTenantHeader, v.Type()) {
+			if f := v.FieldByName("Tenant"); f.CanSet() && f.Len() > 0 {
+				f.SetString(hideHeaders(map[string]string{tenant.Header: f.String()}, fields)[tenant.Header])
+			}
+		}
 		if f := v.FieldByName("PayloadBase64"); f.CanSet() {
 			f.SetString(hideInBase64(f.String(), fields))
 			if hidden := v.FieldByName("PayloadHidden"); hidden.CanSet() && hidesWhole(v, fields) {
@@ -43,6 +49,12 @@ func Payloads(v reflect.Value, fields []string) {
 		}
 	}
 }
+
+// withTenantHeader lists the records whose field Tenant repeats a header.
+var withTenantHeader = []reflect.Type{reflect.TypeFor[client.Event](), reflect.TypeFor[client.EventDetail](), reflect.TypeFor[client.PublishedEvent]()}
+
+// HidesTenant reports whether the fields include the header that names an event's tenant.
+func HidesTenant(fields []string) bool { return lists(fields, tenant.Header) }
 
 // hidesWhole reports whether a record's payload is left out, because it is not JSON and so may contain a hidden field
 // unnoticed. That applies to published events and their copies. Clients rely on getting other such payloads, so those

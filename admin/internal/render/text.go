@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 )
 
 // Count returns a number with its noun, such as "1 event" or "2 events".
@@ -31,3 +32,11 @@ func ViaJSON(from, to any) error {
 
 // MediaTypeJSON is the content type of requests and responses.
 const MediaTypeJSON = "application/json"
+
+// Sentence begins a clause with a capital, and ends it with one period.
+func Sentence(clause string) string {
+	if clause == "" {
+		return ""
+	}
+	return strings.ToUpper(clause[:1]) + strings.TrimSuffix(clause[1:], ".") + "."
+}

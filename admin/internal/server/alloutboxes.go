@@ -19,6 +19,7 @@ import (
 func (h Handlers) inAllOutboxes() map[string]route {
 	all := &across.Handlers{Deps: h.Ops.Deps}
 	return map[string]route{
+		"countEvents":                routeToAll(all.CountEvents),
 		"eraseAggregate":             routeToAll(all.EraseAggregate),
 		"getDoctorReport":            routeToAll(all.GetDoctorReport),
 		"getEvent":                   routeToAll(all.GetEvent),
@@ -26,9 +27,12 @@ func (h Handlers) inAllOutboxes() map[string]route {
 		"getOverview":                routeToAll(all.GetOverview),
 		"getPublishedEvent":          routeToAll(all.GetPublishedEvent),
 		"getSaga":                    routeToAll(all.GetSaga),
+		"getSubscription":            routeTo(all.WithAllStates(h.Ops.GetSubscription)),
 		"listEvents":                 routeToAll(all.ListEvents),
 		"listPublishedEvents":        routeToAll(all.ListPublishedEvents),
 		"listRelays":                 routeToAll(all.ListRelays),
+		"listServices":               routeToAll(all.ListServices),
+		"listSubscriptions":          routeTo(all.WithAllStates(h.Ops.ListSubscriptions)),
 		"redeliverToWebhookEndpoint": routeToAll(all.RedeliverToWebhookEndpoint),
 		"replayToWebhookEndpoint":    routeToAll(all.ReplayToWebhookEndpoint),
 		"setTopicRetention":          routeToAll(all.SetTopicRetention),

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/gofiber/fiber/v2"
@@ -34,8 +35,8 @@ const (
 // exports returns the routes of the export operations. At most maxExports of them run at once.
 func (h Handlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
-	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
-	withPayloads := exportOf(slots, "events", exportPageWithPayloads, append(eventColumns[:len(eventColumns):len(eventColumns)], payloadColumns...), h.listEventDetails)
+	events := exportOf(slots, "events", exportPage, slices.Concat(eventColumns, stateColumns), h.Ops.ListEvents)
+	withPayloads := exportOf(slots, "events", exportPageWithPayloads, slices.Concat(eventColumns, payloadColumns, stateColumns), h.listEventDetails)
 	return map[string]route{
 		"exportEvents": func(ctx context.Context, x *exchange) (handler.Out, error) {
 			if x.c.Query("payloads") == "true" {
@@ -63,6 +64,10 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 	page := listed.Body.(client.EventPage)
 	details := eventDetailPage{NextCursor: page.NextCursor}
 	for _, e := range page.Items {
+		if e.State == client.EventScheduled { // the API shows its payload only once it is due
+			details.Items = append(details.Items, ops.EventDetailOf(e, new(outbox.Row)))
+			continue
+		}
 		row, _, err := h.Ops.Schema.Get(ctx, h.Ops.DB, e.Id)
 		if errors.Is(err, outbox.ErrNotFound) { // the event was purged since the page was read
 			continue
@@ -70,8 +75,7 @@ func (h Handlers) listEventDetails(ctx context.Context, r handler.In[client.List
 		if err != nil {
 			return handler.Out{}, err
 		}
-		d := ops.EventDetailOf(&row)
-		d.MaxRetries = e.MaxRetries
+		d := ops.EventDetailOf(e, &row)
 		access.ActorOf(ctx).RedactEvent(&d)
 		details.Items = append(details.Items, d)
 	}

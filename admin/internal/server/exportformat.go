@@ -17,6 +17,7 @@ var (
 	eventColumns = []string{"id", "status", "consumer", "eventType", "aggregateType", "aggregateId", "idempotencyKey", "traceId", "retryCount", "maxRetries",
 		"nextRetryAt", "errorCode", "errorMessage", "createdAt", "updatedAt", "publishedAt", "settledAt", "replacedBy", "replaces"}
 	payloadColumns    = []string{"contentType", "payload", "payloadBase64", "headers", "withheld"}
+	stateColumns      = []string{"state", "tenant"} // they follow the payload's, which are older
 	deadLetterColumns = []string{"seq", "eventId", "subscription", "consumer", "eventType", "aggregateType", "aggregateId", "idempotencyKey", "traceId",
 		"retryCount", "errorCode", "errorMessage", "diedAt"}
 	groupColumns = []string{"fingerprint", "status", "consumer", "subscription", "eventType", "aggregateType", "errorCode", "error", "total", "retryable", "exhausted",

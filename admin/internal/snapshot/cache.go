@@ -30,6 +30,8 @@ const (
 	IdleInterval   = 20 * time.Second // time between refreshes while the cache is idle
 	QueryTimeout   = 3 * time.Second  // time that a server has for each query
 	idleAfter      = 30 * time.Second // the cache is idle after this time without a call to Latest
+	recentFor      = 3 * time.Second  // Recent waits for a refresh if the snapshot is older
+	recentWait     = 2 * time.Second  // but no longer than this
 )
 
 // A Cache refreshes a Snapshot in the background, so that readers get it at once even if servers hang. More readers add
@@ -78,9 +80,12 @@ type Snapshot struct {
 	Used             used
 	OldestUnsent     time.Duration // the age of the oldest event that waits for the relay
 	errorsInTable    []lasterror.Report
+	unsettled        bool       // some rows wait for an outcome
+	rows             *rowStates // nil until they have been counted
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
+	Runs          []roster.Run // the running handlers, the longest first
 	Endpoints     []client.WebhookEndpoint
 	Outboxes      []client.Outbox
 	Blocked       map[string][]mesh.BlockedKey // blocked aggregates, by ordered subscription
@@ -177,6 +182,24 @@ func (c *Cache) Peek() Snapshot {
 	return c.latest
 }
 
+// Recent returns a snapshot that is a few seconds old at most, if the servers answer at once. Unlike [Cache.Latest], it
+// waits only briefly, and does not speed up later refreshes. The cache may be nil.
+func (c *Cache) Recent(ctx context.Context) Snapshot {
+	if c == nil {
+		return Snapshot{}
+	}
+	c.mu.Lock()
+	next := c.refreshed
+	c.mu.Unlock()
+	snap := c.Peek()
+	if time.Since(snap.At) < recentFor || !snap.IsCurrent(PostgresServer, NATSServer) {
+		return snap
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(recentWait, handler.TimeLeft(ctx)/4))
+	defer cancel()
+	return c.latestAfter(ctx, next)
+}
+
 func (c *Cache) refresh(ctx context.Context) {
 	c.mu.Lock()
 	snap := c.latest
@@ -199,6 +222,12 @@ func (c *Cache) refresh(ctx context.Context) {
 	if results[NATSServer] == nil {
 		c.readTopics(ctx, &snap)
 		c.readHealth(ctx, &snap)
+	}
+	snap.Runs = roster.Runs(snap.Processes, c.deps.Mesh.Now())
+	if results[PostgresServer] == nil {
+		if err := storeOnSuccess(&snap.rows)(c.readRowStates(ctx, &snap)); err != nil {
+			c.log.Debug().Err(err).Msg("cannot count events by state")
+		}
 	}
 	if results[NATSServer] == nil && results[PostgresServer] == nil {
 		if err := c.readLostRows(ctx, &snap); err != nil {

@@ -22,6 +22,7 @@ type Tally struct {
 	retrying []retryingGroup
 	overtime map[string]view.Overtime
 	Blocked  map[string][]mesh.BlockedKey
+	snap     *Snapshot
 	stale    bool // the failure records may be out of date
 }
 
@@ -50,7 +51,7 @@ func (f failureCounts) plus(status string, total, retryable, postponed int) fail
 
 // Tally counts the events in a snapshot and in the failure records.
 func (s *Snapshot) Tally(failures *mesh.View) *Tally {
-	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked}
+	t := &Tally{failures: map[string]failureCounts{}, ofType: map[typeKey]client.TypeFailures{}, Blocked: s.Blocked, snap: s}
 	add := func(key typeKey, status string, total, retryable, postponed int) {
 		t.failures[key.subscription] = t.failures[key.subscription].plus(status, total, retryable, postponed)
 		if status == outbox.StatusFailed {

@@ -96,6 +96,7 @@ func (c *Cache) readRelay(ctx context.Context, tx sharedTx, snap *Snapshot) erro
 		snap.RelayMissedAt = time.Now().Add(-lapsed)
 	}
 	snap.Relay = relay
+	snap.unsettled = backlog.Pending > 0 || backlog.OldestUnsettled > 0
 	snap.OldestUnsent = backlog.OldestUnpublished()
 	return nil
 }

@@ -197,7 +197,7 @@ func (s *subject) gaps() {
 	if missed > 0 {
 		s.add(Condition{
 			State: Missed, Level: attentionIf(!IsWebhooks(s.sub)), Since: since, Facts: map[string]any{"missed": missed}, // an admin server refills endpoints
-			Evidence: fmt.Sprintf("missed %d messages that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)),
+			Evidence: fmt.Sprintf("missed %d events that were trimmed before it read them, since %s", missed, since.UTC().Format(time.RFC3339)),
 			Remedy:   fmt.Sprintf("send the missed events again: `jetmesh subs show %s`, then `jetmesh subs refill`", s.sub.Name),
 		})
 	}
@@ -260,7 +260,7 @@ func (s *subject) backlogSince() time.Time {
 // remedyOfCause returns the remedy of the first condition that holds events up, or else own.
 func (s *subject) remedyOfCause(own string) string {
 	if d := s.sub.Durable; d != nil && d.AtAckLimit && d.Pending > 0 {
-		own = fmt.Sprintf("its %d unacked events fill NATS's max_ack_pending, so raise that limit; or %s", d.AckPending, own)
+		own = fmt.Sprintf("its %d running and retrying events fill NATS's max_ack_pending, so raise that limit; or %s", d.AckPending, own)
 	}
 	for _, c := range s.found {
 		if c.Endpoint != "" && c.Replay == "" || slices.Contains([]string{Rebuilding, NoProcess, ProcessFailing, Crashing, Starved, Hung, Stalled}, c.State) {

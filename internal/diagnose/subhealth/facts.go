@@ -31,6 +31,7 @@ type Facts struct {
 	Losses      map[string][]*marks.Loss
 	Emptying    map[string]bool // by consumer: a rebuild waits for an operator to empty the read model
 
+	services       services
 	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers
 	handlers       map[string]int               // how many events its processes can handle at once
 	servedSince    map[string]time.Time         // the start of its oldest running process
@@ -69,6 +70,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.servedSince = map[string]time.Time{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
+	f.services = servicesOf(processes, f.Now)
 	for i := range processes {
 		p := &processes[i]
 		silent := f.Now.Sub(p.SeenAt)

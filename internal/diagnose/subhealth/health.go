@@ -34,6 +34,7 @@ type Condition struct {
 	Overtime  bool           `json:"-"` // events have no attempts left, and are retried because of RetryFor
 	Endpoint  string         `json:"-"` // the id of the webhook endpoint whose state this is
 	Replay    string         `json:"-"` // the command line of the replay that this endpoint is owed
+	Service   string         `json:"-"` // the stopped service that this condition follows from; see [StoppedServices]
 	Facts     map[string]any `json:"-"` // for doctor's JSON
 }
 

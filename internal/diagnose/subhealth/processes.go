@@ -9,6 +9,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/obs/version"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
 )
@@ -59,10 +60,16 @@ func (s *subject) noProcess() Condition {
 		Remedy: fmt.Sprintf("start its service; only if that is gone for good, run `jetmesh subs rm %s`", s.sub.Name),
 	}
 	c.Outage = c.Level == Attention && (s.sub.Durable == nil || s.sub.Durable.Pending > 0)
-	if IsWebhooks(s.sub) {
+	switch service := s.ServiceOf(s.sub); {
+	case IsWebhooks(s.sub):
 		c.Remedy = "run `jetmesh serve` with the role webhook"
-	} else if s.sub.Name == command.BridgeConsumer {
+	case s.sub.Name == command.BridgeConsumer && (service == "" || service == version.OwnService || s.services.running[service]):
 		c.Remedy = "run `jetmesh serve` with the role commands, or a service with Config.Commands"
+	case s.services.running[service]:
+		c.Remedy = fmt.Sprintf("the service %s runs without it: start a process that has its handlers; only if those are gone for good, run `jetmesh subs rm %s`", service, s.sub.Name)
+	case service != "":
+		c.Service = service
+		c.Remedy = fmt.Sprintf("start the service %s; only if that is gone for good, run `jetmesh subs rm %s`", service, s.sub.Name)
 	}
 	return c
 }

@@ -24,6 +24,7 @@ type Bus struct {
 	Names    meshtype.Names
 	Log      zerolog.Logger
 	Instance string        // names this process in the delivery log
+	Service  string        // names the program that this process runs
 	Role     meshtype.Role // "" if not configured
 	Tuning   tuning.Values // may be changed until the mesh is first used
 	// Database takes the reports of lasting errors while NATS cannot. It may be nil, and may be set until the mesh runs.
@@ -39,6 +40,7 @@ type Bus struct {
 type Config struct {
 	Domain         string
 	Instance       string
+	Service        string
 	Role           meshtype.Role
 	Logger         zerolog.Logger
 	TracerProvider trace.TracerProvider
@@ -51,7 +53,7 @@ func New(nc *nats.Conn, names meshtype.Names, cfg Config) (*Bus, error) {
 		return nil, fmt.Errorf("mesh: open JetStream: %w", err)
 	}
 	b := &Bus{
-		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Role: cfg.Role, Tuning: tuning.Default(),
+		Conn: nc, JS: js, Names: names, Instance: cfg.Instance, Service: cfg.Service, Role: cfg.Role, Tuning: tuning.Default(),
 		Log: cfg.Logger.With().Str("instance", cfg.Instance).Logger(),
 	}
 	js.SetHubLookup(b.recordedHubLimit)

@@ -50,6 +50,7 @@ func (r *runner) bind(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.storeService(ctx)
 	if err := r.bindFairBy(ctx, c.CachedInfo()); err != nil {
 		return err
 	}
@@ -200,6 +201,21 @@ func (pool *Pool) Place(ctx context.Context, subs []*Subscription) error {
 		}
 	}
 	return nil
+}
+
+// storeService names the service in the checkpoint, so that operators know which one to start when no process is left.
+func (r *runner) storeService(ctx context.Context) {
+	if r.binds > 1 {
+		return
+	}
+	_, err := kv.Change(ctx, r.registry.Checkpoints.Bucket, r.durableName(), func(f *meshtype.Checkpoint, found bool) bool {
+		same := f.Service == r.bus.Service
+		f.Service = r.bus.Service
+		return found && !same
+	})
+	if err != nil {
+		r.log.Debug().Err(err).Msg("cannot store the name of the subscription's service")
+	}
 }
 
 // storeRetryLimit stores the subscription's retry limit in NATS if it has changed, so that operators can see it.

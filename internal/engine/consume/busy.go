@@ -24,17 +24,17 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 	busy := roster.Busy{Subscription: r.sub.Name}
 	var running, long int
 	for _, d := range deliveries {
-		id, began, found := d.currentRun()
+		run, found := d.currentRun()
 		if !found {
 			continue
 		}
 		running++
-		if now.Sub(began) >= roster.BusyAfter {
+		if now.Sub(run.Since) >= roster.BusyAfter {
 			long++
 			r.sawLongRun = now
 		}
-		if running == 1 || began.Before(busy.Since) {
-			busy.EventID, busy.Since = id, began.UTC()
+		if running == 1 || run.Since.Before(busy.Since) {
+			busy.EventID, busy.Since = run.EventID, run.Since.UTC()
 		}
 	}
 	if now.Sub(r.sawLongRun) > 2*roster.BusyAfter {

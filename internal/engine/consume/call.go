@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/mesh/event"
@@ -274,17 +275,22 @@ func (d *delivery) reportWorking(now time.Time) {
 	}
 }
 
-func (d *delivery) currentRun() (eventID string, began time.Time, found bool) {
+// currentRun describes the handler's run, unless that has ended or was abandoned.
+func (d *delivery) currentRun() (_ roster.Run, found bool) {
 	limit := d.deadline.Load()
 	if limit == 0 {
-		return "", began, false
+		return roster.Run{}, false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.settling || d.deadline.Load() != limit { // see reportWorking
-		return "", began, false
+		return roster.Run{}, false
 	}
-	return d.event.ID, d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter), true
+	return d.runSince(d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter)), true
+}
+
+func (d *delivery) runSince(began time.Time) roster.Run {
+	return roster.Run{Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began}
 }
 
 // abandon settles a delivery as timed out when its handler does not return. A goroutine cannot be stopped, so the

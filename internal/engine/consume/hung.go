@@ -2,6 +2,8 @@ package consume
 
 import (
 	"cmp"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,16 +16,18 @@ const hungCheckInterval = time.Second
 // hungHandlers lists the handlers of a runner that have ignored their Timeout and still run, with or without a slot.
 type hungHandlers struct {
 	mu      sync.Mutex
-	running map[*delivery]struct{}
+	running map[*delivery]roster.Run
 }
 
 func (h *hungHandlers) add(d *delivery) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.running == nil {
-		h.running = map[*delivery]struct{}{}
+		h.running = map[*delivery]roster.Run{}
 	}
-	h.running[d] = struct{}{}
+	run := d.runSince(d.startedAt) // now, because settling may change the attempt
+	run.PastTimeout = true
+	h.running[d] = run
 }
 
 func (h *hungHandlers) remove(d *delivery) {
@@ -42,6 +46,12 @@ func (h *hungHandlers) hasAlone(eventID string) bool {
 		}
 	}
 	return false
+}
+
+func (h *hungHandlers) runs() []roster.Run {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Collect(maps.Values(h.running))
 }
 
 // describe returns the number of hung handlers and the event of the oldest one. found is false if no handler is hung.

@@ -32,6 +32,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
 	p.Build = version.Build()
+	p.Service = pool.bus.Service
 	for _, s := range subs {
 		routes := map[string][]string{}
 		for r := range s.Routes {
@@ -56,6 +57,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		hung := pool.hungHandlers()
 		starved := pool.starved()
 		busy := pool.busyHandlers()
+		runs := pool.sampleRuns()
 		if divisions.update(&p, subs) {
 			written = time.Time{}
 		}
@@ -69,6 +71,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			p.Hung = hung
 			p.Starved = starved
 			p.Busy = busy
+			p.Running = runs
 			written = time.Now()
 			p.LeafNode = ""
 			p.LeafMaxPayload = 0
@@ -89,6 +92,12 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			}
 			if err != nil && ctx.Err() == nil {
 				pool.bus.Log.Debug().Err(err).Msg("cannot register this process; operators will not see it")
+			}
+		} else if mayRegister && runsAreDue(&p, runs, pool.bus.Now()) {
+			p.SeenAt = pool.bus.Now().UTC()
+			p.Running = runs
+			if err := pool.registry.Checkpoints.Set(ctx, key, p); err != nil && ctx.Err() == nil {
+				pool.bus.Log.Debug().Err(err).Msg("cannot report the running handlers")
 			}
 		}
 		select {

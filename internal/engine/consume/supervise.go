@@ -96,6 +96,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 		return info, nil
 	}
 	next := checkpoint
+	next.Service = cmp.Or(next.Service, r.bus.Service) // a release before 0.6 drops it
 	moved := !holds || d.AckFloor > checkpoint.Seq || len(checkpoint.Consumers) != len(d.Consumers)
 	if moved {
 		registry.SetPosition(&next, d, stream.CachedInfo())
@@ -106,7 +107,7 @@ func (r *runner) inspect(ctx context.Context) (*jetstream.ConsumerInfo, error) {
 			return info, err
 		}
 	}
-	if !moved && next.Ahead == nil && checkpoint.Ahead == nil {
+	if !moved && next.Service == checkpoint.Service && next.Ahead == nil && checkpoint.Ahead == nil {
 		return info, nil
 	}
 	err = r.registry.Checkpoints.Save(ctx, name, next, revision)

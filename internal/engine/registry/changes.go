@@ -201,7 +201,7 @@ func (reg *Registry) halt(ctx context.Context, j *changeJournal, s meshtype.Subs
 		return err
 	}
 	if s.Durable != nil {
-		if _, err := reg.setPause(ctx, s.Name, reg.bus.Now().Add(meshtype.MaxPause).UTC()); err != nil {
+		if _, err := reg.setPause(ctx, s.Name, reg.bus.Now().Add(meshtype.MaxPause).UTC(), ""); err != nil {
 			return err
 		}
 	}
@@ -214,7 +214,7 @@ func (reg *Registry) resume(ctx context.Context, j *changeJournal) error {
 		if _, err := reg.assign(ctx, name, func(a *Assignment) { a.Command = "" }); err != nil {
 			return err
 		}
-		if _, err := reg.setPause(ctx, name, until); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
+		if _, err := reg.setPause(ctx, name, until, ""); err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 			return err
 		}
 		if _, err := reg.bus.JS.PurgeSubject(ctx, reg.Checkpoints.Stream, reg.Checkpoints.Subject(reportKey(name, "*"))); err != nil {

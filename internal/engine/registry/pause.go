@@ -14,8 +14,9 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// PauseSubscription stops a subscription's deliveries until a future time. See mesh.Mesh.PauseSubscription.
-func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
+// PauseSubscription stops a subscription's deliveries until a future time. See mesh.Mesh.PauseSubscription. by names the
+// operator, and may be empty.
+func (reg *Registry) PauseSubscription(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {
 	switch left := until.Sub(reg.bus.Now()); {
 	case left <= 0:
 		return meshtype.SubscriptionState{}, check.Errorf("until", "must be in the future, not %s", until.UTC().Format(time.RFC3339))
@@ -25,7 +26,7 @@ func (reg *Registry) PauseSubscription(ctx context.Context, name string, until t
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return meshtype.SubscriptionState{}, err
 	}
-	return reg.setPause(ctx, name, until.UTC())
+	return reg.setPause(ctx, name, until.UTC(), by)
 }
 
 // ResumeSubscription ends a pause, and lets the rebuilds of the subscription's consumers go on.
@@ -33,7 +34,7 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 	if err := reg.refuseChanging(ctx, name); err != nil {
 		return meshtype.SubscriptionState{}, err
 	}
-	s, err := reg.setPause(ctx, name, time.Time{})
+	s, err := reg.setPause(ctx, name, time.Time{}, "")
 	if err != nil || s.Kind != meshtype.KindOwner {
 		return s, err
 	}
@@ -45,7 +46,7 @@ func (reg *Registry) ResumeSubscription(ctx context.Context, name string) (mesht
 	return s, err
 }
 
-func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
+func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {
 	stream, err := reg.bus.Events(ctx)
 	if err != nil {
 		return meshtype.SubscriptionState{}, err
@@ -65,6 +66,7 @@ func (reg *Registry) pauseDurable(ctx context.Context, name string, until time.T
 		}
 		advance(f, *s.Durable, stream.CachedInfo())
 		f.PausedUntil = until
+		f.PausedBy = by
 		return true
 	})
 	if err != nil {

@@ -43,8 +43,8 @@ func (reg *Registry) noSubscription(ctx context.Context, name string) error {
 }
 
 // setPause sets the pause of a subscription's durable or queue. A tap that is moving to a queue has both.
-func (reg *Registry) setPause(ctx context.Context, name string, until time.Time) (meshtype.SubscriptionState, error) {
-	s, err := reg.pauseDurable(ctx, name, until)
+func (reg *Registry) setPause(ctx context.Context, name string, until time.Time, by string) (meshtype.SubscriptionState, error) {
+	s, err := reg.pauseDurable(ctx, name, until, by)
 	if !strings.HasPrefix(name, hookstream.QueuePrefix) || err != nil && !errors.Is(err, meshtype.ErrNoSubscription) {
 		return s, err
 	}

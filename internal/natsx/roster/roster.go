@@ -20,7 +20,8 @@ const (
 type Process struct {
 	Instance      string             `json:"instance"`
 	Version       string             `json:"version"`           // jetmesh version
-	Program       string             `json:"program,omitempty"` // main module path, which identifies the service
+	Program       string             `json:"program,omitempty"` // main module path
+	Service       string             `json:"service,omitempty"` // empty before 0.6
 	Build         string             `json:"build,omitempty"`   // identifies the executable; empty before 0.5
 	StartedAt     time.Time          `json:"startedAt"`
 	SeenAt        time.Time          `json:"seenAt"`
@@ -33,6 +34,7 @@ type Process struct {
 	Starved       []Starved          `json:"starved,omitempty"`
 	Busy          []Busy             `json:"working,omitempty"`
 	FormerBusy    []Busy             `json:"busy,omitempty"` // from release 0.5, whose servers call each entry a stall
+	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first; none before 0.6
 
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`

@@ -1,0 +1,98 @@
+package ops
+
+import (
+	"context"
+	"sync"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/redact"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/published"
+)
+
+// An eventReader selects and describes events for one request, by one snapshot. A request about settled events needs
+// none, and so never waits for one.
+type eventReader struct {
+	*Handlers
+	ctx       context.Context
+	snap      func() *snapshot.Snapshot
+	explainer func() *snapshot.Explainer
+}
+
+func (s *Handlers) eventReader(ctx context.Context) eventReader {
+	r := eventReader{Handlers: s, ctx: ctx}
+	r.snap = sync.OnceValue(func() *snapshot.Snapshot { return new(s.Snapshots.Recent(ctx)) })
+	r.explainer = sync.OnceValue(func() *snapshot.Explainer { return r.snap().Explainer(ctx, s.Failures) })
+	return r
+}
+
+// EventQuery converts the filter of a bulk request. It selects the events that a list with that filter has.
+func (s *Handlers) EventQuery(ctx context.Context, f *client.EventFilter) (outbox.Query, error) {
+	return s.eventReader(ctx).query(f)
+}
+
+func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
+	q := outbox.Query{
+		Statuses: f.Status, States: f.State, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
+		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, Tenant: f.Tenant, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
+		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
+		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(r.ctx), Hidden: r.HiddenFromSearch(r.ctx),
+	}
+	if len(q.States) > 0 {
+		q.Running = r.snap().RunningIDs()
+	}
+	return q, r.checkTenantFilter(r.ctx, f.Tenant)
+}
+
+// checkTenantFilter refuses a filter whose results would reveal a hidden header.
+func (s *Handlers) checkTenantFilter(ctx context.Context, tenant string) error {
+	if tenant != "" && redact.HidesTenant(s.HiddenFrom(access.ActorOf(ctx))) {
+		return &mesh.FieldError{Field: "tenant", Reason: "is a hidden field of this admin server: filter by aggregate instead"}
+	}
+	return nil
+}
+
+// describe converts a row, with its present state.
+func (r eventReader) describe(row *outbox.Row) client.Event {
+	e := eventOf(row)
+	if row.Status != outbox.StatusScheduled {
+		e.MaxRetries = r.Failures.Retries(row.Consumer, row.MaxRetries)
+	}
+	if access.ActorOf(r.ctx).MissingPermission(access.ViewEvents, row.Consumer) != "" {
+		e.Tenant = ""
+	}
+	e.State, e.Running, e.WaitReason = r.explain(row)
+	return e
+}
+
+func (r eventReader) explain(row *outbox.Row) (client.EventState, client.RunningHandler, client.WaitReason) {
+	switch row.Status {
+	case outbox.StatusPending, outbox.StatusDispatching, outbox.StatusFailed:
+		return r.explainer().Explain(row)
+	}
+	return stateAtRest(row), client.RunningHandler{}, client.WaitReason{}
+}
+
+// CountEvents counts the events that match, by state.
+func (s *Handlers) CountEvents(ctx context.Context, in handler.In[client.CountEventsParams, handler.None]) (handler.Out, error) {
+	p, r := in.Params, s.eventReader(ctx)
+	q, err := r.query(&client.EventFilter{
+		Status: stringsOf(p.Status), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
+		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
+		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
+	})
+	if err != nil {
+		return handler.Out{}, err
+	}
+	q.Running = r.snap().RunningIDs()
+	counts, err := s.Schema.CountStates(ctx, s.DB, q)
+	if err != nil {
+		return handler.Out{}, err
+	}
+	uncopied, err := published.Log{DB: s.DB, Schema: s.Schema}.CountUncopied(ctx, q, r.snap().Subscribers())
+	return handler.Out{Body: *r.snap().EventCounts(counts, uncopied)}, err
+}

@@ -1,0 +1,120 @@
+package ops
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/handler"
+	"jetmesh/admin/internal/problem"
+	"jetmesh/admin/internal/render"
+	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/mesh"
+)
+
+// ListServices groups the subscriptions and processes of the snapshot by service.
+func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
+	snap := s.Snapshots.Latest(ctx)
+	if snap.ServerState(snapshot.NATSServer).AsOf.IsZero() {
+		return handler.Out{}, problem.ErrUnavailable
+	}
+	t := snap.Tally(s.Failures)
+	facts := snap.HealthFacts(ctx, t)
+	health := facts.All(snap.Subscriptions)
+	all, serviceOf := services{}, map[string]string{}
+	for i := range snap.Subscriptions {
+		sub := &snap.Subscriptions[i]
+		if sub.Durable == nil {
+			continue
+		}
+		serviceOf[sub.Name] = facts.ServiceOf(sub)
+		service := all.named(serviceOf[sub.Name])
+		service.Subscriptions = append(service.Subscriptions, client.ServiceSubscription{
+			Name: sub.Name, Kind: sub.Kind, States: t.StatesInSnapshot(sub), Health: *snapshot.ToAPI(health[sub.Name]),
+		})
+		if sub.Kind == mesh.KindOwner {
+			service.Consumers = append(service.Consumers, sub.Consumers...)
+		}
+	}
+	for i := range snap.Processes {
+		if p := &snap.Processes[i]; facts.Now.Sub(p.SeenAt) <= roster.GoneAfter {
+			all.addProcess(p, serviceOf)
+		}
+	}
+	for _, service := range all {
+		var names []string
+		for _, sub := range service.Subscriptions {
+			names = append(names, sub.Name)
+		}
+		service.Running = t.RunningHandlers(names...)
+		service.Health = worstHealth(names, health)
+		slices.Sort(service.Consumers)
+		SumStates(service)
+	}
+	for _, stopped := range t.StoppedServices(health, len(s.OtherOutboxes()) > 0) {
+		all[stopped.Name].Health = client.ServiceHealth{
+			State: subhealth.NoProcess, Level: subhealth.Attention, Text: "Service " + stopped.Name + " " + stopped.Evidence() + ".", Remedy: render.Sentence(stopped.Remedy),
+		}
+	}
+	list := client.ServiceList{Items: []client.Service{}, AsOf: snap.At}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		list.Items = append(list.Items, *all[name])
+	}
+	return handler.Out{Body: list}, nil
+}
+
+// services collects services by name.
+type services map[string]*client.Service
+
+func (all services) named(name string) *client.Service {
+	if all[name] == nil {
+		all[name] = &client.Service{Name: name, Subscriptions: []client.ServiceSubscription{}, Consumers: []string{}, Processes: []client.ServiceProcess{}}
+	}
+	return all[name]
+}
+
+// addProcess puts a process from before 0.6, which names no service, beside its first subscription.
+func (all services) addProcess(p *roster.Process, serviceOf map[string]string) {
+	name := p.Service
+	if name == "" && len(p.Subscriptions) > 0 {
+		name = serviceOf[p.Subscriptions[0].Name]
+	}
+	service := all.named(name)
+	service.Processes = append(service.Processes, client.ServiceProcess{
+		Instance: p.Instance, StartedAt: p.StartedAt, SeenAt: p.SeenAt, Version: p.Version, Build: p.Build, Stopping: p.Stopping,
+	})
+}
+
+// SumStates sets a service's counts to the sums over its owners, and over its taps.
+func SumStates(service *client.Service) {
+	service.States = &client.EventCounts{Listed: true}
+	service.TapStates = &client.EventCounts{}
+	for _, sub := range service.Subscriptions {
+		if sub.Kind == mesh.KindOwner {
+			snapshot.AddStates(service.States, sub.States)
+		} else {
+			snapshot.AddStates(service.TapStates, sub.States)
+		}
+	}
+}
+
+func worstHealth(subscriptions []string, health map[string]subhealth.Health) client.ServiceHealth {
+	worst := client.ServiceHealth{State: subhealth.Healthy, Level: subhealth.OK}
+	for _, name := range subscriptions {
+		h := health[name]
+		if len(h.Conditions) == 0 || worst.Level == subhealth.Attention || worst.Level == h.Level {
+			continue
+		}
+		c := h.Conditions[0]
+		worst = client.ServiceHealth{State: c.State, Level: c.Level, Subscription: name, Text: name + " " + c.Evidence + ".", Remedy: render.Sentence(c.Remedy)}
+		if c.Service != "" {
+			worst.Subscription = ""
+			worst.Text = "Service " + c.Service + " is not running."
+			worst.Remedy = "Start the service " + c.Service + "."
+		}
+	}
+	return worst
+}

@@ -1,0 +1,219 @@
+package snapshot
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"jetmesh/admin/client"
+	"jetmesh/admin/internal/access"
+	"jetmesh/admin/internal/render"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/eventstate"
+	"jetmesh/internal/natsx/roster"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+// The codes of a client.WaitReason.
+const (
+	noRelay        = "no_relay"
+	noSubscription = "no_subscription"
+	noProcess      = "no_process"
+	paused         = "paused"
+	earlierEvent   = "earlier_event"
+	queued         = "queued"
+	unknown        = "unknown"
+)
+
+// An Explainer tells the states of events for one request, and why they wait. It sends no query.
+type Explainer struct {
+	snap    *Snapshot
+	mayView bool // the caller may view subscriptions
+	facts   func() *subhealth.Facts
+	runs    map[string]roster.Run // by event id: its owner's longest run
+	owners  map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
+}
+
+// An owner is a subscription, with what may keep its events waiting.
+type owner struct {
+	*mesh.SubscriptionState
+	health  subhealth.Health
+	service string
+	heads   map[[2]string]string // by aggregate type and id: the event that is retrying or running ahead of the others
+}
+
+// Explainer returns an explainer for the caller in ctx.
+func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explainer {
+	x := &Explainer{snap: s, mayView: access.ActorOf(ctx).May(access.ViewSubscriptions), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
+	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
+	for _, run := range slices.Backward(s.Runs) {
+		if !run.Tap {
+			x.runs[run.EventID] = run
+		}
+	}
+	return x
+}
+
+// Explain returns the state of an unsettled row, the handler that runs on it, and why it waits. A published event that
+// has no copy yet is a pending row without an id.
+func (x *Explainer) Explain(r *outbox.Row) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
+	run, isRunning := x.runs[r.ID]
+	if isRunning {
+		running = handlerOf(run)
+	}
+	state = client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, isRunning))
+	if state != client.EventWaiting || x.snap.At.IsZero() {
+		return state, running, why
+	}
+	o := x.ownerOf(r.Consumer)
+	why = x.reason(r, o)
+	if o != nil && x.mayView {
+		why.Subscription = o.Name
+		why.Service = o.service
+	}
+	return state, running, why
+}
+
+// reason names the first obstacle on the event's way.
+func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
+	relayMissing := x.snap.Relay.Source != "" && x.snap.Relay.LeaseHolder == ""
+	switch {
+	case r.Held:
+		return behind(r.HeldBy)
+	case !x.snap.IsCurrent(NATSServer):
+		return client.WaitReason{Code: unknown, Text: "NATS does not answer. The event is safe in Postgres."}
+	case relayMissing && r.Status == outbox.StatusPending:
+		return client.WaitReason{Code: noRelay, Text: "No relay is active to send it."}
+	case o == nil:
+		return client.WaitReason{Code: noSubscription, Text: "No service has subscribed as " + r.Consumer + " yet."}
+	}
+	if why, stopped := x.stop(r.Consumer, o); stopped {
+		return why
+	}
+	switch head := o.heads[[2]string{r.AggregateType, r.AggregateID}]; {
+	case head != "" && head != r.ID:
+		return behind(head)
+	case relayMissing:
+		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
+	}
+	return x.place(r, o)
+}
+
+func behind(head string) client.WaitReason {
+	if head == "" {
+		return client.WaitReason{Code: earlierEvent, Text: "It waited for an earlier event of its aggregate, and is about to be sent."}
+	}
+	return client.WaitReason{Code: earlierEvent, EventId: head, Text: "It waits for the earlier event " + head + " of its aggregate."}
+}
+
+// stop returns why an owner takes no events at all.
+func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stopped bool) {
+	c, stopped := o.health.Find(subhealth.Paused, subhealth.Disabled)
+	switch {
+	case stopped && c.State == subhealth.Disabled:
+		return client.WaitReason{Code: paused, Text: "The webhook endpoint of " + consumer + " is disabled."}, true
+	case stopped:
+		why = client.WaitReason{Code: paused, Text: "The subscriber " + consumer + " is paused"}
+		if x.mayView && o.Durable.Paused {
+			why.By = PausedBy(o.SubscriptionState)
+			why.Until = o.Durable.PausedUntil.UTC()
+			if why.By != "" {
+				why.Text += " by " + why.By
+			}
+			why.Text += " until " + why.Until.Format(time.RFC3339)
+		}
+		why.Text += "."
+		return why, true
+	}
+	c, stopped = o.health.Find(subhealth.NoProcess)
+	why = client.WaitReason{Code: noProcess, Text: "No process is running " + consumer + "."}
+	if x.mayView && c.Service != "" {
+		why.Text += " Start the service " + c.Service + "."
+	}
+	return why, stopped
+}
+
+// PausedBy returns who has paused a subscription, or "".
+func PausedBy(sub *mesh.SubscriptionState) string {
+	if sub.Durable == nil || !sub.Durable.Paused || sub.Floor == nil {
+		return ""
+	}
+	return sub.Floor.PausedBy
+}
+
+func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
+	why := client.WaitReason{Code: queued}
+	var waiting outbox.StateCount
+	running := 0
+	if rows := x.snap.rows; rows != nil {
+		for _, c := range rows.byConsumer[r.Consumer] {
+			switch c.State {
+			case eventstate.Waiting:
+				waiting = c
+			case eventstate.Running:
+				running = c.Events
+			}
+		}
+	}
+	switch ahead := olderThan(r, waiting); {
+	case o.Durable.FairBy != "" && r.ID != "":
+		why.Text = "It waits for its tenant's turn at " + r.Consumer + "."
+	case ahead == 0:
+		why.Text = "It is next in the queue of " + r.Consumer + "."
+	default:
+		why.Ahead = ahead
+		why.Text = fmt.Sprintf("It is queued at %s, behind about %s.", r.Consumer, render.Count(ahead, "waiting event"))
+	}
+	if running > 0 {
+		why.Text += fmt.Sprintf(" Handlers are running on %s.", render.Count(running, "event"))
+	}
+	return why
+}
+
+// olderThan estimates how many waiting events precede a row, as if their seqs were spread evenly.
+func olderThan(r *outbox.Row, waiting outbox.StateCount) int {
+	switch {
+	case r.ID == "" || r.Seq > waiting.Last:
+		return waiting.Events
+	case r.Seq <= waiting.First:
+		return 0
+	}
+	return int(math.Round(float64(waiting.Events-1) * float64(r.Seq-waiting.First) / float64(waiting.Last-waiting.First)))
+}
+
+func (x *Explainer) ownerOf(consumer string) *owner {
+	o, known := x.owners[consumer]
+	if known {
+		return o
+	}
+	i := slices.IndexFunc(x.snap.Subscriptions, func(sub mesh.SubscriptionState) bool {
+		return sub.Kind == mesh.KindOwner && sub.Durable != nil && slices.Contains(sub.Consumers, consumer)
+	})
+	if i >= 0 {
+		sub := &x.snap.Subscriptions[i]
+		o = &owner{SubscriptionState: sub, health: x.facts().Of(sub), service: x.facts().ServiceOf(sub), heads: x.headsOf(sub)}
+	}
+	x.owners[consumer] = o
+	return o
+}
+
+func (x *Explainer) headsOf(sub *mesh.SubscriptionState) map[[2]string]string {
+	heads := map[[2]string]string{}
+	for i := range x.snap.Blocked[sub.Name] {
+		b := &x.snap.Blocked[sub.Name][i]
+		heads[[2]string{b.AggregateType, b.AggregateID}] = b.Head.EventID
+	}
+	if !sub.Durable.Ordered || x.snap.rows == nil {
+		return heads
+	}
+	for i := range x.snap.rows.running {
+		if r := &x.snap.rows.running[i]; slices.Contains(sub.Consumers, r.Consumer) {
+			heads[[2]string{r.AggregateType, r.AggregateID}] = r.ID
+		}
+	}
+	return heads
+}

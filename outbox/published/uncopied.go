@@ -1,0 +1,114 @@
+package published
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgerrcode"
+	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/eventstate"
+	"jetmesh/internal/tenant"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/outbox/internal/store"
+)
+
+// maxUncopied bounds the events that a count reads for one subscriber and type, and those without a position.
+const maxUncopied = 100_000
+
+// A Subscriber is a consumer's subscription to one type, as NATS has it.
+type Subscriber struct {
+	Consumer, Type string
+	Start          time.Time // zero: from the oldest event
+}
+
+// Uncopied counts the copies that the relay has yet to make.
+type Uncopied struct {
+	ByConsumer map[string]int
+	Capped     bool // there may be more
+}
+
+// willMatch is the SQL condition that the copies of event e will match the query. A copy's key ends with its event's.
+var willMatch = `(e.content_type <> '` + mesh.ErasedContentType + `'
+	and (coalesce(cardinality(@aggregateTypes::text[]), 0) = 0 or e.aggregate_type = any(@aggregateTypes))
+	and @aggregate::text in ('', e.aggregate_id) and @trace::text in ('', e.trace_id) and @tenant::text in ('', ` + tenant.OfSQL("e.headers") + `)
+	and (@key::text = '' or right(@key, length(e.idempotency_key) + 1) = ':' || e.idempotency_key)
+	and e.created_at >= coalesce(@from::timestamptz, '-infinity') and e.created_at < coalesce(@to::timestamptz, 'infinity'))`
+
+// countUncopied selects consumers with a number of copies, and whether that is capped. The last row is for the bounds on
+// all consumers together.
+var countUncopied = `
+with subscribers as materialized (
+	select * from (
+		select consumer, event_type, coalesce(start_at, '-infinity') as start_at, place from {{schema}}.topic_subscriber where not removed
+		union all
+		select r.*, 0 from unnest(@registered::text[], @registeredTypes::text[], @starts::timestamptz[]) r (consumer, event_type, start_at)
+		where not exists (select from {{schema}}.topic_subscriber s where (s.consumer, s.event_type) = (r.consumer, r.event_type))
+	) s
+	where (coalesce(cardinality(@consumers::text[]), 0) = 0 or consumer = any(@consumers))
+		and (coalesce(cardinality(@types::text[]), 0) = 0 or event_type = any(@types))
+),
+unnumbered as materialized (
+	select event_type, count(*) as seen, count(*) filter (where ` + willMatch + `) as events
+	from (select * from {{schema}}.topic_event where position is null order by seq limit @limit::int) e group by event_type
+),
+numbered as materialized (
+	select consumer, count(*) as seen, count(*) filter (where wanted) as events from (
+		select s.consumer, s.event_type, e.numbered_at >= s.start_at and ` + willMatch + ` as wanted
+		from subscribers s join {{schema}}.topic t using (event_type), lateral (
+			select * from {{schema}}.topic_event e where e.event_type = s.event_type and e.position > s.place order by e.position limit @limit::int) e
+		where t.last_position > s.place and coalesce(t.last_at, 'infinity') >= s.start_at limit 3 * @limit::int
+	) e group by consumer, event_type
+)
+select consumer, events, false from subscribers join unnumbered using (event_type) where start_at <= now()
+union all
+select consumer, events, seen >= @limit::int from numbered
+union all
+select '', 0, coalesce((select sum(seen) from unnumbered) >= @limit::int or (select sum(seen) from numbered) >= 3 * @limit::int, false)`
+
+// CountUncopied counts the published events that subscribers wait for and have no copy of, so that no list of the outbox
+// has them yet. It applies the query's filters to the future copies, which are pending and waiting.
+// registered adds the subscribers that no relay has stored in this database yet. A user who may not read the log gets none.
+func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Subscriber) (Uncopied, error) {
+	if !admitsNewCopies(q) {
+		return Uncopied{}, nil
+	}
+	var consumers, types []string
+	var starts []time.Time
+	for _, s := range registered {
+		consumers = append(consumers, s.Consumer)
+		types = append(types, s.Type)
+		starts = append(starts, s.Start)
+	}
+	found := Uncopied{ByConsumer: map[string]int{}}
+	err := l.read(ctx, func(r reader) error {
+		rows, _ := r.tx.Query(ctx, r.SQL(countUncopied), pgx.NamedArgs{ // ForEachRow returns the error
+			"registered": consumers, "registeredTypes": types, "starts": starts, "limit": maxUncopied,
+			"consumers": q.Consumers, "types": q.Types, "aggregateTypes": q.AggregateTypes, "aggregate": q.AggregateID, "key": q.IdempotencyKey,
+			"trace": q.TraceID, "tenant": q.Tenant, "from": orNull(q.CreatedFrom), "to": orNull(q.CreatedTo),
+		})
+		var consumer string
+		var events int
+		var capped bool
+		_, err := pgx.ForEachRow(rows, []any{&consumer, &events, &capped}, func() error {
+			if events > 0 {
+				found.ByConsumer[consumer] += events
+			}
+			found.Capped = found.Capped || capped
+			return nil
+		})
+		return err
+	})
+	if state := store.SQLState(err); state == pgerrcode.InsufficientPrivilege || state == pgerrcode.UndefinedTable {
+		return Uncopied{}, nil
+	}
+	return found, err
+}
+
+func admitsNewCopies(q outbox.Query) bool {
+	admits := func(values []string, value string) bool { return len(values) == 0 || slices.Contains(values, value) }
+	ofFailures := len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero()
+	return !ofFailures && admits(q.Statuses, outbox.StatusPending) && admits(q.States, eventstate.Waiting)
+}
