@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -31,7 +32,11 @@ func (s *server) awaitStates(subscriber string, want client.EventCounts, reason 
 	s.t.Helper()
 	want.Listed = true
 	var last string
-	defer func() { s.t.Log(last) }()
+	defer func() {
+		if last != "" {
+			s.t.Log(last)
+		}
+	}()
 	meshtest.Await(s.t, "the counts and lists of "+subscriber+" to agree", func() bool {
 		tabs := get[client.EventCounts](s, "/event-counts?consumer="+subscriber)
 		tabs.Handled = 0
@@ -236,6 +241,46 @@ func TestSkippedWaitingEventsNeverRun(t *testing.T) {
 				t.Errorf("%d events ran, want only the one after the skip", len(w.runs))
 			}
 		})
+	}
+}
+
+func TestSkipSaysHowManyEventsALaggingSubscriberLacks(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	env.Tuning.CopyBatch, env.Tuning.MaxUnsettled = 2, 2
+	topic := mesh.Topic[inCents]{Type: "price.imported", AggregateType: "price"}
+	started(t, env, mesh.Subscribe("prices", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[inCents]) error { return nil }))()
+	s := serve(t, env)
+	err := pgx.BeginFunc(t.Context(), env.Pool, func(tx pgx.Tx) error {
+		_, err := outbox.New(nil).Publish(t.Context(), tx, slices.Repeat([]mesh.Event{topic.New("P-1", inCents{})}, 6)...)
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	env.Relay(outbox.RelayConfig{})
+	for skipped := 0; skipped < 6; skipped += 2 {
+		s.awaitStates("prices", client.EventCounts{Waiting: 2, Skipped: skipped, WithoutCopy: 4 - skipped}, "no_process")
+		job := as[client.Job](s, s.token, "POST", "/events/skip-batch", `{"filter":{"consumer":"prices","state":"waiting"}}`, 202)
+		if job.Total != 2 || job.WithoutCopy != 4-skipped {
+			t.Errorf("got %+v; want 2 events, and %d left out", job, 4-skipped)
+		}
+	}
+	s.awaitStates("prices", client.EventCounts{Skipped: 6}, "")
+}
+
+func TestOverviewCountsTheBacklogWithoutNATS(t *testing.T) {
+	t.Parallel()
+	env, child := onChildNATS(t)
+	s := serve(t, env)
+	child.Kill()
+	id := env.Write(about("orders", "O-1"), about("orders", "O-2"))[0].Row.ID
+	meshtest.Await(t, "an outage with two waiting events", func() bool {
+		o := get[client.Overview](s, "/overview")
+		return o.State == "away" && o.States != nil && o.States.Waiting == 2
+	})
+	if e := get[client.EventDetail](s, "/events/"+id); e.State != client.EventWaiting || e.WaitReason.Code != "unknown" {
+		t.Errorf("got %s with %+v; want an event that waits for NATS", e.State, e.WaitReason)
 	}
 }
 

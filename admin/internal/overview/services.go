@@ -1,11 +1,13 @@
 package overview
 
 import (
+	"cmp"
 	"slices"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/topicwatch"
 )
 
 // serviceStopped is the errorCode of the problem that stands for the causes of a stopped service.
@@ -33,8 +35,17 @@ func (s *Handlers) addProblems(o *client.Overview, snap *snapshot.Snapshot, t *s
 			folded[name] = true
 		}
 	}
-	o.Problems = append(o.Problems, slices.DeleteFunc(slices.Clone(o.Causes), func(c client.Cause) bool {
-		waitsInTable := c.Code == client.EventsWaiting && c.ErrorCode == ""
-		return folded[c.Subscription] && (c.Code == client.SubscriptionUnattended || waitsInTable)
-	})...)
+	owners := snap.Owners()
+	for _, c := range o.Causes {
+		if !folded[cmp.Or(c.Subscription, owners[c.Consumer])] || !followsFromStop(&c) {
+			o.Problems = append(o.Problems, c)
+		}
+	}
+}
+
+// followsFromStop reports whether a cause only says where a subscriber's events pile up: in NATS, in the outbox, or in a
+// topic's log.
+func followsFromStop(c *client.Cause) bool {
+	return c.Code == client.SubscriptionUnattended ||
+		c.Code == client.EventsWaiting && slices.Contains([]string{"", topicwatch.Behind, topicwatch.Abandoned}, c.ErrorCode)
 }
