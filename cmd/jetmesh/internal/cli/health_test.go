@@ -122,7 +122,7 @@ func TestEndpointWithAQueueHasARowAndTheSameVerdict(t *testing.T) {
 	stop()
 	o.Write(meshtest.Event("orders"))
 	agree("no-process")
-	o.await("! No process is sending webhooks: 1 event pending", "overview")
+	o.await("! No process is sending webhooks: 1 event waiting", "overview")
 }
 
 func TestServeIsNotReadyWhileOneRoleLacksNATS(t *testing.T) {
