@@ -2809,7 +2809,7 @@ components:
     ScheduledId: {name: id, in: query, description: of one event, schema: {type: string, minLength: 1, maxLength: 128}}
     Seq: {name: seq, in: path, required: true, schema: {type: integer, format: int64, minimum: 1}}
     Name: {name: name, in: path, required: true, schema: {type: string, minLength: 1, maxLength: 64, pattern: '^[A-Za-z0-9_-]+$'}}
-    TraceKey: {name: id, in: path, required: true, description: 'Event id, idempotency key, aggregate id, trace id, command id or saga id, percent-encoded', schema: {type: string, minLength: 1, maxLength: 256}}
+    TraceKey: {name: id, in: path, required: true, description: 'Event id, idempotency key, aggregate id, an aggregate as type/id, trace id, command id or saga id, percent-encoded', schema: {type: string, minLength: 1, maxLength: 512}}
     IfMatch: {name: If-Match, in: header, description: 'Do it only if the record still has this ETag', schema: {type: string, maxLength: 128}}
     IdempotencyKeyHeader: {name: Idempotency-Key, in: header, description: 'A repeated request with the same key gets the first one''s answer. Quotes around it are no part of it', schema: {type: string, minLength: 1, maxLength: 128, pattern: '^[A-Za-z0-9._@:/-]+$'}}
     Limit: {name: limit, in: query, schema: {type: integer, minimum: 1, maximum: 200, default: 50}}
@@ -2904,7 +2904,7 @@ components:
         code:
           type: string
           description: >-
-            no_relay; no_subscription: none owns its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
+            no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
             queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
         text: {type: string, description: in a sentence or two}
         subscription: {type: string, description: the owner of its consumer}
@@ -2929,7 +2929,8 @@ components:
       type: object
       description: >-
         Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers
-        of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+        of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog,
+        and lack scheduled and handled. They are absent if counting has failed.
       required: [waiting, running, retrying, exhausted, skipped, withoutCopy, listed]
       properties:
         scheduled: {type: integer, description: absent if 0}
@@ -3681,6 +3682,7 @@ components:
         fingerprint: {x-go-type: Values, type: [string, array], description: 'of a failure group; one or several', pattern: '^[0-9a-f]{16}$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
+        latest: {type: boolean, description: 'leave out a dead letter if its event has a later one at the same subscription, as the list does. A discard then keeps the earlier ones'}
     DeadLetterReplayBatch:
       type: object
       additionalProperties: false
@@ -4211,7 +4213,7 @@ components:
         stopped: {type: string, description: 'why an outbox copies nothing at present: unsettled (earlier copies are not handled yet), exhausted (too many copies have failed, or wait behind one that has), failing (copies cannot be counted or inserted) or rebuilding'}
         stoppedIn: {type: array, description: the names of those outboxes, items: {type: string}}
         subscription: {type: string, description: 'the owner of the consumer; absent if there is none'}
-        waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types'}
+        waiting: {type: integer, format: int64, description: 'pending and unacked messages of that subscription, of all types; for webhook-topics, the sum at the endpoints that take this type'}
         paused: {type: boolean}
         awaitsEmptying: {type: boolean, description: 'a rebuild waits for an operator to empty the read model, and to resume the subscription'}
         declaredRetention: {type: string, description: 'the retention that its code declares, if any; no outbox keeps the type for less'}

@@ -79,6 +79,14 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 			t.Errorf("%s lists %+v, want the %d letters of the second failures", query, got, want)
 		}
 	}
+	for filter, want := range map[string]int{`"consumer":"mail"`: 9, `"latest":true`: 6, `"latest":true,"subscription":"mail","errorText":"mailbox"`: 3} {
+		if p := decoded[client.BatchPreview](s, "POST", "/dead-letters/replay-batch", `{"dryRun":true,"filter":{`+filter+`}}`); p.Total != want {
+			t.Errorf("the preview of %s has %d dead letters, want %d", filter, p.Total, want)
+		}
+	}
+	if r := s.ask("POST", base+"/dead-letters/discard-batch", `{"reason":"a test","filter":{"latest":false}}`); !r.names("filter") {
+		t.Errorf("got %s, want a filter that narrows nothing refused", r)
+	}
 	file := s.raw("GET", base+"/dead-letters/export?format=jsonl&latest=true", "", []string{"Authorization: Bearer " + s.token})
 	if n := strings.Count(string(file.body), `"eventId"`); n != 6 {
 		t.Errorf("the export has %d dead letters, want 6", n)
@@ -87,6 +95,14 @@ func TestReplayThatFailsAgainIsTheSameFailure(t *testing.T) {
 	decoded[client.DeadLetter](s, "POST", fmt.Sprintf("/dead-letters/%d/discard", newest.Seq), `{"reason":"a test"}`)
 	if got := allLetters(s, "latest=true&limit=1&subscription=mail"); len(got) != 3 {
 		t.Errorf("after a discard the list has %d dead letters, want the earlier one in its place", len(got))
+	}
+	job := decoded[client.Job](s, "POST", "/dead-letters/discard-batch", `{"reason":"a test","filter":{"consumer":"mail","subscription":"mail","latest":true}}`)
+	s.awaitJob(s.token, job.Id, ended)
+	if want := "subscriber mail, subscription mail, latest of each event"; job.Selection != want {
+		t.Errorf("the job's selection is %q, want %q", job.Selection, want)
+	}
+	if got := allLetters(s, "subscription=mail"); len(got) != 2 || got[0].RetryCount != 1 || got[1].RetryCount != 1 {
+		t.Errorf("a discard of the latest letters left %+v, want the two of the first failures", got)
 	}
 }
 

@@ -52,6 +52,8 @@ func TestTraceFindsAnAggregateAsViewsPrintIt(t *testing.T) {
 		check(url.PathEscape(text), "?outbox=*", want...)
 	}
 	check("file%2Fa", "", file)
+	longest := strings.Repeat("x", 255)
+	check(longest+"%2F"+longest, "", write(shop, longest, longest))
 	check("parcel%2FO-24", "?outbox=depot", parcel)
 
 	// Some proxies decode the slash.

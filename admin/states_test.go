@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/command"
 )
 
 func get[T any](s *server, path string) T {
@@ -369,13 +370,33 @@ func TestListsFilterByTenant(t *testing.T) {
 	if c := get[client.EventCounts](s, "/event-counts?tenant=bob"); c.Scheduled != 3 || c.Waiting != 3 {
 		t.Errorf("got %+v; want 3 scheduled and 3 waiting events", c)
 	}
-	csv := s.raw("GET", base+"/events/export?format=csv&payloads=true&tenant=bob&state=waiting&state=scheduled", "", []string{"Authorization: Bearer " + s.token})
-	if text := string(csv.body); strings.Count(text, ",waiting,bob\n") != 3 || strings.Count(text, ",scheduled,bob\n") != 3 {
-		t.Errorf("got %s; want Bob's six events", csv)
+	export := func(query string) string {
+		return string(s.raw("GET", base+"/events/export?tenant=bob&state=waiting&state=scheduled&"+query, "", []string{"Authorization: Bearer " + s.token}).body)
+	}
+	if text := export("format=jsonl&payloads=true"); strings.Count(text, `"state":"waiting"`) != 3 || strings.Count(text, `"state":"scheduled"`) != 3 {
+		t.Errorf("got %s; want Bob's six events", text)
+	}
+	for query, lastColumn := range map[string]string{"format=csv": "replaces", "format=csv&payloads=true": "withheld"} {
+		if text := export(query); strings.Count(text, "\n") != 7 || !strings.Contains(text, ","+lastColumn+"\n") {
+			t.Errorf("got %s; want six events, and the columns of release 0.5", text)
+		}
 	}
 	const skip = `{"filter":{"state":["waiting"],"tenant":"bob"},"dryRun":true}`
 	if p := as[client.BatchPreview](s, s.token, "POST", "/events/skip-batch", skip, 200); p.Total != 3 {
 		t.Errorf("got %+v; want Bob's 3 events", p)
 	}
 	as[client.Problem](s, s.newToken("blind", "outbox:event:skip"), "POST", "/events/skip-batch", skip, 403)
+
+	now := meshtest.Event(command.BridgeConsumer)
+	now.Headers = map[string]string{"tenant": "eve"}
+	later := now
+	later.NotBefore = time.Now().Add(time.Hour)
+	env.Write(now, later)
+	for token, want := range map[string]int{s.token: 1, s.newToken("without-commands", "outbox:event:view"): 0} {
+		listed := len(as[client.EventPage](s, token, "GET", "/events?tenant=eve", "", 200).Items)
+		scheduled := len(as[client.EventPage](s, token, "GET", "/scheduled-events?tenant=eve", "", 200).Items)
+		if c := as[client.EventCounts](s, token, "GET", "/event-counts?tenant=eve", "", 200); listed != want || scheduled != want || c.Waiting != want || c.Scheduled != want {
+			t.Errorf("of Eve's commands, %d and %d are listed, and the counts are %+v; want %d each", listed, scheduled, c, want)
+		}
+	}
 }

@@ -48,6 +48,9 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 				if !slices.Contains(q.States, state) || q.Tenant != "" && r.Headers["tenant"] != q.Tenant || slices.Contains(ids, r.ID) {
 					t.Errorf("%+v lists a %s event of tenant %q, or lists it twice", q, state, r.Headers["tenant"])
 				}
+				if r.Consumer == q.Unsearched {
+					t.Errorf("%+v reveals the tenant of a %s event", q, state)
+				}
 				ids = append(ids, r.ID)
 			}
 			cursor = page.NextCursor
@@ -58,7 +61,7 @@ func TestEachStateIsCountedListedAndSelectedAlike(t *testing.T) {
 	}
 	for i, q := range []outbox.Query{
 		{}, {Tenant: "t1"}, {Consumers: []string{"mail"}}, {Types: []string{"type.1"}, Tenant: "t2"}, {AggregateID: "O-3"},
-		{ErrorCodes: []string{"down"}, Tenant: "t1"}, {Statuses: []string{outbox.StatusPending}},
+		{ErrorCodes: []string{"down"}, Tenant: "t1"}, {Statuses: []string{outbox.StatusPending}}, {Tenant: "t1", Unsearched: "sms"},
 	} {
 		q.Running = running
 		counts, err := outbox.DefaultSchema.CountStates(t.Context(), pool, q)

@@ -51,7 +51,7 @@ type Query struct {
 
 	Variants  []string `json:",omitempty"` // keys of [FailureVariant]
 	ErrorText string   `json:",omitempty"` // substring of the last error's message, case-insensitive
-	// Unsearched is a consumer whose errors the caller may not read: ErrorText matches none of its events.
+	// Unsearched is a consumer whose errors and headers the caller may not read: ErrorText and Tenant match none of its events.
 	Unsearched string `json:"-"`
 	// Hidden marks where the part of an error begins that the caller may not read: ErrorText must occur before Hidden
 	// matches. It is applied to lower-case text, and must also be a valid Postgres regular expression.
@@ -191,6 +191,9 @@ func (q *Query) hasFailureFilter() bool {
 	return len(q.ErrorCodes)+len(q.Fingerprints)+len(q.Variants) > 0 || q.ErrorText != "" || q.Exhausted != nil || !q.FailedFrom.IsZero() || q.LatestFailed
 }
 
+// hidesConsumer reports whether a filter would reveal something about the events of Unsearched.
+func (q *Query) hidesConsumer() bool { return q.Unsearched != "" && q.ErrorText+q.Tenant != "" }
+
 // clauses collects the conditions of a statement and their arguments.
 type clauses struct {
 	conditions []string
@@ -231,6 +234,9 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	}
 	if q.Tenant != "" {
 		c.add(tenant.OfSQL("o.headers")+" = $%d", q.Tenant)
+	}
+	if q.hidesConsumer() {
+		c.add("o.consumer <> $%d", q.Unsearched)
 	}
 	if !q.CreatedFrom.IsZero() {
 		c.add("o.created_at >= $%d", q.CreatedFrom)

@@ -88,11 +88,13 @@ func (q *Query) addFailures(c *clauses) {
 			c.add("f."+v.column+" = any($%d)", v.values)
 		}
 	}
+	if q.hidesConsumer() {
+		c.add("f.consumer <> $%d", q.Unsearched)
+	}
 	if q.ErrorText != "" {
 		c.add("strpos(f.error_text, lower($%d)) > 0", q.ErrorText)
-		c.add("f.consumer <> $%d", q.Unsearched)
 		if q.Hidden != nil {
-			text := len(c.args) - 1
+			text := len(c.args)
 			c.add(fmt.Sprintf("left(f.error_text, strpos(f.error_text, lower($%d)) + length(lower($%[1]d)) - 1) !~ $%%d", text), q.Hidden.String())
 		}
 	}

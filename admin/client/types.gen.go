@@ -1838,6 +1838,9 @@ type DeadLetterFilter struct {
 	// Fingerprint of a failure group; one or several
 	Fingerprint Values `json:"fingerprint,omitempty,omitzero"`
 
+	// Latest leave out a dead letter if its event has a later one at the same subscription, as the list does. A discard then keeps the earlier ones
+	Latest bool `json:"latest,omitempty,omitzero"`
+
 	// Source id or name of the outbox that has the events; without it, all outboxes
 	Source       string `json:"source,omitempty,omitzero"`
 	Subscription string `json:"subscription,omitempty,omitzero"`
@@ -2035,7 +2038,7 @@ type EventBatch struct {
 	Reason  string `json:"reason,omitempty,omitzero"`
 }
 
-// EventCounts Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+// EventCounts Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 type EventCounts struct {
 	// Asked of GET event-counts with outbox=*: each outbox, and whether it answered
 	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
@@ -3140,7 +3143,7 @@ type Overview struct {
 	// State of what is not withheld. attention: a person is needed; retrying: it may end by itself; away: a server does not answer
 	State OverviewState `json:"state"`
 
-	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States        *EventCounts `json:"states,omitempty"`
 	Subscriptions struct {
 		Paused int `json:"paused"`
@@ -3150,7 +3153,7 @@ type Overview struct {
 		Unattended int `json:"unattended"`
 	} `json:"subscriptions,omitempty,omitzero"`
 
-	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	TapStates *EventCounts `json:"tapStates,omitempty"`
 
 	// Unused features without a trace in this outbox: topics, scheduled, commands, sagas, webhooks, notifications
@@ -3557,11 +3560,11 @@ type Service struct {
 	// Running up to 20, the longest first
 	Running []RunningHandler `json:"running"`
 
-	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States        *EventCounts          `json:"states,omitempty"`
 	Subscriptions []ServiceSubscription `json:"subscriptions"`
 
-	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// TapStates Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	TapStates *EventCounts `json:"tapStates,omitempty"`
 }
 
@@ -3616,7 +3619,7 @@ type ServiceSubscription struct {
 	Kind string `json:"kind"`
 	Name string `json:"name"`
 
-	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States *EventCounts `json:"states,omitempty"`
 }
 
@@ -3720,7 +3723,7 @@ type Subscription struct {
 	// Service that runs it, or ran it last; absent if unknown
 	Service string `json:"service,omitempty,omitzero"`
 
-	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, and lack scheduled and handled.
+	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States *EventCounts `json:"states,omitempty"`
 
 	// Tenants the ten tenants with the most events that wait for their turn, in all outboxes
@@ -3980,7 +3983,7 @@ type TopicSubscriber struct {
 	// Subscription the owner of the consumer; absent if there is none
 	Subscription string `json:"subscription,omitempty,omitzero"`
 
-	// Waiting pending and unacked messages of that subscription, of all types
+	// Waiting pending and unacked messages of that subscription, of all types; for webhook-topics, the sum at the endpoints that take this type
 	Waiting int64 `json:"waiting"`
 }
 
@@ -4187,7 +4190,7 @@ type WaitReason struct {
 	// By of paused; absent unless the pause was set through this API
 	By string `json:"by,omitempty,omitzero"`
 
-	// Code no_relay; no_subscription: none owns its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
+	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
 	Code string `json:"code"`
 
 	// EventId of earlier_event; absent if that has just been settled

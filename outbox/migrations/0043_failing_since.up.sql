@@ -1,5 +1,7 @@
 -- An event that fails again after a replay keeps the time of its first failure.
-create or replace function {{schema}}.follow_failure() returns trigger language plpgsql security definer set search_path = pg_catalog, pg_temp as $$
+do $$
+declare
+    body constant text := $body$
 begin
     if tg_op = 'TRUNCATE' then
         delete from {{schema}}.failure;
@@ -24,4 +26,19 @@ begin
         update {{schema}}.failure set error_text = {{schema}}.error_searchable(new.error_message) where seq = new.seq;
     end if;
     return null;
+end $body$;
+
+    f constant regprocedure := '{{schema}}.follow_failure()';
+    creator constant regrole := (select proowner from pg_proc where oid = f);
+begin
+    if not pg_has_role(creator, 'usage') then
+        raise insufficient_privilege using message = format(
+            'role %s owns follow_failure() in schema {{schema}}: migrate as that role, or give the function to %I', creator, current_user);
+    end if;
+    if not has_table_privilege(creator, '{{schema}}.outbox_attempt', 'select') then
+        raise insufficient_privilege using message = format(
+            'role %s owns follow_failure() in schema {{schema}}, which must now read the table outbox_attempt: grant it select on that table', creator);
+    end if;
+    -- The function's present header has an operator's settings, which a plain "create or replace" would reset.
+    execute format('%s as %L', split_part(pg_get_functiondef(f), E'\nAS $', 1), body);
 end $$;

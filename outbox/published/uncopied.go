@@ -27,7 +27,7 @@ type Subscriber struct {
 // Uncopied counts the copies that the relay has yet to make.
 type Uncopied struct {
 	ByConsumer map[string]int
-	Capped     bool // there may be more
+	Capped     []string // the consumers that may have more; "" stands for all
 }
 
 // willMatch is the SQL condition that the copies of event e will match the query. A copy's key ends with its event's.
@@ -96,7 +96,9 @@ func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Sub
 			if events > 0 {
 				found.ByConsumer[consumer] += events
 			}
-			found.Capped = found.Capped || capped
+			if capped {
+				found.Capped = append(found.Capped, consumer)
+			}
 			return nil
 		})
 		return err

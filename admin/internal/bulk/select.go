@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -71,6 +72,9 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 		return jobs.Target{ID: d.ID, Seq: d.Seq, Subscription: d.Subscription, Withheld: may(d.Consumer)}
 	}
 	if f != nil {
+		if reflect.ValueOf(*f).IsZero() { // {"latest": false} would select every letter
+			return nil, &mesh.FieldError{Field: "filter", Reason: "narrows nothing: add a field, such as subscription"}
+		}
 		if err := access.CheckSearch(ctx, f.ErrorText, access.ViewDeadLetters); err != nil {
 			return nil, err
 		}
@@ -78,8 +82,15 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 		by.Source = s.SourceOf(ctx, f.Source)
 		filter := mesh.DeadFilter{Subscription: f.Subscription, Consumer: f.Consumer, Type: f.EventType}
 		return func(take func(jobs.Target) error) error {
+			var latest latestLetters
+			if f.Latest {
+				var err error
+				if latest, err = s.findLatest(ctx, filter); err != nil {
+					return err
+				}
+			}
 			return s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
-				if !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
+				if latest.supersedes(&d) || !s.Failures.Matches(&d, by) || replay && s.Failures.Settled(&d) {
 					return nil
 				}
 				return take(targetOf(&d))
@@ -99,6 +110,27 @@ func (s *Handlers) selectDead(ctx context.Context, replay bool, seqs []int64, f 
 		return err
 	})
 	return jobs.FixedSelection(targets), err
+}
+
+// latestLetters has the sequence of the latest dead letter, by subscription and event id.
+type latestLetters map[[2]string]uint64
+
+func (s *Handlers) findLatest(ctx context.Context, filter mesh.DeadFilter) (latestLetters, error) {
+	latest := latestLetters{}
+	err := s.Mesh.EachDeadLetter(ctx, filter, func(d mesh.DeadLetter) error {
+		if d.ID != "" { // a malformed message has no id
+			latest[[2]string{d.Subscription, d.ID}] = d.Seq
+		}
+		return nil
+	})
+	return latest, err
+}
+
+// supersedes reports whether another letter is the latest of the letter's event. One that has arrived since is left out too,
+// so that no event is selected twice.
+func (l latestLetters) supersedes(d *mesh.DeadLetter) bool {
+	seq, found := l[[2]string{d.Subscription, d.ID}]
+	return found && seq != d.Seq
 }
 
 // selectCommands selects the targets of a bulk operation on commands, by ids or by filter.
@@ -148,7 +180,7 @@ func (s *Handlers) selectCommands(ctx context.Context, op string, ids []string, 
 
 // filterLabels pairs each field of a bulk filter with its label, in the order in which describeFilter lists them.
 var filterLabels = [][2]string{
-	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "consumer"}, {"subscription", "subscription"}, {"variant", "variant"},
+	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "subscriber"}, {"subscription", "subscription"}, {"variant", "variant"},
 	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"state", "state"}, {"tenant", "tenant"},
 	{"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
 	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
@@ -176,6 +208,9 @@ func describeFilter(filter any) string {
 	}
 	if exhausted, given := fields["exhausted"].(bool); given {
 		parts = append(parts, map[bool]string{true: "exhausted", false: "retrying"}[exhausted])
+	}
+	if fields["latest"] == true {
+		parts = append(parts, "latest of each event")
 	}
 	return clip.Text(strings.Join(parts, ", "), 512)
 }

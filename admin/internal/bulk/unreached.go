@@ -37,9 +37,9 @@ func (s *Handlers) findUnreached(ctx context.Context, f *client.EventFilter) (u 
 		u.events += n
 	}
 	switch {
-	case uncopied.Capped && u.events == 0:
+	case len(uncopied.Capped) > 0 && u.events == 0:
 		u.warning = "This may leave out published events"
-	case uncopied.Capped:
+	case len(uncopied.Capped) > 0:
 		u.warning = "This leaves out at least " + render.Count(u.events, "published event")
 	case u.events > 0:
 		u.warning = "This leaves out " + render.Count(u.events, "published event")

@@ -19,9 +19,11 @@ func (s *Handlers) ListScheduledEvents(ctx context.Context, r handler.In[client.
 	}
 	page, err := s.Schema.ListScheduled(ctx, s.DB, outbox.ScheduledFilter{ID: p.Id, Consumer: p.Consumer, Type: p.EventType, AggregateID: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, Tenant: p.Tenant, WithoutFlows: p.WithoutFlows}, p.Limit, p.Cursor)
-	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
+	answer := client.EventPage{Items: []client.Event{}, NextCursor: page.NextCursor}
 	for i := range page.Items {
-		answer.Items[i] = reader.describe(&page.Items[i])
+		if row := &page.Items[i]; p.Tenant == "" || access.ActorOf(ctx).MissingPermission(access.ViewEvents, row.Consumer) == "" {
+			answer.Items = append(answer.Items, reader.describe(row))
+		}
 	}
 	return handler.Out{Body: answer}, err
 }

@@ -35,8 +35,8 @@ const (
 // exports returns the routes of the export operations. At most maxExports of them run at once.
 func (h Handlers) exports() map[string]route {
 	slots := make(chan struct{}, maxExports)
-	events := exportOf(slots, "events", exportPage, slices.Concat(eventColumns, stateColumns), h.Ops.ListEvents)
-	withPayloads := exportOf(slots, "events", exportPageWithPayloads, slices.Concat(eventColumns, payloadColumns, stateColumns), h.listEventDetails)
+	events := exportOf(slots, "events", exportPage, eventColumns, h.Ops.ListEvents)
+	withPayloads := exportOf(slots, "events", exportPageWithPayloads, slices.Concat(eventColumns, payloadColumns), h.listEventDetails)
 	return map[string]route{
 		"exportEvents": func(ctx context.Context, x *exchange) (handler.Out, error) {
 			if x.c.Query("payloads") == "true" {

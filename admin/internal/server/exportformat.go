@@ -11,13 +11,12 @@ import (
 	"time"
 )
 
-// These are the columns of CSV exports, named as in JSON. Scripts may rely on their positions, so add new columns at
-// the end.
+// These are the columns of CSV exports, named as in JSON. Scripts load the files into fixed tables, so even a new column
+// at the end would break them.
 var (
 	eventColumns = []string{"id", "status", "consumer", "eventType", "aggregateType", "aggregateId", "idempotencyKey", "traceId", "retryCount", "maxRetries",
 		"nextRetryAt", "errorCode", "errorMessage", "createdAt", "updatedAt", "publishedAt", "settledAt", "replacedBy", "replaces"}
 	payloadColumns    = []string{"contentType", "payload", "payloadBase64", "headers", "withheld"}
-	stateColumns      = []string{"state", "tenant"} // they follow the payload's, which are older
 	deadLetterColumns = []string{"seq", "eventId", "subscription", "consumer", "eventType", "aggregateType", "aggregateId", "idempotencyKey", "traceId",
 		"retryCount", "errorCode", "errorMessage", "diedAt"}
 	groupColumns = []string{"fingerprint", "status", "consumer", "subscription", "eventType", "aggregateType", "errorCode", "error", "total", "retryable", "exhausted",

@@ -81,7 +81,8 @@ type Snapshot struct {
 	OldestUnsent     time.Duration // the age of the oldest event that waits for the relay
 	errorsInTable    []lasterror.Report
 	unsettled        bool       // some rows wait for an outcome
-	rows             *rowStates // nil until they have been counted
+	rows             *rowStates // nil if they could not be counted
+	recountAt        time.Time
 
 	Subscriptions []mesh.SubscriptionState
 	Processes     []roster.Process
@@ -225,7 +226,7 @@ func (c *Cache) refresh(ctx context.Context) {
 	}
 	snap.Runs = roster.Runs(snap.Processes, c.deps.Mesh.Now())
 	if results[PostgresServer] == nil {
-		if err := storeOnSuccess(&snap.rows)(c.readRowStates(ctx, &snap)); err != nil {
+		if err := snap.recount(func() (*rowStates, error) { return c.readRowStates(ctx, &snap) }); err != nil {
 			c.log.Debug().Err(err).Msg("cannot count events by state")
 		}
 	}

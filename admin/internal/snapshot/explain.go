@@ -31,11 +31,12 @@ const (
 
 // An Explainer tells the states of events for one request, and why they wait. It sends no query.
 type Explainer struct {
-	snap    *Snapshot
-	mayView bool // the caller may view subscriptions
-	facts   func() *subhealth.Facts
-	runs    map[string]roster.Run // by event id: its owner's longest run
-	owners  map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
+	snap       *Snapshot
+	mayView    bool // the caller may view subscriptions
+	facts      func() *subhealth.Facts
+	onlyTapped func() map[string]bool
+	runs       map[string]roster.Run // by event id: its owner's longest run
+	owners     map[string]*owner     // by consumer, as far as they were needed; nil for a consumer that has none
 }
 
 // An owner is a subscription, with what may keep its events waiting.
@@ -50,6 +51,7 @@ type owner struct {
 func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explainer {
 	x := &Explainer{snap: s, mayView: access.ActorOf(ctx).May(access.ViewSubscriptions), runs: map[string]roster.Run{}, owners: map[string]*owner{}}
 	x.facts = sync.OnceValue(func() *subhealth.Facts { return s.HealthFacts(ctx, s.Tally(failures)) })
+	x.onlyTapped = sync.OnceValue(s.onlyTapped)
 	for _, run := range slices.Backward(s.Runs) {
 		if !run.Tap {
 			x.runs[run.EventID] = run
@@ -88,6 +90,8 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 		return client.WaitReason{Code: unknown, Text: "NATS does not answer. The event is safe in Postgres."}
 	case relayMissing && r.Status == outbox.StatusPending:
 		return client.WaitReason{Code: noRelay, Text: "No relay is active to send it."}
+	case o == nil && x.onlyTapped()[r.Consumer]:
+		return client.WaitReason{Code: queued, Text: "It waits for its turn to be sent to the taps and webhook endpoints of " + r.Consumer + "."}
 	case o == nil:
 		return client.WaitReason{Code: noSubscription, Text: "No service has subscribed as " + r.Consumer + " yet."}
 	}
@@ -101,6 +105,20 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}
 	return x.place(r, o)
+}
+
+// onlyTapped returns the consumers whose events the relay sends without an owner. It waits for an owner that has lost its
+// durable.
+func (s *Snapshot) onlyTapped() map[string]bool {
+	tapped, owned := map[string]bool{}, map[string]bool{}
+	for i := range s.Subscriptions {
+		sub := &s.Subscriptions[i]
+		for _, consumer := range sub.Consumers {
+			owned[consumer] = owned[consumer] || sub.Kind == mesh.KindOwner
+			tapped[consumer] = !owned[consumer] && (tapped[consumer] || sub.Durable != nil)
+		}
+	}
+	return tapped
 }
 
 func behind(head string) client.WaitReason {

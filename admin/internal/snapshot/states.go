@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
@@ -24,17 +25,34 @@ var openStates = []string{eventstate.Waiting, eventstate.Running, eventstate.Ret
 // rowStates counts this outbox's events by state.
 type rowStates struct {
 	byConsumer map[string][]outbox.StateCount
-	capped     map[string][]string
-	uncopied   published.Uncopied
-	running    []outbox.Row // up to a page of them
+	capped     map[string][]string // as in [outbox.StateCounts], and also for withoutCopy
+	uncopied   map[string]int      // by consumer
+	running    []outbox.Row        // up to a page of them
 }
 
 func newRowStates(counts outbox.StateCounts, uncopied published.Uncopied) *rowStates {
-	r := &rowStates{byConsumer: map[string][]outbox.StateCount{}, capped: counts.Capped, uncopied: uncopied}
+	r := &rowStates{byConsumer: map[string][]outbox.StateCount{}, capped: map[string][]string{withoutCopy: uncopied.Capped}, uncopied: uncopied.ByConsumer}
+	maps.Copy(r.capped, counts.Capped)
 	for _, c := range counts.Counts {
 		r.byConsumer[c.Consumer] = append(r.byConsumer[c.Consumer], c)
 	}
 	return r
+}
+
+// restPerCount is the pause after a count, as a multiple of its duration. A count of a large backlog reads 100,000 wide rows
+// or more, in a database that is behind already.
+const restPerCount = 5
+
+// recount replaces the counts, unless the last count was too recent for its cost. A failure leaves them unknown, because
+// nothing would show that they are old.
+func (s *Snapshot) recount(count func() (*rowStates, error)) (err error) {
+	began := time.Now()
+	if began.Before(s.recountAt) {
+		return nil
+	}
+	s.rows, err = count()
+	s.recountAt = time.Now().Add(restPerCount * time.Since(began))
+	return err
 }
 
 // readRowStates must run after both servers were read. It sends no statement while the outbox is at rest.
@@ -100,14 +118,14 @@ func (s *Snapshot) EventCounts(counts outbox.StateCounts, uncopied published.Unc
 	return s.totalOf(newRowStates(counts, uncopied))
 }
 
-// States returns the counts of this outbox, or nil if Postgres has never answered.
+// States returns the counts of this outbox, or nil if they are unknown.
 func (s *Snapshot) States() *client.EventCounts { return s.totalOf(s.rows) }
 
 func (s *Snapshot) totalOf(r *rowStates) *client.EventCounts {
 	if r == nil {
 		return nil
 	}
-	consumers := slices.AppendSeq(slices.Collect(maps.Keys(r.byConsumer)), maps.Keys(r.uncopied.ByConsumer))
+	consumers := slices.AppendSeq(slices.Collect(maps.Keys(r.byConsumer)), maps.Keys(r.uncopied))
 	for _, capped := range r.capped {
 		consumers = append(consumers, capped...)
 	}
@@ -128,15 +146,12 @@ func (s *Snapshot) sumOf(r *rowStates, consumers []string) *client.EventCounts {
 		for _, c := range r.byConsumer[consumer] {
 			*byState[c.State] += c.Events
 		}
-		sum.WithoutCopy += r.uncopied.ByConsumer[consumer]
+		sum.WithoutCopy += r.uncopied[consumer]
 	}
 	for state, capped := range r.capped {
 		if slices.ContainsFunc(capped, func(consumer string) bool { return consumer == "" || slices.Contains(consumers, consumer) }) {
 			markAtLeast(sum, state)
 		}
-	}
-	if r.uncopied.Capped {
-		markAtLeast(sum, withoutCopy)
 	}
 	s.markUnreportedRuns(sum)
 	return sum

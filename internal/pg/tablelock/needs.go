@@ -22,6 +22,9 @@ var blocking = []struct {
 	{"access exclusive", statement(`lock table ` + names + ` in access exclusive mode`)},
 }
 
+// storageChange matches a statement that changes only storage parameters. It blocks no writer, but waits for autovacuum.
+var storageChange = statement(`alter table ` + names + ` (?:re)?set \([^;()]*\);`)
+
 func statement(pattern string) *regexp.Regexp {
 	return regexp.MustCompile(`(?i)\b` + strings.ReplaceAll(pattern, " ", `\s+`))
 }
@@ -30,6 +33,10 @@ func statement(pattern string) *regexp.Regexp {
 func needs(sql string) map[string]string {
 	sql = comments.ReplaceAllString(sql, "")
 	modes := map[string]string{}
+	for _, match := range storageChange.FindAllStringSubmatch(sql, -1) {
+		modes[match[1]] = "share update exclusive"
+	}
+	sql = storageChange.ReplaceAllString(sql, "")
 	for _, b := range blocking {
 		for _, match := range b.statement.FindAllStringSubmatch(sql, -1) {
 			for name := range strings.FieldsSeq(strings.ReplaceAll(match[1], ",", " ")) {

@@ -58,7 +58,7 @@ begin
             begin
                 perform set_config('lock_timeout', greatest(1, 1000 * extract(epoch from wait))::int::text, true);
                 execute format('lock table %s in %s mode', t.id, case when weak then 'share update exclusive' else t.mode end);
-                if weak and exists (
+                if weak and t.mode <> 'share update exclusive' and exists (
                     select from pg_locks h join pg_stat_activity a using (pid)
                     where h.relation = t.id and h.granted and a.datname = current_database() and a.pid <> pg_backend_pid()
                         and (t.mode = 'access exclusive' or h.mode = 'RowExclusiveLock')

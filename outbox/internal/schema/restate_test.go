@@ -107,3 +107,29 @@ func TestOlderProgramsAcceptTheRestatedFunctions(t *testing.T) {
 		}
 	}
 }
+
+func TestFailingSinceKeepsAnOperatorsSettingsAndNeedsItsRights(t *testing.T) {
+	t.Parallel()
+	d := emptyDatabase(t)
+	migrator, owner := d.newRole("migrator"), d.newRole("owner")
+	d.exec(`set role ` + migrator)
+	d.install(releases["0.5"])
+	d.exec(`reset role; alter function mesh.follow_failure owner to ` + owner + `; alter function mesh.follow_failure cost 7 set work_mem = '9MB'`)
+	const settings = `select proname::text, concat_ws(' ', proowner, prosecdef, procost, proconfig) from pg_proc where oid = 'mesh.follow_failure'::regproc`
+	want, bodies := d.pairs(settings), d.bodies()
+	for _, c := range []struct{ role, remedy string }{{migrator, "migrate as that role"}, {"none", "grant it select"}} {
+		d.exec(`set role ` + c.role)
+		if err := d.migrate(); err == nil || !strings.Contains(err.Error(), "role "+owner+" owns") || !strings.Contains(err.Error(), c.remedy) {
+			t.Errorf("got %v, want an error that names the owner, and says to %s", err, c.remedy)
+		}
+	}
+	d.exec(`grant select on mesh.outbox_attempt to ` + owner)
+	must(t, d.migrate())
+	expectSame(t, d.pairs(settings), want)
+
+	must(t, outbox.DefaultSchema.MigrateDown(t.Context(), d.conn.Conn(), releases["0.5"], false))
+	expectSame(t, d.pairs(settings), want)
+	if name := "mesh.follow_failure()"; d.bodies()[name] != bodies[name] {
+		t.Errorf("after migrating down, %s differs from that of release 0.5", name)
+	}
+}
