@@ -17,21 +17,21 @@ const maxRouterLoad = 1000
 // than it copies it, and a quiet tenant's event would wait in its memory. Other readers need no such bound: their
 // unacked messages include retries, which delay nobody.
 type routerLoad struct {
-	unacked int
-	fellAt  time.Time // when unacked last fell, or was within the bound
+	fellAt time.Time // when they last fell by a tenth of the bound, or were within it
+	peak   int       // their highest number since
 }
 
 func isRouter(d mesh.Durable) bool { return strings.HasPrefix(d.Subscription, hookstream.RouterPrefix) }
 
-// tooHigh reports whether the flood should rest. It does not wait for a router that has stopped.
+// tooHigh reports whether the flood should rest. It does not wait for a router whose messages are stuck.
 func (r *routerLoad) tooHigh(leader mesh.Durable) bool {
 	unacked := 0
 	if isRouter(leader) {
 		unacked = leader.AckPending
 	}
-	if unacked < r.unacked || r.unacked <= maxRouterLoad {
-		r.fellAt = time.Now()
+	if r.peak <= maxRouterLoad || unacked <= max(r.peak-maxRouterLoad/10, maxRouterLoad) {
+		*r = routerLoad{fellAt: time.Now()}
 	}
-	r.unacked = unacked
+	r.peak = max(r.peak, unacked)
 	return unacked > maxRouterLoad && time.Since(r.fellAt) < maxRest
 }

@@ -150,8 +150,8 @@ func TestFloodRestsOnlyForARouterThatWorksOffItsLoad(t *testing.T) {
 			{"webhook-router_orders", 900, false},
 			{"webhook-router_orders", 1900, true},
 			{"webhook-router_orders", 1800, true},
-			{"webhook-router_orders", 1800, true},
-			{"webhook-router_orders", 1800, false}, // it has stopped
+			{"webhook-router_orders", 1805, true},
+			{"webhook-router_orders", 1800, false}, // only a few messages pass the stuck ones
 			{"webhook-router_orders", 1700, true},
 			{"hook_1", 5000, false}, // an endpoint's retries
 		} {
