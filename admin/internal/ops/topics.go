@@ -11,10 +11,8 @@ import (
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/outbox/topics"
-	"jetmesh/webhook/endpoints"
 )
 
 func (s *Handlers) topicOperator() topics.Operator {
@@ -31,17 +29,13 @@ func (s *Handlers) ListTopics(ctx context.Context, _ handler.In[handler.None, ha
 	snap := s.Snapshots.Latest(ctx)
 	facts := snap.HealthFacts(ctx, snap.Tally(s.Failures))
 	clear(facts.Emptying) // the list has newer news of rebuilds
-	health, body := facts.All(snap.Subscriptions), out.Body.(client.TopicList)
-	ofEndpoints := endpointsByTopic(ctx, &snap, facts, health)
+	verdicts, body := facts.Subscribers(snap.Subscriptions, topicListeners(ctx, &snap)), out.Body.(client.TopicList)
 	for i, t := range list.Topics {
 		for j, subscriber := range t.Subscribers {
-			item, known := &body.Items[i].Subscribers[j], health
-			if subscriber.Consumer == endpoints.TopicsConsumer { // its endpoints stand in for a subscription
-				subscriber.Subscription = subscriber.Consumer
-				known = map[string]subhealth.Health{subscriber.Subscription: ofEndpoints[t.Type]}
-				item.Waiting = int64(ofEndpoints[t.Type].Waiting)
-			}
-			item.Health = snapshot.ToAPI(subhealth.OfSubscriber(&subscriber, &t, list.Outboxes, known))
+			health, waiting := verdicts.Of(subscriber, &t, list.Outboxes)
+			item := &body.Items[i].Subscribers[j]
+			item.Health = snapshot.ToAPI(health)
+			item.Waiting = waiting
 		}
 	}
 	return out, nil

@@ -155,7 +155,8 @@ var checkLostDocuments = check{"admin.backup", func(ctx context.Context, e *exam
 		return []Finding{ok("not checked: this user may not read the copy of tokens, rules and endpoints; `jetmesh overview` names their loss")}, nil
 	}
 	if n > 0 {
-		return []Finding{ok("NATS has lost %d tokens, notification rules or webhook endpoints, or their latest changes: they do nothing, or work as they did earlier", n).
+		return []Finding{ok("NATS has lost %s, or their latest changes: they do nothing, or work as they did earlier",
+			counted(n, "token, notification rule or webhook endpoint", "tokens, notification rules or webhook endpoints")).
 			level(Warning, "run `jetmesh topology restore`").fact("lost", n).stopsWork()}, nil
 	}
 	return nil, nil

@@ -128,6 +128,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		e.nameReplacement(ctx, findings)
 	}
 	putCausesFirst(findings)
+	e.markStoppedServices(findings)
 	finish(findings, e.outboxFlag)
 	return newReport(append([]Finding{programVersion()}, findings...))
 }

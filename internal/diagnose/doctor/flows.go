@@ -36,8 +36,8 @@ var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Fin
 	for _, o := range failovers {
 		f := Finding{Level: OK}.fact("count", o.Flows)
 		f.found = func(flag string) string {
-			return fmt.Sprintf("%d flows were open in a failover %s ago, and have checked their steps: see `jetmesh sagas flows --state %s --name %s%s`",
-				o.Flows, formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition, flag)
+			return fmt.Sprintf("%s open in a failover %s ago; the steps were checked: see `jetmesh sagas flows --state %s --name %s%s`",
+				counted(o.Flows, "flow was", "flows were"), formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition, flag)
 		}
 		f.Check = "flows.failover"
 		f.Subject = o.Definition

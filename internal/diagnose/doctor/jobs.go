@@ -23,7 +23,7 @@ var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) 
 		findings = append(findings, f)
 	}
 	if more := len(jobs) - maxListedJobs; more > 0 {
-		findings = append(findings, ok("and %d more jobs", more).level(Warning, "`jetmesh jobs ls` lists all"))
+		findings = append(findings, ok("and %s", counted(more, "more job", "more jobs")).level(Warning, "`jetmesh jobs ls` lists all"))
 	}
 	return findings, err
 }}

@@ -163,7 +163,7 @@ var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e 
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%d events are waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", c.Rows, formatAge(c.Oldest)).
+		f := ok("%s waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", counted(c.Rows, "event is", "events are"), formatAge(c.Oldest)).
 			level(Warning, "start the service that handles consumer %s; if it no longer exists, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
@@ -196,7 +196,7 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	if vacuumed != nil {
 		when = fmt.Sprintf("vacuumed %s ago", formatAge(now.Sub(*vacuumed)))
 	}
-	f := ok("%s, %s of it indexes; about %d rows, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), live, dead, when).
+	f := ok("%s, %s of it indexes; about %s, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), counted(live, "row", "rows"), dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)
 	if dead > maxDeadRows && float64(dead) > maxDeadFraction*float64(live) {
 		f = f.level(Warning, "autovacuum is not keeping up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))

@@ -69,7 +69,7 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 		}
 	}
 	if replicated > 0 && len(findings) == 0 {
-		findings = append(findings, ok("%d streams are replicated, and every replica follows its leader", replicated))
+		findings = append(findings, ok("%s replicated, and every replica follows its leader", counted(replicated, "stream is", "streams are")))
 	}
 	for i := range findings {
 		findings[i].Check = "streams.replicas"

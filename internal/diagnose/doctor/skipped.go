@@ -37,7 +37,7 @@ func scanHandledSkips(row pgx.CollectableRow) (Finding, error) {
 	var consumer, id string
 	var events int64
 	err := row.Scan(&consumer, &events, &id)
-	f := ok("%d skipped or replaced events were handled all the same, such as %s", events, id).
+	f := ok("%s handled all the same, such as %s", counted(events, "skipped or replaced event was", "skipped or replaced events were"), id).
 		warn(func(flag string) string {
 			return fmt.Sprintf("undo their effects in %s: `jetmesh events show %s%s` lists the success. This warning ends a day after it", consumer, id, flag)
 		}).

@@ -49,8 +49,8 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 		if f.Check == checkLease.name && mayBeKilled {
 			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program to 0.4 or newer"
 		} else if i == silent || f.Check == checkLease.name {
-			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %d transactional handlers hold a connection",
-				e.lease.Holder, running)
+			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %s a connection",
+				e.lease.Holder, counted(running, "transactional handler holds", "transactional handlers hold"))
 			findings[i] = f.fact("starved", true).level(Error,
 				"upgrade that program to 0.4 or newer, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
 		}

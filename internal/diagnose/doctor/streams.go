@@ -78,7 +78,7 @@ var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *exami
 // streamSpaceFinding reports how full a stream is, and how to free space in it.
 func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	name, used, limit := info.Config.Name, int64(info.State.Bytes), info.Config.MaxBytes
-	f := ok("%d messages, %s", info.State.Msgs, formatBytes(used)).
+	f := ok("%s, %s", counted(info.State.Msgs, "message", "messages"), formatBytes(used)).
 		fact("messages", info.State.Msgs).fact("bytes", used).fact("maxBytes", limit).fact("replicas", info.Config.Replicas)
 	f.Subject = name
 	if limit <= 0 {

@@ -84,7 +84,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		findings = append(findings, f)
 	}
 	if more > 0 {
-		findings = append(findings, ok("and %d more problems of subscribers", more).level(Warning, "`jetmesh topics ls` lists all subscribers"))
+		findings = append(findings, ok("and %s of subscribers", counted(more, "more problem", "more problems")).level(Warning, "`jetmesh topics ls` lists all subscribers"))
 	}
 	return findings, err
 }}

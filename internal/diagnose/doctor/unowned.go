@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -50,14 +49,18 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 		return nil, err
 	}
 	for _, u := range list {
-		count, oldest := fmt.Sprint(u.Events), time.Duration(u.Oldest*float64(time.Second))
+		count, oldest := counted(u.Events, "event", "events"), time.Duration(u.Oldest*float64(time.Second))
 		if u.More {
 			count = "at least " + count
 		}
-		f := ok("%s events went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, formatAge(oldest))
+		f := ok("%s went to taps only, the oldest %s ago; an owner that starts within their retention gets them", count, formatAge(oldest))
 		if i := slices.IndexFunc(durables, func(d mesh.Durable) bool { return d.Kind == mesh.KindOwner && slices.Contains(d.Consumers, u.Consumer) }); i >= 0 {
 			owner := durables[i]
-			f = ok("%s events that went to taps only wait for their handover to %s", count, owner.Subscription).fact("owner", owner.Subscription)
+			waits := "wait for their"
+			if u.Events == 1 {
+				waits = "waits for its"
+			}
+			f = ok("%s that went to taps only %s handover to %s", count, waits, owner.Subscription).fact("owner", owner.Subscription)
 			if owner.Ordered {
 				f.Found += ", and newer events wait behind them"
 			}

@@ -48,7 +48,7 @@ func (e *examination) webhookFindings(ctx context.Context, facts *subhealth.Fact
 
 func truncateEndpoints(findings []Finding) []Finding {
 	if more := len(findings) - maxListedEndpoints; more > 0 {
-		return append(findings[:maxListedEndpoints], ok("and %d more endpoints", more).level(Warning, "`jetmesh webhooks ls` lists all"))
+		return append(findings[:maxListedEndpoints], ok("and %s", counted(more, "more endpoint", "more endpoints")).level(Warning, "`jetmesh webhooks ls` lists all"))
 	}
 	return findings
 }
@@ -62,7 +62,7 @@ func calmQueues(facts *subhealth.Facts) Finding {
 	if events == 0 {
 		return ok("no endpoint is disabled or failing, and the queues are empty")
 	}
-	return ok("no endpoint is disabled or failing; %d events are waiting in %d queues", events, queues).fact("waiting", events)
+	return ok("no endpoint is disabled or failing; %s waiting in %s", counted(events, "event is", "events are"), counted(queues, "queue", "queues")).fact("waiting", events)
 }
 
 // queueFindings reports the queues that have no process, or are full, late or paused.
@@ -73,7 +73,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 	}
 	stream := hookstream.Of(e.m.Names).Queues()
 	if has, err := hookstream.Usable(ctx, e.m.JetStream(), stream); err == nil && !has { // after an error, the facts are unread
-		return []Finding{ok("%d endpoints need the stream %s, which is missing or denied", len(queues), stream).
+		return []Finding{ok("%s the stream %s, which is missing or denied", counted(len(queues), "endpoint needs", "endpoints need"), stream).
 			level(Error, "give the NATS users the permissions from `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}
 	}
 	var unserved Finding
@@ -82,7 +82,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		id, _ := endpoints.IDOf(name)
 		if c, found := h.Find(subhealth.NoProcess); found && unserved.Level != Error {
 			unserved = conditionFinding(webhooksCheck, "", c)
-			unserved.Found = fmt.Sprintf("no process is delivering to %d endpoints", len(queues))
+			unserved.Found = "no process is delivering to " + counted(len(queues), "endpoint", "endpoints")
 		}
 		var f Finding
 		if c, found := h.Find(subhealth.Behind, subhealth.Paused); found && c.Endpoint == "" {
@@ -90,8 +90,8 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		}
 		if len(q.Gaps) > 0 {
 			g := q.Gaps[0]
-			f = ok("%d events are waiting, the oldest for %s; its queue was full, and events since %s wait in outbox %s",
-				q.Waiting, formatAge(facts.Now.Sub(q.OldestAt())), g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
+			f = ok("%s waiting, the oldest for %s; its queue was full, and events since %s wait in outbox %s",
+				counted(q.Waiting, "event is", "events are"), formatAge(facts.Now.Sub(q.OldestAt())), g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
 				level(Warning, "fix the endpoint before the relay's %s purges the events; an admin server on that outbox refills the queue", setting.Name("Retention", "--retention"))
 			f.Subject = id
 		}

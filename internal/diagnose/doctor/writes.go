@@ -43,7 +43,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 		}
 	}
 	if len(findings) == 0 && asked > 0 {
-		findings = append(findings, ok("no write error in %d streams", asked))
+		findings = append(findings, ok("no write error in %s", counted(asked, "stream", "streams")))
 	}
 	return findings, nil
 }}

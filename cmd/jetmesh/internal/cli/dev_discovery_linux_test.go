@@ -212,7 +212,7 @@ func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 		u.types(pasted+"jetmesh overview", exitOK, dev.notice())
 		u.types(pasted+"jetmesh doctor --all", exitOK, dev.notice(), "shop-admin")
 		u.types(pasted+"JETMESH_NATS_URL= jetmesh doctor --all", exitOK, dev.notice(), "shop-admin")
-		if shown := u.types(pasted+"jetmesh subs ls", exitOK, dev.notice(), "order-booking"); strings.Contains(shown, "unknown") || strings.Contains(shown, "warning") {
+		if shown := u.types(pasted+"jetmesh subs ls", exitOK, dev.notice(), "Service dev-example", "order-booking"); strings.Contains(shown, "unknown") || strings.Contains(shown, "from NATS") || strings.Contains(shown, "warning") {
 			u.t.Errorf("subs ls lacks facts:\n%s", shown)
 		}
 		u.types(pasted+"jetmesh token ls", exitOK, dev.notice())

@@ -23,6 +23,7 @@ func TestRepeatedListsAddUp(t *testing.T) {
 		"--status pending --consumer a --consumer b,c":           3,
 		"--status pending --type a --type b":                     2,
 		"--status pending --aggregate-type a --aggregate-type b": 2,
+		"--status exhausted --status pending":                    4,
 		"--status pending --status failed":                       4,
 	} {
 		if got := answers[client.EventPage](o, exitOK, "events ls "+flags)[0].Items; len(got) != want {
@@ -32,5 +33,5 @@ func TestRepeatedListsAddUp(t *testing.T) {
 			t.Errorf("events skip %s: counted %d, want %d", flags, got, want)
 		}
 	}
-	o.expect(exitUsage, "", "cannot be combined", "events ls --status exhausted --status pending")
+	o.expect(exitUsage, "", "use waiting", "events ls --status running --status pending")
 }

@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
+	"net/http/httptest"
 	"regexp"
 	"strconv"
 	"strings"
@@ -123,6 +125,25 @@ func TestEndpointWithAQueueHasARowAndTheSameVerdict(t *testing.T) {
 	o.Write(meshtest.Event("orders"))
 	agree("no-process")
 	o.await("! No process is sending webhooks: 1 event waiting", "overview")
+}
+
+func TestTopicsShowADisabledEndpoint(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
+	reach := webhook.ClientConfig{AllowedHosts: []string{"127.0.0.1"}}
+	o.admin.Service.WebhookClient = reach
+	o.Run("webhooks", must(endpoints.NewRunner(endpoints.RunnerConfig{Conn: nc, Mesh: mesh.Config{Logger: o.Log}, Client: reach}))(t).Run)
+	o.Relay(outbox.RelayConfig{})
+	receiver := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(receiver.Close)
+	o.expect(exitOK, "was created", "", "webhooks create --name acme --topic order.placed --url "+receiver.URL)
+	o.expect(exitOK, "", "", "webhooks disable acme")
+	o.publishOrder("order.placed")
+	meshtest.Await(t, "an event to wait for the disabled endpoint", func() bool {
+		_, out, _ := runCommand(t, "topics", "ls", "--nats-url", server.URL())
+		return regexp.MustCompile(`(?m)webhook-topics .* 1 +live +disabled$`).MatchString(out)
+	})
 }
 
 func TestServeIsNotReadyWhileOneRoleLacksNATS(t *testing.T) {

@@ -9,6 +9,7 @@ jetmesh trace O-3                              # what became of this order, even
 jetmesh subs ls                                # do the subscribers keep up?
 jetmesh events summary --errors                # failures, grouped by cause
 jetmesh events ls --status exhausted           # events without an attempt left
+jetmesh events ls --status waiting             # events that wait, and why
 jetmesh events show ID                         # payload, attempts and errors
 jetmesh events replay --subscriber mail        # after a fix, run its failed events again
 jetmesh events skip ID --reason "test order"   # drop an event
@@ -29,13 +30,15 @@ jetmesh recover --database-url postgres://owner@localhost/billing`,
 	"trace": `jetmesh trace O-3
 jetmesh trace O-3 --timeline`,
 	"events ls": `jetmesh events ls --subscriber mail --status exhausted --since 24h
+jetmesh events ls --status waiting,running --tenant acme
 jetmesh events ls --error-text "connection refused"`,
 	"events show":    `jetmesh events show 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06`,
 	"events summary": `jetmesh events summary --errors    # failures, grouped by cause`,
 	"events replay": `jetmesh events replay --subscriber mail --dry-run
 jetmesh events replay 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06 --reason "template added"
 jetmesh events replay --subscriber mail --per-second 200`,
-	"events skip":               `jetmesh events skip --group 5e3f0c9a1b7d2468 --reason "test orders"`,
+	"events skip": `jetmesh events skip --group 5e3f0c9a1b7d2468 --reason "test orders"
+jetmesh events skip --subscriber mail --status waiting --since 10m --reason "bad import"`,
 	"dead ls":                   `jetmesh dead ls --subscriber stats`,
 	"dead replay":               `jetmesh dead replay 17`,
 	"subs ls":                   `jetmesh subs ls`,
@@ -58,6 +61,6 @@ jetmesh webhooks resend acme 0197c2f1-6d0e-7b3a-9c41-5e2f8a7d1b06`,
 	"published ls": `jetmesh published ls --type order.placed --since 1h`,
 	"scheduled ls": `jetmesh scheduled ls --subscriber mail`,
 	"recurring ls": `jetmesh recurring ls`,
-	"commands ls":  `jetmesh commands ls --status failed`,
+	"commands ls":  `jetmesh commands ls --status exhausted`,
 	"audit":        `jetmesh audit --since 24h`,
 }

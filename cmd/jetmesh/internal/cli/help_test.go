@@ -59,7 +59,7 @@ func TestHelpHasNoRetiredWords(t *testing.T) {
 	retired := regexp.MustCompile(`(?i)\S*(consumer|subscription|durable|dispatch|succeeded|settle|parked|given up|redeliver|refill|-retries|retry count|compensat|rollback)\S*( \S+)?`)
 	// These are names in users' code, deployments and requests, and a term of NATS.
 	kept := regexp.MustCompile(`Subscription\.Name|--webhook-consumer|\{consumer\}|subscription\.un\w+|outbox\.(dispatch|compensation)-\S+|compensation\s+command|--allow-redelivery|` +
-		`--status string .*|succeeded or failed`)
+		`succeeded or failed`)
 	for _, cmd := range settings.CommandsOf(newRoot(nil)) {
 		if cmd.Hidden || strings.HasPrefix(pathOf(cmd), "bench") { // benchmarks measure the parts by their own names
 			continue

@@ -138,9 +138,9 @@ func TestShellCompletesWords(t *testing.T) {
 	t.Parallel()
 	setVariable(t, "JETMESH_ADMIN_URL", nobody(t))
 	for line, want := range map[string][]string{
-		"events ls --status":         {"pending", "dispatching", "dispatched", "failed", "skipped"},
-		"commands ls --status":       {"pending", "running", "succeeded", "failed", "skipped"},
-		"events replay --status":     {"failed", "skipped"},
+		"events ls --status":         {"scheduled", "waiting", "running", "retrying", "exhausted", "skipped", "handled"},
+		"commands ls --status":       {"waiting", "running", "retrying", "exhausted", "skipped", "handled"},
+		"events replay --status":     {"retrying", "exhausted", "skipped"},
 		"audit --outcome":            {"ok", "refused", "failed"},
 		"sagas ls --outcome":         {"running", "committed", "undoing", "undone", "dead"},
 		"events ls -o":               {"table", "json"},

@@ -102,7 +102,9 @@ func TestListsShowStatesAndStatusTakesThem(t *testing.T) {
 	}
 	o.expect(exitOK, " dispatched ", "", "events ls --status handled")
 	o.expect(exitOK, "1 event would be skipped", "", "events skip --status exhausted --dry-run")
-	o.expect(exitUsage, "", "use failing", "events ls --status exhausted,pending")
+	if items := answers[client.EventPage](o, exitOK, "events ls --status exhausted,handled,pending")[0].Items; len(items) != 2 {
+		t.Errorf("three words list %+v, want the exhausted and the handled event", items)
+	}
 	onScreen(t, "overview")
 }
 

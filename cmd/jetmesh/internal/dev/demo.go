@@ -63,7 +63,7 @@ func (d *dev) addDemoBranch(ctx context.Context, name string, handlers func(back
 	if err != nil {
 		return err
 	}
-	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
+	if b.handlers, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Service: name, Logger: d.exampleLog}); err != nil {
 		return err
 	}
 	for _, sub := range handlers(backoffice.Store{DB: b.pool, Schema: b.schema}) {
@@ -98,7 +98,7 @@ func (p platformDemo) generateLoad(ctx context.Context) error { return p.Live(ct
 func (p platformDemo) activity() int64 { return p.Actions() }
 
 func (p platformDemo) statusLine(_ context.Context, f statusCounts) (string, error) {
-	return fmt.Sprintf("customer actions %d  sent %d  pending %s  failed %s", p.Actions(), f.published, f.pending, f.failed), nil
+	return fmt.Sprintf("customer actions %d  sent %d  %s", p.Actions(), f.published, f.backlog()), nil
 }
 
 // check prints whether the handlers' effects match the platform's tables.
@@ -117,7 +117,7 @@ func (p platformDemo) check(ctx context.Context, w io.Writer) error {
 var demoTour = []struct{ what, command string }{
 	{"the worst problems", "overview"},
 	{"mail that failed", "dead ls"},
-	{"events nobody takes", "events ls --status pending"},
+	{"why events wait", "events ls --status waiting"},
 	{"a saga left half done", "sagas ls --outcome dead"},
 	{"a partner that closed", "webhooks ls"},
 }

@@ -66,7 +66,7 @@ func (o *ordersExample) statusLine(ctx context.Context, f statusCounts) (string,
 		}
 		o.shownBooked = did.Booked
 	}
-	return fmt.Sprintf("placed %d  sent %d  booked %d  pending %s  failed %s  p50 %s", did.Placed, f.published, did.Booked, f.pending, f.failed, p50), nil
+	return fmt.Sprintf("placed %d  sent %d  booked %d  %s  p50 %s", did.Placed, f.published, did.Booked, f.backlog(), p50), nil
 }
 
 func (o *ordersExample) check(context.Context, io.Writer) error { return nil }

@@ -185,12 +185,12 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 		return err
 	}
 	d.bridgeMesh.Handle(command.Bridge(command.Commands{Mesh: d.bridgeMesh}))
-	if d.exampleMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Logger: d.exampleLog}); err != nil {
-		return err
-	}
-	newExample := newOrdersExample
+	newExample, service := newOrdersExample, "dev-example" // no name that the user's own program may have
 	if d.demo {
-		newExample = newPlatformDemo
+		newExample, service = newPlatformDemo, "shop"
+	}
+	if d.exampleMesh, err = mesh.New(d.handlerConn, mesh.Config{Prefix: d.Prefix, Service: service, Logger: d.exampleLog}); err != nil {
+		return err
 	}
 	d.example, err = newExample(ctx, d)
 	return err

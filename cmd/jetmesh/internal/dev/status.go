@@ -17,6 +17,15 @@ import (
 type statusCounts struct {
 	published       int64
 	pending, failed rowCount
+	terminal        bool
+}
+
+// backlog formats the unfinished events. Scripts keep the released words.
+func (f statusCounts) backlog() string {
+	if f.terminal {
+		return fmt.Sprintf("waiting %s  failing %s", f.pending, f.failed)
+	}
+	return fmt.Sprintf("pending %s  failed %s", f.pending, f.failed)
 }
 
 // A rowCount is a number of outbox rows. Counting stops at maxCountedRows.
@@ -80,7 +89,7 @@ func (d *dev) printFinalStatus(ctx context.Context) {
 func (d *dev) statusLine(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	f := statusCounts{published: d.relay.Stats().Published}
+	f := statusCounts{published: d.relay.Stats().Published, terminal: d.screen.terminal}
 	// An unfinished row either has a tracked_status, or is at or above relay_low, which trails the relay
 	// by a few seconds. Each index scan has a limit, so the query stays cheap in an outbox of any size.
 	query := strings.ReplaceAll(`

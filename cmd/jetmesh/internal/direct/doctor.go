@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/backup"
+	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
@@ -61,7 +63,7 @@ It exits with 1 if it finds an error, and with --strict also for a warning.`,
 			} else {
 				err = printReport(cmd.OutOrStdout(), report, func() *othersReport { return checkOtherOutboxes(cmd.Context(), s, report) }, all)
 			}
-			return errors.Join(err, findingsError(report, strict))
+			return errors.Join(err, findingsError(asShown(cmd.OutOrStdout(), s, report), strict))
 		},
 	}
 	remote.AddAPIFlags(s, cmd).PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
@@ -85,6 +87,17 @@ func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
 		cfg.ConnectNATS = func(ctx context.Context) (*nats.Conn, error) { return s.ConnectNATS(ctx, zerolog.Nop()) }
 	}
 	return cfg
+}
+
+// asShown returns the report whose problems the output has counted.
+func asShown(w io.Writer, s *settings.Settings, r doctor.Report) doctor.Report {
+	if s.Admin.Output == "json" || operate.Width(w) == 0 {
+		return r
+	}
+	shown := doctor.FoldServices(r.Findings)
+	r.Errors -= len(ofLevel(r.Findings, doctor.Error)) - len(ofLevel(shown, doctor.Error))
+	r.Warnings -= len(ofLevel(r.Findings, doctor.Warning)) - len(ofLevel(shown, doctor.Warning))
+	return r
 }
 
 func findingsError(r doctor.Report, strict bool) error {

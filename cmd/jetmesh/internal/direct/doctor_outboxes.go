@@ -47,12 +47,13 @@ func doctorInOutbox(ctx context.Context, w io.Writer, s *settings.Settings, stri
 	if r.AsOf.IsZero() {
 		return operate.Unreachable("the admin server's checks are still running: try again")
 	}
+	report := doctor.Report{Findings: reportOf(r.Findings).Findings, Errors: r.Errors, Warnings: r.Warnings}
 	if s.Admin.Output == "json" {
 		err = operate.PrintJSON(w, answer.Body)
 	} else {
-		err = printReport(w, reportOf(r.Findings), func() *othersReport { return nil }, all)
+		err = printReport(w, report, func() *othersReport { return nil }, all)
 	}
-	return errors.Join(err, findingsError(doctor.Report{Errors: r.Errors, Warnings: r.Warnings}, strict))
+	return errors.Join(err, findingsError(asShown(w, s, report), strict))
 }
 
 // reportOf converts an admin server's findings. Each names its outbox in its subject.

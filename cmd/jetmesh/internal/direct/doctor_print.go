@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
@@ -49,14 +51,15 @@ func (s *reportScreen) paragraph(text string) {
 // showReport prints the verdict on all outboxes, as the console does, and then the problems. all adds the passed checks.
 func showReport(w io.Writer, own []doctor.Finding, others *othersReport, all bool) error {
 	s := reportScreen{w: w}
+	own = doctor.FoldServices(own)
 	var theirs []doctor.Finding
-	if others != nil {
-		theirs = reportOf(others.Findings).Findings
+	if others != nil { // a stopped service may show in every outbox
+		theirs = doctor.FoldServices(slices.Concat(own, reportOf(others.Findings).Findings))[len(own):]
 	}
 	tone, verdict := verdictOf(slices.Concat(own, theirs))
 	s.line(tone, verdict, "", 0)
 	s.problems(own)
-	if others != nil {
+	if others != nil && (len(theirs) > 0 || len(others.Findings) == 0) {
 		s.paragraph(others.Text)
 		s.problems(theirs)
 	}
@@ -116,6 +119,15 @@ func subjectOf(f *doctor.Finding) string {
 	return f.Subject
 }
 
+// natsCounts matches how the check subscription.lag splits a subscription's messages.
+var natsCounts = regexp.MustCompile(`\b(\d+) pending, (\d+) unacked\b`)
+
 func (s *reportScreen) plain(text string) string {
+	text = natsCounts.ReplaceAllStringFunc(text, func(counts string) string {
+		parts := natsCounts.FindStringSubmatch(counts)
+		undelivered, _ := strconv.Atoi(parts[1])
+		unacked, _ := strconv.Atoi(parts[2])
+		return operate.Count(undelivered+unacked, "event", "events") + " in NATS"
+	})
 	return operate.Reword(s.w, strings.Join(strings.Fields(text), " "))
 }

@@ -36,7 +36,7 @@ func newSubs(s *settings.Settings) *cobra.Command {
 }
 
 func newSubsList(s *settings.Settings) *cobra.Command {
-	cmd := &cobra.Command{Use: "ls", Short: "List the subscribers with their health and waiting events", Args: settings.CheckArgs(cobra.NoArgs)}
+	cmd := &cobra.Command{Use: "ls", Short: "List the subscribers by service, with their health and waiting events", Args: settings.CheckArgs(cobra.NoArgs)}
 	onlyHealth := cmd.Flags().Bool(remote.HealthFlag, false, "in a pipe, print only the health, in the same columns and JSON with and without a NATS URL")
 	settings.CommandLineOnly(cmd, remote.HealthFlag)
 	return withNATSOrAPI(s, cmd, remote.SubsListViaAPI, func(ctx context.Context, m *mesh.Mesh, out io.Writer, _ []string) error {
@@ -44,23 +44,28 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		facts, label := readHealth(ctx, s, cmd, m, list), remote.EndpointNamesFromNATS(ctx, m).Label
-		all, rows := []subscriptionWithHealth{}, []remote.HealthRow{}
+		facts, asJSON := readHealth(ctx, s, cmd, m, list), s.Admin.Output == "json"
+		terminal := !asJSON && operate.Width(out) > 0
+		view := &serviceView{facts: facts}
+		if terminal {
+			view = readServiceView(ctx, s, m, facts, list)
+		}
+		all, current := []subscriptionWithHealth{}, []client.Subscription{}
 		for _, sub := range facts.Queues.After(list) {
-			health := *operate.APIHealth(facts.Of(&sub))
+			described := view.describe(&sub)
 			if sub.Queue == nil {
-				all = append(all, subscriptionWithHealth{sub, health})
+				all = append(all, subscriptionWithHealth{sub, *described.Health})
 			}
 			if sub.Floor == nil || sub.Floor.RenamedTo == "" {
-				failures := facts.Failures[sub.Name]
-				waiting := max(health.Waiting-(failures.Retrying-failures.Postponed), 0)
-				rows = append(rows, remote.HealthRow{Name: sub.Name, Kind: sub.Kind, Health: health, Waiting: waiting})
+				current = append(current, described)
 			}
 		}
 		switch {
-		case *onlyHealth, s.Admin.Output != "json" && operate.Width(out) > 0:
-			return remote.PrintHealth(out, rows, label, s.Admin.Output == "json")
-		case s.Admin.Output == "json":
+		case terminal:
+			return cmp.Or(remote.ShowSubscribers(out, current, view.processes, remote.EndpointNamesFromNATS(ctx, m).Label), view.hintAtEstimates(cmd))
+		case *onlyHealth:
+			return remote.PrintHealth(out, current, asJSON)
+		case asJSON:
 			return settings.PrintJSON(out, all)
 		}
 		table := operate.NewTable(out, "NAME", "KIND", "CONSUMERS", "LAG", "ACK PENDING", "FLOOR", "OLDEST GAP", "STATE", "HEALTH")
@@ -86,19 +91,27 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 
 // readHealth also asks Postgres, if it is given, for postponed events and the errors of processes that cannot reach NATS.
 func readHealth(ctx context.Context, s *settings.Settings, cmd *cobra.Command, m *mesh.Mesh, subs []mesh.SubscriptionState) *subhealth.Facts {
-	from := subhealth.Sources{Mesh: m, Schema: outbox.Schema(s.Schema)}
-	if cfg, err := pgxpool.ParseConfig(s.DatabaseURL); err == nil && s.DatabaseURL != "" {
-		cfg.ConnConfig.ConnectTimeout = time.Second
-		cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // works through every pooler
-		if from.DB, err = pgxpool.NewWithConfig(ctx, cfg); err == nil {
-			defer from.DB.Close()
-		}
+	from := subhealth.Sources{Mesh: m, Schema: outbox.Schema(s.Schema), DB: optionalPool(ctx, s)}
+	if from.DB != nil {
+		defer from.DB.Close()
 	}
 	facts := subhealth.Read(ctx, from, subs)
 	if len(facts.Unread) > 0 && len(subs) > 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "warning: not all facts about health could be read, so problems may be missing: %s\n", strings.Join(facts.Unread, ", "))
 	}
 	return facts
+}
+
+// optionalPool returns nil unless a usable database URL is given.
+func optionalPool(ctx context.Context, s *settings.Settings) *pgxpool.Pool {
+	cfg, err := pgxpool.ParseConfig(s.DatabaseURL)
+	if err != nil || s.DatabaseURL == "" {
+		return nil
+	}
+	cfg.ConnConfig.ConnectTimeout = time.Second
+	cfg.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec // works through every pooler
+	pool, _ := pgxpool.NewWithConfig(ctx, cfg)
+	return pool
 }
 
 type subscriptionWithHealth struct {
@@ -166,7 +179,8 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 				return err
 			}
 		}
-		health := *operate.APIHealth(readHealth(ctx, s, cmd, m, related).Of(&sub))
+		facts := readHealth(ctx, s, cmd, m, related)
+		health := *operate.APIHealth(facts.Of(&sub))
 		if s.Admin.Output == "json" {
 			return settings.PrintJSON(out, struct {
 				subscriptionWithHealth
@@ -175,31 +189,47 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		}
 		t := operate.NewTable(out)
 		t.Label = names.Label
-		showSubscription(t, sub, &health)
-		for _, line := range operate.Conditions(out, &health) {
-			t.Field("condition", line)
+		view := &serviceView{}
+		if operate.Width(out) > 0 {
+			view = readServiceView(ctx, s, m, facts, related)
+			remote.ShowSubscriber(t, out, new(view.describe(&sub)), stateOf(sub), view.processes)
+			showPosition(t, sub)
+		} else {
+			printSubscription(t, out, sub, &health)
 		}
 		for i, key := range keys {
 			t.Field("blocked", remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers))
 		}
-		return t.Flush()
+		return cmp.Or(t.Flush(), view.hintAtEstimates(cmd))
 	})
 }
 
-func showSubscription(t *operate.Table, sub mesh.SubscriptionState, health *client.SubscriptionHealth) {
-	line := func(name string, format string, args ...any) { t.Field(name, fmt.Sprintf(format, args...)) }
-	word := func(terminal, piped string) string { return t.Text(operate.DualText{Terminal: terminal, Piped: piped}) }
-	t.Field("name", operate.Subscription(sub.Name))
+// printSubscription is `subs show` in a pipe.
+func printSubscription(t *operate.Table, w io.Writer, sub mesh.SubscriptionState, health *client.SubscriptionHealth) {
+	t.Field("name", sub.Name)
 	t.Field("kind", sub.Kind)
 	t.Field("consumers", strings.Join(sub.Consumers, ", "))
 	t.Field("state", stateOf(sub))
-	t.Field("health", operate.HealthWithAge(health))
+	t.Field("health", operate.Health(health))
+	showPosition(t, sub)
+	for _, line := range operate.Conditions(w, health) {
+		t.Field("condition", line)
+	}
+}
+
+// showPosition adds a subscription's durable and checkpoint.
+func showPosition(t *operate.Table, sub mesh.SubscriptionState) {
+	line := func(name string, format string, args ...any) { t.Field(name, fmt.Sprintf(format, args...)) }
+	piped := func(name string, format string, args ...any) {
+		t.Field(name, operate.DualText{Piped: fmt.Sprintf(format, args...)})
+	}
+	word := func(terminal, piped string) string { return t.Text(operate.DualText{Terminal: terminal, Piped: piped}) }
 	if d := sub.Durable; d != nil {
 		line(word("in NATS", "durable"), "%s, created %s", d.Name, d.Created.UTC().Format(time.RFC3339))
 		if d.HoldOnFailure {
 			line("on failure", "%s", remote.HoldText)
 		}
-		line("lag", "%d pending, %d unacked", d.Undelivered(), d.AckPending)
+		piped("lag", "%d pending, %d unacked", d.Undelivered(), d.AckPending)
 		if d.FairBy != "" {
 			line("fair by", "%s", d.FairBy)
 		}
@@ -208,8 +238,8 @@ func showSubscription(t *operate.Table, sub mesh.SubscriptionState, health *clie
 				t.Field("tenant", remote.TenantText(tenant.Tenant, tenant.Events))
 			}
 		}
-		line("delivered", "up to message %d", d.Delivered)
-		line("answered", "up to message %d", d.AckFloor)
+		piped("delivered", "up to message %d", d.Delivered)
+		piped("answered", "up to message %d", d.AckFloor)
 	}
 	if f := sub.Floor; f != nil {
 		line("checkpoint", "message %d, %s", f.Seq, f.At.UTC().Format(time.RFC3339))
@@ -379,7 +409,7 @@ admin API, which reports neither gaps nor former names.`
 	useAPI(s, cmd)
 	ask := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if s.NATSURL == "" {
+		if s.NATSURL == "" || s.Admin.Output != "json" && operate.Width(cmd.OutOrStdout()) > 0 && s.UseDevAdmin() {
 			return ask(cmd, args)
 		}
 		return withMeshAndExitCodes(s, cmd, func(ctx context.Context, m *mesh.Mesh) error { return read(ctx, m, cmd.OutOrStdout(), args) })

@@ -12,6 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
 )
@@ -21,8 +22,8 @@ func newTopicsList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List the published event types with their outboxes and subscribers", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List the published event types of the whole mesh, with their outboxes and subscribers.
 
-LAG counts the events that are not copied for a subscriber yet. WAITING counts the pending and
-unacked messages of its handlers, of all types. The numbers are a few seconds old.`,
+LAG counts the events that are not copied for a subscriber yet. WAITING counts the events of all
+types that NATS has for its handlers or webhook endpoints. The numbers are a few seconds old.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return withTopics(s, cmd, func(ctx context.Context, op topics.Operator) error {
 				list, err := op.List(ctx)
@@ -30,7 +31,8 @@ unacked messages of its handlers, of all types. The numbers are a few seconds ol
 					return err
 				}
 				subs, _ := op.Mesh.Subscriptions(ctx) // without them, the health is unknown
-				health := readHealth(ctx, s, cmd, op.Mesh, subs).All(subs)
+				facts := readHealth(ctx, s, cmd, op.Mesh, subs)
+				health := facts.Subscribers(subs, topicListeners(ctx, op.Mesh, facts))
 				if output == "json" {
 					return settings.PrintJSON(cmd.OutOrStdout(), withHealth(list, health))
 				}
@@ -41,8 +43,25 @@ unacked messages of its handlers, of all types. The numbers are a few seconds ol
 	return cmd
 }
 
+// topicListeners returns the endpoints that take published events.
+func topicListeners(ctx context.Context, m *mesh.Mesh, facts *subhealth.Facts) (listeners []subhealth.Listener) {
+	all, _ := endpoints.NewRegistry(m).List(ctx) // readHealth has warned if endpoints cannot be read
+	for i := range all {
+		e := &all[i]
+		if !slices.Contains(e.Consumers, endpoints.TopicsConsumer) {
+			continue
+		}
+		l := subhealth.Listener{Endpoint: subhealth.Endpoint{ID: e.ID}, Name: e.Name, Subscription: endpoints.SubscriptionOf(e.ID), Queued: e.Queued(), EventTypes: e.Types}
+		if states := facts.Endpoints[l.Subscription]; len(states) > 0 {
+			l.Endpoint = states[0]
+		}
+		listeners = append(listeners, l)
+	}
+	return listeners
+}
+
 // withHealth returns the listing's JSON, with the field health in each subscriber.
-func withHealth(list topics.Listing, health map[string]subhealth.Health) any {
+func withHealth(list topics.Listing, health subhealth.Subscribers) any {
 	type subscriber struct {
 		topics.Subscriber
 		Health subhealth.Health `json:"health"`
@@ -55,13 +74,15 @@ func withHealth(list topics.Listing, health map[string]subhealth.Health) any {
 	for i, t := range list.Topics {
 		items[i] = topic{t, []subscriber{}}
 		for _, s := range t.Subscribers {
-			items[i].Subscribers = append(items[i].Subscribers, subscriber{s, subhealth.OfSubscriber(&s, &t, list.Outboxes, health)})
+			h, waiting := health.Of(s, &t, list.Outboxes)
+			s.Waiting = waiting
+			items[i].Subscribers = append(items[i].Subscribers, subscriber{s, h})
 		}
 	}
 	return map[string]any{"items": items, "outboxes": list.Outboxes}
 }
 
-func printTopics(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
+func printTopics(w io.Writer, list topics.Listing, health subhealth.Subscribers) error {
 	var err error
 	if len(list.Topics) == 0 {
 		err = printLines(w, "No outbox has reported a published event, and "+operate.Word(w, "nobody", "no consumer")+" subscribes.")
@@ -103,7 +124,7 @@ func printLogs(w io.Writer, list []topics.Topic) error {
 }
 
 // printSubscribers leaves out STATE on a terminal: it tells only of copying, and would call a stalled subscriber live.
-func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhealth.Health) error {
+func printSubscribers(w io.Writer, list topics.Listing, health subhealth.Subscribers) error {
 	table := operate.NewTable(w, "TYPE", "SUBSCRIBER", "START", "LAG", "WAITING", "STATE", "HEALTH")
 	table.Terminal(operate.Cut("TYPE", 30), operate.Whole("SUBSCRIBER"), operate.Whole("HEALTH").As("STATE"), operate.Whole("WAITING"), operate.Whole("LAG"), operate.Whole("START").Optional(1))
 	for _, t := range list.Topics {
@@ -112,8 +133,8 @@ func printSubscribers(w io.Writer, list topics.Listing, health map[string]subhea
 			if s.Start.IsZero() {
 				start = "oldest"
 			}
-			verdict := operate.APIHealth(subhealth.OfSubscriber(&s, &t, list.Outboxes, health))
-			table.Row(t.Type, s.Consumer, start, s.Lag, s.Waiting, subscriberState(s), operate.HealthWithAge(verdict))
+			verdict, waiting := health.Of(s, &t, list.Outboxes)
+			table.Row(t.Type, s.Consumer, start, s.Lag, waiting, subscriberState(s), operate.HealthWithAge(operate.APIHealth(verdict)))
 		}
 	}
 	return table.Flush()

@@ -75,6 +75,8 @@ func (r JobReport) Outcome() string {
 		return "all failed again"
 	case FailedAgain(r.Job) > 0:
 		return "some failed again"
+	case r.Pending > 0 && r.terminal:
+		return "waiting for handlers"
 	case r.Pending > 0:
 		return "outcomes pending"
 	}
@@ -99,12 +101,20 @@ func (r JobReport) Counts() string {
 		text += ", " + Number(n) + " failed again"
 	}
 	if r.Pending > 0 {
-		text += ", " + Number(r.Pending) + " pending"
+		text += ", " + Number(r.Pending) + " " + r.pendingWord()
 	}
 	if r.AlreadyHandled > 0 {
 		text += "; " + r.Needless()
 	}
 	return text
+}
+
+// pendingWord describes the replayed records that have no outcome so far.
+func (r JobReport) pendingWord() string {
+	if r.terminal {
+		return "not handled yet"
+	}
+	return "pending"
 }
 
 // Needless describes the events that were already handled, or returns "".

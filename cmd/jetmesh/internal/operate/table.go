@@ -24,8 +24,9 @@ type Table struct {
 	piped   []int // column order for piped output, as indexes into header
 	columns []Column
 	rows    [][]cell
-	begun   bool  // a pipe has had the header
-	widths  []int // the widest cell of each column so far
+	heads   map[int]cell // by the index of the row that follows
+	begun   bool         // a pipe has had the header
+	widths  []int        // the widest cell of each column so far
 }
 
 type cell struct {
@@ -102,6 +103,14 @@ func (t *Table) Row(values ...any) {
 	t.rows = append(t.rows, row)
 }
 
+// Heading adds a line above the next row, across all columns. Only a table with [Table.Terminal] prints it.
+func (t *Table) Heading(tone Tone, text string) {
+	if t.heads == nil {
+		t.heads = map[int]cell{}
+	}
+	t.heads[len(t.rows)] = cell{Printable(text), tone}
+}
+
 // Field adds a name-value line, unless the value is empty.
 func (t *Table) Field(name string, value any) {
 	if c := t.cellOf(value); c.text != emptyCell {
@@ -172,6 +181,7 @@ func (t *Table) Flush() error {
 		text = "\n" + t.fitted()
 	}
 	t.rows = nil
+	t.heads = nil
 	t.begun = true
 	_, err := io.WriteString(Unescaped(t.w), text) // each cell is escaped, and the colours must not be
 	return err

@@ -83,6 +83,9 @@ func (t *Table) fitted() string {
 	columns = columns.within(t.width)
 	var b strings.Builder
 	for n := range len(t.rows) + 1 {
+		if head, found := t.heads[n-1]; found {
+			b.WriteString(paint(t.w, head.tone, Wrap(head.text, 4, t.width)) + "\n")
+		}
 		line := ""
 		for _, c := range columns {
 			text := cutTo(c.cells[n].text, c.width)

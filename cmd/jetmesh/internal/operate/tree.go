@@ -28,8 +28,9 @@ type treeRow struct {
 	note   string
 }
 
-// PrintTree prints each request of a trace, with a line for each of its steps. A width of 0 sets no limit.
-func PrintTree(w io.Writer, nodes []client.TraceNode, width int) error {
+// PrintTree prints each request of a trace, with a line for each of its steps. notes are further text, by the id of
+// a step. A width of 0 sets no limit.
+func PrintTree(w io.Writer, nodes []client.TraceNode, notes map[string]string, width int) error {
 	var b strings.Builder
 	for len(nodes) > 0 {
 		n := 1 + slices.IndexFunc(nodes[1:], func(n client.TraceNode) bool { return n.Depth == 0 })
@@ -45,7 +46,7 @@ func PrintTree(w io.Writer, nodes []client.TraceNode, width int) error {
 			heading += ", " + millis(request.TookMs)
 		}
 		b.WriteString(Wrap(Printable(heading), 2, width) + "\n")
-		writeSteps(&b, w, treeRows(request, nodes[1:n]), width)
+		writeSteps(&b, w, treeRows(request, nodes[1:n], notes), width)
 		nodes = nodes[n:]
 		if len(nodes) > 0 {
 			b.WriteString("\n")
@@ -55,7 +56,7 @@ func PrintTree(w io.Writer, nodes []client.TraceNode, width int) error {
 	return err
 }
 
-func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
+func treeRows(request *client.TraceNode, steps []client.TraceNode, notes map[string]string) []treeRow {
 	rows := []treeRow{{label: "STEP", cells: []string{"OUTBOX", "STATE", "START", "WAITED", "TOOK", "ID"}}}
 	lastChild := map[string]string{}
 	for i := range steps {
@@ -81,7 +82,7 @@ func treeRows(request *client.TraceNode, steps []client.TraceNode) []treeRow {
 			aggregate = n.AggregateType + " " + n.AggregateId
 			label += " of " + aggregate
 		}
-		row := treeRow{branch: indent + branch, below: indent + line, label: Printable(label), note: Printable(stepNote(n))}
+		row := treeRow{branch: indent + branch, below: indent + line, label: Printable(label), note: Printable(strings.TrimSpace(notes[n.Id] + " " + stepNote(n)))}
 		outbox, start := n.Outbox, ""
 		if n.Kind == client.TraceNodeHandler {
 			outbox = "" // the event's outbox, not the handler's

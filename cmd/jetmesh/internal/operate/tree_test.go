@@ -24,7 +24,7 @@ func TestPrintTree(t *testing.T) {
 			ErrorCode: "timeout", RecordId: id},
 	}
 	var b strings.Builder
-	if err := PrintTree(&b, nodes, 100); err != nil {
+	if err := PrintTree(&b, nodes, nil, 100); err != nil {
 		t.Fatal(err)
 	}
 	want := `Request t-1 at 2026-01-02T03:04:05.000Z: exhausted, 2.5s
@@ -46,7 +46,7 @@ STEP                              OUTBOX   STATE      START   WAITED  TOOK
 			State: "no subscribers", WaitedMs: 999, TookMs: 999, ErrorCode: "handler_error", RecordId: id})
 	}
 	b.Reset()
-	if err := PrintTree(&b, nodes, 100); err != nil {
+	if err := PrintTree(&b, nodes, nil, 100); err != nil {
 		t.Fatal(err)
 	}
 	for line := range strings.SplitSeq(b.String(), "\n") {

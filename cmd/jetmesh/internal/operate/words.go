@@ -38,6 +38,7 @@ var terminalTitles = map[string]string{
 	"retryable":       "retrying",
 	"settled":         "ended",
 	"died":            "exhausted",
+	"pending":         "not handled yet",
 	"owner of":        "handler of",
 }
 
@@ -74,6 +75,9 @@ func renameCommand(line string) string {
 		ownMeaning := words[1] == "dead" && flag == "consumer" // it narrows a subscription there
 		if name, renamed := FormerFlags[flag]; isFlag && renamed && !ownMeaning {
 			words[i] = "--" + name
+		}
+		if word == "pending" && words[i-1] == "--status" { // the text before the command has counted waiting events
+			words[i] = "waiting"
 		}
 	}
 	return strings.Join(words, " ")

@@ -107,7 +107,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return err
 		}
 		c.hintAtLeftOut(preview.Value.OtherOutboxes)
-		c.hintAtMissingCopies(preview.Value.WithoutCopy)
+		c.hintAtMissingCopies(preview.Value.WithoutCopy, preview.Value.Warning)
 		if preview.Value.Incomplete {
 			c.printHint("The count is incomplete: some %ss cannot be reached now.", k.noun)
 		}
@@ -148,9 +148,12 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if n := started.Value.WithoutCopy; n > 0 {
 		c.remark("withoutCopy", n)
 	}
+	if warning := started.Value.Warning; warning != "" {
+		c.remark("warning", warning)
+	}
 	if bulk.yes {
 		defer c.hintAtLeftOut(started.Value.OtherOutboxes)
-		defer c.hintAtMissingCopies(started.Value.WithoutCopy)
+		defer c.hintAtMissingCopies(started.Value.WithoutCopy, started.Value.Warning)
 	}
 	switch {
 	case !bulk.detach:
@@ -202,6 +205,12 @@ func (c *adminCall) reportEmptyBatch(k resource, v verb, preview operate.Answer[
 		err = c.printRefused(preview.Value.Refused)
 	}
 	return cmp.Or(err, allRefused(k, v, refusedCount(preview.Value)))
+}
+
+// reportNothingFound is reportEmptyBatch without a request.
+func (c *adminCall) reportNothingFound(k resource, v verb) error {
+	body, err := json.Marshal(client.BatchPreview{Refused: []client.Refusal{}})
+	return cmp.Or(err, c.reportEmptyBatch(k, v, operate.Answer[client.BatchPreview]{Body: body}))
 }
 
 // allRefused returns the error for an action that refuses all of n records, or nil if there are none.
@@ -347,10 +356,13 @@ func (c *adminCall) printJobRefusals(job *operate.JobReport) error {
 // A bulkCommand describes a command that acts on records selected by ids or by a filter.
 type bulkCommand struct {
 	verb
-	single       action // the same action for one record
-	short, long  string
-	hasFilter    func() bool
-	resolve      func(*adminCall) error // completes the filter; may be nil
+	single      action // the same action for one record
+	short, long string
+	hasFilter   func() bool
+	resolve     func(*adminCall) error // completes the filter; may be nil
+	after       func(*adminCall)       // follows an action by filter that has succeeded; may be nil
+	// find returns the ids for a filter that the API cannot select by, and nil for any other. It may be nil.
+	find         func(*adminCall) ([]string, error)
 	batch        func(*client.Client, bulkRequest) batch
 	maxDirectIDs int // more ids than this start a job
 }
@@ -378,7 +390,7 @@ func newBulkMark(s *settings.Settings, k resource, m bulkCommand) *cobra.Command
 admin server. The command shows the count and asks first; --yes skips the question and is required
 without a terminal. Ctrl-C leaves the job running. --dry-run changes nothing.`
 	if !k.numbered {
-		m.long += " Without --status a filter\nselects failing records."
+		m.long += " Without --status a filter\nselects failing records; --status waiting selects those that have not run yet."
 	}
 	return newBulkCommand(s, k, m)
 }
@@ -416,8 +428,20 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		if err := flags.prepare(1); err != nil {
 			return err
 		}
+		if len(args) == 0 && m.find != nil {
+			if ids, err = m.find(c); err != nil {
+				return err
+			}
+			if ids != nil && len(ids) == 0 {
+				return c.reportNothingFound(k, m.verb)
+			}
+		}
 		request := bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond, leaveOutOvertaken: bulk.leaveOutOvertaken}
-		return c.runBatch(k, m.verb, m.batch(c.Client, request), bulk, flags.key, keyGiven)
+		err = c.runBatch(k, m.verb, m.batch(c.Client, request), bulk, flags.key, keyGiven)
+		if err == nil && len(args) == 0 && m.after != nil {
+			m.after(c)
+		}
+		return err
 	})
 	m.single.flags.register(cmd)
 	bulk.register(cmd, m.verb)

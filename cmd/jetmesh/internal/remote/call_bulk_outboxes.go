@@ -56,12 +56,16 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			sum.Count += preview.Value.Count
 			sum.RefusedCount += refusedCount(preview.Value)
 			sum.Overtaken += preview.Value.Overtaken
-			sum.WithoutCopy += preview.Value.WithoutCopy
+			if warning := preview.Value.Warning; warning != "" {
+				c.hintAtMissingCopies(preview.Value.WithoutCopy, p.Outbox+": "+warning)
+			} else {
+				sum.WithoutCopy += preview.Value.WithoutCopy
+			}
 			p.Preview.OtherOutboxes = nil
 		}
 		return err
 	})
-	c.hintAtMissingCopies(sum.WithoutCopy)
+	c.hintAtMissingCopies(sum.WithoutCopy, "")
 	if bulk.dryRun {
 		return c.printParts(k, v, parts)
 	}

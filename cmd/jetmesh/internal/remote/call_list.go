@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,6 +15,8 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
+
+const maxPageSize = 200
 
 // paging holds the pagination flags of a list command.
 type paging struct {
@@ -37,6 +40,10 @@ type listing[Row any] struct {
 	piped  []string         // the columns of piped output, if they differ from header
 	shown  []operate.Column // the columns of a terminal
 	row    func(Row) []any
+	below  func(*adminCall) error // prints what follows the last row; may be nil
+
+	sparse bool           // a page may be empty although records follow
+	keep   func(Row) bool // selects what the API cannot; may be nil
 }
 
 // page holds the fields common to all pages of the API.
@@ -56,9 +63,47 @@ func fetchPage[Row any](c *adminCall, fetch func(context.Context, paging) (any, 
 	return answer.Body, rows, err
 }
 
+// nextPage is fetchPage with the records that l keeps, decoded as T. It passes over the empty pages of a sparse list.
+func nextPage[T, Row any](c *adminCall, l listing[Row], p paging) (body []byte, rows page[T], err error) {
+	for {
+		body, rows, err = fetchPage[T](c, l.fetch, p)
+		if err == nil && l.keep != nil {
+			rows = page[T]{}
+			if body, err = keepItems(body, l.keep); err == nil {
+				err = json.Unmarshal(body, &rows)
+			}
+		}
+		unanswered := slices.ContainsFunc(rows.Asked, func(o client.OutboxAnswer) bool { return !o.Answered })
+		if err != nil || !l.sparse || len(rows.Items) > 0 || unanswered || rows.NextCursor == "" || rows.NextCursor == p.cursor {
+			return body, rows, err
+		}
+		p.cursor = rows.NextCursor
+	}
+}
+
+// keepItems removes items from the body of a page, and leaves the others as the server wrote them.
+func keepItems[Row any](body []byte, keep func(Row) bool) (_ []byte, err error) {
+	var fields map[string]json.RawMessage
+	var raw page[json.RawMessage]
+	var decoded page[Row]
+	if err := errors.Join(json.Unmarshal(body, &fields), json.Unmarshal(body, &raw), json.Unmarshal(body, &decoded)); err != nil {
+		return nil, err
+	}
+	kept := []json.RawMessage{}
+	for i, row := range decoded.Items {
+		if keep(row) {
+			kept = append(kept, raw.Items[i])
+		}
+	}
+	if fields["items"], err = json.Marshal(kept); err != nil {
+		return nil, err
+	}
+	return json.Marshal(fields)
+}
+
 // run prints one page, or every page with --all. It holds only one page in memory at a time.
 func (l listing[Row]) run(c *adminCall, p paging) error {
-	if p.limit < 1 || p.limit > 200 {
+	if p.limit < 1 || p.limit > maxPageSize {
 		return settings.NewUsageError(fmt.Errorf("--limit must be between 1 and 200, not %d", p.limit))
 	}
 	if c.json {
@@ -68,7 +113,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 	table.Piped(l.piped...)
 	table.Terminal(l.shown...)
 	for {
-		_, page, err := fetchPage[Row](c, l.fetch, p)
+		_, page, err := nextPage[Row](c, l, p)
 		if err != nil {
 			return err
 		}
@@ -80,6 +125,11 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		}
 		rows += len(page.Items)
 		next := page.NextCursor
+		if l.below != nil && (next == "" || !p.all) {
+			if err := l.below(c); err != nil {
+				return err
+			}
+		}
 		if f := page.Freshness; f != nil && !f.Complete && (next == "" || !p.all) {
 			c.printHint("The latest failure records could not be read; this is as of %s.", operate.Time(f.AsOf))
 		}
@@ -91,6 +141,9 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		}
 		switch {
 		case next == "":
+			return nil
+		case !p.all && c.terminal() && rows < p.limit:
+			c.printHint("%s shown. There may be more: use --all.", operate.Count(rows, "record", "records"))
 			return nil
 		case !p.all && c.terminal(): // a cursor may fill several lines
 			c.printHint("%s shown. For more, raise --limit, or use --all.", operate.Count(rows, "record", "records"))
@@ -110,7 +163,7 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 func (l listing[Row]) printJSON(c *adminCall, p paging) error {
 	fields := map[string]json.RawMessage{}
 	for first := true; ; first = false {
-		body, page, err := fetchPage[json.RawMessage](c, l.fetch, p)
+		body, page, err := nextPage[json.RawMessage](c, l, p)
 		if err != nil {
 			return err
 		}

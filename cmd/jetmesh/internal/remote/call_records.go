@@ -31,17 +31,17 @@ func (f *recordFilter) registerGroup(cmd *cobra.Command, kind string) {
 	settings.CommandLineOnly(cmd, "subscriber", "type", "aggregate-type")
 }
 
-func (f *recordFilter) register(cmd *cobra.Command, kind string, statuses []string) {
+func (f *recordFilter) register(cmd *cobra.Command, kind string, states []string) {
 	f.registerGroup(cmd, kind)
 	flags := cmd.Flags()
-	flags.StringVar(&f.status, "status", "", "only this status: "+joinWithOr(statuses))
+	flags.StringVar(&f.status, "status", "", "only these states, comma-separated: "+joinWithOr(states)+"; or a status that a pipe prints")
 	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
 	flags.StringVar(&f.key, "key", "", "only this idempotency key")
 	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
 	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
 	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
 	settings.CommandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
-	completeValues(cmd, "status", statuses...)
+	completeValues(cmd, "status", states...)
 }
 
 // isSet reports whether any filter flag was given.
@@ -66,7 +66,7 @@ func (c *adminCall) describeRecord(record any) string {
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
 		}
-		return describeStatus(c.table().Text(stateCell(r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
+		return describeStatus(c.table().Text(eventStateCell(r.State, r.Status, r.NextRetryAt)), r.RetryCount, r.MaxRetries, r.NextRetryAt)
 	case client.CommandDetail:
 		if r.Status == "pending" && !r.NotBefore.IsZero() {
 			return "scheduled for " + operate.Time(r.NotBefore)
@@ -226,6 +226,16 @@ func recordColumns(onlyFailures bool) []operate.Column {
 	}
 	return []operate.Column{idColumn, statusColumn, typeColumn, aggregate, subscriberColumn, outboxColumn,
 		operate.Whole("RETRIES").As("ATTEMPTS").Optional(3), operate.Whole("NEXT RETRY").Optional(4), failure, ageColumn}
+}
+
+// openEventColumns are those of a list without failures, where the reason for the wait takes the place of the error.
+var openEventColumns = []operate.Column{idColumn, statusColumn, typeColumn, aggregateColumn, subscriberColumn, outboxColumn, operate.Cut("WHY", 14).Optional(1), ageColumn}
+
+// registerTenant adds --tenant to a command that selects events.
+func registerTenant(cmd *cobra.Command, tenant *string) {
+	cmd.Flags().StringVar(tenant, "tenant", "", "only events whose header tenant has this value")
+	settings.CommandLineOnly(cmd, "tenant")
+	settings.CheckEmpty(cmd, "tenant")
 }
 
 // countOfLimit joins a count and its limit with sep. It omits the limit if replays have pushed the count beyond it.

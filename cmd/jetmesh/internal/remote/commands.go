@@ -10,8 +10,6 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 )
 
-var commandStatuses = []string{"pending", "running", "succeeded", "failed", "skipped"}
-
 func newCommands(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetCommand
 	running := action{name: "running", short: "Mark commands running while an operator executes them by hand", flags: actionFlags{hasIfMatch: true},
@@ -38,19 +36,18 @@ func newCommandsList(s *settings.Settings) *cobra.Command {
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		return listing[client.Command]{
 			plural: "commands",
-			fetch: func(ctx context.Context, p paging) (any, error) {
-				return c.ListCommands(ctx, client.ListCommandsParams{Limit: p.limit, Cursor: p.cursor, Status: client.CommandStatus(f.status), Consumer: f.consumer, CommandType: f.recordType,
-					AggregateType: f.aggregateType, AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time})
-			},
+			fetch:  f.commandPages(c),
+			sparse: f.keepsCommand() != nil,
+			keep:   f.keepsCommand(),
 			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
 			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
-			shown:  recordColumns(f.status == "failed"),
+			shown:  recordColumns(f.commandStatus() == "failed"),
 			row: func(e client.Command) []any {
 				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.CommandType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
 			},
 		}.run(c, p)
 	})
-	f.register(cmd, "commandType", commandStatuses)
+	f.register(cmd, "commandType", commandStates)
 	p.register(cmd)
 	return cmd
 }

@@ -2,15 +2,15 @@ package remote
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/eventstate"
 )
-
-var eventStatuses = []string{"pending", "dispatching", "dispatched", "failed", "skipped"}
 
 func newEvents(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetEvent
@@ -39,31 +39,30 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 		Long: `List events, newest first. --status, --subscriber and --type take comma-separated values.
 They and --aggregate-type may be repeated.
 
-On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*' for that.`}
+A terminal also says why events wait, and its list covers all outboxes. A pipe and -o json need
+--outbox '*' for all outboxes.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if err := f.resolve(c); err != nil {
+			return err
+		}
 		q := f.query()
 		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
+		var err error
 		if file.isSet() {
 			defer c.hintAtOutboxes()
-			return export(c, file, q, c.ExportEvents)
+			err = export(c, file, q, c.ExportEvents)
+		} else {
+			err = c.listEvents(&f, q, p)
 		}
-		return listing[client.Event]{
-			plural: "events",
-			fetch: func(ctx context.Context, p paging) (any, error) {
-				q.Limit, q.Cursor = p.limit, p.cursor
-				return c.ListEvents(ctx, q)
-			},
-			header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR"},
-			piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
-			shown:  recordColumns(f.status == "failed" || f.errorFilter.isSet() || f.isExhausted() != nil),
-			row: func(e client.Event) []any {
-				return []any{e.Id, stateCell(e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer, attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage)}
-			},
-		}.search(c, p, func(e client.Event) string { return e.Outbox })
+		if err == nil {
+			f.hintAtWaiting(c)
+			f.hintAtUncopied(c)
+		}
+		return err
 	})
-	f.register(cmd, eventStatuses)
+	f.register(cmd, eventstate.All)
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	settings.CommandLineOnly(cmd, "sort")
 	completeValues(cmd, "sort", "created", "failed")
@@ -71,6 +70,42 @@ On a terminal, the list covers all outboxes. A pipe and -o json need --outbox '*
 	file.register(cmd)
 	file.registerPayloads(cmd)
 	return cmd
+}
+
+func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p paging) error {
+	if f.status == eventstate.Retrying && c.terminal() && c.knowsStates() { // for scripts, the word includes a retry that is running
+		q.State = client.EventStates{client.EventRetrying}
+	}
+	var notes progressNotes
+	return listing[client.Event]{
+		plural: "events",
+		fetch: func(ctx context.Context, p paging) (any, error) {
+			q.Limit, q.Cursor = p.limit, p.cursor
+			return c.ListEvents(ctx, q)
+		},
+		sparse: q.Tenant != "" || len(q.State) > 0,
+		header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR", "WHY"},
+		piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
+		shown:  f.columns(),
+		row: func(e client.Event) []any {
+			notes.add(e)
+			return []any{e.Id, eventStateCell(e.State, e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer,
+				attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage), whyCell(&e)}
+		},
+		below: notes.print,
+	}.search(c, p, func(e client.Event) string { return e.Outbox })
+}
+
+// columns returns a terminal's columns for the events that the filter selects.
+func (f *eventFilter) columns() []operate.Column {
+	words := statusWords(f.status)
+	only := func(wanted ...string) bool {
+		return len(words) > 0 && !slices.ContainsFunc(words, func(word string) bool { return !slices.Contains(wanted, word) })
+	}
+	if only(eventstate.Scheduled, eventstate.Waiting, eventstate.Running, "pending", "dispatching") {
+		return openEventColumns
+	}
+	return recordColumns(only(eventstate.Retrying, eventstate.Exhausted, "failed") || f.errorFilter.isSet() || f.isExhausted() != nil)
 }
 
 // summaryColumns are those of the summaries of events and commands.

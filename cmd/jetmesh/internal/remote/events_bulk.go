@@ -8,18 +8,18 @@ import (
 )
 
 var (
-	replayableStatuses    = []string{"failed", "skipped"} // the statuses from which events and commands can be replayed
-	markableEventStatuses = []string{"failed", "pending", "dispatching"}
+	replayableStates = []string{"retrying", "exhausted", "skipped"}
+	markableStates   = []string{"waiting", "running", "retrying", "exhausted"}
 )
 
 func newEventsReplay(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "replay", flags: actionFlags{hasIfMatch: true, hasReset: true}, do: recordAction((*client.Client).ReplayEvent, (*actionFlags).replayBody)}
-	cmd := newBulkReplay(s, eventResource, bulkCommand{single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
+	cmd := newBulkReplay(s, eventResource, bulkCommand{single: one, hasFilter: f.isSet, resolve: f.resolve, batch: batchAction((*client.Client).PreviewReplayEvents, (*client.Client).ReplayEvents, func(r *bulkRequest) client.EventReplayBatch {
 		return client.EventReplayBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ResetRetries: r.resetRetries,
 			LeaveOutOvertaken: r.leaveOutOvertaken}
 	})})
-	f.register(cmd, replayableStatuses)
+	f.register(cmd, replayableStates)
 	return cmd
 }
 
@@ -31,25 +31,27 @@ func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
 func newEventsSkip(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipEvent, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
-	f.register(cmd, markableEventStatuses)
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtUnskipped,
+		batch: batchAction((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
+	f.register(cmd, markableStates)
 	return cmd
 }
 
 func newEventsFail(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actionFlags{hasIfMatch: true, hasFailure: true}, do: recordAction((*client.Client).FailEvent, (*actionFlags).failBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtWaiting, batch: batchAction((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
 		return client.EventFailBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
 	})})
-	f.register(cmd, markableEventStatuses)
+	f.register(cmd, markableStates)
 	return cmd
 }
 
 func newEventsMarkHandled(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "mark-handled", short: "Mark events handled without running their handler", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).DispatchEvent, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, batch: batchAction((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
-	f.register(cmd, markableEventStatuses)
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtWaiting,
+		batch: batchAction((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
+	f.register(cmd, markableStates)
 	return cmd
 }

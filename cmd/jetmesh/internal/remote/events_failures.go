@@ -21,17 +21,15 @@ type eventFilter struct {
 	codes          []string
 	exhausted      bool
 	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
-	states         eventStates
+	tenant         string
+	byStatus       statusFilter // set by resolve
 	failedSince    operate.TimeFlag
 }
 
-func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
-	f.recordFilter.register(cmd, "eventType", statuses)
+func (f *eventFilter) register(cmd *cobra.Command, states []string) {
+	f.recordFilter.register(cmd, "eventType", states)
+	registerTenant(cmd, &f.tenant)
 	flags := cmd.Flags()
-	f.states.statuses = &f.status
-	status := flags.Lookup("status")
-	status.Value = &f.states
-	status.Usage += "; states work too, such as retrying or exhausted"
 	for _, name := range []string{"status", "subscriber", "type"} {
 		new(repeatedFlag).wrap(flags.Lookup(name))
 	}
@@ -50,12 +48,12 @@ func (f *eventFilter) register(cmd *cobra.Command, statuses []string) {
 
 // isSet reports whether any filter flag was given.
 func (f *eventFilter) isSet() bool {
-	return f.recordFilter.isSet() || f.errorFilter.isSet() || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
+	return f.recordFilter.isSet() || f.errorFilter.isSet() || f.tenant != "" || len(f.codes) > 0 || f.isExhausted() != nil || !f.failedSince.Time.IsZero()
 }
 
 func (f *eventFilter) isExhausted() *bool {
-	if f.states.exhausted != nil || !f.exhaustedFlag.Changed {
-		return f.states.exhausted
+	if f.byStatus.exhausted != nil || !f.exhaustedFlag.Changed {
+		return f.byStatus.exhausted
 	}
 	return &f.exhausted
 }
@@ -65,14 +63,16 @@ func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {
 	if !r.byFilter() {
 		return nil
 	}
-	return &client.EventFilter{Status: splitCommas[string](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: f.aggregateTypes.all,
+	return &client.EventFilter{Status: f.byStatus.statuses, State: f.byStatus.states, Tenant: f.tenant,
+		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // query returns the filter as parameters of a list request.
 func (f *eventFilter) query() client.ListEventsParams {
-	return client.ListEventsParams{Status: splitCommas[client.EventStatus](f.status), Consumer: splitCommas[string](f.consumer), EventType: splitCommas[string](f.recordType), AggregateType: f.aggregateTypes.all,
+	return client.ListEventsParams{Status: convertAll[client.EventStatus](f.byStatus.statuses), State: convertAll[client.EventState](f.byStatus.states), Tenant: f.tenant,
+		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
 		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
@@ -86,12 +86,16 @@ func optionalList(value string) []string {
 }
 
 // splitCommas splits a comma-separated flag value. It returns nil for an empty one.
-func splitCommas[T ~string](flag string) (values []T) {
+func splitCommas(flag string) []string {
 	if flag == "" {
 		return nil
 	}
-	for value := range strings.SplitSeq(flag, ",") {
-		values = append(values, T(value))
+	return strings.Split(flag, ",")
+}
+
+func convertAll[T ~string](words []string) (values []T) {
+	for _, word := range words {
+		values = append(values, T(word))
 	}
 	return values
 }

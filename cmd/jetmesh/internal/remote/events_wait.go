@@ -95,7 +95,7 @@ func (c *adminCall) printWaitResult(answer operate.Answer[client.WaitResult]) (e
 	} else if len(r.Consumers) > 0 {
 		t := c.table("CONSUMER", "STATE", "EVENT", "ERROR")
 		for _, at := range r.Consumers {
-			t.Row(at.Consumer, operate.State(string(at.State), string(at.State)), at.EventId, at.ErrorCode)
+			t.Row(at.Consumer, operate.State(stateWord(string(at.State), false), string(at.State)), at.EventId, at.ErrorCode)
 		}
 		err = t.Flush()
 	}

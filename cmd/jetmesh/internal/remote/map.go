@@ -32,7 +32,7 @@ and handler. NAME is a service, event type or subscriber.`,
 		p.Focus = strings.Join(args, "")
 		var m client.MeshMap
 		get := func(ctx context.Context) (_ client.MeshMap, err error) {
-			if m, err = c.GetMap(ctx, p); err == nil && m.Complete && len(m.Types)+len(m.Services) == 0 && p.Focus != "" && p == (client.GetMapParams{Focus: p.Focus}) {
+			if m, err = c.getMap(ctx, p); err == nil && m.Complete && len(m.Types)+len(m.Services) == 0 && p.Focus != "" && p == (client.GetMapParams{Focus: p.Focus}) {
 				err = operate.NotFound(fmt.Sprintf("the map has no service, type or subscriber named %q: try --search", p.Focus))
 			}
 			return m, err
@@ -51,6 +51,17 @@ and handler. NAME is a service, event type or subscriber.`,
 		return err
 	})
 	return AddAPIFlags(s, cmd)
+}
+
+// getMap groups a terminal's map by the services that run the subscriptions.
+func (c *adminCall) getMap(ctx context.Context, p client.GetMapParams) (client.MeshMap, error) {
+	p.ByService = c.terminal()
+	m, err := c.GetMap(ctx, p)
+	if p.ByService && isInvalid(err) { // the admin server may be from before 0.6
+		p.ByService = false
+		return c.GetMap(ctx, p)
+	}
+	return m, err
 }
 
 func showServices(t *operate.Table, services []client.MapService) {

@@ -41,7 +41,7 @@ and otherwise names the rest in otherOutboxes.`}
 		if c.json {
 			return c.printJSON(answer.Body)
 		}
-		for line := range strings.Lines(operate.Reword(c.out, overviewText(&answer.Value, *all))) {
+		for line := range strings.Lines(operate.Reword(c.out, overviewText(&answer.Value, *all, c.terminal()))) {
 			err = cmp.Or(err, printOverviewLine(c.out, strings.TrimSuffix(line, "\n")))
 		}
 		return err
@@ -59,7 +59,11 @@ func printOverviewLine(w io.Writer, line string) error {
 	return operate.PrintMarked(w, operate.Plain, "", line, 2)
 }
 
-func overviewText(o *client.Overview, all bool) string {
+func overviewText(o *client.Overview, all, terminal bool) string {
+	if terminal && len(o.Problems) > 0 { // scripts keep the causes, of which a stopped service has many
+		o = new(*o)
+		o.Causes, o.CauseTotals = o.Problems, o.ProblemTotals
+	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n", operate.Printable(o.Verdict))
 	if len(o.Withheld) > 0 {
@@ -78,7 +82,9 @@ func overviewText(o *client.Overview, all bool) string {
 	if len(o.Asked) > 1 && !slices.ContainsFunc(o.Asked, func(a client.OutboxAnswer) bool { return !a.Answered }) {
 		fmt.Fprintf(&b, "All %d outboxes answered.\n", len(o.Asked))
 	}
-	if c := o.Counts; c != nil && c.All != (client.Counts{}) {
+	if terminal {
+		b.WriteString(overviewStates(o))
+	} else if c := o.Counts; c != nil && c.All != (client.Counts{}) {
 		fmt.Fprintf(&b, "Events: %s.\n", countsText(&c.All))
 	}
 	shown := o.Causes
@@ -112,6 +118,23 @@ func overviewText(o *client.Overview, all bool) string {
 		fmt.Fprintf(&b, "\nOutbox %s has its own console: %s\n", operate.Printable(outbox.Name), operate.Printable(outbox.ConsoleUrl))
 	}
 	return b.String()
+}
+
+// overviewStates returns a line for the events of the outboxes, and one for those that have no list. It leaves out a line
+// of zeros.
+func overviewStates(o *client.Overview) (text string) {
+	line := func(title string, n *client.EventCounts) {
+		if n != nil && n.Waiting+n.Running+n.Retrying+n.Exhausted+n.Skipped+n.WithoutCopy > 0 {
+			text += title + ": " + statesText(n) + ".\n"
+		}
+	}
+	states := o.States
+	if o.Counts != nil && o.TapStates == nil { // the admin server is from before 0.6
+		states = statesOf(states, &o.Counts.All)
+	}
+	line("Events", states)
+	line("At taps and webhook endpoints", o.TapStates)
+	return text
 }
 
 // listCommandByKind maps a kind of problem to the command that lists all problems of that kind.

@@ -14,7 +14,7 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 		o.Causes = append(o.Causes, client.Cause{Kind: "subscription", NeedsPerson: true, Text: fmt.Sprintf("No process is running s%d.", i), Command: fmt.Sprint("subs show s", i)})
 		o.Outboxes = append(o.Outboxes, client.Outbox{Name: fmt.Sprint("db", i), ConsoleUrl: "https://mesh.example.com"})
 	}
-	text := overviewText(&o, false)
+	text := overviewText(&o, false, false)
 	if lines := strings.Count(text, "\n"); lines > 50 {
 		t.Errorf("want at most 50 lines, got %d lines:\n%s", lines, text)
 	}
@@ -23,8 +23,23 @@ func TestOverviewOf1000SubscriptionsIsBounded(t *testing.T) {
 			t.Errorf("%q is missing:\n%s", want, text)
 		}
 	}
-	if all := overviewText(&o, true); !strings.Contains(all, "subs show s99") || !strings.Contains(all, "900 more subscription problems") {
+	if all := overviewText(&o, true, false); !strings.Contains(all, "subs show s99") || !strings.Contains(all, "900 more subscription problems") {
 		t.Errorf("with --all:\n%s", all)
+	}
+}
+
+func TestOnlyATerminalGetsTheProblemsAndStates(t *testing.T) {
+	o := client.Overview{
+		Causes:   []client.Cause{{Kind: "subscription", Text: "No process is running mail."}},
+		Problems: []client.Cause{{Kind: "subscription", Text: "Service shop is not running."}},
+		States:   &client.EventCounts{Waiting: 100_000, WithoutCopy: 7, AtLeast: []string{"waiting"}},
+	}
+	shown := overviewText(&o, false, true)
+	if !strings.Contains(shown, "Service shop") || strings.Contains(shown, "No process") || !strings.Contains(shown, "Events: 100,000+ waiting, 0 running") || !strings.Contains(shown, "7 published events also wait") {
+		t.Errorf("a terminal gets:\n%s", shown)
+	}
+	if piped := overviewText(&o, false, false); !strings.Contains(piped, "No process") || strings.Contains(piped, "Service shop") || strings.Contains(piped, "waiting") {
+		t.Errorf("a pipe gets:\n%s", piped)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/eventstate"
 )
 
 var publishedResource = resource{noun: "published event", command: "published", id: "ID"}
@@ -26,6 +29,9 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 	var since, until operate.TimeFlag
 	cmd := &cobra.Command{Use: "ls", Short: "List published events, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if err := c.checkTenant(f.Tenant); err != nil {
+			return err
+		}
 		return listing[client.PublishedEvent]{
 			plural: "published events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
@@ -35,6 +41,7 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 				f.To = until.Time
 				return c.ListPublishedEvents(ctx, f)
 			},
+			sparse: f.Tenant != "",
 			header: []string{"ID", "TYPE", "SUBSCRIBERS", "AGGREGATE", "CREATED"},
 			shown:  []operate.Column{idColumn, typeColumn, aggregateColumn, operate.Cut("SUBSCRIBERS", 22), outboxColumn, ageColumn},
 			row: func(e client.PublishedEvent) []any {
@@ -43,6 +50,7 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 		}.search(c, p, func(e client.PublishedEvent) string { return e.Outbox })
 	})
 	p.register(cmd)
+	registerTenant(cmd, &f.Tenant)
 	flags := cmd.Flags()
 	flags.StringVar(&f.EventType, "type", "", "only events of this type")
 	flags.StringVar(&f.AggregateType, "aggregate-type", "", "only this aggregate type; needs --aggregate-id")
@@ -57,17 +65,32 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 
 // subscriberStates counts an event's subscribers, such as "1 retrying, 2 handled".
 func subscriberStates(e *client.PublishedEvent) operate.DualText {
-	var counts []string
-	tone := operate.Plain
-	for _, c := range e.States {
-		counts = append(counts, fmt.Sprint(c.Count, " ", c.State))
-		tone = max(tone, operate.State(string(c.State), "").Tone)
-	}
-	text := cmp.Or(strings.Join(counts, ", "), "no subscribers")
 	if e.Position == 0 {
-		text = "waiting for the relay"
+		return operate.DualText{Terminal: "waiting for the relay", Piped: "waiting for the relay"}
 	}
-	return operate.DualText{Terminal: text, Piped: text, Tone: tone}
+	var piped, shown []string
+	counts, tone := map[string]int{}, operate.Plain
+	for _, c := range e.States {
+		piped = append(piped, fmt.Sprint(c.Count, " ", c.State))
+		state := stateWord(c.State, false)
+		shown = append(shown, state)
+		counts[state] += c.Count
+		tone = max(tone, operate.State(state, "").Tone)
+	}
+	if len(e.EventStates) > 0 { // only these tell which are running
+		maps.DeleteFunc(counts, func(state string, _ int) bool { return slices.Contains(eventstate.All, state) })
+	}
+	for _, c := range e.EventStates {
+		shown = append(shown, c.State)
+		counts[c.State] = c.Count
+	}
+	var terminal []string
+	for _, state := range distinct(shown) {
+		if counts[state] > 0 {
+			terminal = append(terminal, fmt.Sprint(counts[state], " ", state))
+		}
+	}
+	return operate.DualText{Terminal: cmp.Or(strings.Join(terminal, ", "), "no subscribers"), Piped: cmp.Or(strings.Join(piped, ", "), "no subscribers"), Tone: tone}
 }
 
 func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
@@ -81,7 +104,7 @@ func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
 	recordContent{e.ContentType, e.Headers, e.Payload, e.PayloadBase64, e.PayloadHidden}.show(t)
 	t.Field("subscribers", subscriberStates(&e))
 	for _, s := range e.Subscribers {
-		text := s.Consumer + ": " + s.State
+		text := s.Consumer + ": " + t.Text(operate.State(cmp.Or(string(s.EventState), stateWord(s.State, false)), s.State))
 		if s.Removed {
 			text += ", unsubscribed since"
 		}
@@ -90,6 +113,9 @@ func showPublished(t *operate.Table, a operate.Answer[client.PublishedEvent]) {
 		}
 		if s.ErrorCode != "" {
 			text += ", " + errorText(s.ErrorCode, s.ErrorMessage)
+		}
+		if progress := progressText(s.WaitReason, s.Running); progress != "" {
+			text += t.Text(operate.DualText{Terminal: ". " + progress})
 		}
 		t.Field("subscriber", text)
 	}

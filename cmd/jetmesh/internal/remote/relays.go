@@ -39,7 +39,7 @@ func (c *adminCall) showRelays(t *operate.Table, list *client.RelayList) {
 	}
 	t.Header(header[:columns]...)
 	t.Piped(piped[:columns]...)
-	t.Terminal(operate.Whole("OUTBOX"), operate.Whole("STATE"), operate.Whole("PENDING"), operate.Whole(unsent), operate.Whole("OLDEST UNSETTLED").As("OLDEST UNHANDLED"),
+	t.Terminal(operate.Whole("OUTBOX"), operate.Whole("STATE"), operate.Whole("PENDING").As("UNSENT"), operate.Whole(unsent), operate.Whole("OLDEST UNSETTLED").As("OLDEST UNHANDLED"),
 		operate.Cut("RELAY", 16).Optional(1), operate.Whole("EPOCH").Optional(3), operate.Whole("LEASE LEFT").Optional(2))
 	row := func(source, name string, cells ...any) {
 		if name != "" && c.terminal() {

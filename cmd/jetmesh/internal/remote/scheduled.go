@@ -44,6 +44,9 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "ls", Short: "List scheduled events, earliest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: "List scheduled events, earliest first. On a terminal, the deadlines of flows appear only with a filter, such as --type flow.timer."}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
+		if err := c.checkTenant(f.Tenant); err != nil {
+			return err
+		}
 		c.remarkOnOutboxes()
 		defer c.hintAtOutboxes()
 		f.WithoutFlows = c.terminal() && f == client.ListScheduledEventsParams{}
@@ -58,6 +61,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 				}
 				return page, err
 			},
+			sparse: f.Tenant != "",
 			header: []string{"ID", "DUE", "CONSUMER", "TYPE", "AGGREGATE", "KEY"},
 			shown:  []operate.Column{idColumn, typeColumn, aggregateColumn, subscriberColumn, operate.Cut("KEY", 20).Optional(1), operate.Whole("DUE")},
 			row: func(e client.Event) []any {
@@ -66,6 +70,7 @@ func newScheduledList(s *settings.Settings) *cobra.Command {
 		}.run(c, p)
 	})
 	p.register(cmd)
+	registerTenant(cmd, &f.Tenant)
 	cmd.Flags().StringVar(&f.Consumer, "subscriber", "", "only events for this subscriber")
 	cmd.Flags().StringVar(&f.EventType, "type", "", "only events of this type")
 	cmd.Flags().StringVar(&f.AggregateId, "aggregate-id", "", "only events of this aggregate")

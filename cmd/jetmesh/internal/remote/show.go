@@ -80,7 +80,12 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	t.Field("aggregate", aggregateName(e.AggregateType, e.AggregateId))
 	t.Field("key", e.IdempotencyKey)
 	t.Field("trace", e.TraceId)
-	t.Field("status", stateCell(e.Status, e.NextRetryAt))
+	t.Field("status", eventStateCell(e.State, e.Status, e.NextRetryAt))
+	t.Field("why", operate.DualText{Terminal: e.WaitReason.Text})
+	t.Field("running", operate.DualText{Terminal: runningText(e.Running)})
+	if e.State == client.EventScheduled {
+		t.Field("due", operate.DualText{Terminal: operate.Time(e.NotBefore)})
+	}
 	t.Field("retries", countOfLimit(e.RetryCount, " of ", e.MaxRetries))
 	t.Field("next retry", e.NextRetryAt)
 	t.Field("error", e.ErrorCode)

@@ -1,32 +1,38 @@
 package remote
 
 import (
-	"errors"
+	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/eventstate"
 )
 
-// stateWord translates an API status to the state name that docs/reference/concepts.md uses.
+// stateWord translates the API's statuses, and its older words, to the states of docs/reference/concepts.md.
 func stateWord(status string, retrying bool) string {
-	switch {
-	case status == "dispatching":
-		return "in flight"
-	case status == "dispatched", status == "succeeded":
-		return "handled"
-	case status == "failed" && retrying:
-		return "retrying"
-	case status == "failed":
-		return "exhausted"
+	switch status {
+	case "pending", "dispatching", "in flight", "held", "not copied", "replayed":
+		return eventstate.Waiting
+	case "dispatched", "succeeded", "taps only":
+		return eventstate.Handled
+	case "failed":
+		return eventstate.Of(status, retrying, false)
 	}
 	return status
 }
 
-// stateCell shows the state name on a terminal, and the API's status in piped output, which scripts compare.
+// stateCell shows the state on a terminal, and the API's status in piped output, which scripts compare.
 func stateCell[S ~string](status S, nextRetry time.Time) operate.DualText {
-	return operate.State(stateWord(string(status), !nextRetry.IsZero()), string(status))
+	return eventStateCell("", status, nextRetry)
+}
+
+// eventStateCell is stateCell for an event, which has a state unless its admin server is from before 0.6.
+func eventStateCell[S ~string](state client.EventState, status S, nextRetry time.Time) operate.DualText {
+	return operate.State(cmp.Or(string(state), stateWord(string(status), !nextRetry.IsZero())), string(status))
 }
 
 // groupStateCell is like stateCell, for groups that mix retrying and exhausted records.
@@ -37,36 +43,66 @@ func groupStateCell[S ~string](status S) operate.DualText {
 	return stateCell(status, time.Time{})
 }
 
-// statusOfState maps the state names that lists show to API statuses, so that --status accepts both.
-var statusOfState = map[string]string{
-	"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "retrying": "failed", "exhausted": "failed", "failing": "failed",
+// statesOf returns the states, or makes do with the counts of an admin server before 0.6.
+func statesOf(states *client.EventCounts, counts *client.Counts) *client.EventCounts {
+	if states != nil || counts == nil {
+		return states
+	}
+	return &client.EventCounts{Waiting: counts.Waiting, Retrying: counts.Retrying, Exhausted: counts.Exhausted, Skipped: counts.Skipped}
 }
 
-// eventStates is the value of --status for events.
-type eventStates struct {
-	statuses  *string // comma-separated API statuses
-	exhausted *bool   // set by --status retrying or --status exhausted
+// countOf formats one of the counts, with a + if there may be more.
+func countOf(c *client.EventCounts, name string, n int) string {
+	if slices.Contains(c.AtLeast, name) {
+		return operate.Number(n) + "+"
+	}
+	return operate.Number(n)
 }
 
-func (s *eventStates) String() string { return *s.statuses }
-func (s *eventStates) Type() string   { return "string" }
+// statesText lists the counts of the states that have not ended well.
+func statesText(c *client.EventCounts) string {
+	var parts []string
+	add := func(state string, n int) { parts = append(parts, countOf(c, state, n)+" "+state) }
+	add(eventstate.Waiting, c.Waiting)
+	add(eventstate.Running, c.Running)
+	add(eventstate.Retrying, c.Retrying)
+	add(eventstate.Exhausted, c.Exhausted)
+	add(eventstate.Skipped, c.Skipped)
+	text := strings.Join(parts, ", ")
+	if c.WithoutCopy > 0 {
+		text += "; " + withoutCopyText(c)
+	}
+	return text
+}
 
-// Set refuses to combine retrying or exhausted with other states, since the API's filter would drop those.
-func (s *eventStates) Set(value string) error {
-	words := strings.Split(value, ",")
-	retrying, exhausted := slices.Contains(words, "retrying"), slices.Contains(words, "exhausted")
-	s.exhausted = nil
-	if retrying != exhausted {
-		if len(words) > 1 {
-			return errors.New("retrying and exhausted cannot be combined with other states: use failing")
-		}
-		s.exhausted = &exhausted
+func withoutCopyText(c *client.EventCounts) string {
+	if c.WithoutCopy == 1 {
+		return "1 published event also waits for its copy"
 	}
-	for i, word := range words {
-		if status, ok := statusOfState[word]; ok {
-			words[i] = status
-		}
+	return countOf(c, "withoutCopy", c.WithoutCopy) + " published events also wait for their copies"
+}
+
+// runningText says since when and where a handler runs. It returns "" if none does.
+func runningText(r client.RunningHandler) string {
+	if r.Since.IsZero() {
+		return ""
 	}
-	*s.statuses = strings.Join(distinct(words), ",")
-	return nil
+	text := fmt.Sprintf("for %s in process %s, attempt %d", runningFor(r), r.Instance, r.Attempt)
+	if r.PastTimeout {
+		text += "; the handler hangs past its Timeout"
+	}
+	return text
+}
+
+// runningFor allows for a process whose clock is ahead.
+func runningFor(r client.RunningHandler) string {
+	return strings.TrimPrefix(operate.Age(r.Since), "in ")
+}
+
+// progressText says why an event waits, or since when and where it runs. It returns "" for other events.
+func progressText(why client.WaitReason, r client.RunningHandler) string {
+	if r.Since.IsZero() {
+		return why.Text
+	}
+	return "It has been running " + runningText(r) + "."
 }

@@ -92,36 +92,22 @@ func SubsShowViaAPI(s *settings.Settings, cmd *cobra.Command) {
 // HealthFlag makes `subs ls` print the same, whether it reads NATS or asks the admin API.
 const HealthFlag = "health"
 
-// A HealthRow is a line of `subs ls --health`, and of `subs ls` on a terminal.
-type HealthRow struct {
-	Name   string                    `json:"name"`
-	Kind   string                    `json:"kind"`
-	Health client.SubscriptionHealth `json:"health"`
-
-	// Only a terminal gets these. Without the admin API, types and processes are unknown.
-	Waiting          int `json:"-"` // unlike that of Health, without the retrying events
-	types, processes string
-}
-
-// PrintHealth prints the rows. A terminal gets the console's columns, and those in trouble first.
-func PrintHealth(w io.Writer, rows []HealthRow, label func(string) string, asJSON bool) error {
+// PrintHealth prints `subs ls --health` for a script.
+func PrintHealth(w io.Writer, subs []client.Subscription, asJSON bool) error {
+	type row struct {
+		Name   string                     `json:"name"`
+		Kind   client.SubscriptionKind    `json:"kind"`
+		Health *client.SubscriptionHealth `json:"health"`
+	}
+	rows := []row{}
+	t := operate.NewTable(w, "NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
+	for _, sub := range subs {
+		h := sub.Health
+		rows = append(rows, row{sub.Name, sub.Kind, h})
+		t.Row(sub.Name, sub.Kind, h.Waiting, h.OldestAt, h.Retrying, h.Exhausted, operate.Health(h))
+	}
 	if asJSON {
-		return settings.PrintJSON(w, map[string][]HealthRow{"items": append([]HealthRow{}, rows...)})
-	}
-	t := operate.NewTable(w, "NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH", "FAILING", "EVENT TYPES", "PROCESSES")
-	t.Label = label
-	t.Piped("NAME", "KIND", "WAITING", "OLDEST", "RETRYING", "EXHAUSTED", "HEALTH")
-	t.Terminal(operate.Whole("NAME"), operate.Whole("HEALTH").As("STATE"), operate.Cut("EVENT TYPES", 16).Optional(2), operate.Whole("PROCESSES").Optional(3),
-		operate.Whole("WAITING"), operate.Whole("FAILING"), operate.Whole("OLDEST").Optional(1))
-	if operate.Width(w) > 0 {
-		slices.SortStableFunc(rows, func(a, b HealthRow) int {
-			return cmp.Compare(operate.Health(&b.Health).Tone, operate.Health(&a.Health).Tone)
-		})
-	}
-	for _, r := range rows {
-		h := r.Health
-		waiting := operate.DualText{Terminal: operate.Number(r.Waiting), Piped: fmt.Sprint(h.Waiting)}
-		t.Row(operate.Subscription(r.Name), r.Kind, waiting, h.OldestAt, h.Retrying, h.Exhausted, operate.Health(&h), operate.Failing(h.Exhausted, h.Retrying), r.types, r.processes)
+		return settings.PrintJSON(w, map[string][]row{"items": rows})
 	}
 	return t.Flush()
 }
@@ -143,16 +129,11 @@ func ownerOf(subs []client.Subscription, consumer string) *client.Subscription {
 }
 
 func listHealth(c *adminCall) error {
-	answer, err := operate.Call(c.ctx, c.ListSubscriptions)
+	answer, err := operate.Call(c.ctx, inAllOutboxes(c, c.ListSubscriptions))
 	if err != nil {
 		return err
 	}
-	var rows []HealthRow
-	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is too old to tell
-	for _, sub := range answer.Value.Items {
-		rows = append(rows, HealthRow{Name: sub.Name, Kind: string(sub.Kind), Health: *cmp.Or(sub.Health, unknown),
-			Waiting: cmp.Or(sub.Counts, &client.Counts{Waiting: sub.Lag}).Waiting, types: strings.Join(sub.EventTypes, ", "), processes: fmt.Sprint(sub.Processes)})
-	}
+	subs := slices.Clone(answer.Value.Items)
 	endpoints, err := operate.Call(c.ctx, func(ctx context.Context) (client.WebhookEndpointList, error) {
 		return c.ListWebhookEndpoints(withoutLink(ctx), client.ListWebhookEndpointsParams{})
 	})
@@ -162,11 +143,19 @@ func listHealth(c *adminCall) error {
 	slices.SortFunc(endpoints.Value.Items, func(a, b client.WebhookEndpoint) int { return strings.Compare(a.Subscription, b.Subscription) })
 	for _, e := range endpoints.Value.Items {
 		if e.Queued && !slices.ContainsFunc(answer.Value.Items, func(s client.Subscription) bool { return s.Name == e.Subscription && s.Exists }) {
-			rows = append(rows, HealthRow{Name: e.Subscription, Kind: mesh.KindTap, Health: *cmp.Or(e.Health, unknown),
-				Waiting: cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting}).Waiting, types: typesCell(&e).Terminal})
+			subs = append(subs, client.Subscription{Name: e.Subscription, Kind: mesh.KindTap, Exists: true, Health: e.Health,
+				Counts: cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting}), EventTypes: []string{typesCell(&e).Terminal}})
 		}
 	}
-	return PrintHealth(c.out, rows, c.endpoints.Label, c.json)
+	unknown := &client.SubscriptionHealth{State: subhealth.Unknown, Level: subhealth.Notice} // the admin server is too old to tell
+	for i := range subs {
+		subs[i].Health = cmp.Or(subs[i].Health, unknown)
+	}
+	if !c.terminal() {
+		return PrintHealth(c.out, subs, c.json)
+	}
+	defer c.warnOfUnanswered(answer.Value.Asked)
+	return ShowSubscribers(c.out, subs, c.processes(), c.endpoints.Label)
 }
 
 func listSubscriptions(c *adminCall, _ []string) error {
@@ -186,36 +175,41 @@ func showSubscription(c *adminCall, args []string) error {
 	if err != nil {
 		return err
 	}
+	get := inAllOutboxes(c, func(ctx context.Context) (client.Subscription, error) { return c.GetSubscription(ctx, name) })
 	return printOne(c, func(ctx context.Context) (client.Subscription, error) {
-		sub, err := c.GetSubscription(ctx, name)
+		sub, err := get(ctx)
 		if sub.HoldOnFailure {
 			c.remarkOnOutboxes() // each has its own held events
 		}
 		return sub, err
 	}, func(t *operate.Table, a operate.Answer[client.Subscription]) {
 		sub := a.Value
-		t.Field("name", operate.Subscription(sub.Name))
-		t.Field("kind", sub.Kind)
-		t.Field("consumers", strings.Join(sub.Consumers, ", "))
-		t.Field("state", subscriptionState(sub))
-		t.Field("health", operate.HealthWithAge(sub.Health))
-		for _, line := range operate.Conditions(c.out, sub.Health) {
-			t.Field("condition", line)
+		if c.terminal() {
+			ShowSubscriber(t, c.out, &sub, subscriptionState(sub), c.processes())
+		} else {
+			t.Field("name", sub.Name)
+			t.Field("kind", sub.Kind)
+			t.Field("consumers", strings.Join(sub.Consumers, ", "))
+			t.Field("state", subscriptionState(sub))
+			t.Field("health", operate.Health(sub.Health))
+			for _, line := range operate.Conditions(c.out, sub.Health) {
+				t.Field("condition", line)
+			}
 		}
 		if sub.HoldOnFailure {
 			t.Field("on failure", HoldText)
 			defer c.hintAtOutboxes() // each has its own held events
 		}
-		t.Field("lag", fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked))
+		t.Field("lag", operate.DualText{Piped: fmt.Sprintf("%d pending, %d unacked, %d of them retrying", sub.Lag, sub.AckPending, sub.Parked)})
 		if sub.FairBy != "" {
 			t.Field("fair by", sub.FairBy)
 		}
 		for _, tenant := range sub.Tenants {
 			t.Field("tenant", TenantText(tenant.Tenant, tenant.Events))
 		}
-		t.Field("answered", fmt.Sprintf("up to message %d", sub.Floor))
+		t.Field("answered", operate.DualText{Piped: fmt.Sprintf("up to message %d", sub.Floor)})
 		if sub.Counts != nil {
-			t.Field("events", countsText(sub.Counts))
+			t.Field("events", operate.DualText{Piped: countsText(sub.Counts)})
 		}
 		for i, key := range sub.BlockedKeys {
 			state := "blocked"

@@ -26,8 +26,9 @@ events, their handlers, and the events that those wrote, with the time that each
 --timeline adds writes, attempts, outcomes, webhook deliveries, notifications and operators'
 actions. Attempts that failed the same way share a line. A pipe gets only the timeline.
 
-ID is an event, command or saga id, an idempotency key, an aggregate id, a trace id, or the
-Webhook-Id of a batch. A published event is shown with each subscriber's status and its copies.`}
+ID is an event, command or saga id, an idempotency key, an aggregate such as O-24 or parcel/O-24,
+a trace id, or the Webhook-Id of a batch. A published event is shown with each subscriber's status
+and its copies.`}
 	withTimeline := cmd.Flags().Bool("timeline", false, "on a terminal, show the timeline below the tree")
 	all := cmd.Flags().Bool("all", false, "show the timeline with each attempt on its own line")
 	onlyTree := cmd.Flags().Bool("tree", false, "show only the tree, also in a pipe or as JSON")
@@ -86,10 +87,11 @@ func (c *adminCall) showTrace(id string, withTimeline, eachAttempt bool) error {
 	}
 	trace := &answer.Value
 	if len(tree.Nodes) > 0 {
+		notes := c.explainSteps(tree.Nodes)
 		verdict := findings{trace, &tree, recordsOf(trace), c.subscriptions}.verdictOn(id)
 		err = operate.PrintMarked(c.out, verdict.tone, verdict.sentence, "", 2)
 		fmt.Fprintln(c.out)
-		err = cmp.Or(err, operate.PrintTree(c.out, c.nameEndpoints(tree.Nodes), operate.Width(c.out)))
+		err = cmp.Or(err, operate.PrintTree(c.out, inStates(c.nameEndpoints(tree.Nodes), notes), notes, operate.Width(c.out)))
 		fmt.Fprintln(c.out)
 	}
 	c.warnOfMissing("tree", tree.Incomplete)
@@ -130,7 +132,7 @@ func showTimeline(t *operate.Table, lines []traceLine, outboxes map[string]strin
 	several := slices.ContainsFunc(lines, func(l traceLine) bool { return l.record != "" && l.record != lines[0].record })
 	seen := map[string]bool{"": true}
 	for _, l := range lines {
-		when, text := operate.PreciseTime(l.at), l.summary
+		when, text := operate.PreciseTime(l.at), summaryInStates(l.summary)
 		if l.subscription != "" && l.kind != "webhook-delivery" { // a delivery's summary already names its endpoint
 			text = t.Subscription(l.subscription) + ": " + text
 		}

@@ -1,7 +1,6 @@
 package remote
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +23,12 @@ func (c *adminCall) printTree(id string) error {
 	if c.json {
 		return c.printJSON(answer.Body)
 	}
-	err = operate.PrintTree(c.out, c.nameEndpoints(answer.Value.Nodes), cmp.Or(operate.Width(c.out), pipedTreeWidth))
+	if nodes := answer.Value.Nodes; c.terminal() {
+		notes := c.explainSteps(nodes)
+		err = operate.PrintTree(c.out, inStates(c.nameEndpoints(nodes), notes), notes, operate.Width(c.out))
+	} else {
+		err = operate.PrintTree(c.out, c.nameEndpoints(nodes), nil, pipedTreeWidth)
+	}
 	c.warnOfMissing("tree", answer.Value.Incomplete)
 	c.warnOfUnanswered(answer.Value.Asked)
 	return err
@@ -48,6 +52,9 @@ func (c *adminCall) warnOfMissing(what string, parts []string) {
 	}
 }
 
+// passedOn is the state of the step that copies a published event for webhook endpoints.
+const passedOn = "passed on"
+
 // nameEndpoints names the webhook endpoints that the admin server has left as subscriptions.
 func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 	for i := range nodes {
@@ -55,7 +62,7 @@ func (c *adminCall) nameEndpoints(nodes []client.TraceNode) []client.TraceNode {
 			n.Name = strings.Replace(c.endpoints.Label(n.Name), endpointPrefix, "endpoint ", 1)
 			if n.Name == endpoints.TopicsConsumer && n.State == "taps only" {
 				n.Name = "for webhook endpoints"
-				n.State = "passed on"
+				n.State = passedOn
 			}
 		}
 	}

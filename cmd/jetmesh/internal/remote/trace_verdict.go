@@ -79,7 +79,7 @@ func recordsOf(trace *client.Trace) (records []tracedRecord) {
 }
 
 // unfinished are the states of records that are in trouble or go on.
-var unfinished = []string{"exhausted", "retrying", "failing", "dead", "not copied", "held", "in flight", "pending", "running", "undoing"}
+var unfinished = []string{"exhausted", "retrying", "failing", "dead", "waiting", "running", "undoing"}
 
 // openSteps says what a handler's state means for its request, the most urgent first.
 var openSteps = []struct {
@@ -89,9 +89,8 @@ var openSteps = []struct {
 	{"exhausted", "stopped at", operate.Red},
 	{"held", "is held at", operate.Red},
 	{"retrying", "is retrying at", operate.Amber},
-	{"not copied", "waits for", operate.Plain},
-	{"pending", "waits for", operate.Plain},
-	{"in flight", "is on its way to", operate.Plain},
+	{"waiting", "waits for", operate.Plain},
+	{"running", "is running at", operate.Plain},
 }
 
 // handlers returns the handlers in a state, with taps last.
@@ -99,7 +98,7 @@ func (f findings) handlers(state string) []client.TraceNode {
 	var owners, taps []client.TraceNode
 	for _, n := range f.tree.Nodes {
 		switch {
-		case n.Kind != client.TraceNodeHandler || n.State != state:
+		case n.Kind != client.TraceNodeHandler || n.State != state && stateWord(n.State, false) != state:
 		case n.Tap:
 			taps = append(taps, n)
 		default:
@@ -163,7 +162,7 @@ func (f findings) whatIsOpen() verdict {
 
 // troubleOfOwner blames the subscription of a step that has not failed itself, if that subscription is unwell.
 func (f findings) troubleOfOwner(step *client.TraceNode) (verdict, bool) {
-	if step.ErrorCode != "" || step.State == "held" {
+	if step.ErrorCode != "" || step.State == "held" || step.State == "running" {
 		return verdict{}, false
 	}
 	owner := ownerOf(f.subscriptions(), step.Name)

@@ -21,6 +21,8 @@ func TestVerdictSaysWhatBecameOfAnID(t *testing.T) {
 		{want: "O-3 is retrying at the flow gift: timeout", nodes: `{"kind": "handler", "name": "flow-gift", "state": "retrying", "errorCode": "timeout"}`},
 		{want: "O-3 has waited 5m for fax, which has no process", nodes: `{"kind": "handler", "name": "fax", "state": "in flight", "waitedMs": 300000}`},
 		{want: "O-3 waits for mail", nodes: `{"kind": "handler", "name": "mail", "state": "pending"}`},
+		{want: "O-3 waits for mail and 1 other step", nodes: `{"kind": "handler", "name": "mail", "state": "waiting"}, {"kind": "handler", "name": "sms", "state": "in flight"}`},
+		{want: "O-3 is running at mail", nodes: `{"kind": "handler", "name": "mail", "state": "running"}`},
 		{want: "O-3 was skipped at mail", nodes: `{"kind": "request", "traceId": "t"}, {"kind": "handler", "depth": 2, "name": "mail", "state": "skipped", "traceId": "t"}`},
 		{want: "O-3 waits for acme, which is disabled", nodes: handled, items: `{"kind": "waiting", "details": {"waitsFor": "acme", "why": "is disabled"}}`},
 		{want: "O-3 needs attention in ship", nodes: handled, items: `{"kind": "saga", "sagaId": "s", "details": {"name": "ship", "outcome": "dead"}}`},

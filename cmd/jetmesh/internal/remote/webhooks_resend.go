@@ -135,9 +135,11 @@ func (c *adminCall) hasMissed(ctx context.Context, endpoint string) bool {
 	return slices.ContainsFunc(*e.Health.Conditions, func(c client.HealthCondition) bool { return c.State == subhealth.Missed })
 }
 
-// hintAtMissingCopies says how many published events cannot be resent.
-func (c *adminCall) hintAtMissingCopies(n int) {
-	if n > 0 {
+// hintAtMissingCopies tells of the published events that a bulk action cannot reach. Only a filter of events has a warning.
+func (c *adminCall) hintAtMissingCopies(n int, warning string) {
+	if warning != "" {
+		c.printHint("%s", operate.Wrap(operate.Printable(warning), 2, operate.Width(c.errs)))
+	} else if n > 0 {
 		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
 	}
 }

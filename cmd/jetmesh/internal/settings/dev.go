@@ -101,6 +101,13 @@ func (s *Settings) UseDev(need Need) {
 	fmt.Fprintf(typed.ErrOrStderr(), "Using jetmesh dev in %s.\n", dev.Data)
 }
 
+// UseDevAdmin reports whether a command that would connect to dev's NATS can ask dev's admin server instead. That server
+// also knows dev's other databases.
+func (s *Settings) UseDevAdmin() bool {
+	s.UseDev(NeedNATS)
+	return s.Origins["nats-url"] == devOrigin && s.Origins[AdminURLFlag] == devOrigin
+}
+
 // lacks reports whether the command would miss a server without dev, which is zero if none fits.
 func (s *Settings) lacks(need Need, dev Dev) bool {
 	switch need {

@@ -1,0 +1,234 @@
+package remote
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/eventstate"
+)
+
+// A statusFilter is the value of --status, in the parameters of the API. An event must match all of them.
+type statusFilter struct {
+	statuses, states []string
+	exhausted        *bool
+}
+
+// statusOfWord has the words of --status that stand for a whole status of the API.
+var statusOfWord = map[string]string{"in-flight": "dispatching", "in flight": "dispatching", "handled": "dispatched", "failing": "failed"}
+
+// statusWords splits the value of --status, and replaces the words in statusOfWord.
+func statusWords(flag string) []string {
+	words := splitCommas(flag)
+	for i, word := range words {
+		if status, ok := statusOfWord[word]; ok {
+			words[i] = status
+		}
+	}
+	return distinct(words)
+}
+
+// filterByStatus uses only parameters that every admin server knows. ok is false if those cannot select the words.
+func filterByStatus(words []string) (f statusFilter, ok bool) {
+	retrying, exhausted := slices.Contains(words, eventstate.Retrying), slices.Contains(words, eventstate.Exhausted)
+	if retrying != exhausted {
+		if len(words) > 1 {
+			return f, false
+		}
+		f.exhausted = &exhausted
+	}
+	for _, word := range words {
+		switch word {
+		case eventstate.Scheduled, eventstate.Waiting, eventstate.Running:
+			return f, false
+		case eventstate.Retrying, eventstate.Exhausted:
+			word = "failed"
+		}
+		f.statuses = append(f.statuses, word)
+	}
+	f.statuses = distinct(f.statuses)
+	return f, true
+}
+
+// filterByState selects the words by their states. A status of the API then stands for its events that are not running.
+func filterByState(words []string) (f statusFilter, err error) {
+	for _, word := range words {
+		switch word {
+		case "pending", "dispatching", "dispatched":
+			f.states = append(f.states, stateWord(word, false))
+		case "failed":
+			f.states = append(f.states, eventstate.Retrying, eventstate.Exhausted)
+		default:
+			if !slices.Contains(eventstate.All, word) {
+				return f, fmt.Errorf("--status must be %s, not %q", joinWithOr(eventstate.All), settings.Shorten(word))
+			}
+			f.states = append(f.states, word)
+		}
+	}
+	f.states = distinct(f.states)
+	leftOut := waitingLeftOut(words)
+	if leftOut == "" {
+		return f, nil
+	}
+	for _, state := range f.states {
+		if state == eventstate.Scheduled || state == eventstate.Running { // a filter by status would narrow these too
+			return f, fmt.Errorf("--status cannot combine %s with only one of pending and dispatching: use waiting, which means both", state)
+		}
+		f.statuses = append(f.statuses, eventstate.Statuses(state)...)
+	}
+	f.statuses = slices.DeleteFunc(distinct(f.statuses), func(status string) bool { return status == leftOut })
+	return f, nil
+}
+
+// waitingLeftOut returns the other status of waiting events if the words select only one of the two, and otherwise "".
+func waitingLeftOut(words []string) string {
+	pending, dispatching := slices.Contains(words, "pending"), slices.Contains(words, "dispatching")
+	switch {
+	case pending == dispatching, slices.Contains(words, eventstate.Waiting):
+		return ""
+	case pending:
+		return "dispatching"
+	}
+	return "pending"
+}
+
+// resolve translates --status for the admin server. Call it before the filter is used.
+func (f *eventFilter) resolve(c *adminCall) (err error) {
+	if err := c.checkTenant(f.tenant); err != nil {
+		return err
+	}
+	words, ok := statusWords(f.status), false
+	if f.byStatus, ok = filterByStatus(words); ok {
+		return nil
+	}
+	if f.byStatus, err = filterByState(words); err != nil {
+		return settings.NewUsageError(err)
+	}
+	if c.knowsStates() {
+		return nil
+	}
+	if i := slices.Index(words, eventstate.Waiting); i >= 0 { // lists call both statuses waiting there
+		words = slices.Replace(words, i, i+1, eventstate.Statuses(eventstate.Waiting)...)
+	}
+	if f.byStatus, ok = filterByStatus(words); !ok {
+		return settings.NewUsageError(fmt.Errorf("--status %s needs an admin server of 0.6 or newer: upgrade it, or use waiting, failing, skipped and handled", f.status))
+	}
+	return nil
+}
+
+// knowsStates reports whether the admin server filters by state and tenant, as it does since 0.6. In doubt it says yes,
+// and leaves the error to the command's own request.
+func (c *adminCall) knowsStates() bool {
+	_, err := c.ListEvents(withoutLink(c.ctx), client.ListEventsParams{State: client.EventStates{client.EventRunning}, Limit: 1})
+	return !isInvalid(err)
+}
+
+func (c *adminCall) checkTenant(tenant string) error {
+	if tenant != "" && !c.knowsStates() {
+		return settings.NewUsageError(errors.New("--tenant needs an admin server of 0.6 or newer: upgrade it"))
+	}
+	return nil
+}
+
+// count counts the events that have a status and match the other filters. The counts are 0 if the server cannot tell.
+func (f *eventFilter) count(c *adminCall, statuses ...client.EventStatus) client.EventCounts {
+	if c.json { // no hint is printed
+		return client.EventCounts{}
+	}
+	ctx := withoutLink(c.ctx)
+	if all, _ := c.cmd.Flags().GetBool("all-outboxes"); all {
+		ctx = client.WithOutbox(ctx, client.AllOutboxes)
+	}
+	q := f.query()
+	counts, _ := c.CountEvents(ctx, client.CountEventsParams{Status: statuses, Tenant: q.Tenant, Consumer: q.Consumer, EventType: q.EventType, AggregateType: q.AggregateType,
+		AggregateId: q.AggregateId, IdempotencyKey: q.IdempotencyKey, TraceId: q.TraceId, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo,
+		ErrorCode: q.ErrorCode, Fingerprint: q.Fingerprint, Variant: q.Variant, ErrorText: q.ErrorText, Exhausted: q.Exhausted, FailedFrom: q.FailedFrom})
+	return counts
+}
+
+// hintAtWaiting tells of the waiting events that pending or dispatching has left out.
+func (f *eventFilter) hintAtWaiting(c *adminCall) {
+	words := statusWords(f.status)
+	leftOut := waitingLeftOut(words)
+	if leftOut == "" {
+		return
+	}
+	wider := splitCommas(f.status)
+	for i, word := range wider {
+		if stateWord(cmp.Or(statusOfWord[word], word), false) == eventstate.Waiting {
+			wider[i] = eventstate.Waiting
+		}
+	}
+	c.suggestStatus("--status "+f.status+" leaves out", f.count(c, client.EventStatus(leftOut)), distinct(wider))
+}
+
+// hintAtUnskipped is hintAtWaiting for a skip, which takes only failing events by default.
+func (f *eventFilter) hintAtUnskipped(c *adminCall) {
+	if f.status != "" {
+		f.hintAtWaiting(c)
+		return
+	}
+	c.suggestStatus("Without --status, this leaves out", f.count(c, "pending", "dispatching"), []string{eventstate.Waiting})
+}
+
+// hintAtUncopied tells of the published events that wait, but that no list of events has.
+func (f *eventFilter) hintAtUncopied(c *adminCall) {
+	if !slices.Contains(f.byStatus.states, eventstate.Waiting) {
+		return
+	}
+	if counts := f.count(c, "pending"); counts.WithoutCopy > 0 {
+		c.printHint("%s: see jetmesh published ls.", withoutCopyText(&counts))
+	}
+}
+
+func (c *adminCall) suggestStatus(lead string, leftOut client.EventCounts, words []string) {
+	if n := leftOut.Waiting; n > 0 {
+		c.printHint("%s %s. To select all that wait:\n    %s", operate.Printable(lead), operate.Count(n, "waiting event", "waiting events"),
+			operate.Printable(c.commandWithStatus(strings.Join(words, ","))))
+	}
+}
+
+// commandWithStatus returns the command line with another --status. It has no token, and a bulk action asks again.
+func (c *adminCall) commandWithStatus(status string) string {
+	line := c.cmd.CommandPath() + " --status " + status
+	c.cmd.Flags().Visit(func(f *pflag.Flag) {
+		if slices.Contains([]string{"status", "token", "yes", "idempotency-key", "cursor"}, f.Name) {
+			return
+		}
+		values := []string{f.Value.String()}
+		switch v := f.Value.(type) {
+		case pflag.SliceValue:
+			values = v.GetSlice()
+		case *repeatedFlag:
+			values = v.all
+		}
+		for _, value := range values {
+			switch f.NoOptDefVal {
+			case "":
+				line += " --" + f.Name + " " + shellWord(value)
+			case value:
+				line += " --" + f.Name
+			default:
+				line += " --" + f.Name + "=" + shellWord(value)
+			}
+		}
+	})
+	return line
+}
+
+var plainWord = regexp.MustCompile(`^[\w./:,@+-]+$`)
+
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}

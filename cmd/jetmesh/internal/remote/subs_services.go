@@ -1,0 +1,229 @@
+package remote
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+
+	"jetmesh/admin/client"
+	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/eventstate"
+	"jetmesh/mesh"
+	"jetmesh/webhook/endpoints"
+)
+
+// These limits keep a screen short, whatever the size of the mesh.
+const (
+	maxRunsShown      = 5
+	maxProcessesShown = 10
+)
+
+// Processes are those of each service. They are nil if they are unknown.
+type Processes map[string][]client.ServiceProcess
+
+// processes returns nil if the admin server is from before 0.6.
+func (c *adminCall) processes() Processes {
+	list, err := c.ListServices(client.WithOutbox(withoutLink(c.ctx), ""))
+	if err != nil {
+		return nil
+	}
+	all := Processes{}
+	for _, service := range list.Items {
+		all[service.Name] = service.Processes
+	}
+	return all
+}
+
+// inAllOutboxes makes a request about subscriptions count the events of all outboxes on a terminal, as the console does.
+func inAllOutboxes[T any](c *adminCall, get func(context.Context) (T, error)) func(context.Context) (T, error) {
+	return func(ctx context.Context) (T, error) {
+		if c.terminal() && len(c.otherOutboxes()) > 0 {
+			if answer, err := get(client.WithOutbox(ctx, client.AllOutboxes)); err == nil { // an admin server before 0.6 refuses
+				return answer, nil
+			}
+		}
+		return get(ctx)
+	}
+}
+
+// A serviceGroup is a heading of `subs ls`, with its subscriptions.
+type serviceGroup struct {
+	service string // empty for webhook endpoints, and for the subscriptions whose service is unknown
+	title   string
+	subs    []client.Subscription // those in trouble first
+}
+
+func trouble(sub *client.Subscription) operate.Tone { return operate.Health(sub.Health).Tone }
+
+// groupByService puts the groups in trouble first.
+func groupByService(subs []client.Subscription) (groups []*serviceGroup) {
+	byTitle := map[string]*serviceGroup{}
+	for _, sub := range subs {
+		g := &serviceGroup{title: "Without a known service"}
+		if _, isEndpoint := endpoints.IDOf(sub.Name); isEndpoint {
+			g.title = "Webhook endpoints"
+		} else if sub.Service != "" && sub.Exists {
+			g = &serviceGroup{service: sub.Service, title: "Service " + sub.Service}
+		}
+		g = cmp.Or(byTitle[g.title], g)
+		g.subs = append(g.subs, sub)
+		byTitle[g.title] = g
+	}
+	for _, title := range slices.Sorted(maps.Keys(byTitle)) {
+		g := byTitle[title]
+		slices.SortStableFunc(g.subs, func(a, b client.Subscription) int { return cmp.Compare(trouble(&b), trouble(&a)) })
+		groups = append(groups, g)
+	}
+	slices.SortStableFunc(groups, func(a, b *serviceGroup) int { return cmp.Compare(trouble(&b.subs[0]), trouble(&a.subs[0])) })
+	return groups
+}
+
+// heading names the group with its processes, or says that it is stopped.
+func (g *serviceGroup) heading(all Processes) (operate.Tone, string) {
+	processes := all[g.service]
+	switch {
+	case g.service == "" || all == nil:
+		return operate.Plain, g.title
+	case len(processes) == 1:
+		return operate.Plain, fmt.Sprintf("%s: process %s, %s", g.title, processes[0].Instance, versionOf(processes[0]))
+	case len(processes) > 1:
+		return operate.Plain, g.title + ": " + countByVersion(processes)
+	case slices.ContainsFunc(g.subs, waitsForProcess):
+		return operate.Red, g.title + " is not running, and events wait for it. Start it."
+	}
+	return operate.Plain, g.title + " is not running."
+}
+
+func waitsForProcess(sub client.Subscription) bool {
+	return sub.Health != nil && sub.Health.State == subhealth.NoProcess && sub.Health.Level == subhealth.Attention
+}
+
+// versionOf names the version of jetmesh, and the build that tells one deploy of a service from the next.
+func versionOf(p client.ServiceProcess) string {
+	const digits = 8
+	text := "jetmesh " + p.Version
+	if p.Build != "" {
+		text += ", build " + p.Build[:min(len(p.Build), digits)]
+	}
+	return text
+}
+
+func countByVersion(processes []client.ServiceProcess) string {
+	counts := map[string]int{}
+	for _, p := range processes {
+		counts[versionOf(p)]++
+	}
+	var parts []string
+	for _, version := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, operate.Count(counts[version], "process", "processes")+" with "+version)
+	}
+	return strings.Join(parts, "; ")
+}
+
+// ShowSubscribers is `subs ls` on a terminal: the subscriptions by service, and the handlers that have run longest.
+func ShowSubscribers(w io.Writer, subs []client.Subscription, processes Processes, label func(string) string) error {
+	t := operate.NewTable(w, "NAME", "STATE", "WAITING", "WITHOUT COPY", "RUNNING", "FAILING", "OLDEST", "EVENT TYPES")
+	t.Terminal(operate.Whole("NAME"), operate.Whole("STATE"), operate.Whole("WAITING"), operate.Whole("WITHOUT COPY").Optional(1), operate.Whole("RUNNING"), operate.Whole("FAILING"),
+		operate.Whole("OLDEST").Optional(2), operate.Cut("EVENT TYPES", 16).Optional(3))
+	groups := groupByService(subs)
+	headed := slices.ContainsFunc(groups, func(g *serviceGroup) bool { return g.service != "" })
+	var runs []client.RunningHandler
+	for _, g := range groups {
+		indent := ""
+		if headed {
+			t.Heading(g.heading(processes))
+			indent = "  "
+		}
+		for _, sub := range g.subs {
+			name := indent + label(sub.Name)
+			if _, isEndpoint := endpoints.IDOf(sub.Name); sub.Kind == mesh.KindTap && !isEndpoint {
+				name += " (tap)"
+			}
+			n, withoutCopy, oldest := cmp.Or(statesOf(sub.States, sub.Counts), &client.EventCounts{Waiting: sub.Lag}), "", ""
+			if n.WithoutCopy > 0 {
+				withoutCopy = countOf(n, "withoutCopy", n.WithoutCopy)
+			}
+			if n.Waiting+n.Running+n.Retrying > 0 { // otherwise NATS has only the messages of skipped events
+				oldest = operate.Age(sub.Health.OldestAt)
+			}
+			t.Row(name, operate.Health(sub.Health), countOf(n, eventstate.Waiting, n.Waiting), withoutCopy, countOf(n, eventstate.Running, n.Running),
+				operate.Failing(n.Exhausted, n.Retrying), oldest, strings.Join(sub.EventTypes, ", "))
+			runs = append(runs, sub.Running...)
+		}
+	}
+	return cmp.Or(t.Flush(), showLongestRuns(w, runs, label))
+}
+
+func showLongestRuns(w io.Writer, runs []client.RunningHandler, label func(string) string) error {
+	if len(runs) == 0 {
+		return nil
+	}
+	slices.SortStableFunc(runs, func(a, b client.RunningHandler) int { return a.Since.Compare(b.Since) })
+	t := operate.NewTable(w, "SUBSCRIBER", "FOR", "EVENT", "TYPE", "PROCESS")
+	t.Terminal(operate.Whole("SUBSCRIBER"), operate.Whole("FOR"), operate.Whole("EVENT"), operate.Cut("PROCESS", 20), operate.Cut("TYPE", 12).Optional(1))
+	for _, r := range runs[:min(len(runs), maxRunsShown)] {
+		since := operate.DualText{Terminal: runningFor(r)}
+		if r.PastTimeout {
+			since = operate.DualText{Terminal: runningFor(r) + ", hung", Tone: operate.Red}
+		}
+		t.Row(label(r.Subscription), since, r.EventId, r.EventType, r.Instance)
+	}
+	_, err := io.WriteString(w, "\nHandlers that have been running longest:\n")
+	return cmp.Or(err, t.Flush())
+}
+
+// ShowSubscriber begins `subs show` on a terminal. state is that of a pipe.
+func ShowSubscriber(t *operate.Table, w io.Writer, sub *client.Subscription, state string, processes Processes) {
+	t.Field("name", operate.Subscription(sub.Name))
+	t.Field("service", sub.Service)
+	t.Field("kind", sub.Kind)
+	if !slices.Equal(sub.Consumers, []string{sub.Name}) {
+		t.Field("consumers", strings.Join(sub.Consumers, ", "))
+	}
+	if sub.PausedBy != "" {
+		state += ", by " + sub.PausedBy
+	}
+	if !slices.Contains([]string{"active", "consumed", "idle"}, state) { // the health says more
+		t.Field("state", state)
+	}
+	t.Field("health", operate.HealthWithAge(sub.Health))
+	for _, line := range operate.Conditions(w, sub.Health) {
+		t.Field("condition", line)
+	}
+	if n := statesOf(sub.States, sub.Counts); n != nil {
+		t.Field("events", statesText(n))
+		t.Field("list them", listCommand(sub.Consumers, n))
+	}
+	for _, r := range sub.Running[:min(len(sub.Running), maxRunsShown)] {
+		t.Field("running", fmt.Sprintf("%s %s %s", r.EventType, r.EventId, runningText(r)))
+	}
+	if sub.Service == "" {
+		return
+	}
+	own := processes[sub.Service]
+	for _, p := range own[:min(len(own), maxProcessesShown)] {
+		text := fmt.Sprintf("%s, %s, started %s ago", p.Instance, versionOf(p), operate.Age(p.StartedAt))
+		if p.Stopping {
+			text += ", stopping"
+		}
+		t.Field("process", text)
+	}
+	if len(own) > maxProcessesShown {
+		t.Field("in all", countByVersion(own))
+	}
+}
+
+// listCommand returns the command that lists the counted events that have not ended, or "" if none does.
+func listCommand(consumers []string, n *client.EventCounts) string {
+	counts := map[string]int{eventstate.Waiting: n.Waiting, eventstate.Running: n.Running, eventstate.Retrying: n.Retrying, eventstate.Exhausted: n.Exhausted}
+	states := slices.DeleteFunc(slices.Clone(eventstate.All), func(state string) bool { return counts[state] == 0 })
+	if !n.Listed || len(states) == 0 {
+		return ""
+	}
+	return "jetmesh events ls --subscriber " + strings.Join(consumers, ",") + " --status " + strings.Join(states, ",")
+}
