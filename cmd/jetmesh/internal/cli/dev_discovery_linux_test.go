@@ -215,6 +215,9 @@ func TestTypedCommandsUseTheRunningDev(t *testing.T) {
 		if shown := u.types(pasted+"jetmesh subs ls", exitOK, dev.notice(), "Service dev-example", "order-booking"); strings.Contains(shown, "unknown") || strings.Contains(shown, "from NATS") || strings.Contains(shown, "warning") {
 			u.t.Errorf("subs ls lacks facts:\n%s", shown)
 		}
+		if shown := u.types(pasted+"jetmesh subs show order-booking --admin-url "+dev.adminURL, exitOK, dev.notice()); strings.Contains(shown, "from NATS") {
+			u.t.Errorf("subs show does not count as the console does:\n%s", shown)
+		}
 		u.types(pasted+"jetmesh token ls", exitOK, dev.notice())
 		u.types(pasted+`jetmesh token ls --nats-url "$JETMESH_NATS_URL"`, exitFailure, "needs the admin user")
 		u.types(pasted+"./script token ls", exitFailure, "needs the admin user")

@@ -159,11 +159,11 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 	t.Parallel()
 	for command, flags := range map[string]string{
 		"webhooks create": "tenant owner",
-		"rules create":    "consumer type",
+		"rules create":    "subscriber type",
 		"subs refill a":   "type aggregate-type aggregate-id",
 		"subs give-up a":  "type",
-		"events replay":   "status consumer type aggregate-type aggregate-id key trace-id",
-		"commands skip":   "consumer aggregate-id",
+		"events replay":   "status subscriber tenant type aggregate-type aggregate-id key trace-id",
+		"commands skip":   "subscriber aggregate-id",
 		"dead discard":    "subscription consumer type",
 	} {
 		for _, flag := range strings.Fields(flags) {
@@ -185,8 +185,8 @@ func TestEmptyFilterDoesNotWidenAnActionSilently(t *testing.T) {
 
 func TestRepeatedFilterIsRefused(t *testing.T) {
 	t.Parallel()
-	changing := []string{"events replay --aggregate-id", "events skip --outbox", "commands skip --consumer", "dead discard --subscription",
-		"subs refill a --consumer", "token create --tenant"}
+	changing := []string{"events replay --aggregate-id", "events skip --outbox", "commands skip --subscriber", "dead discard --subscription",
+		"subs refill a --subscriber", "token create --tenant"}
 	reading := []string{"events ls --error-text", "events summary --consumer", "audit ls --actor", "sagas ls --name", "scheduled ls --type",
 		"webhooks ls --tenant", "overview --outbox"}
 	for _, line := range slices.Concat(changing, reading) {

@@ -38,7 +38,7 @@ func TestTablesFitATerminalOf100Columns(t *testing.T) {
 			}
 		}
 	}
-	for line, records := range map[string]int{"events ls": 2, "subs ls": 1, "audit ls --target " + ids[1]: 1, "token ls": 1} {
+	for line, records := range map[string]int{"events ls": 2, "subs ls": 2 /* with its service */, "audit ls --target " + ids[1]: 1, "token ls": 1} {
 		_, shown := screenOf(t, line)
 		if list, _, _ := strings.Cut(shown, "In every row"); strings.Count(list, "\n") != 1+records {
 			t.Errorf("jetmesh %s: want a header and %d lines", line, records)

@@ -163,8 +163,13 @@ func TestEventsWithoutACopyAreNeverLeftOutSilently(t *testing.T) {
 	for _, flags := range []string{"--dry-run", "--yes", "--yes --all-outboxes"} {
 		o.expect(exitOK, "", "This leaves out 1 published event", "events skip --subscriber mail --status waiting "+flags)
 	}
-	awaitScreen(t, "published show "+id, "mail: waiting. No relay is active")
-	awaitScreen(t, "trace "+id, "handler mail waiting", "No relay is active")
+	awaitScreen(t, "published show "+id, "subscribers waiting for the relay")
+	awaitScreen(t, "trace "+id, "This request waits for the relay", "O-1 waiting", "the relay has yet to copy it")
+
+	o.await("mail", "subs ls")
+	o.expect(exitOK, "is paused", "", "subs pause mail --until 1h")
+	o.Relay(outbox.RelayConfig{})
+	awaitScreen(t, "published show "+id, "subscribers 1 waiting", "mail: waiting, copy ", "The subscriber mail is paused")
 }
 
 func TestCommandsTakeTheWordsThatTheirListShows(t *testing.T) {

@@ -84,6 +84,9 @@ func (t *Table) fitted() string {
 	var b strings.Builder
 	for n := range len(t.rows) + 1 {
 		if head, found := t.heads[n-1]; found {
+			if n > 1 {
+				b.WriteString("\n")
+			}
 			b.WriteString(paint(t.w, head.tone, Wrap(head.text, 4, t.width)) + "\n")
 		}
 		line := ""

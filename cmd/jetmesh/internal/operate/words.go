@@ -65,6 +65,9 @@ var (
 	singularVerbs = map[string]string{" are": " is", " were": " was", " have": " has", " wait": " waits", " need": " needs", " hold": " holds"}
 )
 
+// suggestedStates replace the API's statuses. A text that suggests pending has counted waiting events.
+var suggestedStates = map[string]string{"pending": "waiting", "failed": "failing"}
+
 func renameCommand(line string) string {
 	words := strings.Split(line, " ")
 	if name, renamed := FormerCommands[words[1]+" "+words[2]]; renamed {
@@ -76,8 +79,8 @@ func renameCommand(line string) string {
 		if name, renamed := FormerFlags[flag]; isFlag && renamed && !ownMeaning {
 			words[i] = "--" + name
 		}
-		if word == "pending" && words[i-1] == "--status" { // the text before the command has counted waiting events
-			words[i] = "waiting"
+		if state, renamed := suggestedStates[word]; renamed && words[i-1] == "--status" {
+			words[i] = state
 		}
 	}
 	return strings.Join(words, " ")

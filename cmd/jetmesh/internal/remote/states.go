@@ -67,7 +67,9 @@ func statesText(c *client.EventCounts) string {
 	add(eventstate.Running, c.Running)
 	add(eventstate.Retrying, c.Retrying)
 	add(eventstate.Exhausted, c.Exhausted)
-	add(eventstate.Skipped, c.Skipped)
+	if c.Skipped > 0 || !slices.Contains(c.AtLeast, eventstate.Skipped) { // otherwise they were not counted
+		add(eventstate.Skipped, c.Skipped)
+	}
 	text := strings.Join(parts, ", ")
 	if c.WithoutCopy > 0 {
 		text += "; " + withoutCopyText(c)

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 
@@ -58,6 +59,8 @@ func inStates(nodes []client.TraceNode, notes map[string]string) []client.TraceN
 		case passedOn:
 			n.State = eventstate.Handled
 			notes[n.Id] = "passed on; --timeline has the deliveries"
+		case "not copied":
+			notes[n.Id] = cmp.Or(notes[n.Id], "the relay has yet to copy it")
 		case "taps only":
 			notes[n.Id] = "only taps have received it"
 		}

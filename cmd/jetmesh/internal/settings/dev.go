@@ -105,7 +105,7 @@ func (s *Settings) UseDev(need Need) {
 // also knows dev's other databases.
 func (s *Settings) UseDevAdmin() bool {
 	s.UseDev(NeedNATS)
-	return s.Origins["nats-url"] == devOrigin && s.Origins[AdminURLFlag] == devOrigin
+	return s.Origins["nats-url"] == devOrigin && s.Origins[AdminURLFlag] != "" // dev is used only if a given URL is its own
 }
 
 // lacks reports whether the command would miss a server without dev, which is zero if none fits.
