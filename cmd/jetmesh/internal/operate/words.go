@@ -38,6 +38,7 @@ var terminalTitles = map[string]string{
 	"retryable":       "retrying",
 	"settled":         "ended",
 	"died":            "exhausted",
+	"pending":         "not handled yet",
 	"owner of":        "handler of",
 }
 
@@ -64,6 +65,9 @@ var (
 	singularVerbs = map[string]string{" are": " is", " were": " was", " have": " has", " wait": " waits", " need": " needs", " hold": " holds"}
 )
 
+// suggestedStates replace the API's statuses. A text that suggests pending has counted waiting events.
+var suggestedStates = map[string]string{"pending": "waiting", "failed": "failing"}
+
 func renameCommand(line string) string {
 	words := strings.Split(line, " ")
 	if name, renamed := FormerCommands[words[1]+" "+words[2]]; renamed {
@@ -74,6 +78,9 @@ func renameCommand(line string) string {
 		ownMeaning := words[1] == "dead" && flag == "consumer" // it narrows a subscription there
 		if name, renamed := FormerFlags[flag]; isFlag && renamed && !ownMeaning {
 			words[i] = "--" + name
+		}
+		if state, renamed := suggestedStates[word]; renamed && words[i-1] == "--status" {
+			words[i] = state
 		}
 	}
 	return strings.Join(words, " ")
