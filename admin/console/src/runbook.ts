@@ -36,6 +36,10 @@ export function isHeld(c: Cause): boolean {
   return c.code === 'events-waiting' && c.errorCode === 'aggregate_held';
 }
 
+export function isStoppedService(c: Cause): boolean {
+  return c.errorCode === 'service_stopped';
+}
+
 /** A failing process or server, or a slow relay: doctor has the details. */
 export function isDoctors(c: Cause): boolean {
   return c.code === 'events-waiting' && c.kind === 'relay';

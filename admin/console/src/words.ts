@@ -18,11 +18,20 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-const states: Record<string, string> = { dispatching: 'in flight', running: 'in flight', dispatched: 'handled', succeeded: 'handled', failed: 'failing', held: 'pending' };
+const states: Record<string, string> = {
+  pending: 'waiting', dispatching: 'waiting', 'in flight': 'waiting', held: 'waiting', 'not copied': 'waiting', dispatched: 'handled', succeeded: 'handled', failed: 'failing',
+};
 
-/** The word that docs/reference/concepts.md gives to an API status of an event or command. */
+/** The word that docs/reference/concepts.md gives to an API status of an event, a copy or a command. */
 export function stateWord(status: string): string {
   return states[status] ?? status;
+}
+
+/** "3 waiting, 1 handled" of a trace's "1 held, 2 in flight, 1 handled". */
+export function inStateWords(counts: string): string {
+  const parts = [...counts.matchAll(/(\d+) ([a-z ]+)/g)].map(([, n, state = '']) => ({ n: Number(n), word: stateWord(state) }));
+  const sums = [...Map.groupBy(parts, (p) => p.word)].map(([word, same]) => `${number(same.reduce((sum, p) => sum + p.n, 0))} ${word}`);
+  return sums.join(', ') || counts;
 }
 
 const outcomes: Record<string, string> = { aborting: 'undoing', compensated: 'undone' };

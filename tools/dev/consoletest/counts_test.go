@@ -138,6 +138,13 @@ func (b *tab) shows(selector string, texts ...string) {
 	})
 }
 
+func (b *tab) rowsAre(n int) {
+	b.t.Helper()
+	b.await(fmt.Sprintf("%d rows at %s", n, b.address()), func() bool {
+		return eval[bool](b, `!!document.querySelector('tbody tr[tabindex], .state') && document.querySelectorAll('tbody tr[tabindex]').length === %s`, n)
+	})
+}
+
 // commandLine returns a function that waits until a command prints a text.
 func commandLine(t *testing.T, adminURL string) func(text string, args ...string) {
 	path, err := tooltest.Build("../../..", "./cmd/jetmesh", t.TempDir())
@@ -173,16 +180,16 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 
 	b.open("/")
 	b.shows(".nav a", f("Failures %d", all.Exhausted))
-	b.shows(".stage", f("Stream %d waiting", all.Pending+all.Blocked))
-	b.shows(".stage", "Outbox 0")
-	b.shows(".lanes tr", f("audit 1 0 %d exhausted", orderEvents))
-	b.shows(".lanes tr", "mail 1 0 "+mailFailing)
-	b.shows(".lanes tr", f("6 others %d %d exhausted, %d retrying", orderEvents+ledger.Blocked, shop.Exhausted, orderEvents+ledger.Retrying))
-	b.shows(".lanes tr", f("Webhooks %d %d exhausted", orderEvents, orderEvents))
+	b.shows(".stage", f("Waiting %d and %d at taps and webhooks", all.Blocked, all.Pending))
+	b.shows(".stage", "Running 0")
+	b.shows(".lanes tr", f("audit 0 0 %d exhausted", orderEvents))
+	b.shows(".lanes tr", "mail 0 0 "+mailFailing)
+	b.shows(".lanes tr", f("6 others %d 0 %d exhausted, %d retrying", orderEvents+ledger.Blocked, shop.Exhausted, orderEvents+ledger.Retrying))
+	b.shows(".lanes tr", f("Webhooks %d 0 %d exhausted", orderEvents, orderEvents))
 	b.shows(".need", "orders.changed is failing in audit", f("%d events exhausted", orderEvents), "Review and replay")
 	b.shows(".need", "mail.changed is failing in mail", f("%d events %s", mail.Exhausted+mail.Retrying, mailFailing), "Pause mail")
 	b.press("Show more problems")
-	b.shows(".need", "account/retrying is blocked in ledger", f("%d events blocked", ledger.Blocked))
+	b.shows(".need", "account/retrying is waiting in ledger", f("%d events waiting", ledger.Blocked))
 	for _, button := range []string{"Pause orders", "Pause audit", "Pause shop0"} {
 		if strings.Contains(b.text(), button) {
 			t.Errorf("the overview offers %q", button)
@@ -192,21 +199,21 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.sees(f("%d events in", orderEvents))
 
 	b.open("/subscriptions")
-	b.shows("tr", "healthy orders", "1 0 0")
-	b.shows("tr", "failing audit", f("1 0 %d exhausted", orderEvents))
-	b.shows("tr", "retrying search", f("1 0 %d retrying", orderEvents))
-	b.shows("tr", "archive", f("1 %d 0", orderEvents))
-	b.shows("tr", "failing mail", "1 0 "+mailFailing)
-	b.shows("tr", "ledger account/retrying blocked", f("1 %d %d retrying", ledger.Blocked, ledger.Retrying))
+	b.shows("tr", "healthy orders", "0 0 0")
+	b.shows("tr", "failing audit", f("0 0 %d exhausted", orderEvents))
+	b.shows("tr", "retrying search", f("0 0 %d retrying", orderEvents))
+	b.shows("tr", "archive", f("%d 0 0", orderEvents))
+	b.shows("tr", "failing mail", "0 0 "+mailFailing)
+	b.shows("tr", "ledger account/retrying waits behind a failure", f("%d 0 %d retrying", ledger.Blocked, ledger.Retrying))
 	details := map[string]client.Counts{"orders": {}, "mail": mail, "ledger": ledger, "audit": {Exhausted: orderEvents}, "search": {Retrying: orderEvents}, "archive": {Pending: orderEvents}}
 	for name, c := range details {
 		b.press(name)
-		b.shows(".pane", name, f("Pending %d In flight 0 Blocked %d Retrying %d Exhausted %d Skipped %d", c.Pending, c.Blocked, c.Retrying, c.Exhausted, c.Skipped))
+		b.shows(".pane", name, f("Waiting %d Running 0 Retrying %d Exhausted %d Skipped %d", c.Pending+c.Blocked, c.Retrying, c.Exhausted, c.Skipped))
 		if strings.Contains(b.text(), "All events are handled") != (name == "orders") {
 			t.Errorf("only orders has handled all events, but %s says:\n%s", name, b.text())
 		}
 		if name == "ledger" {
-			b.shows(".pane li", "account/retrying", f("%d events blocked", ledger.Blocked))
+			b.shows(".pane li", "account/retrying", f("%d events waiting", ledger.Blocked))
 		}
 	}
 
@@ -219,12 +226,9 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	for _, n := range []int{own.Exhausted, own.Retrying, 3 * orderEvents} {
 		b.shows("main a", f("%d events", n))
 	}
-	rowsAre := func(n int) {
-		b.await(f("%d rows", n), func() bool { return eval[int](b, `document.querySelectorAll('tbody tr').length`) == n })
-	}
-	rowsAre(own.Exhausted)
+	b.rowsAre(own.Exhausted)
 	b.open("/dead-letters")
-	rowsAre(all.Exhausted)
+	b.rowsAre(all.Exhausted)
 	b.shows("tr", "orders.changed", "globex")
 	b.gone("hook_")
 
@@ -239,8 +243,8 @@ func TestEveryCountAgreesWithTheDatabase(t *testing.T) {
 	b.sees(f("%d records: %d exhausted.", orderEvents, orderEvents))
 	b.open("/events/" + k.order)
 	b.sees("It is retrying at search.")
-	b.sees("It is pending at archive, which is paused.")
-	b.sees("It is pending at webhook endpoint acme, which is disabled.")
+	b.sees("It is waiting at archive, which is paused.")
+	b.sees("It is waiting at webhook endpoint acme, which is disabled.")
 	b.gone("No action is needed")
 	b.gone("hook_")
 	if !eval[bool](b, `!!document.querySelector('.verdict > .is-dead')`) {

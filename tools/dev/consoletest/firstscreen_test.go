@@ -21,11 +21,13 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 	t.Parallel()
 	env, topic := meshtest.New(t), mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
 	env.Relay(outbox.RelayConfig{})
+	env.Mesh.Service = "shop"
 	m, stop := env.Handle(outbox.Subscribe(env.Pool, "loyalty-points-for-returning-customers", topic, mesh.FromOldest, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
 	if err := m.WaitStarted(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	stop()
+	env.Mesh.Service = "logistics"
 	env.Handle(mesh.Handle(mesh.RawRoute("carrier", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
 		return mesh.Permanent(errors.New("the carrier knows no address"))
 	}))
@@ -44,11 +46,11 @@ func TestPagesAgreeOnASubscriberWithoutAProcess(t *testing.T) {
 		b.open(page)
 		b.sees("no process")
 	}
-	b.sees("2 need attention")
+	b.sees("The service shop is not running. Of the other subscribers, 1 needs attention.")
 	b.sees("Subscribers 2")
 	b.open("/")
 	b.sees("2 problems need attention.")
-	if first := eval[string](b, `document.querySelector('.need h3').textContent`); !strings.HasPrefix(first, "No process is running loyalty") {
+	if first := eval[string](b, `document.querySelector('.need h3').textContent`); first != "Service shop is not running" {
 		t.Errorf("the first problem is %q", first)
 	}
 	if n := eval[int](b, `document.querySelectorAll('.btn-main').length`); n != 1 {
@@ -86,11 +88,11 @@ func TestLargeMapOpensOnWhatFails(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	env.Relay(outbox.RelayConfig{})
-	var subs []mesh.Subscription
 	var events []mesh.Event
 	for i := range 32 {
 		name := fmt.Sprintf("service%02d", i)
-		subs = append(subs, mesh.Handle(mesh.RawRoute(name, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		env.Mesh.Service = name
+		env.Handle(mesh.Handle(mesh.RawRoute(name, mesh.AnyType), func(_ context.Context, d mesh.Delivery[[]byte]) error {
 			if d.AggregateID == "bad" {
 				return mesh.Permanent(errors.New("no"))
 			}
@@ -98,7 +100,6 @@ func TestLargeMapOpensOnWhatFails(t *testing.T) {
 		}))
 		events = append(events, meshtest.Event(name))
 	}
-	env.Handle(subs...)
 	env.Write(events...)
 	env.AwaitCount(outbox.StatusDispatched, len(events))
 	b := newTab(t, serve(t, env, func(c *admin.Config) { c.OutboxName = "shop" }).base, desk)

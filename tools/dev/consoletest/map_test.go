@@ -29,15 +29,17 @@ func TestMapLeadsFromServiceToTypeToFailures(t *testing.T) {
 		}
 	}
 	b.open("/map")
-	b.sees("3 services and 2 types. Nobody handles 1 type.")
+	b.sees("2 services and 2 types. Nobody handles 1 type.")
 	b.sees("1 exhausted")
 	accessible()
 	b.press("Unhandled 1")
 	b.sees("no subscriber order.viewed")
 	b.open("/map?q=MAIL")
 	b.sees("Services 1 Types 1")
-	b.press("mail")
+	b.press("storefront")
 	b.sees("Gets events from")
+	b.open("/map?service=mail") // as in 0.5, where each subscriber was a service
+	b.shows("h1", "storefront")
 	b.press("order.placed")
 	b.sees("Published by")
 	accessible()

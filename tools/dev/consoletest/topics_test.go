@@ -30,6 +30,7 @@ var orderPlaced = mesh.Topic[placed]{Type: "order.placed", AggregateType: "order
 func serveTopics(t *testing.T) *server {
 	t.Helper()
 	env := meshtest.New(t)
+	env.Mesh.Service = "storefront"
 	env.Handle(
 		mesh.Subscribe("loyalty", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error { return nil }),
 		mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error {

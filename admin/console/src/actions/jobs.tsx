@@ -85,7 +85,7 @@ export function JobView({ job, changed, namesOutbox }: { job: Job; changed: () =
       <p class="faint">
         {job.undercounted && 'At least '}{number(replayed)} {did}
         {again > 0 && <>, of which <a class="link" href={page}><b class="is-failed">{number(again)} failed again</b></a></>}
-        {job.pending ? `; ${number(job.pending)} pending` : null}
+        {job.pending ? `; ${number(job.pending)} waiting` : null}
         {handled > 0 && `; ${count(handled, 'was already handled, and needs', 'were already handled, and need')} no replay`}
         {refused > 0 && <>; <a class="link" href={page}>{number(refused)} refused</a></>}.
         {namesOutbox && job.outbox && ` Outbox ${findOutbox(job.outbox)?.name ?? job.outbox}.`}

@@ -43,6 +43,10 @@ interface Many {
   which?: string;
   /** What else to know before it is done. */
   note?: string | undefined;
+  /** It begins with all outboxes chosen. */
+  everywhere?: boolean;
+  /** It begins without a limit on the rate, because handlers may take the records first. */
+  unpaced?: boolean;
   /** Throws a Problem if the choice is out of date. It runs after the preview, since the job refuses any later change. */
   check?: (signal: AbortSignal) => Promise<void>;
   after?: () => void;
@@ -83,12 +87,12 @@ function whyLeftOut({ refused, refusedCount }: Preview, replays: boolean): strin
 const paces = [5, 20, 100, undefined];
 const typedFrom = 100;
 
-function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX.Element {
+function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false, unpaced, check, after }: Many): JSX.Element {
   const { path, noun, verb } = kinds[kind];
   const replays = verb === 'replay';
   const ofAll = noun === 'dead letter' && 'filter' in choice && !sourceOf(choice);
   const key = useRef(newKey());
-  const [everywhere, setEverywhere] = useState(false);
+  const [everywhere, setEverywhere] = useState(inAll);
   const [parts, setParts] = useState<Part[]>();
   const preview = parts && sumOf(parts);
   const silent = parts?.filter((p) => !p.preview).map((p) => p.outbox) ?? [];
@@ -119,7 +123,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
       setParts(all);
       setAt(Date.now());
       const n = sumOf(all).count;
-      setPerSecond(n <= 20 ? undefined : n > 20_000 ? 100 : 20);
+      setPerSecond(unpaced || n <= 20 ? undefined : n > 20_000 ? 100 : 20);
     }).catch((e: unknown) => {
       if (e instanceof Problem) setProblem(e);
     });
@@ -185,6 +189,7 @@ function ManyDialog({ kind, choice, which = '', note, check, after }: Many): JSX
           {preview.examined < preview.total && <><b /><span class="dim">Only the oldest {number(preview.examined)} were checked. Others may be refused too.</span></>}
         </div>
       )}
+      {parts?.map((p) => p.preview?.warning && <Bar key={p.outbox} shape="failed">{everywhere && `${p.outbox}: `}{p.preview.warning}</Bar>)}
       {silent.length > 0 && <Bar kind="is-bad" shape="dead">Not included, because they did not answer: {list(silent)}.</Bar>}
       {noun === 'event' && several.value && 'filter' in choice && (
         <label class="opt"><input class="check" type="checkbox" checked={everywhere} disabled={busy} onChange={(e) => { setParts(undefined); setEverywhere(e.currentTarget.checked); }} />

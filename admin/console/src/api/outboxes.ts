@@ -54,6 +54,11 @@ export function everywhere(): ReturnType<typeof inOutbox> {
 /** Whether the overview and the doctor cover all outboxes. They do unless the address names one. */
 export const wholeMesh = computed(() => mayHaveOthers.value && !chosenOutbox.value);
 
+/** Options of a call whose counts cover what the overview covers. */
+export function inScope(): ReturnType<typeof inOutbox> {
+  return inOutbox(wholeMesh.peek() ? '*' : chosenOutbox.peek());
+}
+
 export function unanswered(asked: readonly Asked[] | undefined): Asked[] {
   return asked?.filter((o) => !o.answered) ?? [];
 }

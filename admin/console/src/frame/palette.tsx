@@ -171,6 +171,7 @@ function named(text: string, subscriptions: readonly Subscription[], endpoints: 
     ...names([...causes.map((c) => c.consumer), ...subscriptions.flatMap((s) => s.consumers)]).map((consumer) => of(consumer, { consumer })),
     ...names([...causes.map((c) => c.eventType), ...subscriptions.flatMap((s) => s.eventTypes ?? [])]).map((eventType) => of(eventType, { eventType })),
     ...subscriptions.filter((s) => !endpointOf(s.name) && like(s.name)).map((s): Hit => ({ icon: 'subs', word: s.name, more: 'subscriber', to: link('subscriptions', s.name) })),
+    ...names(subscriptions.map((s) => s.service)).map((service): Hit => ({ icon: 'subs', word: service, more: 'service', to: link('subscriptions', { service }) })),
     ...endpoints.filter((e) => like(e.name)).map((e): Hit => ({ icon: 'webhooks', word: e.name, more: 'webhook endpoint', to: link('webhooks', e.id) })),
   ];
   const actions: Hit[] = !may('outbox:subscription:update') ? [] : subscriptions.filter((s) => s.exists).map((s) => (s.paused

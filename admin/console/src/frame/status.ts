@@ -38,8 +38,12 @@ export function trouble(kinds: readonly Cause['kind'][]): { dead: number; failed
   const o = overview.value?.value;
   const sum = { dead: 0, failed: 0 };
   if (kinds.includes('events') && o?.counts && !o.withheld?.includes('outbox:event:view')) return { dead: o.counts.all.exhausted, failed: o.counts.all.retrying };
-  if (kinds.includes('subscription') && o?.health) return { dead: o.health.attention, failed: o.health.notice };
-  for (const total of o?.causeTotals ?? []) {
+  if (kinds.includes('subscription') && o?.health) {
+    const unattended = (all: readonly Cause[]) => all.filter((c) => c.code === 'subscription-unattended').length;
+    const folded = unattended(o.causes) - unattended(o.problems ?? o.causes); // a stopped service counts once
+    return { dead: o.health.attention - folded, failed: o.health.notice };
+  }
+  for (const total of o?.problemTotals ?? o?.causeTotals ?? []) {
     if (!kinds.some((kind) => kind === total.kind)) continue;
     sum.dead += total.exhausted || total.needsPerson; // commands and sagas count one by one, all else by cause
     sum.failed += total.ongoing;

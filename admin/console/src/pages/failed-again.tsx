@@ -20,7 +20,7 @@ function StateNow({ item }: { item: Item }): JSX.Element | null {
     case 'failed': return item.exhausted ? <Mark shape="dead">exhausted</Mark> : <Mark shape="failed">retrying</Mark>;
     case 'dispatched': case 'succeeded': return <Mark shape="done">handled</Mark>;
     case 'skipped': return <Mark shape="skipped">skipped</Mark>;
-    default: return <Mark shape="pending">pending</Mark>;
+    default: return <Mark shape="pending">waiting</Mark>;
   }
 }
 

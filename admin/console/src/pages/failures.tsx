@@ -117,7 +117,7 @@ function Summary({ groups, live }: { groups: readonly Group[]; live: Live<Answer
   );
 }
 
-const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Pending', 'skipped']];
+const segments: readonly [Show, string, Shape][] = [['exhausted', 'Exhausted', 'dead'], ['retrying', 'Retrying', 'failed'], ['skipped', 'Skipped', 'skipped'], ['held', 'Waiting', 'pending']];
 
 function Choose({ groups, whole }: { groups: readonly Group[]; whole: Schemas['Counts'] | undefined }): JSX.Element {
   const query = place.value.query;

@@ -75,10 +75,12 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
   });
   const subscriptions = useSubscriptions(30 * second).value ?? [];
   const also = live.value?.also;
+  const running = new Set(tree.value?.nodes.filter((n) => n.running).map((n) => n.recordId));
+  const withRuns = (all: readonly Found[]) => all.map((r): Found => (running.has(r.id) ? { ...r, status: 'running', shape: 'running' } : r));
   const answer = found && live.value && tree.value?.nodes.length ? answerOf({ id, records: found, trace: live.value, tree: tree.value, subscriptions }) : undefined;
   return (
     <>
-      <Head tab={`Related to ${id}`} title={answer?.sentence ?? <>Everything related to <span class="mono">{id}</span></>} shape={answer?.shape} live={live} text={found && summary(found)}>
+      <Head tab={`Related to ${id}`} title={answer?.sentence ?? <>Everything related to <span class="mono">{id}</span></>} shape={answer?.shape} live={live} text={found && summary(withRuns(found))}>
         {answer?.action && <a class={`btn ${answer.shape === 'dead' ? 'btn-main' : ''}`} href={answer.action.to}>{answer.action.word}</a>}
       </Head>
       <Unanswered of={live.value?.asked} />
@@ -93,7 +95,7 @@ function Results({ id, live, found }: { id: string; live: Live<Awaited<ReturnTyp
             <details class="fold" open={!tree.value && tree.error !== undefined}>
               <summary class="link">All records, and the timeline</summary>
               <div class="stack">
-                <Records all={recordsOf(trace)} />
+                <Records all={withRuns(recordsOf(trace))} />
                 <Strip moments={moments} />
                 <section class="sec" aria-labelledby="life">
                   <div class="sec-head"><h2 id="life">Timeline</h2></div>

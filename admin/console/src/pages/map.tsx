@@ -5,7 +5,7 @@ import '../style/subs.css';
 import type { JSX } from 'preact';
 import { useEffect } from 'preact/hooks';
 
-import { api, ask, inOutbox } from '../api/client';
+import { api, ask, inOutbox, Problem } from '../api/client';
 import { useLive } from '../api/live';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
@@ -24,18 +24,20 @@ import { handlerRows, Handlers, Services, Types } from './map/tables';
 
 /** Which service writes or publishes which type, and which handles it: for the whole mesh, one service or one type. */
 export function MapPage(): JSX.Element {
-  const live = useLive('map', (signal) => ask(api.GET('/api/v1/admin/outbox/map', { signal, ...inOutbox('') })), { every: 10 * second });
+  const live = useLive('map', readMap, { every: 10 * second });
   const query = place.value.query;
   const focus = query.get('service') ?? query.get('type');
   useEffect(() => scrollTo(0, 0), [focus]);
-  const service = live.value?.services.find((s) => s.name === query.get('service'));
+  const named = query.get('service') ?? ''; // in addresses from before 0.6, often a subscriber
+  const service = live.value?.services.find((s) => s.name === named) ?? live.value?.services.find((s) => s.subscriptions.includes(named));
   const type = live.value?.types.find((t) => t.eventType === query.get('type'));
   const text = focus === null ? live.value && summary(live.value) : service ? describeService(service) : type && describeType(type);
   return (
     <>
       <div>
         {focus !== null && <nav aria-label="Back"><a class="link back" href={link('map')}><Icon name="left" />Map</a></nav>}
-        <Head tab={focus === null ? 'Map' : `${focus}, map`} title={type ? typeName(type) : (focus ?? 'Map')} text={text} live={live}>
+        <Head tab={focus === null ? 'Map' : `${focus}, map`} title={type ? typeName(type) : (service?.name ?? focus ?? 'Map')} text={text} live={live}>
+          {service && service.subscriptions.length > 0 && <a class="btn" href={link('subscriptions', { q: service.name })}>View subscribers</a>}
           {type?.writers.some((w) => !w.consumer) && <a class="btn" href={link('topics', type.eventType)}>View topic</a>}
         </Head>
       </div>
@@ -50,6 +52,16 @@ export function MapPage(): JSX.Element {
       </Part>
     </>
   );
+}
+
+async function readMap(signal: AbortSignal): Promise<MeshMap> {
+  const get = (byService?: true) => ask(api.GET('/api/v1/admin/outbox/map', { params: { query: { byService } }, signal, ...inOutbox('') }));
+  try {
+    return await get(true);
+  } catch (e) {
+    if (e instanceof Problem && e.status === 422) return get(); // a server before 0.6 may share this one's address
+    throw e;
+  }
 }
 
 const unhandled = (types: readonly MapType[]) => types.filter((t) => t.unhandled.length > 0);

@@ -11,7 +11,7 @@ import { staleSince } from '../parts/freshness';
 import type { Shape } from '../parts/icon';
 import { Head } from '../parts/head';
 import { OnlyOne, Unanswered } from '../parts/outboxes';
-import { endpointOf, useSubscriptions } from '../parts/subscriptions';
+import { endpointOf, useCountedSubscriptions } from '../parts/subscriptions';
 import { Failed, Loading, Part } from '../parts/states';
 import { At } from '../parts/when';
 import { go, link } from '../router';
@@ -40,11 +40,11 @@ function OfAll(): JSX.Element {
 function Page({ live }: { live: Live<Answer> | undefined }): JSX.Element {
   const seen = may('outbox:subscription:view');
   const rates = useLive('rates', async (signal) => (seen ? ask(api.GET('/api/v1/admin/outbox/rates', { signal })) : { items: [] }), { every: 15 * second });
-  const subs = useSubscriptions((wholeMesh.value ? 5 : 2) * second);
+  const subs = useCountedSubscriptions((wholeMesh.value ? 5 : 2) * second);
   const endpoints = useEndpointNames(live?.value?.causes.some((c) => endpointOf(c.subscription)) ?? false);
   const o = live?.value;
   if (!live || !o) return <Nothing error={live?.error} again={live?.again} />;
-  const causes = needsOf(o.causes, endpoints);
+  const causes = needsOf(o.problems ?? o.causes, endpoints);
   const flow = (list: readonly Schemas['Subscription'][] | undefined) => <Flow overview={o} subscriptions={list} rate={rates.value?.items.at(-1)} />;
   return (
     <>
@@ -75,8 +75,9 @@ function Nothing({ error, again }: { error: Problem | undefined; again: (() => v
 function explain(o: Answer): string {
   const withheld = o.withheld?.length ? `Problems may be missing. ${caller()} lacks ${o.withheld.join(', ')}.` : undefined;
   if (o.state === 'ok') return withheld ?? 'Nothing needs attention.';
-  const needed = o.causeTotals?.reduce((n, t) => n + t.needsPerson, 0) ?? 0;
-  const others = o.causeTotals?.reduce((n, t) => n + t.ongoing, 0) ?? 0;
+  const totals = o.problemTotals ?? o.causeTotals;
+  const needed = totals?.reduce((n, t) => n + t.needsPerson, 0) ?? 0;
+  const others = totals?.reduce((n, t) => n + t.ongoing, 0) ?? 0;
   return [
     needed > 0 && o.state !== 'attention' && `${count(needed, 'problem')} ${needed === 1 ? 'needs' : 'need'} attention.`,
     others > 0 && o.state !== 'retrying' && `${count(others, 'other problem')} may resolve automatically.`,
@@ -98,12 +99,12 @@ function Rates({ live }: { live: Live<Schemas['RateList']> }): JSX.Element {
         return (
           <div class="cols cols-2">
             <Chart
-              label="Events written and handled per minute" unit={old ?? 'per minute'} at={at} onRange={range} title={<><a href={link('events')}><b>{number(last.written)}</b> written</a> <a href={link('subscriptions')}><b>{number(last.handled)}</b> handled</a></>}
+              label="Events written and handled per minute" unit={old ?? 'per minute'} at={at} onRange={range} title={<><a><b>{number(last.written)}</b> written</a> <a><b>{number(last.handled)}</b> handled</a></>}
               lines={[{ word: 'written', values: items.map((r) => r.written), kind: 'area', colour: '--accent' }, { word: 'handled', values: items.map((r) => r.handled), kind: 'dashed', colour: '--text-3' }]}
             />
             <Chart
-              label="Events waiting at the end of each minute" unit={old ?? 'backlog'} at={at} title={<a href={link('subscriptions')}><b>{number(last.lag)}</b> waiting in the stream</a>}
-              lines={[{ word: 'waiting', values: items.map((r) => r.lag), kind: 'area', colour: '--accent' }]}
+              label="Events in NATS at the end of each minute" unit={old ?? 'backlog'} at={at} title={<a><b>{number(last.lag)}</b> in NATS</a>}
+              lines={[{ word: 'in NATS', values: items.map((r) => r.lag), kind: 'area', colour: '--accent' }]}
             />
           </div>
         );

@@ -118,7 +118,7 @@ function Back({ step: s }: { step: Step }): JSX.Element {
     case 'DEAD': return <><Mark shape="dead">not undone</Mark><Line>{s.error}{tried} Last attempt at <At at={s.updatedAt} /></Line></>;
     case 'FAILED': return <><Mark shape="failed">retrying</Mark><Line>{s.error}{tried}</Line></>;
     case 'COMPENSATING': return <Mark shape="running">undoing</Mark>;
-    default: return <Mark shape="pending">pending</Mark>;
+    default: return <Mark shape="pending">waiting</Mark>;
   }
 }
 

@@ -5,11 +5,12 @@ import { eventName } from '../actions/records';
 import { cancelScheduled, moveScheduled, sendScheduled } from '../actions/scheduled';
 import { api, ask, Problem, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
+import { firstMatches } from '../api/pages';
 import { overview } from '../frame/status';
 import { OpenLink, Pane } from '../parts/beside';
 import { copy } from '../parts/copy';
 import { Takeaway } from '../parts/export';
-import { asked, type Filter, Filters } from '../parts/filters';
+import { asked, type Filter, Filters, NoMatchYet, tenantFilter } from '../parts/filters';
 import { Head } from '../parts/head';
 import { narrow } from '../parts/narrow';
 import { Bar, Part, State } from '../parts/states';
@@ -24,7 +25,7 @@ import { RecurringEvents, ScheduledTabs } from './recurring';
 type Event = Schemas['Event'];
 
 const filters: readonly Filter[] = [
-  { name: 'consumer', word: 'Subscriber' }, { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, { name: 'idempotencyKey', word: 'Key' },
+  { name: 'consumer', word: 'Subscriber' }, { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, tenantFilter, { name: 'idempotencyKey', word: 'Key' },
 ];
 
 const linkTo = (...path: string[]) => link('scheduled', ...path, Object.fromEntries(place.value.query));
@@ -48,7 +49,7 @@ function Waiting({ id }: { id: string | undefined }): JSX.Element {
   const unfiltered = filters.every((f) => !place.value.query.get(f.name));
   const query = { ...asked(filters), withoutFlows: unfiltered || undefined, cursor: place.value.query.get('cursor') ?? undefined, limit: 50 };
   const live = useLive(`scheduled ${JSON.stringify(query)}`, async (signal) => {
-    const get = (query: object) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query }, signal }));
+    const get = (of: typeof query) => firstMatches((cursor) => ask(api.GET('/api/v1/admin/outbox/scheduled-events', { params: { query: { ...of, cursor } }, signal })), of.cursor);
     try {
       return await get(query);
     } catch (e) {
@@ -71,7 +72,7 @@ function Waiting({ id }: { id: string | undefined }): JSX.Element {
           <Part live={live} what="the scheduled events" rows={8}>{({ items, nextCursor }) => (
             <>
               {items.length === 0
-                ? <Empty />
+                ? <Empty next={nextCursor} />
                 : <Table label="Scheduled events" rows={items} columns={columns} id={(e) => e.id} name={eventName} href={(e) => linkTo(e.id)} open={id} keys={{ y: (e) => void copy(e.id, 'the event id') }} />}
               <p class="pager">
                 {query.cursor && <button class="link" type="button" onClick={() => refine({})}>Earliest</button>}
@@ -92,7 +93,8 @@ function Due({ event }: { event: Event }): JSX.Element {
   return <Mark shape="pending">{wait > 0 ? `in ${span(wait)}` : 'now'}</Mark>;
 }
 
-function Empty(): JSX.Element {
+function Empty({ next }: { next: string | undefined }): JSX.Element {
+  if (next) return <NoMatchYet next={next} />;
   if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="clock" title="No scheduled events"><p>Events written or published with a NotBefore or a Debounce are listed here until they are due.</p></State>;
   return <State icon="search" title="No scheduled events match these filters"><a class="btn" href={link('scheduled')}>Clear filters</a></State>;
 }
@@ -118,6 +120,7 @@ function Details({ id, changed }: { id: string; changed: () => void }): JSX.Elem
             <dt>Created</dt><dd><At at={e.createdAt} /></dd>
             <dt>Subscriber</dt><dd>{consumerOf(e)}</dd>
             {!e.consumer && <><dt>Topic</dt><dd><a class="link" href={link('topics', e.eventType)}>{e.eventType}</a></dd></>}
+            {e.tenant && <><dt>Tenant</dt><dd>{e.tenant}</dd></>}
             <dt>Id</dt><dd class="mono">{e.id}</dd>
             {e.idempotencyKey && <><dt>Key</dt><dd class="mono">{e.idempotencyKey}</dd></>}
             {e.traceId && <><dt>Trace</dt><dd class="mono"><a class="link" href={link('find', { id: e.traceId })}>{e.traceId}</a></dd></>}

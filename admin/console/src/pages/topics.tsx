@@ -9,32 +9,35 @@ import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
 import { OpenLink, Pane } from '../parts/beside';
 import { copy } from '../parts/copy';
+import { Count, NotCopied } from '../parts/counts';
 import { Segments } from '../parts/filters';
 import { Head } from '../parts/head';
 import { narrow } from '../parts/narrow';
 import { Search, searched } from '../parts/search';
 import { Bar, Part, State } from '../parts/states';
 import { Mark } from '../parts/status';
+import { useCountedSubscriptions } from '../parts/subscriptions';
 import { type Column, Table } from '../parts/table';
 import { Ago } from '../parts/when';
 import { link, place, refine } from '../router';
 import { may } from '../session';
 import { second } from '../time';
 import { count, list, number } from '../words';
-import { type Condition, conditionOfTopic, retentionOf, type Topic, waitingOf } from './topics/condition';
+import { type Condition, conditionOfTopic, retentionOf, slowestOf, type Topic } from './topics/condition';
 import { TopicPane } from './topics/pane';
 
-interface Row { topic: Topic; condition: Condition }
+interface Row { topic: Topic; condition: Condition; slowest: ReturnType<typeof slowestOf> }
 
 const linkTo = (...path: string[]) => link('topics', ...path, Object.fromEntries(place.value.query));
 
 /** The published event types of the whole mesh, and who subscribes to them. */
 export function Topics({ type }: { type: string | undefined }): JSX.Element {
   const live = useLive('topics', (signal) => ask(api.GET('/api/v1/admin/outbox/topics', { signal })), { every: 5 * second });
-  const rows = (live.value?.items ?? []).map((topic) => ({ topic, condition: conditionOfTopic(topic) })).sort((a, b) => urgency(b) - urgency(a));
+  const subscriptions = new Map(useCountedSubscriptions(5 * second).value?.map((s) => [s.name, s]));
+  const rows = (live.value?.items ?? []).map((topic) => ({ topic, condition: conditionOfTopic(topic), slowest: slowestOf(topic, subscriptions) })).sort((a, b) => urgency(b) - urgency(a));
   const topic = live.value?.items.find((t) => t.eventType === type);
   const pane = type && live.value && (topic
-    ? <TopicPane key={type} topic={topic} back={linkTo()} changed={live.again} />
+    ? <TopicPane key={type} topic={topic} subscriptions={subscriptions} back={linkTo()} changed={live.again} />
     : <Pane name={type} back={{ href: linkTo(), word: 'Topics' }}><p class="dim">No relay has reported this type, and nobody subscribes to it.</p></Pane>);
   if (narrow.value && pane) return pane;
   const stale = live.value?.outboxes.filter((o) => o.stale).map((o) => o.name) ?? [];
@@ -119,7 +122,7 @@ const columns: readonly (Column<Row> & { wide?: boolean })[] = [
   { head: 'Type', class: 'main-cell c1', cell: (r) => <OpenLink href={linkTo(r.topic.eventType)}>{r.topic.eventType}</OpenLink> },
   { head: 'Subscribers', class: 'dim c4', cell: (r) => few(r.topic.subscribers.map((s) => s.consumer), 'subscriber') },
   { head: 'Outboxes', class: 'dim', wide: true, cell: (r) => few(r.topic.logs.map((log) => log.outbox), 'outbox', 'outboxes') },
-  { head: 'Waiting', class: 'num c5', width: 'w-n', cell: (r) => (waitingOf(r.topic) > 0 ? <>{number(waitingOf(r.topic))}<span class="unit"> waiting</span></> : <span class="zero faint">0</span>) },
+  { head: 'Slowest subscriber', class: 'c5 wraps', width: 'w-cond', cell: ({ slowest: s }) => s && <><span class="dim">{s.name}:</span> <Count of={s.counts} state="waiting" word="always" /><NotCopied of={s.counts} /></> },
   { head: 'Kept', class: 'num c2', width: 'w-con', cell: (r) => <>{number(r.topic.kept)}<span class="unit"> kept</span></> },
   { head: 'Oldest', class: 'num dim', width: 'w-n', wide: true, cell: (r) => <Ago at={r.topic.oldest} /> },
   { head: 'Retention', class: 'num dim', width: 'w-con', wide: true, cell: (r) => retentionOf(r.topic) },

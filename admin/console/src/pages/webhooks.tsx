@@ -7,13 +7,14 @@ import { ActButton } from '../actions/act';
 import { api, ask } from '../api/client';
 import { useLive } from '../api/live';
 import { OpenLink } from '../parts/beside';
-import { Failing, noCounts } from '../parts/counts';
+import { Count, countsOf, Failing, unlisted } from '../parts/counts';
 import { Head } from '../parts/head';
 import { stateWords } from '../parts/health';
 import { narrow } from '../parts/narrow';
 import { Search, searched } from '../parts/search';
 import { Part, State } from '../parts/states';
 import { Mark } from '../parts/status';
+import { useCountedSubscriptions } from '../parts/subscriptions';
 import { type Column, Table } from '../parts/table';
 import { Ago } from '../parts/when';
 import { link, refine } from '../router';
@@ -64,13 +65,18 @@ function List({ all, open }: { all: readonly Endpoint[]; open: string | undefine
   const found = all.filter((e) => !text || [e.name, e.url, e.tenant ?? '', ...e.eventTypes, ...e.consumers].some((word) => word.toLowerCase().includes(text)));
   const shown = open ? all.filter((e, i) => i < few || e.id === open) : found.slice(0, most);
   const lately = new Set(shown.slice(0, asked).map((e) => e.id));
+  const subs = useCountedSubscriptions(5 * second, shown.some((e) => e.owner)).value; // only an endpoint that is a subscriber itself has lists
+  const counts = (e: Endpoint) => {
+    const sub = e.owner ? subs?.find((s) => s.name === e.subscription) : undefined;
+    return sub ? countsOf(sub) : unlisted(e.counts, e.subscription);
+  };
   const columns: Column<Endpoint>[] = [
     { head: 'State', class: 'c3', width: 'w-st', cell: (e) => <Mark shape={conditionOf(e).shape}>{conditionOf(e).word}</Mark> },
     { head: 'Endpoint', class: 'main-cell c1', cell: (e) => <OpenLink href={link('webhooks', e.id)}>{e.name}</OpenLink> },
     { head: 'Host', class: 'dim', cell: (e) => (e.configured ? 'set in process configuration' : e.url.replace(/^https?:\/\/|\/…$/g, '')) },
     { head: 'Event types', class: 'dim c4', cell: (e) => (e.configured ? 'set in process configuration' : e.eventTypes.length ? e.eventTypes.join(', ') : `all from ${e.consumers.join(', ')}`) },
-    { head: 'Waiting', class: 'num', width: 'w-n', cell: (e) => (e.counts?.waiting ? number(e.counts.waiting) : <span class="faint">0</span>) },
-    { head: 'Failing', class: 'c5', width: 'w-failing', cell: (e) => <Failing counts={e.counts ?? noCounts} subscription={e.subscription} /> },
+    { head: 'Waiting', class: 'num', width: 'w-n', cell: (e) => <Count of={counts(e)} state="waiting" /> },
+    { head: 'Failing', class: 'c5', width: 'w-failing', cell: (e) => <Failing counts={counts(e)} /> },
     { head: 'Last response', class: 'dim c2', width: 'w-cond', cell: (e) => lately.has(e.id) && <LastAnswer id={e.id} /> },
   ];
   return (

@@ -1,35 +1,98 @@
-import type { JSX } from 'preact';
+import { Fragment, type JSX } from 'preact';
 
 import type { Schemas } from '../api/client';
-import { link } from '../router';
-import { number } from '../words';
+import { wholeMesh } from '../api/outboxes';
+import { link, type Query } from '../router';
+import { may } from '../session';
+import { capital, number } from '../words';
 import { Sign } from './icon';
 
-export type Counts = Schemas['Counts'];
+type States = Schemas['EventCounts'];
 
-export const noCounts: Counts = { waiting: 0, pending: 0, inFlight: 0, blocked: 0, blockedAggregates: 0, retrying: 0, exhausted: 0, skipped: 0 };
+const counted = ['waiting', 'running', 'retrying', 'exhausted', 'skipped'] as const;
+
+type State = (typeof counted)[number];
+
+/** Events by state, and the lists that have exactly these events. */
+export interface Counts extends Record<State | 'withoutCopy', number> {
+  atLeast?: readonly string[] | undefined;
+  listOf?: (state: State) => string | undefined;
+}
+
+export const noCounts: Counts = { waiting: 0, running: 0, retrying: 0, exhausted: 0, skipped: 0, withoutCopy: 0 };
+
+/** The most values that the API takes for one filter. */
+const mostConsumers = 100;
+
+/** The list of events in the outboxes that counts cover. */
+export function eventsLink(filters: Query): string {
+  return link('events', { outbox: wholeMesh.value ? '*' : undefined }, filters);
+}
+
+/** Counts of the events of some consumers, or of all. */
+export function listed(states: States, consumer?: readonly string[]): Counts {
+  const possible = may('outbox:event:view') && (consumer?.length ?? 0) <= mostConsumers;
+  return { ...states, listOf: (state) => (possible ? eventsLink({ state, consumer }) : undefined) };
+}
+
+/** Counts of events that have no rows. Failures lists those that failed at one subscription. */
+export function unlisted(counts: Schemas['Counts'] | States | undefined, handler?: string): Counts {
+  const listOf = (show: State) => (handler && show !== 'waiting' && show !== 'running' ? link('failures', { handler, show }) : undefined);
+  return { ...noCounts, ...counts, listOf };
+}
+
+export function countsOf({ name, consumers, states, counts }: Schemas['Subscription']): Counts {
+  if (!states?.listed) return unlisted(states ?? counts, name);
+  if (!states.atLeast?.includes('scheduled')) return listed(states, consumers);
+  // Only an outbox that did not answer marks a state that was never counted. NATS still knows most of its events.
+  const most = (state: Exclude<State, 'running'>) => Math.max(states[state], counts?.[state] ?? 0);
+  return unlisted({ ...states, atLeast: [], waiting: most('waiting'), retrying: most('retrying'), exhausted: most('exhausted'), skipped: most('skipped') }, name);
+}
+
+/** The sum has no lists. */
+export function sumOf(all: readonly Counts[]): Counts {
+  const sum = { ...noCounts, atLeast: all.flatMap((c) => c.atLeast ?? []) };
+  for (const c of all) for (const state of [...counted, 'withoutCopy'] as const) sum[state] += c[state];
+  return sum;
+}
+
+/** "1,284", or "100,000+" where counting stopped. */
+export function figure<S extends string>(counts: Partial<Record<NoInfer<S>, number>> & Pick<Counts, 'atLeast'>, state: S): string {
+  return number(counts[state] ?? 0) + (counts.atLeast?.includes(state) ? '+' : '');
+}
+
+/** One count, as a link if it has a list. word says the state too: always, or where a phone shows no heads of columns. */
+export function Count({ of, state, word, quiet }: { of: Counts; state: State; word?: 'always' | 'on a phone'; quiet?: boolean }): JSX.Element {
+  if (of[state] === 0 && word !== 'always') return <span class="zero faint">{figure(of, state)}</span>;
+  const to = of[state] > 0 && of.listOf?.(state);
+  const text = <>{figure(of, state)}{word && <span class={word === 'always' ? '' : 'unit'}>{`\u00a0${state}`}</span>}</>;
+  return to ? <a class={quiet ? '' : 'link'} href={to}>{text}</a> : text;
+}
+
+/** The counts that are not 0, such as "12 waiting, 2 running". */
+export function CountWords({ of, states, quiet = false }: { of: Counts; states: readonly State[]; quiet?: boolean }): JSX.Element {
+  return <>{states.filter((state) => of[state] > 0).map((state, i) => <Fragment key={state}>{i > 0 && ', '}<Count of={of} state={state} word="always" quiet={quiet} /></Fragment>)}</>;
+}
+
+/** Stands below a count of waiting events, which lacks these. */
+export function NotCopied({ of }: { of: Counts }): JSX.Element | null {
+  if (of.withoutCopy === 0) return null;
+  return <small class="beside faint" title="Published events that wait too. The relay has yet to copy them for their subscriber."> and {figure(of, 'withoutCopy')} not copied</small>;
+}
 
 /** "14 exhausted, 2 retrying"; empty if nothing is failing. */
 export function failingText({ exhausted, retrying }: Pick<Counts, 'exhausted' | 'retrying'>): string {
   return [exhausted > 0 && `${number(exhausted)} exhausted`, retrying > 0 && `${number(retrying)} retrying`].filter(Boolean).join(', ');
 }
 
-/** The failing events of a subscription, as a link to them. Without a subscription it leads to all failures. */
-export function Failing({ counts, subscription }: { counts: Pick<Counts, 'exhausted' | 'retrying'>; subscription?: string | undefined }): JSX.Element {
-  const text = failingText(counts);
-  if (!text) return <span class="zero faint">0</span>;
+export function Failing({ counts }: { counts: Counts }): JSX.Element {
+  if (counts.exhausted + counts.retrying === 0) return <span class="zero faint">0</span>;
   const shape = counts.exhausted > 0 ? 'dead' : 'failed';
-  return <a class={`st is-${shape}`} href={link('failures', { handler: subscription })}><Sign shape={shape} /><span>{text.replace(/(\d) /g, '$1\u00a0')}</span></a>;
+  return <span class={`st is-${shape}`}><Sign shape={shape} /><span><CountWords of={counts} states={['exhausted', 'retrying']} quiet /></span></span>;
 }
 
-/** Every state of a subscription's events. Only an owner's events carry its answer in their status, so only those can be listed by it. */
+/** Every state of a subscription's events. */
 export function CountList({ sub }: { sub: Schemas['Subscription'] }): JSX.Element {
-  const c = sub.counts ?? noCounts;
-  const unsettled = sub.kind === 'owner' ? link('events', { consumer: sub.consumers, status: 'dispatching' }) : undefined;
-  const failures = (show: string) => link('failures', { handler: sub.name, show });
-  const rows: [string, number, string | undefined][] = [
-    ['Pending', c.pending, unsettled], ['In flight', c.inFlight, unsettled], ['Blocked', c.blocked, unsettled],
-    ['Retrying', c.retrying, failures('retrying')], ['Exhausted', c.exhausted, failures('exhausted')], ['Skipped', c.skipped, failures('skipped')],
-  ];
-  return <dl class="kv">{rows.map(([word, n, to]) => <><dt key={word}>{word}</dt><dd>{n > 0 && to ? <a class="link" href={to}>{number(n)}</a> : number(n)}</dd></>)}</dl>;
+  const c = countsOf(sub);
+  return <dl class="kv counts">{counted.map((state) => <Fragment key={state}><dt>{capital(state)}</dt><dd><Count of={c} state={state} />{state === 'waiting' && <NotCopied of={c} />}</dd></Fragment>)}</dl>;
 }

@@ -6,6 +6,7 @@ import { useKeys } from '../keys';
 import { place, refine } from '../router';
 import { clock, hour, now, zone } from '../time';
 import { Icon } from './icon';
+import { State } from './states';
 
 /** A filter of a list. Its name is that of the API's parameter, and of the address's. */
 export interface Filter {
@@ -18,11 +19,14 @@ export interface Filter {
   several?: boolean;
   /** Offered behind More only. */
   rare?: boolean;
+  /** Not offered, but shown if an address has it. */
+  hidden?: boolean;
   /** How a value is shown. */
   show?: (value: string) => string;
 }
 
 export const errorTextFilter: Filter = { name: 'errorText', word: 'Error text', kind: 'search' };
+export const tenantFilter: Filter = { name: 'tenant', word: 'Tenant' };
 export const variantFilter: Filter = { name: 'variant', word: 'Variant', several: true, rare: true };
 
 /** What an address asks for: the values of these filters, as the API takes them. */
@@ -53,7 +57,8 @@ function shown(f: Filter, value: string): string {
 export function Filters({ filters, children, end }: { filters: readonly Filter[]; children?: ComponentChildren; end?: ComponentChildren }): JSX.Element {
   const query = place.value.query;
   const edit = (f: Filter) => show(<FilterDialog filter={f} />);
-  const choose = () => show(<ChooseFilter filters={filters} />);
+  const offered = filters.filter((f) => !f.hidden);
+  const choose = () => show(<ChooseFilter filters={offered} />);
   useKeys({ f: choose });
   return (
     <div class="filters" role="search">
@@ -65,7 +70,7 @@ export function Filters({ filters, children, end }: { filters: readonly Filter[]
           <button type="button" aria-label={`Remove ${f.word} filter`} onClick={() => refine({ [f.name]: undefined })}><Icon name="x" /></button>
         </span>
       ))}
-      {filters.filter((f) => !query.has(f.name) && !f.rare).map((f) => (
+      {offered.filter((f) => !query.has(f.name) && !f.rare).map((f) => (
         <button class="chip chip-add" type="button" key={f.name} onClick={() => edit(f)}><Icon name="plus" />{f.word}</button>
       ))}
       {filters.some((f) => f.rare) && <button class="chip chip-add" type="button" aria-label="More filters" onClick={choose}><Icon name="more" /></button>}
@@ -135,6 +140,11 @@ export function Segments({ label, choices }: { label: string; choices: readonly 
       ))}
     </div>
   );
+}
+
+/** Stands for an empty page that is not the last. */
+export function NoMatchYet({ next }: { next: string }): JSX.Element {
+  return <State icon="search" title="No matches in the records searched so far"><button class="btn" type="button" onClick={() => refine({ cursor: next })}>Search further</button></State>;
 }
 
 const newerOf = new Map<string, string>();

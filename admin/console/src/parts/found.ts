@@ -1,7 +1,7 @@
 import { api, ask, Problem, type Schemas } from '../api/client';
 import { everywhere } from '../api/outboxes';
 import { link } from '../router';
-import { sagaWord, stateWord } from '../words';
+import { inStateWords, sagaWord, stateWord } from '../words';
 import type { Shape } from './icon';
 import { letterNumbered, type Named, otherWithId } from './named';
 
@@ -26,8 +26,8 @@ export interface Found {
 }
 
 const looks: Record<string, [Shape, number]> = {
-  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['running', 1],
-  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['running', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], compensated: ['skipped', 2],
+  exhausted: ['dead', 0], retrying: ['failed', 0], scheduled: ['pending', 1], 'not copied': ['pending', 1], held: ['pending', 1], 'no subscribers': ['skipped', 2], 'before start': ['skipped', 2], erased: ['skipped', 2], 'in flight': ['pending', 1],
+  failed: ['dead', 0], dead: ['dead', 0], pending: ['pending', 1], dispatching: ['pending', 1], running: ['running', 1], aborting: ['running', 1], undoing: ['running', 1], undone: ['skipped', 2], resolved: ['skipped', 2], skipped: ['skipped', 2], compensated: ['skipped', 2],
 };
 
 /** The records of a trace, each once, those in trouble first. Copies follow their published event. */
@@ -50,12 +50,12 @@ export function recordsOf(trace: Trace): Found[] {
       continue;
     }
     if (i.details?.['published']) {
-      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${said('subscribers')}`, status: status === 'taps only' ? 'delivered' : status, shape, at: i.at, rank, publishedId: '' });
+      found.push({ id, page, outbox, to: link('published', id, { outbox }), name: said('eventType'), text: `published for ${of}: ${inStateWords(said('subscribers'))}`, status: status === 'taps only' ? 'delivered' : stateWord(status), shape, at: i.at, rank, publishedId: '' });
       continue;
     }
     found.push({
       id, page, outbox, to: link(status === 'scheduled' ? 'scheduled' : page, id, { outbox }), name: said('eventType') || said('commandType') || said('name'), text: i.kind === 'saga' ? 'saga' : `${i.kind === 'command' ? 'command ' : ''}for ${of}, to ${said('consumer') || 'subscribers'}`,
-      status: i.kind === 'saga' ? sagaWord(status) : status === 'held' && i.kind === 'event' ? status : stateWord(status), shape, at: i.at, rank, publishedId: said('publishedId'),
+      status: i.kind === 'saga' ? sagaWord(status) : stateWord(status), shape, at: i.at, rank, publishedId: said('publishedId'),
     });
   }
   found.sort((a, b) => a.rank - b.rank || Date.parse(b.at) - Date.parse(a.at));

@@ -10,11 +10,11 @@ import { Bar } from './states';
 type Subscription = Schemas['Subscription'];
 type Aggregate = Schemas['BlockedAggregate'];
 
-export function heldOf(sub: Subscription): Aggregate[] {
+function heldOf(sub: Subscription): Aggregate[] {
   return sub.blockedAggregates?.filter((a) => a.held) ?? [];
 }
 
-export function eventsIn(aggregates: readonly Aggregate[]): number {
+function eventsIn(aggregates: readonly Aggregate[]): number {
   return aggregates.reduce((sum, a) => sum + (a.blocked ?? 0), 0);
 }
 
@@ -42,7 +42,7 @@ export function HeldAggregates({ sub }: { sub: Subscription | undefined }): JSX.
   if (!sub || !held[0]) return null;
   return (
     <Bar shape="dead" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>
-      Exhausted events of {sub.name} hold {count(eventsIn(held), 'later event')} of {namesOf(keyOf(held[0]), held.length)}.
+      Waiting behind exhausted events of {sub.name}: {count(eventsIn(held), 'later event')} of {namesOf(keyOf(held[0]), held.length)}.
     </Bar>
   );
 }
@@ -51,10 +51,10 @@ export function HeldAggregates({ sub }: { sub: Subscription | undefined }): JSX.
 export function Holds({ sub, eventId }: { sub: Subscription | undefined; eventId: string }): JSX.Element | null {
   const a = useHeld(sub).find((held) => held.eventId === eventId);
   if (!sub || !a) return null;
-  const events = link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers, status: 'pending' });
+  const events = link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers, state: 'waiting' });
   return (
     <Bar shape="dead" end={<a class="link" href={events}>View</a>}>
-      This event holds {count(eventsIn([a]), 'later event')} of {keyOf(a)} until it is replayed with success or skipped.
+      {count(eventsIn([a]), 'later event')} of {keyOf(a)} will wait until this event is replayed with success or skipped.
     </Bar>
   );
 }

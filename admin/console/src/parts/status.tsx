@@ -10,12 +10,17 @@ interface Settling {
   maxRetries: number;
   nextRetryAt?: string;
   unowned?: boolean;
-  held?: boolean;
+  /** Commands have none, nor have the events of a server before 0.6. */
+  state?: string;
 }
 
 const shapes: Record<string, Shape> = {
-  pending: 'pending', dispatching: 'running', running: 'running', dispatched: 'done', succeeded: 'done', skipped: 'skipped', held: 'skipped',
+  scheduled: 'pending', waiting: 'pending', running: 'running', retrying: 'failed', exhausted: 'dead', handled: 'done', purged: 'done', 'taps only': 'done',
 };
+
+export function shapeOfState(state: string): Shape {
+  return shapes[stateWord(state)] ?? 'skipped';
+}
 
 /** A failed record is retried by itself as long as it has a next attempt; without one a person decides. */
 export function exhausted(record: Settling): boolean {
@@ -23,12 +28,12 @@ export function exhausted(record: Settling): boolean {
 }
 
 export function shapeOf(record: Settling): Shape {
-  return exhausted(record) ? 'dead' : (shapes[record.status] ?? 'failed');
+  return shapeOfState(wordOf(record));
 }
 
 export function wordOf(record: Settling): string {
   if (record.unowned) return 'taps only';
-  if (record.held) return 'held';
+  if (record.state) return record.state;
   if (record.status !== 'failed') return stateWord(record.status);
   return exhausted(record) ? 'exhausted' : 'retrying';
 }

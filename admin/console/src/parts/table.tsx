@@ -51,12 +51,14 @@ interface Props<T> {
   selection?: Selection;
   /** Id of the row that is shown whole beside the list. */
   open?: string | undefined;
+  /** What stands above a row that begins a group. */
+  heading?: (row: T, before: T | undefined) => ComponentChildren;
   /** Keys that act on the row that has the focus, such as r. */
   keys?: Record<string, (row: T) => void>;
 }
 
 /** A list: one stop for the Tab key, in which j, k and the arrows move. Each row is a link; on a phone it is a card of two lines. */
-export function Table<T>({ label, rows, columns, id, name, href, selection, open, keys }: Props<T>): JSX.Element {
+export function Table<T>({ label, rows, columns, id, name, href, selection, open, heading, keys }: Props<T>): JSX.Element {
   const body = useRef<HTMLTableSectionElement>(null);
   const [at, setAt] = useState<string>();
   const last = useRef<number | undefined>(undefined);
@@ -67,9 +69,9 @@ export function Table<T>({ label, rows, columns, id, name, href, selection, open
   const move = (to: number) => {
     const next = Math.max(0, Math.min(rows.length - 1, to));
     setAt(ids[next]);
-    body.current?.querySelectorAll<HTMLElement>(':scope > tr')[next]?.focus();
+    body.current?.querySelectorAll<HTMLElement>(':scope > tr[tabindex]')[next]?.focus();
   };
-  const inside = () => body.current?.contains(document.activeElement) ?? false;
+  const inside = () => body.current?.contains(document.activeElement?.closest('tr[tabindex]') ?? null) ?? false;
   const select = (index: number, upTo: boolean) => {
     const row = rows[index];
     if (!selection || !row) return;
@@ -97,6 +99,10 @@ export function Table<T>({ label, rows, columns, id, name, href, selection, open
     if (had && document.activeElement === document.body) move(current);
   });
 
+  const headingRow = (row: T, i: number) => {
+    const content = heading?.(row, rows[i - 1]);
+    return content && <tr key={`above ${id(row)}`} class="heading"><td colSpan={columns.length}>{content}</td></tr>;
+  };
   const all = rows.length > 0 && selection !== undefined && rows.every((row) => selection.has(id(row)));
   return (
     <table class="table table-fixed table-cards" aria-label={label}>
@@ -108,7 +114,8 @@ export function Table<T>({ label, rows, columns, id, name, href, selection, open
         </tr>
       </thead>
       <tbody ref={body}>
-        {rows.map((row, i) => (
+        {rows.flatMap((row, i) => [
+          headingRow(row, i),
           <tr
             key={id(row)} tabIndex={i === current ? 0 : -1} aria-selected={selection?.has(id(row)) ?? (open === undefined ? undefined : open === id(row))} class={now.value - (seen.get(id(row)) ?? 0) < 1500 ? 'is-new' : ''}
             onFocus={() => setAt(id(row))}
@@ -124,8 +131,8 @@ export function Table<T>({ label, rows, columns, id, name, href, selection, open
           >
             {selection && <td><input class="check" type="checkbox" tabIndex={-1} aria-label={`Select ${name(row)}`} checked={selection.has(id(row))} onClick={(e) => select(i, e.shiftKey)} /></td>}
             {columns.map((c, n) => <td key={n} class={c.class}>{c.cell(row)}</td>)}
-          </tr>
-        ))}
+          </tr>,
+        ])}
       </tbody>
     </table>
   );

@@ -2,34 +2,56 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
 import { spend } from '../api/budget';
-import { api, ask, type Schemas } from '../api/client';
+import { api, ask, Problem, type Schemas } from '../api/client';
 import { type Live, useLive } from '../api/live';
 import { everywhere, other, several, unanswered } from '../api/outboxes';
-import { shapeOfState } from '../pages/published/states';
 import { topicsConsumer } from '../pages/webhooks/endpoints';
 import { link } from '../router';
+import { may } from '../session';
 import { now, second, span } from '../time';
-import { count, gist } from '../words';
+import { count, gist, stateWord } from '../words';
 import { OutboxTag } from './outboxes';
 import { Failed } from './states';
-import { Mark } from './status';
+import { Mark, shapeOfState as shapeOf } from './status';
 import { At } from './when';
+import { type Open, Why } from './why';
 import '../style/tree.css';
 
-export type Step = Schemas['TraceNode'];
+export type Step = Schemas['TraceNode'] & Open;
+export type Steps = Omit<Schemas['TraceTree'], 'nodes'> & { nodes: Step[] };
 
-const mostAtFirst = 40, mostIndents = 12;
+const mostAtFirst = 40, mostIndents = 12, mostExplained = 5;
 
 const startOf = (step: Step) => Date.parse(step.at ?? '');
-const shapeOf = (state: string) => (state === 'scheduled' ? 'pending' : shapeOfState(state));
+const isOpen = (step: Step) => ['waiting', 'running', 'retrying'].includes(stateWord(step.state ?? ''));
 
 /** Reads the tree of an id from all outboxes. Without an id it is empty. */
-export function useTree(id: string, traceId?: string): Live<Schemas['TraceTree']> {
-  return useLive(`tree ${id}`, (signal) => {
-    if (!id) return Promise.resolve({ id, nodes: [] });
+export function useTree(id: string, traceId?: string): Live<Steps> {
+  return useLive<Steps>(`tree ${id}`, async (signal) => {
+    if (!id) return { id, nodes: [] };
     if (!traceId && several.peek()) spend(); // the server asks the outboxes a second time, for the traces that it found
-    return ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
+    const tree = await ask(api.GET('/api/v1/admin/outbox/trace/{id}/tree', { params: { path: { id }, query: traceId ? { traceId: [traceId] } : {} }, signal, ...everywhere() }));
+    return { ...tree, nodes: await explained(tree.nodes, signal) };
   }, { every: pace, final: (e) => e.status === 404 });
+}
+
+/** Adds why steps wait, and which of them run. Only the list of events knows that, so it is asked for the latest requests. */
+async function explained(steps: Step[], signal: AbortSignal): Promise<Step[]> {
+  const hasRow = (s: Step) => s.kind === 'handler' && !s.tap && !s.ofCommand && isOpen(s);
+  const traces = may('outbox:event:view') ? [...new Set(steps.filter(hasRow).map((s) => s.traceId))].slice(-mostExplained) : [];
+  const pages = await Promise.all(traces.map((traceId) => (
+    ask(api.GET('/api/v1/admin/outbox/events', { params: { query: { traceId, state: ['waiting', 'running'], limit: 200 } }, signal, ...everywhere() })).catch((e: unknown) => {
+      if (e instanceof Problem) return { items: [] }; // the tree is of use without them
+      throw e;
+    })
+  )));
+  const events = new Map(pages.flatMap((page) => page.items).map((e) => [e.id, e]));
+  const all = steps.map((s): Step => {
+    const e = hasRow(s) ? events.get(s.recordId ?? '') : undefined;
+    return e ? { ...s, waitReason: e.waitReason, running: e.running, outbox: e.outbox, state: e.running ? 'running' : s.state } : s;
+  });
+  const onlyRuns = (request: Step) => all.every((s) => s.traceId !== request.traceId || s.kind === 'request' || !isOpen(s) || s.running);
+  return all.map((s) => (s.kind === 'request' && isOpen(s) && traces.includes(s.traceId) && onlyRuns(s) ? { ...s, state: 'running' } : s));
 }
 
 /** The tree on a record's page, which appears only if it has more than that record. */
@@ -38,7 +60,7 @@ export function Tree({ id, traceId }: { id: string; traceId?: string | undefined
 }
 
 /** The requests in which an id occurs: their events, the handlers, and the events that those wrote. */
-export function Requests({ live, least = 0 }: { live: Live<Schemas['TraceTree']>; least?: number }): JSX.Element | null {
+export function Requests({ live, least = 0 }: { live: Live<Steps>; least?: number }): JSX.Element | null {
   const tree = live.value;
   if (!tree) return live.error && live.error.status !== 404 ? <Failed what="the tree" error={live.error} again={live.again} /> : null;
   const records = tree.nodes.filter((n) => n.kind !== 'request' && n.kind !== 'handler');
@@ -58,8 +80,8 @@ export function Requests({ live, least = 0 }: { live: Live<Schemas['TraceTree']>
 }
 
 /** A tree is read often while a step is under way, and seldom after that, because a replay can still extend it. */
-function pace(tree: Schemas['TraceTree']): number {
-  const moves = (n: Step) => ['pending', 'in flight', 'retrying', 'not copied'].includes(n.state ?? '') || now.peek() - startOf(n) < 30 * second;
+function pace(tree: Steps): number {
+  const moves = (n: Step) => isOpen(n) || now.peek() - startOf(n) < 30 * second;
   return (tree.nodes.some(moves) ? 5 : 30) * second;
 }
 
@@ -74,7 +96,7 @@ function Request({ request, steps }: { request: Step; steps: readonly Step[] }):
       <table aria-label={`Request ${request.traceId}`}>
         <caption>
           <span>Request <a class="link mono" href={link('find', { id: request.traceId })}>{request.traceId}</a></span>
-          {request.state && <Mark shape={shapeOf(request.state)}>{request.state}</Mark>}
+          {request.state && <Mark shape={shapeOf(request.state)}>{stateWord(request.state)}</Mark>}
           <span class="dim">{request.at && <At at={request.at} />}{!!request.tookMs && `, ${span(request.tookMs)} from first to last step`}</span>
         </caption>
         <thead>
@@ -105,10 +127,10 @@ function Row({ step, request, scale, lines }: { step: Step; request: Step; scale
       <th scope="row">
         <div class="step">
           {lines.map((on, i) => <i key={i} class={`${on ? 'on' : ''} ${i === lines.length - 1 ? 'branch' : ''}`} />)}
-          <span><span class="vh">Level {step.depth}: </span><Name of={step} />{note && <small>{note}</small>}</span>
+          <span><span class="vh">Level {step.depth}: </span><Name of={step} />{note && <small>{note}</small>}{(step.waitReason ?? step.running) && <small><Why of={step} /></small>}</span>
         </div>
       </th>
-      <td>{step.state && <Mark shape={shapeOf(step.state)}>{step.name === topicsConsumer && step.state === 'taps only' ? 'passed on' : step.state}</Mark>}</td>
+      <td>{step.state && <Mark shape={shapeOf(step.state)}>{step.name === topicsConsumer && step.state === 'taps only' ? 'passed on' : stateWord(step.state)}</Mark>}</td>
       <td class="num dim">{!!step.waitedMs && span(step.waitedMs)}</td>
       <td class="num">{!!step.tookMs && span(step.tookMs)}</td>
       <td class="not-small"><Bar step={step} request={request} x={scale} /></td>
@@ -134,6 +156,7 @@ export function linkOf(step: Step): string | undefined {
 function noteOf(step: Step): string {
   if (step.kind === 'missing') return 'It was purged, or belongs to another trace or outbox.';
   if (step.notBefore) return `Due in ${span(Date.parse(step.notBefore) - now.value)}`;
+  if (step.state === 'not copied') return 'The relay has yet to make its copy.';
   if (!step.failures) return '';
   return step.errorCode ? `${count(step.failures, 'failed attempt')}: ${gist(step.error ?? step.errorCode)}` : `After ${count(step.failures, 'failed attempt')}`;
 }

@@ -98,7 +98,7 @@ function Next({ at }: { at: string | undefined }): JSX.Element | null {
 function Gone({ all }: { all: readonly Group[] }): JSX.Element {
   const query = place.value.query;
   const other = all.find((g) => g.fingerprint !== '' && g.fingerprint === query.get('fingerprint'));
-  const why = narrowing(query) ? 'The filters hide this group, or its events have been handled or are in flight.' : 'Its events have been handled or are in flight.';
+  const why = narrowing(query) ? 'The filters hide this group, or its events have been handled or replayed.' : 'Its events have been handled or replayed.';
   return (
     <>
       <p class="dim">{other ? `${count(other.total, 'event')} with this error ${other.total === 1 ? 'is' : 'are'} ${stateWord(other.status)} now.` : why}</p>

@@ -60,7 +60,7 @@ export function OwnRemedies({ group: g, again }: { group: Group; again: () => vo
   const [shape, advice] = adviceOn(g, sub, trial, fails, others);
   return (
     <>
-      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: {count(sub.counts?.blockedAggregates ?? 0, 'aggregate is', 'aggregates are')} blocked.</Bar> : null}
+      {sub?.blockedKeys?.length ? <Bar shape="failed" end={<a class="link" href={link('subscriptions', sub.name)}>View</a>}>{sub.name} is ordered: later events of {count(sub.counts?.blockedAggregates ?? 0, 'aggregate')} must wait.</Bar> : null}
       {g.exhausted > 0 && <HeldAggregates sub={sub} />}
       {advice && <Bar kind={shape === 'failed' ? '' : 'is-info'} shape={shape}>{advice}</Bar>}
       <div class="btns">

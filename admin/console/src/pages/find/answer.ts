@@ -3,7 +3,7 @@ import { unanswered } from '../../api/outboxes';
 import type { Found } from '../../parts/found';
 import { lookOf } from '../../parts/health';
 import type { Shape } from '../../parts/icon';
-import { linkOf, type Step } from '../../parts/tree';
+import { linkOf, type Step, type Steps } from '../../parts/tree';
 import { link } from '../../router';
 import { span } from '../../time';
 import { count, gist } from '../../words';
@@ -20,18 +20,19 @@ export interface Results {
   id: string;
   records: readonly Found[];
   trace: Schemas['Trace'];
-  tree: Schemas['TraceTree'];
+  tree: Steps;
   subscriptions: readonly Schemas['Subscription'][];
 }
 
 /** What a handler's state says of its request, the most urgent first. */
 const states: readonly [state: string, shape: Shape, verb: string, action: string][] = [
   ['exhausted', 'dead', 'stopped at', 'Review and replay'],
-  ['held', 'dead', 'is held at', 'View'],
+  ['held', 'dead', 'waits behind an exhausted event at', 'View'],
   ['retrying', 'failed', 'is retrying at', 'View'],
+  ['running', 'running', 'is running at', 'View'],
   ['not copied', 'pending', 'waits for', 'View'],
   ['pending', 'pending', 'waits for', 'View'],
-  ['in flight', 'running', 'is on its way to', 'View'],
+  ['in flight', 'pending', 'waits for', 'View'],
 ];
 
 const mostLetters = 140;
@@ -58,7 +59,7 @@ function whatIsOpen({ records, trace, tree, subscriptions }: Results): Answer | 
     const owner = subscriptions.find((s) => s.kind === 'owner' && s.exists && s.consumers.includes(first.name ?? ''));
     const look = lookOf(owner?.health);
     const othersFlood = owner?.fairBy && look.word === 'behind'; // says nothing about this event's tenant
-    if (owner && !othersFlood && !first.errorCode && state !== 'held' && look.rank > 0 && !['failing', 'retrying', 'unknown'].includes(look.word)) {
+    if (owner && !othersFlood && !first.errorCode && state !== 'held' && state !== 'running' && look.rank > 0 && !['failing', 'retrying', 'unknown'].includes(look.word)) {
       const sentence = `has waited ${span(first.waitedMs ?? 0)} for ${nameOf(first)}, which ${look.word.startsWith('no ') ? 'has' : 'is'} ${look.word}`;
       return { sentence, shape: look.shape, action: { word: 'View', to: link('subscriptions', owner.name) } };
     }

@@ -1,16 +1,15 @@
 import type { ComponentChildren, JSX } from 'preact';
 
 import type { Schemas } from '../../api/client';
-import { several, shownOutbox } from '../../api/outboxes';
 import type { Overview } from '../../frame/status';
-import { type Counts, Failing, noCounts } from '../../parts/counts';
+import { Count, type Counts, countsOf, Failing, figure, listed, NotCopied, sumOf, unlisted } from '../../parts/counts';
 import { staleSince } from '../../parts/freshness';
 import { lookOf } from '../../parts/health';
 import { Sign } from '../../parts/icon';
 import { called } from '../../parts/subscriptions';
 import { link } from '../../router';
-import { clock, second, span } from '../../time';
-import { count, number } from '../../words';
+import { clock } from '../../time';
+import { capital, number } from '../../words';
 
 type Subscription = Schemas['Subscription'];
 
@@ -21,40 +20,40 @@ const ranks = { bad: 3, off: 2, slow: 1, '': 0 };
 interface Lane {
   name: string;
   href: string;
-  counts: Pick<Counts, 'waiting' | 'retrying' | 'exhausted'>;
+  counts: Counts;
   kind: keyof typeof ranks;
   /** Of a lane that is one subscription. */
   subscription?: Subscription;
   note?: ComponentChildren;
 }
 
-/** Outbox, stream, a lane for each subscription: those in trouble first. */
-export function Flow({ overview: { relay, counts, servers }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[] | undefined; rate: Schemas['Rate'] | undefined }): JSX.Element {
-  const shown = subscriptions ? lanesOf(subscriptions, counts?.queues ?? noCounts) : [];
+/** The events that wait and run, and a lane for each subscription: those in trouble first. */
+export function Flow({ overview: { relay, counts, states, tapStates, servers }, subscriptions, rate }: { overview: Overview; subscriptions: readonly Subscription[] | undefined; rate: Schemas['Rate'] | undefined }): JSX.Element {
+  const shown = subscriptions ? lanesOf(subscriptions, unlisted(counts?.queues)) : [];
+  const all = states ? listed(states) : counts && { ...unlisted(counts.all), waiting: counts.all.waiting + (relay?.pending ?? 0) };
   const height = shown.length * laneHeight;
   const nats = servers.find((s) => s.name === 'NATS');
   const old = staleSince(rate?.at);
   return (
     <section class="sec" aria-labelledby="flow">
-      <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">stream and subscribers as of {clock(nats.asOf)}</span>}</div>
+      <div class="sec-head"><h2 id="flow">Pipeline</h2>{nats?.since && nats.asOf && <span class="faint">subscribers as of {clock(nats.asOf)}</span>}</div>
       <div class="flow">
-        <a class="stage" href={link('events', { status: 'pending' })}>
-          <h3>Outbox</h3><b>{relay ? `${relay.pendingIsEstimated ? 'about ' : ''}${number(relay.pending)}` : '?'}</b><span>pending{several.value && ` in ${shownOutbox.value?.name ?? ''}`}</span>
-          {relay && relay.pending > 0 && <span>oldest {span(relay.oldestUnpublishedSeconds * second)}</span>}
-        </a>
+        <Stage state="waiting" of={all} taps={tapStates} />
         <svg class="pipe" viewBox="0 0 56 48" aria-hidden="true"><path d="M2 24H54" stroke-width="4" class={!relay || relay.leaseHolder ? '' : 'off bad'} />{rate && !old && <text x="28" y="14">{number(rate.written)}/min</text>}</svg>
-        <a class="stage" href={link('subscriptions')}><h3>Stream</h3><b>{counts && nats?.asOf ? number(counts.all.waiting) : '?'}</b><span>waiting</span></a>
+        <Stage state="running" of={states && all} taps={tapStates} />
         <svg class="fan" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => <path key={l.name} class={l.kind} d={curve(height / 2, (i + 0.5) * laneHeight)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
         <table class="lanes">
-          <thead><tr><th>Subscriber</th><th class="wide-lane">Processes</th><th>Waiting</th><th>Failing</th></tr></thead>
+          <thead><tr><th>Subscriber</th><th class="waiting">Waiting</th><th class="wide-lane">Running</th><th>Failing</th></tr></thead>
           <tbody>
             {!subscriptions && <tr><td class="dim" colSpan={4}>Unknown while NATS is down</td></tr>}
             {shown.map((l) => (
               <tr key={l.name}>
-                <td class="clip"><a href={l.href}>{l.name}</a>{l.note && <> {l.note}</>}</td><td class="wide-lane">{l.subscription && number(l.subscription.processes ?? 0)}</td>
-                <td><a href={l.href}>{l.counts.waiting > 0 ? number(l.counts.waiting) : <span class="zero">0</span>}</a></td><td><Failing counts={l.counts} subscription={l.subscription?.name} /></td>
+                <td class="clip"><a href={l.href}>{l.name}</a>{l.note && <> {l.note}</>}</td>
+                <td><Count of={l.counts} state="waiting" /><NotCopied of={l.counts} /></td>
+                <td class="wide-lane"><Count of={l.counts} state="running" /></td>
+                <td><Failing counts={l.counts} /></td>
               </tr>
             ))}
           </tbody>
@@ -62,9 +61,21 @@ export function Flow({ overview: { relay, counts, servers }, subscriptions, rate
         <svg class="fan fan-in" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => l.kind !== 'bad' && l.kind !== 'off' && <path key={l.name} class={l.kind} d={curve((i + 0.5) * laneHeight, height / 2)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
-        <a class="stage stage-last" href={link('events', { status: 'dispatched' })}><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `per minute, ${old}` : 'in the last minute'}</span></a>
+        <div class="stage stage-last"><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `per minute, ${old}` : 'in the last minute'}</span></div>
       </div>
     </section>
+  );
+}
+
+/** The list lacks the events of taps and webhooks, so those stand apart. */
+function Stage({ state, of, taps }: { state: 'waiting' | 'running'; of: Counts | undefined; taps: Schemas['EventCounts'] | undefined }): JSX.Element {
+  return (
+    <div class="stage">
+      <h3>{capital(state)}</h3>
+      <b>{!of ? '?' : of[state] > 0 ? <Count of={of} state={state} /> : figure(of, state)}</b>
+      {of && state === 'waiting' && <NotCopied of={of} />}
+      {taps && taps[state] > 0 && <span>and {figure(taps, state)} at taps and webhooks</span>}
+    </div>
   );
 }
 
@@ -74,11 +85,10 @@ function curve(from: number, to: number): string {
 
 function lanesOf(subscriptions: readonly Subscription[], queues: Counts): Lane[] {
   const lanes = subscriptions.map(laneOf).filter((l) => l.subscription?.exists === true || kindOf(l.counts) !== '')
-    .sort((a, b) => ranks[b.kind] - ranks[a.kind] || b.counts.exhausted - a.counts.exhausted || b.counts.waiting - a.counts.waiting || a.name.localeCompare(b.name));
+    .sort((a, b) => ranks[b.kind] - ranks[a.kind] || b.counts.exhausted - a.counts.exhausted || b.counts.waiting - a.counts.waiting || b.counts.running - a.counts.running || a.name.localeCompare(b.name));
   if (lanes.length > mostLanes + 1) {
     const rest = lanes.splice(mostLanes);
-    const sum = (of: keyof Lane['counts']) => rest.reduce((n, l) => n + l.counts[of], 0);
-    const counts = { waiting: sum('waiting'), retrying: sum('retrying'), exhausted: sum('exhausted') };
+    const counts = sumOf(rest.map((l) => l.counts));
     lanes.push({ name: `${number(rest.length)} others`, href: link('subscriptions'), counts, kind: kindOf(counts) });
   }
   if (queues.waiting > 0 || kindOf(queues)) lanes.push({ name: 'Webhooks', href: link('webhooks'), counts: queues, kind: kindOf(queues) });
@@ -90,12 +100,11 @@ function kindOf(counts: Lane['counts']): Lane['kind'] {
 }
 
 function laneOf(s: Subscription): Lane {
-  const counts = s.counts ?? noCounts;
+  const counts = countsOf(s);
   const lane = { name: called(s), href: link('subscriptions', s.name), counts, kind: kindOf(counts), subscription: s };
   const { shape, word, rank } = lookOf(s.health);
   if (rank > 0 && !['failing', 'retrying', 'blocked', 'unknown'].includes(word)) { // other columns show those
     return { ...lane, kind: s.paused ? 'off' : rank > 2 ? 'bad' : rank > 1 ? 'slow' : 'off', note: <span class={`st is-${shape}`}><Sign shape={shape} />{word}</span> };
   }
-  if (counts.blockedAggregates > 0) return { ...lane, note: <span class="faint">{count(counts.blockedAggregates, 'aggregate')} blocked</span> };
   return lane;
 }

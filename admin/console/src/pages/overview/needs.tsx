@@ -7,13 +7,13 @@ import type { Schemas } from '../../api/client';
 import { isReachable, other } from '../../api/outboxes';
 import type { Cause } from '../../frame/status';
 import { Remedy } from '../../parts/conditions';
-import { failingText } from '../../parts/counts';
+import { countsOf, eventsLink, failingText, sumOf } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { displayName } from '../../parts/names';
 import { OutboxTag } from '../../parts/outboxes';
 import { called, endpointOf } from '../../parts/subscriptions';
 import { link, root } from '../../router';
-import { isBlocked, isDoctors, isHeld, isOverdue, isRecurring, runbookOf } from '../../runbook';
+import { isBlocked, isDoctors, isHeld, isOverdue, isRecurring, isStoppedService, runbookOf } from '../../runbook';
 import { may } from '../../session';
 import { clock, now, span } from '../../time';
 import { capital, count, gist } from '../../words';
@@ -21,20 +21,21 @@ import { type Endpoint, topicsConsumer } from '../webhooks/endpoints';
 
 type Subscription = Schemas['Subscription'];
 
-/** A cause, with the name that people know its subscription by. */
+/** A cause, with the name that people know its subscription by. Of causes that share a remedy, only the first has it. */
 export type Need = Cause & { who: string };
 
 export function needsOf(causes: readonly Cause[], endpoints: ReadonlyMap<string, Endpoint>): Need[] {
-  return causes.map((c) => {
+  return causes.map((c, i) => {
     const endpoint = c.endpointId || endpointOf(c.subscription) ? endpoints.get(c.subscription ?? '') : undefined;
     const who = endpoint?.name ?? (endpointOf(c.subscription) && 'a webhook endpoint') ?? (c.code === 'events-failing' ? (c.subscription ?? c.consumer) : (c.consumer ?? c.subscription)) ?? '';
-    return { ...c, who };
+    const said = causes.findIndex((first) => first.remedy === c.remedy) < i;
+    return { ...c, who, remedy: said ? undefined : c.remedy };
   });
 }
 
 /** Keeps a row, and the focus in it, while its figures and its place change. */
 function keyOf(c: Cause): string {
-  return [c.code, c.outbox, c.source, c.consumer, c.eventType, c.subscription, c.endpointId, c.flowId, c.code !== 'events-failing' && [c.errorCode, c.command], (c.kind === 'server' || isDoctors(c)) && c.text].join(' ');
+  return [c.code, c.outbox, c.source, c.consumer, c.eventType, c.subscription, c.service, c.endpointId, c.flowId, c.code !== 'events-failing' && [c.errorCode, c.command], (c.kind === 'server' || isDoctors(c)) && c.text].join(' ');
 }
 
 const mostShown = 8;
@@ -59,27 +60,42 @@ export function headline(c: Need): string {
   if (c.code === 'events-failing') return `${c.eventType ?? ''} is failing in ${c.who}`;
   if (isRecurring(c)) return `Recurring event ${c.sampleId ?? ''} is ${c.errorCode?.replace('recurring_', '') ?? ''}`;
   if (isOverdue(c)) return `Scheduled events for ${c.who} are overdue`;
-  if (isBlocked(c) || isHeld(c)) return c.text.replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
+  if (isBlocked(c) || isHeld(c)) return c.text.replace(/ (is|are) (blocked|held) in /, ' $1 waiting in ').replace(/ in (endpoint .+|\S+)\.$/, () => ` in ${c.who}`);
   if (c.code === 'events-waiting' && c.kind === 'events' && !c.errorCode) return `Events for ${c.who} are waiting for a handler`;
   if (c.code === 'outbox-unanswered') return `Outbox ${c.outbox ?? ''} did not answer`;
   if (c.code === 'subscription-paused') return `${c.who} is paused`;
   if (c.code === 'commands-exhausted') return `${c.eventType ?? ''} commands are exhausted`;
-  const text = displayName(c.text).replace(/\.$/, '');
+  const text = displayName(c.text).replace(/[:.] [\d,]+ events? waiting( for .*)?\.$|\.$/, ''); // the count stands beside it
   return c.errorCode?.startsWith('check_') || (c.subscription && c.text.startsWith(c.subscription)) ? text : capital(text);
 }
 
 function Row({ need: c, first = false, subscriptions, again }: { need: Need; first?: boolean; subscriptions: readonly Subscription[]; again: () => void }): JSX.Element {
-  const n = isRecurring(c) ? 0 : (c.count ?? 0);
+  const { n, to } = countOf(c, subscriptions);
   const noun = c.flowId ? 'flow' : { events: 'event', commands: 'command', saga: 'saga', subscription: 'event', webhook: 'event', relay: 'event', server: '' }[c.kind];
   return (
     <li class="need">
       <Sign shape={c.needsPerson ? 'dead' : 'failed'} label={c.needsPerson ? 'needs attention' : 'retrying or waiting'} />
       <div><h3><a href={pageOf(c)}>{headline(c)}</a></h3> <OutboxTag name={c.outbox} /> <a class="link" href={runbookOf(c)} target="_blank" rel="noreferrer">Runbook</a><p class={isOverdue(c) || isRecurring(c) || c.code === 'outbox-unanswered' || c.remedy ? undefined : 'clip'} title={c.sampleError ?? c.error}>{c.remedy ? <Remedy text={c.remedy} /> : detail(c)}</p></div>
       <p class="fact">{c.since && <><b>{span(now.value - Date.parse(c.since))}</b><span>since {clock(c.since)}</span></>}</p>
-      <p class="fact count">{n > 0 && <><b>{count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
+      <p class="fact count">{n > 0 && <><b>{to ? <a class="link" href={to}>{count(n, noun)}</a> : count(n, noun)}</b><span>{stateOf(c)}</span></>}</p>
       <div class="btns">{remedy(c, subscriptions.find((s) => s.name === c.subscription), first, again)}</div>
     </li>
   );
+}
+
+/** A problem's count, and the list that has exactly these records. */
+function countOf(c: Need, subscriptions: readonly Subscription[]): { n: number; to?: string | undefined } {
+  const n = isRecurring(c) ? 0 : (c.count ?? 0);
+  const unowned = c.code === 'events-waiting' && c.kind === 'events' && !c.errorCode && !c.subscription;
+  if (c.code === 'events-failing' || c.code === 'commands-exhausted' || unowned) return { n, to: pageOf(c) };
+  const ofBacklog = c.code === 'subscription-paused' || c.code === 'subscription-unattended' || (n > 0 && c.errorCode?.startsWith('subscription_') && stateOf(c) === 'waiting');
+  const subs = ofBacklog ? subscriptions.filter((s) => (isStoppedService(c) ? s.service === c.service : s.name === c.subscription)) : [];
+  if (subs.length === 0) return { n };
+  // The problem counts messages in NATS, where skipped events remain and unsent ones are missing.
+  const waiting = subs.filter((s) => countsOf(s).waiting > 0);
+  const sum = sumOf(subs.map(countsOf));
+  const exact = sum.withoutCopy === 0 && waiting.every((s) => countsOf(s).listOf?.('waiting'));
+  return { n: sum.waiting + sum.withoutCopy, to: exact ? eventsLink({ state: 'waiting', consumer: waiting.flatMap((s) => s.consumers) }) : undefined };
 }
 
 function detail(c: Need): string {
@@ -95,12 +111,11 @@ function detail(c: Need): string {
 
 function stateOf(c: Need): string {
   const { count: n = 0, exhausted = 0 } = c;
-  if (isBlocked(c)) return 'blocked';
-  if (isHeld(c)) return 'held';
+  if (c.errorCode === 'subscription_retrying' || c.errorCode === 'subscription_blocked') return 'retrying';
   if (isOverdue(c)) return 'overdue';
   if (c.flowId && !c.needsPerson) return 'retrying';
   if (c.kind === 'saga') return n === 1 ? 'needs attention' : 'need attention';
-  if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'pending';
+  if (c.code !== 'events-failing' && c.code !== 'commands-exhausted') return 'waiting';
   return exhausted === 0 ? 'retrying' : exhausted === n ? 'exhausted' : failingText({ exhausted, retrying: n - exhausted });
 }
 
@@ -113,17 +128,18 @@ function pageOf(c: Cause): string {
   if (c.flowId) return link('flows', c.flowId, { outbox, name: c.flowName, state: c.errorCode?.replace('flow_', '') });
   if (c.code === 'outbox-unanswered') return link({ outbox: c.outbox });
   if (isDoctors(c)) return link('doctor', { outbox });
+  if (isStoppedService(c)) return link('subscriptions', { service: c.service });
   const failures = { consumer: c.consumer, eventType: c.eventType, handler: c.subscription };
   switch (c.kind) {
     case 'events':
-      if (c.code === 'events-waiting') return link('events', { outbox, status: 'pending', consumer: c.consumer });
+      if (c.code === 'events-waiting') return link('events', { outbox, state: 'waiting', consumer: c.consumer });
       if (c.consoleUrl && !isReachable(c.source)) return `${c.consoleUrl.replace(/\/$/, '')}/${link('failures', failures, { outbox: '' }).slice(root.length)}`;
       return link('failures', { outbox }, failures);
     case 'commands': return link('commands', { status: c.code === 'commands-exhausted' ? 'failed' : undefined, consumer: c.consumer, commandType: c.eventType });
     case 'saga': return c.sagaId ? link('sagas', c.sagaId, { outbox }) : link('sagas', { outbox, outcome: 'dead' });
     case 'subscription': return link('subscriptions', c.subscription ?? '');
     case 'webhook': return link('webhooks', c.endpointId ?? '');
-    default: return link('events', { outbox, status: 'pending' });
+    default: return link('events', { outbox, state: 'waiting' });
   }
 }
 

@@ -4,8 +4,9 @@ import type { JSX } from 'preact';
 
 import { api, ask, inOutbox } from '../../api/client';
 import { useLive } from '../../api/live';
+import { firstMatches } from '../../api/pages';
 import { copy } from '../../parts/copy';
-import { asked, type Filter, Filters } from '../../parts/filters';
+import { asked, type Filter, Filters, NoMatchYet, tenantFilter } from '../../parts/filters';
 import { Head } from '../../parts/head';
 import { Icon } from '../../parts/icon';
 import { OutboxTag, Scope } from '../../parts/outboxes';
@@ -16,7 +17,7 @@ import { link, place, refine } from '../../router';
 import { type Published, States } from './states';
 
 const filters: readonly Filter[] = [
-  { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, { name: 'idempotencyKey', word: 'Key' }, { name: 'traceId', word: 'Trace' },
+  { name: 'eventType', word: 'Type' }, { name: 'aggregateId', word: 'Aggregate' }, tenantFilter, { name: 'idempotencyKey', word: 'Key' }, { name: 'traceId', word: 'Trace' },
   { name: 'from', word: 'Since', kind: 'time' }, { name: 'to', word: 'Before', kind: 'time' },
 ];
 
@@ -33,7 +34,7 @@ export function PublishedList(): JSX.Element {
   const cursor = address.get('cursor') ?? undefined;
   const type = address.get('eventType');
   const live = useLive(`published ${address.toString()}`, (signal) => (
-    ask(api.GET('/api/v1/admin/outbox/published-events', { params: { query: { ...asked(filters), cursor, limit: 50 } }, signal, ...(all && inOutbox('*')) }))
+    firstMatches((from) => ask(api.GET('/api/v1/admin/outbox/published-events', { params: { query: { ...asked(filters), cursor: from, limit: 50 } }, signal, ...(all && inOutbox('*')) })), cursor)
   ));
   return (
     <>
@@ -47,7 +48,7 @@ export function PublishedList(): JSX.Element {
         <Scope asked={live.value?.asked} />
         <Part live={live} what="the published events" rows={8}>{({ items, nextCursor }) => (
           <>
-            {items.length === 0 ? <Empty /> : (
+            {items.length === 0 ? <Empty next={nextCursor} /> : (
               <Table
                 label="Published events" rows={items} columns={columns} id={(e) => e.id} name={(e) => `${e.eventType} of ${e.aggregateId}`}
                 href={(e) => link('published', e.id, { outbox: e.outbox })} keys={{ y: (e) => void copy(e.id, 'the event id') }}
@@ -64,7 +65,8 @@ export function PublishedList(): JSX.Element {
   );
 }
 
-function Empty(): JSX.Element {
+function Empty({ next }: { next: string | undefined }): JSX.Element {
+  if (next) return <NoMatchYet next={next} />;
   if (!filters.some((f) => place.value.query.has(f.name))) return <State icon="stream" title="No published events"><p>Published events are listed here until their retention ends.</p></State>;
   return (
     <State icon="search" title="No published events match these filters">

@@ -14,15 +14,16 @@ import { Payload } from '../../parts/json';
 import { Elsewhere } from '../../parts/outboxes';
 import { Search, searched } from '../../parts/search';
 import { Part } from '../../parts/states';
-import { Mark } from '../../parts/status';
+import { Mark, shapeOfState } from '../../parts/status';
 import { type Column, Table } from '../../parts/table';
 import { Tree } from '../../parts/tree';
 import { Ago, At } from '../../parts/when';
+import { Why } from '../../parts/why';
 import { link } from '../../router';
 import { now, span } from '../../time';
-import { capital, count, number } from '../../words';
+import { capital, count, number, stateWord } from '../../words';
 import { topicsConsumer } from '../webhooks/endpoints';
-import { type Published, shapeOfEvent, shapeOfState, statesOf } from './states';
+import { type Published, shapeOfEvent, statesOf } from './states';
 
 type Status = Schemas['SubscriberStatus'];
 
@@ -71,14 +72,19 @@ const reasons: Record<string, string> = {
   erased: 'Erased events are not copied.', held: 'Behind an exhausted event of this aggregate.', 'taps only': 'It has taps, but no owner.',
 };
 
-function detailsOf(s: Status): string | undefined {
+function stateOf(s: Status): string {
+  return s.eventState === 'running' ? s.eventState : stateWord(s.state);
+}
+
+function detailsOf(s: Status): ComponentChildren {
+  if (s.eventState === 'running' || s.waitReason) return <><Why of={s} />{!s.copyId && ', not copied yet'}</>;
   if (s.consumer === topicsConsumer && s.state === 'taps only') return 'For webhook endpoints. Its copy shows their deliveries.';
   return reasons[s.state] ?? (s.state === 'handled' ? '' : s.errorMessage ?? s.errorCode);
 }
 
 const columns: readonly Column<Status>[] = [
   { head: 'Subscriber', class: 'main-cell c1', width: 'w-name', cell: (s) => <>{s.copyId ? <a href={link('events', s.copyId)}>{s.consumer}</a> : s.consumer}{s.removed && <span class="faint"> (unsubscribed)</span>}</> },
-  { head: 'State', class: 'c2', width: 'w-of', cell: (s) => <Mark shape={shapeOfState(s.state)}>{s.state}</Mark> },
+  { head: 'State', class: 'c2', width: 'w-of', cell: (s) => <Mark shape={shapeOfState(stateOf(s))}>{stateOf(s)}</Mark> },
   { head: 'Details', class: 'dim c4', cell: detailsOf },
   { head: 'Changed', class: 'num dim', width: 'w-ago', cell: (s) => <Ago at={s.updatedAt} /> },
 ];
@@ -87,7 +93,7 @@ const step = 20;
 
 function Subscribers({ of: e }: { of: Published }): JSX.Element {
   const [most, setMost] = useState(step);
-  const found = e.subscribers.filter((s) => `${s.consumer} ${s.state}`.toLowerCase().includes(searched()));
+  const found = e.subscribers.filter((s) => `${s.consumer} ${stateOf(s)}`.toLowerCase().includes(searched()));
   return (
     <section class="sec" aria-labelledby="subscribers">
       <div class="sec-head"><h2 id="subscribers">Subscribers</h2></div>
@@ -109,6 +115,7 @@ function Facts({ of: e }: { of: Published }): JSX.Element {
         {row('Id', <span class="mono">{e.id}</span>, e.id)}
         {row('Topic', <a class="link" href={link('topics', e.eventType)}>{e.eventType}</a>)}
         {row(capital(e.aggregateType), <a class="link" href={link('find', { id: e.aggregateId })}>{e.aggregateId}</a>, e.aggregateId)}
+        {row('Tenant', e.tenant && <a class="link" href={link('published', { tenant: e.tenant })}>{e.tenant}</a>, e.tenant)}
         {row('Idempotency key', e.idempotencyKey && <span class="mono">{e.idempotencyKey}</span>, e.idempotencyKey)}
         {row('Trace', e.traceId && <a class="link mono" href={link('find', { id: e.traceId })}>{e.traceId}</a>, e.traceId)}
         {row('Published', <At at={e.createdAt} />)}

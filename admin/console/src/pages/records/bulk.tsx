@@ -7,7 +7,6 @@ import { Problem } from '../../api/client';
 import { say } from '../../frame/toast';
 import { useKeys } from '../../keys';
 import { copy } from '../../parts/copy';
-import { asked } from '../../parts/filters';
 import { Icon } from '../../parts/icon';
 import { Menu } from '../../parts/menu';
 import type { Selection } from '../../parts/table';
@@ -20,14 +19,15 @@ type Verb = 'replay' | 'skip' | 'fail' | 'done';
 const mostIds = 10_000;
 const page = 200;
 
+interface Props { kind: Kind; rows: readonly Row[]; filter: Query; selection: Selection; after: () => void }
+
 /** What can be done with the rows that are selected, or with all that the filters show. */
-export function Bulk({ kind, rows, selection, after }: { kind: Kind; rows: readonly Row[]; selection: Selection; after: () => void }): JSX.Element {
+export function Bulk({ kind, rows, filter, selection, after }: Props): JSX.Element {
   // Any change of the ticks makes a new selection, and so ends "all matching".
   const [widened, widen] = useState<Selection>();
   const all = widened === selection;
   const [reading, setReading] = useState(false);
-  const filter = asked(kind.filters);
-  const filtered = Object.keys(filter).length > 0 || exhaustedAsked() !== undefined;
+  const filtered = Object.keys(filter).length > 0;
 
   const startOver = () => { selection.clear(); after(); };
   const check = (signal: AbortSignal) => checkUnchanged(kind, rows.filter((r) => selection.has(r.id)), signal).catch((e: unknown) => {
@@ -79,29 +79,26 @@ export function Bulk({ kind, rows, selection, after }: { kind: Kind; rows: reado
   );
 }
 
-export function exhaustedAsked(): string | undefined {
-  return new URLSearchParams(location.search).get('exhausted') ?? undefined;
-}
-
-const simple = ['status', 'consumer', 'eventType', 'commandType', 'aggregateType', 'aggregateId', 'idempotencyKey', 'traceId', 'createdFrom', 'createdTo'];
+const simple = ['status', 'consumer', 'eventType', 'commandType', 'aggregateType', 'aggregateId', 'idempotencyKey', 'traceId', 'tenant', 'createdFrom', 'createdTo'];
 
 /** The filter as the API takes it for many, if that means the same as the list; otherwise their ids have to be read. */
-function asFilter(verb: Verb, filter: Record<string, string | string[]>): Record<string, string> | undefined {
+function asFilter(verb: Verb, filter: Query): Query | undefined {
+  const states = verb === 'replay' ? ['retrying', 'exhausted', 'skipped'] : ['waiting', 'running', 'retrying', 'exhausted'];
+  if (states.includes(String(filter['state'])) && !filter['exhausted']) return filter;
   const out: Record<string, string> = {};
   for (const [name, value] of Object.entries(filter)) {
     const values = [value].flat();
     if (!simple.includes(name) || values.length > 1) return undefined;
-    out[name] = values[0] ?? '';
+    out[name] = String(values[0] ?? '');
   }
   const from = verb === 'replay' ? ['failed', 'skipped', undefined] : ['failed', 'pending', 'dispatching', 'running'];
-  return exhaustedAsked() === undefined && Object.keys(out).length > 0 && from.includes(out['status']) ? out : undefined;
+  return Object.keys(out).length > 0 && from.includes(out['status']) ? out : undefined;
 }
 
 async function idsOf(kind: Kind, filter: Query): Promise<string[]> {
   const ids: string[] = [];
-  const exhausted = exhaustedAsked();
   for (let cursor: string | undefined = ''; cursor !== undefined && ids.length < mostIds;) {
-    const next = await kind.list({ ...filter, ...(exhausted ? { exhausted } : {}), limit: page, ...(cursor ? { cursor } : {}) }, new AbortController().signal);
+    const next = await kind.list({ ...filter, limit: page, ...(cursor ? { cursor } : {}) }, new AbortController().signal);
     ids.push(...next.items.map((r) => r.id));
     cursor = next.nextCursor;
   }

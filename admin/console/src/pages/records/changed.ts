@@ -1,6 +1,6 @@
 import { Problem } from '../../api/client';
 import { exhausted, wordOf } from '../../parts/status';
-import { number } from '../../words';
+import { number, stateWord } from '../../words';
 import { nameOf } from './deeds';
 import type { Kind, Row } from './kind';
 
@@ -8,7 +8,7 @@ const atOnce = 10;
 
 /** A list stands still while it is paused or rows are selected, so somebody else may have decided about a row since. */
 function hasChanged(shown: Row, now: Row): boolean {
-  return now.status !== shown.status || (exhausted(shown) && !exhausted(now));
+  return stateWord(now.status) !== stateWord(shown.status) || (exhausted(shown) && !exhausted(now));
 }
 
 function refusal(now: Row, others: number): Problem {

@@ -24,10 +24,11 @@ export function decide(kind: Kind, what: What, row: Row, { etag, after, paused }
 
 /** Why something cannot be done with a record as it stands; undefined if it can. */
 export function whyNot(kind: Kind, what: What, row: Row): string | undefined {
+  if (row.state === 'scheduled') return 'This event is scheduled. Open it to send, move or cancel it.';
   if (row.unowned) return 'This event went to taps only. It can be replayed or skipped once an owner has received it.';
   if (row.replacedBy) return 'This event was replaced by an edited copy.';
   if (row.status === kind.done) return `This ${kind.noun} is already handled. To run it again, write a copy.`;
-  if (row.status === 'running') return what === 'done' || what === 'fail' ? undefined : 'This command is in flight. Wait for its result, or mark it manually.';
+  if (row.status === 'running') return what === 'done' || what === 'fail' ? undefined : 'This command is running. Wait for its result, or mark it manually.';
   if (what === 'replay') return row.status === 'failed' || row.status === 'skipped' ? undefined : `This ${kind.noun} is ${wordOf(row)}, so there is nothing to replay yet.`;
   return row.status === 'skipped' ? 'This record was skipped. Replay it first.' : undefined;
 }

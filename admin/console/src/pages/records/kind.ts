@@ -1,17 +1,21 @@
 import { api, ask, askRecord, inOutbox, type Schemas } from '../../api/client';
 import type { Message } from '../../api/payload';
 import { noCounts } from '../../parts/counts';
-import { errorTextFilter, type Filter, variantFilter } from '../../parts/filters';
+import { errorTextFilter, type Filter, tenantFilter, variantFilter } from '../../parts/filters';
+import type { Open } from '../../parts/why';
 import { stateWord } from '../../words';
 
 /** An event or a command: both are written, tried, and settled or exhausted. */
-export interface Row {
+export interface Row extends Open {
   id: string;
   /** In a list of all outboxes: the name of its own. */
   outbox?: string;
   type: string;
   consumer: string;
   status: string;
+  state?: string;
+  tenant?: string;
+  notBefore?: string;
   aggregateType?: string;
   aggregateId?: string;
   idempotencyKey?: string;
@@ -28,7 +32,6 @@ export interface Row {
   settledAt?: string;
   /** Dispatched to taps alone. */
   unowned?: boolean;
-  held?: boolean;
   heldBy?: string;
   /** Of an edited event and its copy: the other's id. */
   replacedBy?: string;
@@ -84,22 +87,26 @@ const common: Record<'consumer' | 'aggregateId' | 'idempotencyKey' | 'traceId' |
   createdTo: { name: 'createdTo', word: 'Written before', kind: 'time', rare: true },
 };
 
+/** Two statuses are parts of one state. */
+const statusWords: Record<string, string> = { pending: 'not sent yet', dispatching: 'sent, without a result' };
+
 const ofEvent = <T extends Schemas['Event']>({ eventType, ...rest }: T) => ({ ...rest, type: eventType });
 const ofCommand = <T extends Schemas['Command']>({ commandType, ...rest }: T) => ({ ...rest, type: commandType });
 
 export const events: Kind = {
   noun: 'event', path: 'events', typeField: 'eventType', permission: 'outbox:event', done: 'dispatched', busy: 'dispatching',
   filters: [
-    { name: 'status', word: 'Status', several: true, show: stateWord, values: ['pending', 'dispatching', 'dispatched', 'failed', 'skipped'] },
+    { name: 'status', word: 'Status', several: true, hidden: true, show: (v) => statusWords[v] ?? stateWord(v) },
     { ...common.consumer, several: true },
     { name: 'eventType', word: 'Type', several: true },
-    common.aggregateId, common.idempotencyKey, common.traceId, common.createdFrom, common.createdTo,
+    common.aggregateId, tenantFilter, common.idempotencyKey, common.traceId, common.createdFrom, common.createdTo,
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', several: true, rare: true },
     { name: 'aggregateType', word: 'Aggregate type', several: true, rare: true },
     { name: 'failedFrom', word: 'Failed since', kind: 'time', rare: true },
     { name: 'fingerprint', word: 'Failure group', several: true, rare: true, show: (v) => v.slice(0, 6) },
     variantFilter,
+    { name: 'exhausted', word: 'Attempts', hidden: true, show: (v) => (v === 'true' ? 'none left' : 'failed, with some left') },
   ],
   list: async (query, signal, all) => {
     const page = await ask(api.GET('/api/v1/admin/outbox/events', { params: { query }, signal, ...(all && inOutbox('*')) }));
@@ -110,9 +117,10 @@ export const events: Kind = {
     return { value: ofEvent(value), etag };
   },
   troubles: async (signal) => {
-    const { counts } = await ask(api.GET('/api/v1/admin/outbox/overview', { signal }));
+    const { counts, states } = await ask(api.GET('/api/v1/admin/outbox/overview', { signal }));
     const { all, outbox } = counts ?? { all: noCounts, outbox: noCounts };
-    return { exhausted: outbox.exhausted, retried: outbox.retrying, elsewhere: all.exhausted + all.retrying - outbox.exhausted - outbox.retrying };
+    const own = states ?? outbox;
+    return { exhausted: own.exhausted, retried: own.retrying, elsewhere: all.exhausted + all.retrying - outbox.exhausted - outbox.retrying };
   },
 };
 

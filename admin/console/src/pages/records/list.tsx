@@ -1,35 +1,34 @@
 import type { JSX } from 'preact';
 
 import { ActButton } from '../../actions/act';
+import { many } from '../../actions/many';
 import { Problem } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
+import { firstMatches } from '../../api/pages';
 import { show } from '../../frame/dialog';
 import { say } from '../../frame/toast';
 import { copy } from '../../parts/copy';
 import { failingText } from '../../parts/counts';
 import { Takeaway } from '../../parts/export';
-import { asked, Filters, Pager, Segments } from '../../parts/filters';
+import { asked, Filters, NoMatchYet, Pager, Segments } from '../../parts/filters';
 import { Freshness } from '../../parts/freshness';
 import { Head } from '../../parts/head';
-import { Icon, Sign } from '../../parts/icon';
+import { Icon } from '../../parts/icon';
 import { Scope } from '../../parts/outboxes';
 import { Part, State } from '../../parts/states';
 import { Table, useSelection } from '../../parts/table';
 import { link, place, refine } from '../../router';
 import { capital, count, stateWord } from '../../words';
-import { Bulk, exhaustedAsked } from './bulk';
+import { Bulk } from './bulk';
 import { versionOf } from './changed';
-import { columns, ColumnsMenu } from './columns';
+import { columns, ColumnsMenu, pageOf } from './columns';
 import { decide, nameOf, whyNot, type What } from './deeds';
 import type { Kind, Page, Row, Troubles } from './kind';
 import { useKnown } from './known';
 import { listed } from './opened';
+import { chosenState, hasFailed, tabFilter, Tabs, useTabCounts, WithoutCopy } from './tabs';
 import { Write } from './write';
 import '../../style/records.css';
-
-const ofEvents = [
-  { word: 'All', query: {} }, { word: <><Sign shape="dead" />Exhausted</>, query: { exhausted: 'true' } }, { word: <><Sign shape="failed" />Retrying</>, query: { exhausted: 'false' } },
-];
 
 const ofCommands = [{ word: 'All', query: {} }, ...['failed', 'pending', 'running', 'succeeded', 'skipped'].map((status) => ({ word: capital(stateWord(status)), query: { status } }))];
 
@@ -38,23 +37,35 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const known = useKnown(kind);
   const filters = kind.filters.map((f) => ({ ...f, values: f.values ?? known[f.name] }));
   const address = place.value.query;
-  const exhausted = exhaustedAsked(), sort = address.get('sort'), cursor = address.get('cursor');
-  const query = { ...asked(filters), limit: 50, ...(exhausted ? { exhausted } : {}), ...(sort ? { sort } : {}), ...(cursor ? { cursor } : {}) };
-  const key = [...address].filter(([name]) => name !== 'columns').join('&');
+  const sort = address.get('sort'), cursor = address.get('cursor') ?? undefined;
+  const counts = useTabCounts(kind);
+  const tab = kind.noun === 'event' ? tabFilter(counts) : {};
+  const filter = { ...asked(filters), ...tab };
+  const query = { ...filter, ...(sort ? { sort } : {}) };
+  const key = [...address].filter(([name]) => name !== 'columns').join('&') + JSON.stringify(tab);
   const all = kind.noun === 'event' && place.value.all; // only for reading, because an action runs in one outbox
-  const live = useLive<Page>(`${kind.path} ${key}`, (signal) => kind.list(query, signal, all), { newer: newerOnes });
+  const live = useLive<Page>(`${kind.path} ${key}`, (signal) => firstMatches((from) => kind.list({ ...query, limit: 50, ...(from ? { cursor: from } : {}) }, signal, all), cursor), { newer: newerOnes });
   const troubles = useLive<Troubles>(`troubles of ${kind.path}`, kind.troubles);
   const rows = live.value?.items ?? [];
   const selection = useSelection(rows.map((r) => r.id));
-  const takeaway = !all && <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: { ...query, limit: undefined, cursor: undefined } }]} />;
+  const takeaway = !all && <Takeaway listings={[{ word: capital(kind.path), path: kind.noun === 'event' ? 'events' : 'compensation-commands', filters: query }]} />;
   const noun = `${kind.noun}s`;
+  const selectable = !all && chosenState() !== 'scheduled';
+  const again = () => {
+    live.again();
+    counts.again();
+  };
+  const skipAll = () => many({
+    kind: 'skip events', choice: { filter }, which: 'matching the filters', everywhere: all, unpaced: true, after: again,
+    note: 'A subscriber that is not paused keeps handling these events until they are skipped.',
+  });
   const alone = (what: What) => (row: Row) => {
     const why = all ? 'Open the event, or choose its outbox first.' : whyNot(kind, what, row);
     if (why) {
       say({ text: why, bad: true });
       return;
     }
-    versionOf(kind, row).then((etag) => decide(kind, what, row, { etag, after: live.again }), (e: unknown) => {
+    versionOf(kind, row).then((etag) => decide(kind, what, row, { etag, after: again }), (e: unknown) => {
       if (!(e instanceof Problem)) throw e;
       say({ text: e.message, bad: true });
       live.again();
@@ -63,18 +74,20 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
 
   return (
     <>
-      <Head tab={kind.noun === 'event' ? 'Events' : 'Commands'} title={kind.noun === 'event' ? 'Events' : 'Commands'} text={all ? 'The events of all outboxes. To act on several at once, choose their outbox.' : <Sentence kind={kind} live={troubles} />} live={live}>
+      <Head tab={kind.noun === 'event' ? 'Events' : 'Commands'} title={kind.noun === 'event' ? 'Events' : 'Commands'} text={all ? 'The events of all outboxes. To act on several at once, choose their outbox.' : <Sentence kind={kind} live={troubles} />} live={{ ...live, again }}>
+        {kind.noun === 'event' && chosenState() === 'waiting' && <ActButton icon="skip" permission="outbox:event:skip" onClick={skipAll}>Skip all…</ActButton>}
         <ActButton icon="plus" permission={`${kind.permission}:create`} not={all && 'Choose an outbox first.'} onClick={() => show(<Write kind={kind} />)}>Write {kind.noun === 'event' ? 'an event' : 'a command'}</ActButton>
         <ColumnsMenu />
       </Head>
       <section class="sec" aria-label="Filters">
         {kind.noun === 'event'
-          ? <Filters filters={filters} end={takeaway}><Segments label="State" choices={ofEvents} /></Filters>
+          ? <><Tabs counts={counts} /><Filters filters={filters} end={takeaway} /></>
           : <Filters filters={filters.filter((f) => f.name !== 'status')} end={takeaway}><Segments label="Status" choices={ofCommands} /></Filters>}
       </section>
       <section class="sec" aria-labelledby="rows">
         <h2 class="vh" id="rows">Results</h2>
         {kind.noun === 'event' && <Scope asked={live.value?.asked} />}
+        <WithoutCopy counts={counts.value} />
         <Freshness of={live.value?.freshness} what={`These ${noun}`} />
         <Part live={live} what={`the ${noun}`} rows={12}>{(page) => {
           listed(kind, page.items.map((r) => r.id));
@@ -82,14 +95,14 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
           return (
             <>
               <Table
-                label={noun} rows={page.items} columns={columns(kind)} id={(r) => r.id} name={nameOf} href={(r) => link(kind.path, r.id, { outbox: r.outbox })} {...(!all && { selection })}
+                label={noun} rows={page.items} columns={columns(kind)} id={(r) => r.id} name={nameOf} href={(r) => pageOf(kind, r)} {...(selectable && { selection })}
                 keys={selection.size > 0 ? {} : { r: alone('replay'), s: alone('skip'), y: (r) => void copy(r.id, `the ${kind.noun} id`) }}
               />
               <Pager next={page.nextCursor}>{kind.noun === 'event' ? <Order /> : 'Newest first'}</Pager>
             </>
           );
         }}</Part>
-        {selection.size > 0 && !all && <Bulk kind={kind} rows={rows} selection={selection} after={live.again} />}
+        {selection.size > 0 && !all && <Bulk kind={kind} rows={rows} filter={filter} selection={selection} after={again} />}
       </section>
     </>
   );
@@ -104,7 +117,7 @@ function newerOnes(shown: Page, fresh: Page): number {
 function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Element | null {
   const t = live.value;
   if (!t) return null;
-  const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { exhausted } : { status: 'failed' });
+  const failed = (exhausted: boolean) => link(kind.path, kind.noun === 'event' ? { state: exhausted ? 'exhausted' : 'retrying' } : { status: 'failed' });
   if (t.exhausted + t.retried === 0 && !t.elsewhere) return <>{kind.noun === 'event' ? 'No failing events.' : 'Commands undo earlier work. None are failing.'}</>;
   if (kind.noun === 'command') {
     const all = t.exhausted + t.retried;
@@ -121,6 +134,8 @@ function Sentence({ kind, live }: { kind: Kind; live: Live<Troubles> }): JSX.Ele
 
 function Order(): JSX.Element {
   const failed = place.value.query.get('sort') === 'failed';
+  const state = chosenState();
+  if (state && !hasFailed(state)) return <>{state === 'scheduled' ? 'Earliest first.' : 'Newest first.'}</>;
   return (
     <>
       {failed ? 'Sorted by latest failure. ' : 'Newest first. '}
@@ -132,16 +147,18 @@ function Order(): JSX.Element {
 /** Why there is nothing to see, and which filter to leave out. */
 function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.Element {
   const query = place.value.query;
-  const set = [...kind.filters.filter((f) => query.has(f.name)).map((f) => ({ name: f.name, word: f.word.toLowerCase() })), ...(query.has('exhausted') ? [{ name: 'exhausted', word: query.get('exhausted') === 'true' ? 'exhausted' : 'retrying' }] : [])];
-  if (more) return <State icon="search" title="No matches in the records searched so far"><button class="btn" type="button" onClick={() => refine({ cursor: more })}>Search older records</button></State>;
+  const set = kind.filters.filter((f) => query.has(f.name)).map((f) => ({ name: f.name, word: f.word.toLowerCase() }));
+  const state = kind.noun === 'event' ? chosenState() : '';
+  const none = `No ${state && `${state} `}${kind.noun}s`;
+  if (more) return <NoMatchYet next={more} />;
   if (query.has('cursor')) return <State icon="search" title="No older records"><button class="btn" type="button" onClick={() => refine({})}>Back to newest</button></State>;
-  if (set.length === 0) return <State icon={kind.path} title={`No ${kind.noun}s`}><p>None have been written yet, or all have been purged.</p></State>;
+  if (set.length === 0) return <State icon={kind.path} title={none}>{!state && <p>None have been written yet, or all have been purged.</p>}{state === 'running' && <p>An event is listed here once its handler has run for a second.</p>}</State>;
   return (
-    <State icon="search" title={set.length === 1 ? `No ${kind.noun}s match this filter` : `No ${kind.noun}s match these filters`}>
-      <p>Handled and skipped {kind.noun}s are purged after the retention period.</p>
+    <State icon="search" title={set.length === 1 ? `${none} match this filter` : `${none} match these filters`}>
+      {['', 'handled', 'skipped'].includes(state) && <p>Handled and skipped {kind.noun}s are purged after the retention period.</p>}
       <div class="btns">
         {set.map((f) => <button key={f.name} class="btn" type="button" onClick={() => refine({ [f.name]: undefined })}><Icon name="x" />Remove filter: {f.word}</button>)}
-        {set.length > 1 && <a class="btn btn-quiet" href={link(kind.path)}>Clear filters</a>}
+        {set.length > 1 && <a class="btn btn-quiet" href={link(kind.path, { state })}>Clear filters</a>}
       </div>
     </State>
   );

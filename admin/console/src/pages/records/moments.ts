@@ -1,7 +1,7 @@
 import type { Schemas } from '../../api/client';
 import type { IconName, Shape } from '../../parts/icon';
 import { displayName } from '../../parts/names';
-import { sagaWord } from '../../words';
+import { inStateWords, sagaWord } from '../../words';
 import { entryLook } from '../flows/states';
 
 type Trace = Schemas['Trace'];
@@ -54,9 +54,9 @@ const byPeople: Record<string, string> = {
   replayDeadLetters: 'replayed its dead letter in bulk', discardDeadLetters: 'discarded its dead letter in bulk', redeliverToWebhookEndpoint: 'resent it to a webhook endpoint',
 };
 
-/** Where an event still waits: "pending at webhook endpoint acme, which is disabled". */
+/** Where an event still waits: "waiting at webhook endpoint acme, which is disabled". */
 export function waitsOf(trace: Trace | undefined, id: string): string[] {
-  return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => i.summary) ?? [];
+  return trace?.items.filter((i) => i.eventId === id && said(i, 'waitsFor')).map((i) => i.summary.replace(/^pending/, 'waiting')) ?? [];
 }
 
 /** Turns what is known under an id into a story. What several sources tell, it tells once. */
@@ -83,7 +83,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
     switch (i.kind) {
       case 'event':
       case 'command':
-        if (i.details?.['published']) add(i, { icon: 'db', title: 'Published to its topic', text: `(${said(i, 'subscribers')})`, row: 'Outbox' });
+        if (i.details?.['published']) add(i, { icon: 'db', title: 'Published to its topic', text: `(${inStateWords(said(i, 'subscribers'))})`, row: 'Outbox' });
         else if (said(i, 'publishedId')) add(i, { icon: 'db', title: 'Copied from the published event', to: ['published', said(i, 'publishedId')], text: `for ${owner}`, row: 'Outbox' });
         else add(i, { icon: 'db', title: said(i, 'notBefore') ? 'Scheduled' : 'Written', text: i.sagaId ? `for ${owner}, in the saga's final transaction` : `for ${owner || 'subscribers'}`, row: i.kind === 'event' ? 'Outbox' : owner });
         break;
@@ -118,7 +118,7 @@ export function momentsOf(trace: Trace, known: Known = {}): Moment[] {
         break;
       }
       case 'record': // of decisions, where the audit log may not be seen
-        if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Pending at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
+        if (said(i, 'waitsFor')) add(i, { shape: 'pending', title: `Waiting at ${said(i, 'waitsFor')}`, text: `which ${said(i, 'why')}`, row: said(i, 'waitsFor').replace(/^webhook /, ''), ...(said(i, 'endpointId') ? { to: ['webhooks', said(i, 'endpointId')] } : {}) });
         if (said(i, 'decidedBy') && !decided.has(idOf(i)) && !decided.has(said(i, 'jobId'))) add(i, { icon: 'person', title: `${said(i, 'decidedBy')} changed its status`, quote: said(i, 'reason'), row: 'Operators' });
         break;
       case 'audit': {

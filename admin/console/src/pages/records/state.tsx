@@ -1,8 +1,9 @@
 import type { ComponentChildren } from 'preact';
 
 import type { Schemas } from '../../api/client';
-import { away, overview } from '../../frame/status';
+import { away } from '../../frame/status';
 import { exhausted } from '../../parts/status';
+import { runSentence, whySentence } from '../../parts/why';
 import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
 import { capital, list } from '../../words';
@@ -21,6 +22,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
   const owner = kind.noun === 'event' ? ownerOf(r, subscriptions) : undefined;
   const ago = (iso: string | undefined) => `${span(now.value - Date.parse(iso ?? r.updatedAt))} ago`;
   const paused = owner?.paused && <> <a class="link" href={link('subscriptions', owner.name)}>{owner.name}</a> is paused{owner.pausedUntil && ` until ${clock(owner.pausedUntil)}`}, and the event will wait for it.</>;
+  if (r.running && r.state === 'running') return runSentence(r.running);
   switch (r.status) {
     case kind.done: {
       const taps = r.records?.filter((t) => t.status === 'failed' && t.subscription !== owner?.name) ?? [];
@@ -47,13 +49,13 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
       if (exhausted(r)) {
         const times = r.retryCount < 2 ? 'once' : `${r.retryCount} times, most recently`;
         const early = r.retryCount > 0 && r.retryCount < r.maxRetries && ', with a permanent error';
-        return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused}</>;
+        return <>{r.consumer} failed {times} {ago(r.updatedAt)}{early}. No attempts are left: replay or skip it.{paused} {r.running && runSentence(r.running)}</>;
       }
       if (r.retryCount === 0) return <>{r.consumer} is not accepting events. {paused || `The next delivery is${comes(r)} and does not use up an attempt.`}</>;
       return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;
     case 'pending':
     default:
-      return <>{waiting(kind, r, owner)}{paused}</>;
+      return r.waitReason ? <>Waiting, written {ago(r.createdAt)}. {whySentence(r.waitReason)}</> : <>{waiting(kind, r)}{paused}</>;
   }
 }
 
@@ -67,24 +69,12 @@ function comes(r: Detail): string {
   return wait > 0 ? ` in ${span(wait)}` : ' due now';
 }
 
-/** Why something that was written has not been handled yet. */
-function waiting(kind: Kind, r: Detail, owner: Subscription | undefined): ComponentChildren {
+/** Of a command, or of an event whose server gives no reason. */
+function waiting(kind: Kind, r: Detail): ComponentChildren {
   const age = now.value - Date.parse(r.createdAt);
-  const known = overview.value?.value;
-  if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `In flight at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
-  if (r.held && !r.heldBy) return 'Held, and about to be delivered: the event before it has been handled or skipped.';
-  if (r.heldBy) {
-    return <>Held behind an <a class="link" href={link('events', r.heldBy)}>earlier event for the same {r.aggregateType}</a>, to keep their order. It follows once that event is replayed or skipped.</>;
-  }
-  if (kind.noun === 'event' && owner?.blockedKeys?.some((k) => k === `${r.aggregateType ?? ''}/${r.aggregateId ?? ''}`)) {
-    return <>Blocked behind an <a class="link" href={link('events', { aggregateId: r.aggregateId, status: 'failed' })}>earlier event for the same {r.aggregateType} that is retrying</a>.</>;
-  }
-  if (owner?.paused) return 'Not handled yet.';
-  if (age > 5 * second) {
-    const cause = known?.causes.find((c) => c.kind === (kind.noun === 'event' ? 'events' : 'commands') && c.consumer === r.consumer && !c.needsPerson && (!c.eventType || c.eventType === r.type));
-    if (cause || (kind.noun === 'event' && r.status === 'pending' && known && away().length === 0 && !owner)) return `Pending for ${span(age)}: ${r.consumer} has no running handler, or its handler is behind.`;
-    if (away().some((s) => s.name === 'NATS')) return `Pending for ${span(age)} because NATS is down. It is stored in Postgres and will be delivered when NATS is back.`;
-    if (kind.noun === 'command') return `Pending for ${span(age)}: ${r.consumer} has no running executor, or its executor is behind.`;
-  }
-  return r.status === 'pending' ? 'Written and waiting for delivery.' : `In flight: sent to NATS, and waiting for a result from ${r.consumer}.`;
+  if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `Running at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
+  if (r.heldBy) return <>Waiting behind an <a class="link" href={link('events', r.heldBy)}>earlier event for the same {r.aggregateType}</a>, to keep their order.</>;
+  if (away().some((s) => s.name === 'NATS')) return `Waiting for ${span(age)} because NATS is down. It will be delivered when NATS is back.`;
+  if (kind.noun === 'command' && age > 5 * second) return `Waiting for ${span(age)}: ${r.consumer} has no running executor, or its executor is behind.`;
+  return `Waiting for ${r.consumer}, written ${span(age)} ago.`;
 }

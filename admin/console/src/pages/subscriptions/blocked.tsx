@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { eventName, replayEvent, skipEvent } from '../../actions/records';
 import { api, askRecord, type Schemas } from '../../api/client';
 import { useLive } from '../../api/live';
+import { eventsLink } from '../../parts/counts';
 import { Sign } from '../../parts/icon';
 import { Part } from '../../parts/states';
 import { Ago } from '../../parts/when';
@@ -18,11 +19,13 @@ const step = 5;
 
 type Aggregate = Schemas['BlockedAggregate'];
 
-interface Props { title: string; sub: Subscription; aggregates: readonly Aggregate[]; total?: number; again: () => void }
+const title = 'Aggregates that wait';
 
-/** Aggregates whose events wait behind one that is retrying, or are held behind an exhausted one. */
-export function Blocked({ title, sub, aggregates, total = 0, again }: Props): JSX.Element | null {
+/** Aggregates whose events wait behind one that is exhausted or retrying. */
+export function Blocked({ sub, again }: { sub: Subscription; again: () => void }): JSX.Element | null {
   const [most, setMost] = useState(step);
+  const aggregates = sub.blockedAggregates?.toSorted((a, b) => Number(b.held ?? false) - Number(a.held ?? false)) ?? [];
+  const total = aggregates.filter((a) => a.held).length + (sub.counts?.blockedAggregates ?? 0);
   if (aggregates.length === 0) return null;
   return (
     <section class="sec" aria-label={title}>
@@ -37,16 +40,17 @@ function Item({ sub, aggregate: a, again }: { sub: Subscription; aggregate: Aggr
   const allowed = may('outbox:event:view');
   const live = useLive(`blocking ${a.eventId}`, async (signal) => (allowed ? askRecord(api.GET('/api/v1/admin/outbox/events/{id}', { params: { path: { id: a.eventId } }, signal })) : null));
   const elsewhere = live.error?.status === 404; // an event of another outbox
+  const later = a.blocked ? count(a.blocked, 'event') : 'Later events';
   return (
     <li class="need-s">
       <Sign shape={a.held ? 'dead' : 'failed'} />
       <div>
         <b>{a.aggregateType}/{a.aggregateId}</b> <span class="faint">for <Ago at={a.since} /></span>
         <p class="dim">
-          <a class="link" href={link('events', { aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{a.blocked ? count(a.blocked, 'event') : 'Later events'}</a> {a.held ? 'held' : 'blocked'}
+          {sub.kind === 'owner' ? <a class="link" href={eventsLink({ state: 'waiting', aggregateType: a.aggregateType, aggregateId: a.aggregateId, consumer: sub.consumers })}>{later}</a> : later} waiting
         </p>
-        {elsewhere && <p><a class="link" href={link('events', a.eventId)}>Open the blocking event in its outbox</a></p>}
-        {allowed && !elsewhere && <Part live={live} what="the blocking event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
+        {elsewhere && <p><a class="link" href={link('events', a.eventId)}>Open the earlier event in its outbox</a></p>}
+        {allowed && !elsewhere && <Part live={live} what="the earlier event" rows={1}>{(head) => head && <Head sub={sub} event={head.value} etag={head.etag} again={() => { live.again(); again(); }} />}</Part>}
       </div>
     </li>
   );
@@ -57,7 +61,7 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
   const next = record?.nextRetryAt ?? event.nextRetryAt;
   const wait = next ? Date.parse(next) - now.value : 0;
   const [attempt, most] = [record?.retryCount ?? event.retryCount, record?.maxRetries ?? event.maxRetries];
-  const state = next ? 'is retrying' : event.status === 'failed' ? 'is exhausted' : 'is being replayed';
+  const state = event.state === 'running' ? 'is running again' : next ? 'is retrying' : event.status === 'failed' ? 'is exhausted' : 'is being replayed';
   const target = { id: event.id, name: eventName(event), etag, after: again };
   return (
     <>
@@ -68,7 +72,7 @@ function Head({ sub, event, etag, again }: { sub: Subscription; event: Schemas['
       {sub.kind === 'owner' && (
         <div class="btns">
           <ActButton icon="replay" permission="outbox:event:replay" onClick={() => replayEvent(target)}>{next ? 'Retry now…' : 'Replay…'}</ActButton>
-          <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>{next ? 'Skip and unblock…' : 'Skip…'}</ActButton>
+          <ActButton icon="skip" permission="outbox:event:skip" onClick={() => skipEvent(target)}>Skip…</ActButton>
         </div>
       )}
     </>

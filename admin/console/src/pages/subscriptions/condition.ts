@@ -1,5 +1,5 @@
 import type { Schemas } from '../../api/client';
-import { type Counts, noCounts } from '../../parts/counts';
+import { type Counts, countsOf } from '../../parts/counts';
 import { type Look, lookOf } from '../../parts/health';
 import { called } from '../../parts/subscriptions';
 import { clock } from '../../time';
@@ -13,6 +13,8 @@ export interface Row {
   /** The webhook endpoint that it feeds. */
   endpoint: Endpoint | undefined;
   name: string;
+  /** Empty if it is unknown. */
+  service: string;
   condition: Look;
   counts: Counts;
 }
@@ -23,15 +25,16 @@ export function inTrouble(row: Row): boolean {
   return row.condition.rank >= troubled || row.counts.exhausted + row.counts.retrying > 0;
 }
 
-/** Subscriptions with what is the matter with each, trouble first. */
+/** Subscriptions with what is the matter with each, by service. Trouble comes first, among services and within each. */
 export function rowsOf(subs: readonly Subscription[], endpoints: ReadonlyMap<string, Endpoint>): Row[] {
-  return subs.map((sub) => rowOf(sub, endpoints.get(sub.name)))
+  const rows = subs.map((sub) => rowOf(sub, endpoints.get(sub.name)))
     .sort((a, b) => b.condition.rank - a.condition.rank || b.counts.waiting - a.counts.waiting || a.name.localeCompare(b.name));
+  const rank = (of: readonly Row[]) => of[0]?.condition.rank ?? 0;
+  return [...Map.groupBy(rows, (r) => r.service)].sort(([a, ofA], [b, ofB]) => rank(ofB) - rank(ofA) || a.localeCompare(b)).flatMap(([, of]) => of);
 }
 
 export function rowOf(sub: Subscription, endpoint: Endpoint | undefined): Row {
-  const counts = sub.counts ?? noCounts;
-  return { sub, endpoint, name: endpoint?.name ?? called(sub), counts, condition: conditionOf(sub) };
+  return { sub, endpoint, name: endpoint?.name ?? called(sub), service: sub.service ?? '', counts: countsOf(sub), condition: conditionOf(sub) };
 }
 
 function conditionOf(s: Subscription): Look {

@@ -4,13 +4,13 @@ import { ActButton } from '../../actions/act';
 import { pause, resume } from '../../actions/pause';
 import { api, ask, type Schemas } from '../../api/client';
 import { type Live, useLive } from '../../api/live';
+import { inScope } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
 import { Chart } from '../../parts/chart';
 import { staleSince } from '../../parts/freshness';
 import { Conditions } from '../../parts/conditions';
-import { CountList, failingText } from '../../parts/counts';
+import { CountList, eventsLink, failingText } from '../../parts/counts';
 import { oldestWait } from '../../parts/health';
-import { eventsIn, heldOf } from '../../parts/held';
 import { displayName } from '../../parts/names';
 import { Part } from '../../parts/states';
 import { Mark } from '../../parts/status';
@@ -26,13 +26,14 @@ import { Blocked } from './blocked';
 import { type Row, rowOf } from './condition';
 import { Fails } from './fails';
 import { Notices } from './notices';
+import { Runs } from './service';
 import { Tenants } from './tenants';
 
 interface Props { name: string; endpoint: Endpoint | undefined; changed: () => void }
 
 /** One subscription: what is the matter, what helps, and who did what to it. */
 export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Element {
-  const live = useLive(`subscription ${name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal })));
+  const live = useLive(`subscription ${name}`, (signal) => ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal, ...inScope() })));
   const query = place.value.query;
   const again = () => {
     live.again();
@@ -40,7 +41,7 @@ export function SubscriptionPane({ name, endpoint, changed }: Props): JSX.Elemen
   };
   const row = live.value && rowOf(live.value, endpoint);
   return (
-    <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '' }), word: 'Subscribers' }} live={live}>
+    <Pane name={displayName(name)} text={row && <Matter row={row} />} back={{ href: link('subscriptions', { show: query.get('show') ?? '', q: query.get('q') ?? '', service: query.get('service') ?? '' }), word: 'Subscribers' }} live={live}>
       {live.error?.status === 404 && !live.value
         ? <p class="dim">Subscriber not found.</p>
         : <Part live={live} what="this subscriber">{() => row && <Whole row={row} again={again} />}</Part>}
@@ -65,13 +66,13 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
           ? <ActButton main permission="outbox:subscription:update" onClick={() => resume(sub.name, again, row.name)}>Resume…</ActButton>
           : <ActButton icon="pause" permission="outbox:subscription:update" not={!sub.exists && 'This subscriber was removed.'} onClick={() => pause(sub.name, again, row.name)}>Pause…</ActButton>}
         {endpoint && <a class="btn" href={link('webhooks', endpoint.id)}>View endpoint</a>}
-        {sub.kind === 'owner' && <a class="btn btn-quiet" href={link('events', { consumer: sub.consumers })}>View events</a>}
+        {sub.kind === 'owner' && <a class="btn btn-quiet" href={eventsLink({ consumer: sub.consumers })}>View events</a>}
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
-      <Blocked title="Held aggregates" sub={sub} aggregates={heldOf(sub)} again={again} />
-      <Blocked title="Blocked aggregates" sub={sub} aggregates={sub.blockedAggregates?.filter((a) => !a.held) ?? []} total={row.counts.blockedAggregates} again={again} />
-      {may('outbox:event:view') && <Fails sub={sub} />}
       <CountList sub={sub} />
+      <Runs all={sub.running ?? []} />
+      <Blocked sub={sub} again={again} />
+      {may('outbox:event:view') && <Fails sub={sub} />}
       <Tenants sub={sub} />
       <LastHour subscription={sub.name} />
       <Facts row={row} />
@@ -83,7 +84,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
 function Matter({ row }: { row: Row }): JSX.Element {
   return (
     <>
-      <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark>{oldestWait(row.sub.health) && <span class="dim"> The oldest event has waited {oldestWait(row.sub.health)}.</span>}</p>
+      <p><Mark shape={row.condition.shape}>{row.condition.word}</Mark>{row.counts.waiting > 0 && oldestWait(row.sub.health) && <span class="dim"> The oldest event has waited {oldestWait(row.sub.health)}.</span>}</p>
       <p class="dim">{row.sub.title && !endpointOf(row.sub.name) && `It ${row.sub.title}. `}{matter(row)}</p>
       <Conditions health={row.sub.health} except={['paused', 'disabled', 'failing', 'retrying', 'blocked', 'hung']} />
     </>
@@ -92,16 +93,14 @@ function Matter({ row }: { row: Row }): JSX.Element {
 
 /** What is the matter, in a sentence. */
 function matter({ sub, endpoint, counts }: Row): string {
-  const { waiting, blockedAggregates } = counts;
   const failing = failingText(counts) && `${failingText(counts)}. `;
   const are = (n: number, state: string) => n > 0 && `${count(n, 'event')} ${n === 1 ? 'is' : 'are'} ${state}.`;
-  const rest = [are(eventsIn(heldOf(sub)), 'held'), are(waiting, 'waiting')].filter(Boolean).join(' ');
+  const rest = [are(counts.waiting + counts.withoutCopy, 'waiting'), are(counts.running, 'running')].filter(Boolean).join(' ');
   const wait = failing + (rest || 'No events are waiting.');
   if (!sub.exists) return 'This subscriber was removed and receives no events.';
   if (sub.awaitsEmptying) return `A rebuild waits for you: empty the read model of ${sub.awaitsEmptying.join(' and ')}, then resume.`;
   if (sub.paused) return `Paused${sub.pausedUntil ? ` until ${clock(sub.pausedUntil)}, when it resumes automatically` : ''}. ${wait}`;
   if (endpoint && !endpoint.enabled) return `Its webhook endpoint is disabled. ${wait}`;
-  if (blockedAggregates > 0) return `${count(blockedAggregates, 'aggregate')} ${blockedAggregates === 1 ? 'is' : 'are'} blocked. ${wait}`;
   return failing || rest ? wait : 'All events are handled.';
 }
 
@@ -127,9 +126,9 @@ export function LastHour({ subscription }: { subscription: string }): JSX.Elemen
         if (!last) return <p class="dim">Collecting the first minute of data.</p>;
         return (
           <Chart
-            label={`Events ${handled} and pending per minute in the last hour`} unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
-            title={<><a><b>{number(last.handled)}</b> {handled}</a> <a><b>{number(last.lag)}</b> pending</a></>}
-            lines={[{ word: handled, values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'pending', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
+            label={`Events ${handled} and left in NATS per minute in the last hour`} unit={staleSince(last.at) ?? 'last hour'} at={items.map((r) => Date.parse(r.at) / second)}
+            title={<><a><b>{number(last.handled)}</b> {handled}</a> <a><b>{number(last.lag)}</b> in NATS</a></>}
+            lines={[{ word: handled, values: items.map((r) => r.handled), kind: 'area', colour: '--accent' }, { word: 'in NATS', values: items.map((r) => r.lag), kind: 'dashed', colour: '--text-3' }]}
           />
         );
       }}</Part>
@@ -144,6 +143,7 @@ function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
     ['Kind', sub.kind !== 'owner' && 'Tap: only the owner’s result sets an event’s status'],
     ['Order', sub.holdOnFailure && 'An exhausted event holds its aggregate'],
     ['Fair by', sub.fairBy],
+    ['Service', sub.service && <a class="link" href={link('subscriptions', { service: sub.service })}>{sub.service}</a>],
     ['Processes', number(sub.processes ?? 0)],
     ['Version', sub.versions && `jetmesh ${sub.versions.join(', ')}`],
     ['Acknowledged up to', sub.floor ? `message ${number(sub.floor)}` : ''],

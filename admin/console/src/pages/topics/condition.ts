@@ -1,4 +1,5 @@
 import type { Schemas } from '../../api/client';
+import { type Counts, countsOf, noCounts } from '../../parts/counts';
 import { type Look, lookOf } from '../../parts/health';
 import { topicsConsumer } from '../webhooks/endpoints';
 
@@ -23,9 +24,20 @@ export function conditionOf(s: Subscriber): Condition {
   return { ...lookOf(s.health), why };
 }
 
-/** The events that a topic's slowest subscriber has yet to handle, copied or not. Those of its other topics count too. */
-export function waitingOf(t: Topic): number {
-  return t.subscribers.reduce((most, s) => Math.max(most, s.lag + s.waiting), 0);
+/** The subscriptions of the mesh, by name. */
+export type Subscriptions = ReadonlyMap<string, Schemas['Subscription']>;
+
+/** A subscriber's waiting events of all its topics, and those of this topic that have no copy yet. */
+export function backlogOf(s: Subscriber, subscriptions: Subscriptions): Counts {
+  const sub = s.consumer === topicsConsumer ? undefined : subscriptions.get(s.subscription ?? '');
+  return { ...(sub ? countsOf(sub) : { ...noCounts, waiting: s.waiting }), withoutCopy: s.lag };
+}
+
+/** The subscriber with the largest backlog, if any has one. */
+export function slowestOf(t: Topic, subscriptions: Subscriptions): { name: string; counts: Counts } | undefined {
+  const size = (c: Counts) => c.waiting + c.withoutCopy;
+  const all = t.subscribers.map((s) => ({ name: s.consumer, counts: backlogOf(s, subscriptions) }));
+  return all.filter((s) => size(s.counts) > 0).sort((a, b) => size(b.counts) - size(a.counts))[0];
 }
 
 /** A topic has the condition of its worst subscriber. */

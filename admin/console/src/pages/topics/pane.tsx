@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { rebuild, subscribe, unsubscribe } from '../../actions/topics';
 import { findOutbox, isReachable, other } from '../../api/outboxes';
 import { Pane } from '../../parts/beside';
+import { Count, NotCopied } from '../../parts/counts';
 import { Fields } from '../../parts/fields';
 import { oldestWait } from '../../parts/health';
 import { Mark } from '../../parts/status';
@@ -14,13 +15,13 @@ import { may } from '../../session';
 import { clock } from '../../time';
 import { count, list, number } from '../../words';
 import { topicsConsumer } from '../webhooks/endpoints';
-import { conditionOf, type Subscriber, type Topic } from './condition';
+import { backlogOf, conditionOf, type Subscriber, type Subscriptions, type Topic } from './condition';
 
 const update = 'outbox:topic:update';
 const step = 10;
 
 /** One topic: its subscribers, and its log in each outbox. */
-export function TopicPane({ topic: t, back, changed }: { topic: Topic; back: string; changed: () => void }): JSX.Element {
+export function TopicPane({ topic: t, subscriptions, back, changed }: { topic: Topic; subscriptions: Subscriptions; back: string; changed: () => void }): JSX.Element {
   const text = t.published === 0 ? 'No outbox has published this type yet.' : `${count(t.published, 'event')} published, ${number(t.kept)} kept.`;
   return (
     <Pane name={t.eventType} text={<p class="dim">{text}</p>} back={{ href: back, word: 'Topics' }}>
@@ -28,7 +29,7 @@ export function TopicPane({ topic: t, back, changed }: { topic: Topic; back: str
         {may('outbox:event:view') && <a class="btn" href={link('published', { eventType: t.eventType })}>Show events</a>}
         <ActButton icon="plus" permission={update} onClick={() => subscribe(t.eventType, changed)}>Subscribe…</ActButton>
       </div>
-      <Subscribers topic={t} changed={changed} />
+      <Subscribers topic={t} subscriptions={subscriptions} changed={changed} />
       <Fields eventType={t.eventType} heading="h3" />
       {t.logs.length > 0 && (
         <section class="sec" aria-labelledby="logs">
@@ -49,7 +50,7 @@ export function TopicPane({ topic: t, back, changed }: { topic: Topic; back: str
   );
 }
 
-function Subscribers({ topic: t, changed }: { topic: Topic; changed: () => void }): JSX.Element {
+function Subscribers({ topic: t, subscriptions, changed }: { topic: Topic; subscriptions: Subscriptions; changed: () => void }): JSX.Element {
   const [text, setText] = useState('');
   const [most, setMost] = useState(step);
   const found = t.subscribers.filter((s) => s.consumer.toLowerCase().includes(text.trim().toLowerCase()))
@@ -61,21 +62,23 @@ function Subscribers({ topic: t, changed }: { topic: Topic; changed: () => void 
       {(t.subscribers.length > step || text) && <input class="input" type="search" aria-label="Find a subscriber" placeholder="Find a subscriber" value={text} onInput={(e) => setText(e.currentTarget.value)} />}
       {found.length === 0
         ? <p class="dim">{text ? 'No subscriber matches.' : 'Nobody subscribes. The events are kept for their retention, so a later subscriber can still get them.'}</p>
-        : <ul class="topic-list">{found.slice(0, most).map((s) => <One key={s.consumer} of={s} eventType={t.eventType} changed={changed} />)}</ul>}
+        : <ul class="topic-list">{found.slice(0, most).map((s) => <One key={s.consumer} of={s} subscriptions={subscriptions} eventType={t.eventType} changed={changed} />)}</ul>}
       {found.length > most && <p class="pager"><span>{number(most)} of {number(found.length)}</span><button class="link" type="button" onClick={() => setMost(most + 5 * step)}>Show more</button></p>}
       {removed.length > 0 && <p class="faint">Unsubscribed: {list(removed)}.</p>}
     </section>
   );
 }
 
-function One({ of: s, eventType, changed }: { of: Subscriber; eventType: string; changed: () => void }): JSX.Element {
+function One({ of: s, subscriptions, eventType, changed }: { of: Subscriber; subscriptions: Subscriptions; eventType: string; changed: () => void }): JSX.Element {
   const c = conditionOf(s);
+  const backlog = backlogOf(s, subscriptions);
   return (
     <li>
       <b class="clip">{s.subscription ? <a class="link" href={link('subscriptions', s.subscription)}>{s.consumer}</a> : s.consumer}</b>
       <Mark shape={c.shape}>{c.word}</Mark>
       <small class="dim">
-        Lag {number(s.lag)}{s.waiting > 0 && `, ${number(s.waiting)} waiting${s.consumer === topicsConsumer ? ' at its endpoints' : ''}`}{oldestWait(s.health) && `, the oldest for ${oldestWait(s.health)}`}. From {s.start ? clock(s.start) : 'the oldest event'}.
+        <Count of={backlog} state="waiting" word="always" />{s.consumer === topicsConsumer && ' at its endpoints'}<NotCopied of={backlog} />
+        {backlog.waiting > 0 && oldestWait(s.health) && `, the oldest for ${oldestWait(s.health)}`}. From {s.start ? clock(s.start) : 'the oldest event'}.
         {s.run > 0 && ` Rebuilt ${s.run === 1 ? 'once' : `${s.run} times`}.`} {c.why}
       </small>
       <div class="btns" role="group" aria-label={s.consumer}>

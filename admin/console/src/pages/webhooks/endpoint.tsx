@@ -5,6 +5,7 @@ import { ActButton } from '../../actions/act';
 import { ping } from '../../actions/ping';
 import { api, ask, askRecord } from '../../api/client';
 import { hold, useLive } from '../../api/live';
+import { inScope } from '../../api/outboxes';
 import { Conditions } from '../../parts/conditions';
 import { Pane } from '../../parts/beside';
 import { CountList } from '../../parts/counts';
@@ -133,7 +134,7 @@ function Actions({ endpoint, etag, again }: { endpoint: Endpoint; etag: string |
 
 function EventCounts({ subscription: name }: { subscription: string }): JSX.Element | null {
   const allowed = may('outbox:subscription:view');
-  const live = useLive(`subscription ${name}`, async (signal) => (allowed ? ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal })) : null));
+  const live = useLive(`subscription ${name}`, async (signal) => (allowed ? ask(api.GET('/api/v1/admin/outbox/subscriptions/{name}', { params: { path: { name } }, signal, ...inScope() })) : null));
   return live.value ? <CountList sub={live.value} /> : null;
 }
 
@@ -173,7 +174,7 @@ function Stats({ id }: { id: string }): JSX.Element | null {
 }
 
 function Queue({ endpoint: { waiting, subscription } }: { endpoint: Endpoint }): JSX.Element {
-  return <p>{waiting ? `${count(waiting, 'event')} queued.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
+  return <p>{waiting ? `${count(waiting, 'event')} waiting.` : 'No events are waiting.'} <a class="link" href={link('dead-letters', { subscription })}>View dead letters</a></p>;
 }
 
 function Until({ at }: { at: string }): JSX.Element {
