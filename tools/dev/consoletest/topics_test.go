@@ -136,7 +136,7 @@ func TestEndpointFormOffersTopics(t *testing.T) {
 		t.Errorf("got the types %v of %v, want both topics", e.Types, e.Consumers)
 	}
 	b.open("/topics/order.viewed")
-	b.sees("webhook-topics healthy")
+	b.sees("webhook-topics no process") // the verdict of its endpoint: no process sends webhooks here
 }
 
 func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {
