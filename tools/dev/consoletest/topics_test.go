@@ -30,6 +30,7 @@ var orderPlaced = mesh.Topic[placed]{Type: "order.placed", AggregateType: "order
 func serveTopics(t *testing.T) *server {
 	t.Helper()
 	env := meshtest.New(t)
+	env.Mesh.Service = "storefront"
 	env.Handle(
 		mesh.Subscribe("loyalty", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error { return nil }),
 		mesh.Subscribe("mail", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[placed]) error {
@@ -135,7 +136,7 @@ func TestEndpointFormOffersTopics(t *testing.T) {
 		t.Errorf("got the types %v of %v, want both topics", e.Types, e.Consumers)
 	}
 	b.open("/topics/order.viewed")
-	b.sees("webhook-topics healthy")
+	b.sees("webhook-topics no process") // the verdict of its endpoint: no process sends webhooks here
 }
 
 func TestOperatorSubscribesRebuildsAndUnsubscribes(t *testing.T) {
