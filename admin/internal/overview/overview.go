@@ -10,7 +10,6 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/subscribers"
@@ -78,10 +77,7 @@ func (s *Handlers) GetOverview(ctx context.Context, _ handler.In[handler.None, h
 	}
 	o.State, o.Verdict = verdict(&o, len(snap.Unreachable) > 0 || snap.At.IsZero())
 	if idle := idleSubscriptions(&snap, facts); o.State == "ok" && o.Health != nil && len(idle) > 0 {
-		o.Verdict = "No process is running " + idle[0] + ", but no event waits for it."
-		if len(idle) > 1 {
-			o.Verdict = fmt.Sprintf("No process is running %s or %s, but no event waits for them.", idle[0], render.Count(len(idle)-1, "other subscription"))
-		}
+		o.Verdict = idleVerdict(idle, snap.States())
 		o.Verdict += unchecked(&o)
 	}
 	warnIfSlow(&o)

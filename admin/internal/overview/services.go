@@ -13,7 +13,8 @@ import (
 // serviceStopped is the errorCode of the problem that stands for the causes of a stopped service.
 const serviceStopped = "service_stopped"
 
-// addProblems names each cause's service, and sets the problems: the causes, but one for each stopped service.
+// addProblems names each cause's service, and sets the problems: the causes, but one for each stopped service, and
+// one for a missing relay.
 func (s *Handlers) addProblems(o *client.Overview, snap *snapshot.Snapshot, t *snapshot.Tally, facts *subhealth.Facts) {
 	serviceOf := map[string]string{}
 	for i := range snap.Subscriptions {
@@ -36,8 +37,11 @@ func (s *Handlers) addProblems(o *client.Overview, snap *snapshot.Snapshot, t *s
 		}
 	}
 	owners := snap.Owners()
+	noRelay := slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.Code == client.RelayMissing })
 	for _, c := range o.Causes {
-		if !folded[cmp.Or(c.Subscription, owners[c.Consumer])] || !followsFromStop(&c) {
+		ofStopped := folded[cmp.Or(c.Subscription, owners[c.Consumer])] && followsFromStop(&c)
+		ofRelay := noRelay && c.ErrorCode == topicwatch.NoRelay
+		if !ofStopped && !ofRelay {
 			o.Problems = append(o.Problems, c)
 		}
 	}

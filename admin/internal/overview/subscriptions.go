@@ -131,6 +131,19 @@ func idleSubscriptions(snap *snapshot.Snapshot, facts *subhealth.Facts) (names [
 	return slices.Compact(names)
 }
 
+// idleVerdict names subscribers without a process. Their events may wait in Postgres, for the relay.
+func idleVerdict(idle []string, states *client.EventCounts) string {
+	names, them := idle[0], "it"
+	if len(idle) > 1 {
+		names += " or " + render.Count(len(idle)-1, "other subscription")
+		them = "them"
+	}
+	if states != nil && states.Waiting+states.WithoutCopy > 0 {
+		return "No process is running " + names + "."
+	}
+	return "No process is running " + names + ", but no event waits for " + them + "."
+}
+
 func sentence(clause string) string { return render.Sentence(clause) }
 
 // aggregateBlocked is the errorCode of a cause about blocked aggregates. It is not a new code, because released clients

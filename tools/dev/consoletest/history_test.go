@@ -39,7 +39,7 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	env.AwaitCount("dispatched", 1)
 
 	b.open("/jobs")
-	b.sees("by anonymous: type payout.send, consumer payouts, variant 503")
+	b.sees("by anonymous: type payout.send, subscriber payouts, variant 503")
 	b.sees("the bank is back")
 	b.press("14 failed again")
 	b.sees("handled")
@@ -50,7 +50,7 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	b.open("/audit")
 	b.press("Since")
 	b.confirm("Last hour")
-	b.sees("asked to replay: 14 events (type payout.send, consumer payouts, variant 503")
+	b.sees("asked to replay: 14 events (type payout.send, subscriber payouts, variant 503")
 	b.sees("replayed event payout.send of payout good-")
 	b.open("/audit?to=1h")
 	b.sees("No matching entries")

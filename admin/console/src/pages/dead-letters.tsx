@@ -67,7 +67,7 @@ export function DeadLetters(): JSX.Element {
           <span class="btns">
             <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter }]} />
             {some && !!live.value?.items.length && <>
-              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: all, note: `${earlier} Only the latest is replayed.`, after: live.again })}>Replay all matching…</ActButton>
+              <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: { filter: { ...filter, latest: true } }, after: live.again })}>Replay all matching…</ActButton>
               <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: `${earlier} ${gone}`, after: live.again })}>Discard all matching…</ActButton>
             </>}
           </span>

@@ -139,12 +139,13 @@ func (r *rowCounts) of(consumers []string) *client.EventCounts {
 	for _, consumer := range consumers {
 		n.WithoutCopy += r.uncopied.ByConsumer[consumer]
 	}
+	isAmong := func(consumer string) bool { return consumer == "" || slices.Contains(consumers, consumer) }
 	for state, capped := range r.Capped {
-		if slices.ContainsFunc(capped, func(consumer string) bool { return consumer == "" || slices.Contains(consumers, consumer) }) {
+		if slices.ContainsFunc(capped, isAmong) {
 			n.AtLeast = append(n.AtLeast, state)
 		}
 	}
-	if r.uncopied.Capped {
+	if slices.ContainsFunc(r.uncopied.Capped, isAmong) {
 		n.AtLeast = append(n.AtLeast, "withoutCopy")
 	}
 	return n
