@@ -22,7 +22,7 @@ import (
 func TestEveryDirectCommandThatChangesSomethingIsAudited(t *testing.T) {
 	t.Parallel()
 	changes := []struct{ line, action string }{
-		{"subs refill mail --consumer mail --from 1h --owner", "refillSubscription"},
+		{"subs resend mail --subscriber mail --from 1h --owner", "refillSubscription"},
 		{"subs set mail --ack-wait 45s", "setSubscription"},
 		{"subs filter mail --consumers mail,sms --force", "filterSubscription"},
 		{"subs rename mail post --force", "renameSubscription"},

@@ -194,7 +194,7 @@ func TestEndpointTakesTopics(t *testing.T) {
 		"webhooks update " + written + " --topic order.paid": "create another endpoint",
 		create + "order.*":                       "without *",
 		create + "order.paid --owner billing":    "jetmesh topics subscribe billing",
-		create + "order.paid --consumer billing": "--consumer webhook-topics",
+		create + "order.paid --consumer billing": "--subscriber webhook-topics",
 	} {
 		if code, _, errs := runCommand(t, strings.Fields(command)...); code == exitOK || !strings.Contains(errs, want) {
 			t.Errorf("%s: got code %d, %q; want a refusal with %q", command, code, errs, want)
