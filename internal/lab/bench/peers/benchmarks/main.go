@@ -34,7 +34,7 @@ func main() {
 	flag.Parse()
 	p.costRuns, p.runs = 9, 3
 	p.trial, p.aging = 4*time.Second, 65*time.Second
-	p.purging, p.disk = 30*time.Second, 8*time.Second
+	p.purging, p.disk = 30*time.Second, 6*time.Second
 	p.p99 = 100 * time.Millisecond
 	p.backlog = 40_000
 	p.flood, p.floodLength = 100_000, 10*time.Second

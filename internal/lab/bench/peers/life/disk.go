@@ -9,32 +9,51 @@ import (
 	"time"
 )
 
-// compareDisk measures the space that each contender's handled events take after a vacuum.
+// compareDisk measures the space that each contender's handled events take.
 func compareDisk(ctx context.Context, s settings) ([]result, error) {
-	return measureEach(ctx, s, "disk", s.disk, func(m *measurement, ctx context.Context) (result, error) {
-		r, err := m.tryToHold(ctx, m.entry.rate, s.length, false)
-		if err != nil {
+	return measureEach(ctx, s, "disk", s.disk, (*measurement).growth)
+}
+
+// growth vacuums after each second of load, so that new rows reuse the space of dead ones, as they do in a table that
+// autovacuum has kept for days. The first second uses up what the warm-up has left free, and does not count.
+func (m *measurement) growth(ctx context.Context) (r result, err error) {
+	before, err := m.vacuumed(ctx)
+	if err != nil {
+		return r, err
+	}
+	var now space
+	var uncounted int
+	for second := range 1 + int(m.length.Seconds()) {
+		if r, err = m.tryToHold(ctx, m.entry.rate, time.Second, false); err != nil {
 			return r, err
 		}
-		if err := m.awaitSettled(ctx); err != nil {
+		if now, err = m.vacuumed(ctx); err != nil {
 			return r, err
 		}
-		if _, err := m.on.library.Exec(ctx, `vacuum`); err != nil {
-			return r, fmt.Errorf("vacuum: %w", err)
+		if second == 0 {
+			before = now
+			uncounted = m.load.written
 		}
-		now, err := m.on.stored(ctx)
-		if err != nil {
-			return r, err
-		}
-		if time.Since(m.began) >= retention {
-			return r, errors.New("some events may have been purged: lower -length or the rate")
-		}
-		events := int64(m.load.written)
-		r.Tables = (now.tables - m.empty.tables) / events
-		r.Inbox = (now.inbox - m.empty.inbox) / events
-		r.Streams = (now.streams - m.empty.streams) / events
-		return r, nil
-	})
+	}
+	if time.Since(m.began) >= retention {
+		return r, errors.New("some events may have been purged: lower -length or the rate")
+	}
+	events := int64(m.load.written - uncounted)
+	r.Tables = (now.tables - before.tables) / events
+	r.Inbox = (now.inbox - before.inbox) / events
+	r.Streams = (now.streams - before.streams) / events
+	return r, nil
+}
+
+// vacuumed returns the space in use once all events are settled, and the tables are vacuumed.
+func (m *measurement) vacuumed(ctx context.Context) (space, error) {
+	if err := m.awaitSettled(ctx); err != nil {
+		return space{}, err
+	}
+	if _, err := m.on.library.Exec(ctx, `vacuum (index_cleanup on)`); err != nil {
+		return space{}, fmt.Errorf("vacuum: %w", err)
+	}
+	return m.on.stored(ctx)
 }
 
 // awaitSettled waits until the library has recorded every success.

@@ -39,7 +39,7 @@
 //
 // # Disk
 //
-// With -disk, a contender's events are handled and settled, and the database is vacuumed before the first purge.
+// With -disk, the database is vacuumed after each second of load, and the run ends before the first purge.
 // The figures are the growth of the library's tables with their indexes, and of the files of NATS.
 //
 // # The highest rate

@@ -24,7 +24,6 @@ type measurement struct {
 	load      load
 
 	began time.Time
-	empty space // before the first event
 }
 
 // measureLife warms up one contender on servers of its own, and then runs the stages.
@@ -79,9 +78,6 @@ func measureLife(ctx context.Context, s settings, e entry, stages func(*measurem
 }
 
 func (m *measurement) warmUp(ctx context.Context) (err error) {
-	if m.empty, err = m.on.stored(ctx); err != nil {
-		return err
-	}
 	m.began = time.Now()
 	if _, err := m.load.run(ctx, m.entry.rate, 1500*time.Millisecond, false); err != nil {
 		return err
