@@ -39,12 +39,15 @@ paths:
         - {$ref: '#/components/parameters/TraceId'}
         - {$ref: '#/components/parameters/CreatedFrom'}
         - {$ref: '#/components/parameters/CreatedTo'}
+        - {$ref: '#/components/parameters/WrittenFrom'}
+        - {$ref: '#/components/parameters/WrittenTo'}
         - {$ref: '#/components/parameters/ErrorCodes'}
         - {$ref: '#/components/parameters/Fingerprints'}
         - {$ref: '#/components/parameters/Variants'}
         - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
         - {$ref: '#/components/parameters/FailedFrom'}
+        - {$ref: '#/components/parameters/PayloadText'}
         - {$ref: '#/components/parameters/SortOfEvents'}
       responses:
         '200':
@@ -100,6 +103,8 @@ paths:
         - {$ref: '#/components/parameters/TraceId'}
         - {$ref: '#/components/parameters/CreatedFrom'}
         - {$ref: '#/components/parameters/CreatedTo'}
+        - {$ref: '#/components/parameters/WrittenFrom'}
+        - {$ref: '#/components/parameters/WrittenTo'}
         - {$ref: '#/components/parameters/ErrorCodes'}
         - {$ref: '#/components/parameters/Fingerprints'}
         - {$ref: '#/components/parameters/Variants'}
@@ -134,12 +139,15 @@ paths:
         - {$ref: '#/components/parameters/TraceId'}
         - {$ref: '#/components/parameters/CreatedFrom'}
         - {$ref: '#/components/parameters/CreatedTo'}
+        - {$ref: '#/components/parameters/WrittenFrom'}
+        - {$ref: '#/components/parameters/WrittenTo'}
         - {$ref: '#/components/parameters/ErrorCodes'}
         - {$ref: '#/components/parameters/Fingerprints'}
         - {$ref: '#/components/parameters/Variants'}
         - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
         - {$ref: '#/components/parameters/FailedFrom'}
+        - {$ref: '#/components/parameters/PayloadText'}
         - {$ref: '#/components/parameters/SortOfEvents'}
       responses:
         '200': {$ref: '#/components/responses/Export'}
@@ -826,6 +834,7 @@ paths:
         - {$ref: '#/components/parameters/IdempotencyKey'}
         - {$ref: '#/components/parameters/TraceId'}
         - {$ref: '#/components/parameters/EventTenant'}
+        - {$ref: '#/components/parameters/PayloadText'}
         - {$ref: '#/components/parameters/AuditFrom'}
         - {$ref: '#/components/parameters/AuditTo'}
       responses:
@@ -2858,6 +2867,9 @@ components:
     TraceId: {name: traceId, in: query, schema: {type: string, minLength: 1, maxLength: 128}}
     CreatedFrom: {name: createdFrom, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     CreatedTo: {name: createdTo, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
+    WrittenFrom: {name: writtenFrom, in: query, description: 'inclusive. Compares with writtenAt, or with createdAt if that is absent', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
+    WrittenTo: {name: writtenTo, in: query, description: 'exclusive. No index has it: follow nextCursor past short and empty pages', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
+    PayloadText: {name: payloadText, in: query, description: 'part of the payload as the caller may see it, in any case. A page searches for half a second, and up to 16 MiB: follow nextCursor past short and empty pages. Scheduled events never match', schema: {type: string, minLength: 1, maxLength: 256}}
     SubscriptionName: {name: subscription, in: query, schema: {type: string, minLength: 1, maxLength: 64}}
     ChartRange: {name: range, in: query, description: 'in steps of 1 minute, 10 minutes or 1 hour', schema: {type: string, enum: [1h, 24h, 7d], x-enum-varnames: [ChartRangeHour, ChartRangeDay, ChartRangeWeek], default: 1h}}
     Minutes: {name: minutes, in: query, description: 'how many of the last ones', schema: {type: integer, minimum: 1, maximum: 360, default: 60}}
@@ -2913,6 +2925,7 @@ components:
         until: {type: string, format: date-time, description: of paused}
         by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
         ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
+        limit: {type: string, description: 'of queued: what holds the queue back, in a few words. Needs outbox:subscription:view'}
     RunningHandler:
       type: object
       description: A handler that has run for a second or more. Each process reports its 200 longest; a killed process's reports end after 30 s
@@ -3083,6 +3096,7 @@ components:
         lockedBy: {type: string}
         lockedAt: {type: string, format: date-time}
         createdAt: {type: string, format: date-time}
+        writtenAt: {type: string, format: date-time, description: 'only of a subscriber''s copy: when its event was published. createdAt is when the copy was made'}
         updatedAt: {type: string, format: date-time}
         publishedAt: {type: string, format: date-time}
         duplicateOf: {type: string}
@@ -3119,6 +3133,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/Event'}}
         nextCursor: {type: string, description: 'absent: the last page'}
+        searchedTo: {type: string, format: date-time, description: 'with payloadText: events from before this time are left for nextCursor'}
         freshness: {$ref: '#/components/schemas/Freshness'}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     WaitState:
@@ -3197,6 +3212,7 @@ components:
       properties:
         items: {type: array, items: {$ref: '#/components/schemas/PublishedEvent'}}
         nextCursor: {type: string, description: 'absent: the last page'}
+        searchedTo: {type: string, format: date-time, description: 'with payloadText: events from before this time are left for nextCursor'}
         asked: {type: array, description: 'with outbox=*: each outbox, and whether it answered', items: {$ref: '#/components/schemas/OutboxAnswer'}}
     StateCount:
       type: object
@@ -3278,6 +3294,8 @@ components:
         traceId: {type: string, minLength: 1, maxLength: 128}
         createdFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}
         createdTo: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}
+        writtenFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the write or the publication. Prefer it to createdFrom, which compares with the time of a copy'}
+        writtenTo: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}
         errorCode: {x-go-type: Values, type: [string, array], description: of the last failure; one or several, minLength: 1, maxLength: 256, minItems: 1, maxItems: 100, items: {type: string, minLength: 1, maxLength: 256}}
         fingerprint: {x-go-type: Values, type: [string, array], description: of a failure group; one or several, pattern: '^[0-9a-f]{16}$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^[0-9a-f]{16}$'}}
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
@@ -3714,6 +3732,8 @@ components:
         filter: {$ref: '#/components/schemas/EventFilter', x-go-type-skip-optional-pointer: false}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun of the same kind: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
+        requestCopies: {type: boolean, default: false, description: 'with dryRun and a filter on waiting events: previews nothing, but asks the relay for the copies that the filter leaves out. The answer has only withoutCopy, and copyCursor or warning'}
+        copyCursor: {type: string, minLength: 1, maxLength: 100, description: of the previous answer to requestCopies}
         reason: {type: string, maxLength: 1024}
         perSecond: {type: integer, minimum: 1, maximum: 100000, description: 'rate limit; default: none'}
     EventFailBatch:
@@ -3726,6 +3746,8 @@ components:
         filter: {$ref: '#/components/schemas/EventFilter', x-go-type-skip-optional-pointer: false}
         preview: {type: string, minLength: 1, maxLength: 64, description: 'of a dryRun of the same kind: the job takes just the set that it has shown'}
         dryRun: {type: boolean, default: false}
+        requestCopies: {type: boolean, default: false, description: 'with dryRun and a filter on waiting events: previews nothing, but asks the relay for the copies that the filter leaves out. The answer has only withoutCopy, and copyCursor or warning'}
+        copyCursor: {type: string, minLength: 1, maxLength: 100, description: of the previous answer to requestCopies}
         reason: {type: string, maxLength: 1024}
         perSecond: {type: integer, minimum: 1, maximum: 100000, description: 'rate limit; default: none'}
         errorCode: {type: string, minLength: 1, maxLength: 64}
@@ -3784,6 +3806,8 @@ components:
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
         withoutCopy: {type: integer, description: 'published events that a filter or a webhook replay leaves out, because the subscriber or the endpoints have no copy of them yet'}
         warning: {type: string, description: 'of a filter with withoutCopy: what it leaves out, and what to do. Show it'}
+        notes: {type: array, description: 'in the response to a bulk request on events: what else it does not stop, such as taps, scheduled events and running handlers. Show them', items: {type: string}}
+        copyCursor: {type: string, description: 'with requestCopies: the relay is still copying. Repeat the request with this value until it is absent'}
     Refusal:
       type: object
       required: [id, code, detail]
@@ -3845,6 +3869,7 @@ components:
         incomplete: {type: boolean, description: 'for a tenant, or with outbox=*: an outbox did not do its part'}
         withoutCopy: {type: integer, description: 'in the response to a request with a filter, or to a webhook replay: published events that it leaves out, because they have no copy yet'}
         warning: {type: string, description: 'of a filter with withoutCopy: what it leaves out, and what to do. Show it'}
+        notes: {type: array, description: 'in the response to a bulk request on events: what else it does not stop, such as taps, scheduled events and running handlers. Show them', items: {type: string}}
         otherJobs: {type: array, description: 'in the response to a webhook replay in all outboxes: the ids of the jobs in the others', items: {type: string}}
     JobPage:
       type: object

@@ -68,6 +68,6 @@ func TestTraceFindsAnAggregateAsViewsPrintIt(t *testing.T) {
 		return r.status != 503
 	})
 	if !r.is(404, "not_found") || !strings.Contains(r.problem.Detail, "invoice/O-24") || !strings.Contains(r.problem.Detail, "payloads") {
-		t.Errorf("got %s, want a 404 that names the text, and says that payloads are not searched", r)
+		t.Errorf("got %s, want a 404 that names the text, and tells how to search payloads", r)
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/tenant"
 )
 
 // maxCountedRows bounds the rows that one statement of a count reads. It is a variable so that tests can change it.
@@ -70,11 +69,16 @@ type counter struct {
 	found StateCounts
 }
 
-func (n *counter) run(ctx context.Context) error {
+func (n *counter) run(ctx context.Context) (err error) {
 	if _, err := n.tx.Exec(ctx, searchSettings); err != nil {
 		return err
 	}
+	asked := n.query
+	n.query = asked.withoutCopies()
 	if err := n.scheduled(ctx); err != nil {
+		return err
+	}
+	if n.query, err = n.schema.narrowToWritten(ctx, n.tx, asked); err != nil {
 		return err
 	}
 	if err := n.failures(ctx); err != nil || n.query.hasFailureFilter() {
@@ -128,10 +132,10 @@ func (n *counter) failures(ctx context.Context) error {
 	q.addFailures(&c)
 	source := `select f.seq, f.consumer, ` + q.stateOfFailure(&c) + ` as state, `
 	limit := failuresPerRow * maxCountedRows
-	if q.Tenant == "" {
+	if ofRow := q.beyondFailure(&c); ofRow == "" {
 		source += `true`
 	} else {
-		source += `(select ` + tenant.OfSQL("o.headers") + ` = ` + c.parameter(q.Tenant) + ` from {{schema}}.outbox o where o.seq = f.seq)`
+		source += `(select ` + ofRow + ` from {{schema}}.outbox o where o.seq = f.seq)`
 		limit = maxCountedRows
 	}
 	_, err := n.count(ctx, source+` as matches from {{schema}}.failure f where `+c.where(), c.args, limit, q.States)

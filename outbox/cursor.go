@@ -37,6 +37,8 @@ func (q *Query) hash() []byte {
 		all := *q
 		all.CreatedFrom = q.CreatedFrom.UTC()
 		all.CreatedTo = q.CreatedTo.UTC()
+		all.WrittenFrom = q.WrittenFrom.UTC()
+		all.WrittenTo = q.WrittenTo.UTC()
 		all.FailedFrom = q.FailedFrom.UTC()
 		for _, list := range []*[]string{&all.Statuses, &all.Consumers, &all.Types, &all.AggregateTypes, &all.ErrorCodes, &all.Fingerprints, &all.States} {
 			*list = slices.Sorted(slices.Values(*list))

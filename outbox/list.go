@@ -28,6 +28,8 @@ const (
 type Page struct {
 	Items      []Row  // the events, without their payloads
 	NextCursor string // cursor of the next page; empty on the last page
+	// SearchedTo is the CreatedAt of the last event that [Schema.FindByPayload] has read. It is zero on the last page.
+	SearchedTo time.Time `json:",omitzero"`
 }
 
 // List reads one page of the matching events, newest first, without their payloads. [Find] has more filters.
@@ -55,7 +57,7 @@ func (f Filter) query() Query {
 
 // filter converts the query to an equivalent Filter. ok is false if there is none.
 func (q *Query) filter() (f Filter, ok bool) {
-	if q.hasFailureFilter() || len(q.States) > 0 || q.Tenant != "" {
+	if q.hasFailureFilter() || len(q.States) > 0 || q.Tenant != "" || q.hasWrittenFilter() {
 		return f, false
 	}
 	f = Filter{AggregateID: q.AggregateID, IdempotencyKey: q.IdempotencyKey, TraceID: q.TraceID, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo}

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -29,6 +30,12 @@ type Query struct {
 	TraceID        string
 	CreatedFrom    time.Time // inclusive
 	CreatedTo      time.Time // exclusive
+
+	// WrittenFrom (inclusive) and WrittenTo (exclusive) compare with the time at which an event was written or published.
+	// For a subscriber's copy, CreatedFrom and CreatedTo compare with the time of the copy, which may be much later. No
+	// index serves WrittenTo in an outbox with topics, so a page may be short or empty, and yet have a NextCursor.
+	WrittenFrom time.Time `json:",omitzero"`
+	WrittenTo   time.Time `json:",omitzero"`
 
 	// Tenant is the exact value of the header "tenant". No index has it, so a page may be short or empty, and yet have a
 	// NextCursor.
@@ -70,16 +77,8 @@ func Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor s
 
 // Find is [Find] for this schema.
 func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (Page, error) {
-	if err := s.Check(); err != nil {
-		return Page{}, err
-	}
-	if limit == 0 {
-		limit = DefaultLimit
-	}
-	if limit < 1 || limit > MaxLimit {
-		return Page{}, &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to %d, not %d", MaxLimit, limit)}
-	}
-	if err := q.check(); err != nil {
+	limit = cmp.Or(limit, DefaultLimit)
+	if err := s.checkPage(&q, limit); err != nil {
 		return Page{}, err
 	}
 	var page Page
@@ -109,6 +108,9 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 	var items []Row
 	var next pagePosition
 	err := pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) (err error) {
+		if ofRows, err = s.narrowToWritten(ctx, tx, ofRows); err != nil {
+			return err
+		}
 		items, next, err = search{schema: s, tx: tx, query: ofRows, after: after, limit: limit}.run(ctx)
 		if err != nil {
 			return err
@@ -126,6 +128,16 @@ func (s Schema) Find(ctx context.Context, db SnapshotBeginner, q Query, limit in
 		page.NextCursor = q.cursor(next)
 	}
 	return page, nil
+}
+
+func (s Schema) checkPage(q *Query, limit int) error {
+	if err := s.Check(); err != nil {
+		return err
+	}
+	if limit < 1 || limit > MaxLimit {
+		return &mesh.FieldError{Field: "limit", Reason: fmt.Sprintf("must be 1 to %d, not %d", MaxLimit, limit)}
+	}
+	return q.check()
 }
 
 // check refuses values that no event can have.
@@ -170,13 +182,16 @@ func (q *Query) check() error {
 	for _, v := range []struct {
 		field string
 		at    time.Time
-	}{{"createdFrom", q.CreatedFrom}, {"createdTo", q.CreatedTo}, {"failedFrom", q.FailedFrom}} {
+	}{{"createdFrom", q.CreatedFrom}, {"createdTo", q.CreatedTo}, {"writtenFrom", q.WrittenFrom}, {"writtenTo", q.WrittenTo}, {"failedFrom", q.FailedFrom}} {
 		if y := v.at.Year(); !v.at.IsZero() && (y < 1 || y > 9999) {
 			return &mesh.FieldError{Field: v.field, Reason: "must lie in the years 1 to 9999"}
 		}
 	}
 	if !q.CreatedFrom.IsZero() && !q.CreatedTo.IsZero() && !q.CreatedFrom.Before(q.CreatedTo) {
 		return &mesh.FieldError{Field: "createdFrom", Reason: "must be before createdTo"}
+	}
+	if !q.WrittenFrom.IsZero() && !q.WrittenTo.IsZero() && !q.WrittenFrom.Before(q.WrittenTo) {
+		return &mesh.FieldError{Field: "writtenFrom", Reason: "must be before writtenTo"}
 	}
 	return nil
 }
@@ -243,6 +258,9 @@ func (q *Query) addTo(c *clauses, seen func(column string) bool) {
 	}
 	if !q.CreatedTo.IsZero() {
 		c.add("o.created_at < $%d", q.CreatedTo)
+	}
+	if q.hasWrittenFilter() {
+		c.conditions = append(c.conditions, q.isWrittenInPeriod(c))
 	}
 }
 

@@ -22,8 +22,8 @@ var (
 	scanBudget  = 40 * time.Millisecond
 )
 
-// tenantBudget replaces scanBudget in a search for a tenant, whose events are often few among many.
-const tenantBudget = 500 * time.Millisecond
+// sparseBudget replaces scanBudget for filters whose events are often few among many, such as a tenant.
+const sparseBudget = 500 * time.Millisecond
 
 // maxTraceRows bounds the events of one trace that are read by the trace index and sorted. A larger trace is searched
 // by a plain scan.
@@ -90,8 +90,8 @@ func (q search) run(ctx context.Context) (items []Row, next pagePosition, err er
 
 // budget returns how long the search may go on reading rows that do not match.
 func (q search) budget() time.Duration {
-	if q.query.Tenant != "" {
-		return tenantBudget
+	if q.query.Tenant != "" || q.query.hasWrittenFilter() {
+		return sparseBudget
 	}
 	return scanBudget
 }

@@ -8,39 +8,48 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/tenant"
 )
 
-// failures reads one page of failed and skipped events, using table failure. That table has no tenant, so a search for
-// one takes further steps while its budget lasts.
+// failures reads one page of failed and skipped events, using table failure. That table has no tenant and no time of
+// publication, so a search for those takes further steps while its budget lasts.
 func (q search) failures(ctx context.Context) (items []Row, next pagePosition, err error) {
 	ends := time.Now().Add(q.budget())
 	for step := q.limit + 1; ; step = min(4*step, minScanRows) {
-		rows, positions, err := q.failuresStep(ctx, step)
+		rows, err := q.failuresStep(ctx, step)
 		if err != nil {
 			return nil, pagePosition{}, err
 		}
 		for i := range rows {
-			if !q.query.keeps(&rows[i]) {
+			if !rows[i].matches {
 				continue
 			}
 			if len(items) == q.limit {
 				return items, next, nil
 			}
-			items = append(items, rows[i])
-			next = positions[i]
+			items = append(items, rows[i].Row)
+			next = rows[i].position
 		}
 		if len(rows) < step {
 			return items, pagePosition{}, nil
 		}
-		q.after = positions[step-1]
+		q.after = rows[step-1].position
 		if time.Now().After(ends) {
 			return items, q.after, nil
 		}
 	}
 }
 
-// failuresStep reads up to step rows after the search's position, of any tenant, and returns each with its position.
-func (q search) failuresStep(ctx context.Context, step int) (items []Row, positions []pagePosition, err error) {
+// A failedRow is a row that matches the conditions on table failure.
+type failedRow struct {
+	Row
+	position pagePosition
+	matches  bool // it also matches the others
+}
+
+// failuresStep reads up to step rows after the search's position.
+func (q search) failuresStep(ctx context.Context, step int) ([]failedRow, error) {
 	f := &q.query
 	c := clauses{args: []any{step}}
 	order := "f.seq desc"
@@ -55,26 +64,26 @@ func (q search) failuresStep(ctx context.Context, step int) (items []Row, positi
 		c.add("f.seq < $%d", q.after.seq)
 	}
 	f.addFailures(&c)
-	rows, err := q.tx.Query(ctx, q.schema.SQL(`select `+listColumns+`, f.failed_at
+	inPeriod := f.isWrittenInPeriod(&c)
+	rows, err := q.tx.Query(ctx, q.schema.SQL(`select `+listColumns+`, f.failed_at, `+inPeriod+`
 		from (select f.seq, f.failed_at from {{schema}}.failure f where `+c.where()+` order by `+order+` limit $1) f,
 			lateral (select * from {{schema}}.outbox o where o.seq = f.seq offset 0) o
 		order by `+order), c.args...)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	items, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (Row, error) {
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (failedRow, error) {
 		var at time.Time
-		r, err := scanColumns(func(to ...any) error { return row.Scan(append(to, &at)...) })
+		var matches bool
+		r, err := scanColumns(func(to ...any) error { return row.Scan(append(to, &at, &matches)...) })
 		if !f.LatestFailed {
 			at = time.Time{}
 		}
-		positions = append(positions, pagePosition{r.Seq, at})
-		return r, err
+		return failedRow{r, pagePosition{r.Seq, at}, matches && f.keeps(&r)}, err
 	})
-	return items, positions, err
 }
 
-// addFailures adds the query's conditions on f, a row of table failure, except that on the tenant.
+// addFailures adds the query's conditions on f, a row of table failure, except those of [Query.beyondFailure].
 func (q *Query) addFailures(c *clauses) {
 	q.addFailureStatus(c)
 	if len(q.States) > 0 {
@@ -117,6 +126,17 @@ func (q *Query) addFailures(c *clauses) {
 	if named := q.identifiers(c); named != "" {
 		c.conditions = append(c.conditions, "f.seq = any(array(select o.seq from {{schema}}.outbox o where o.tracked_status is not null and "+named+"))")
 	}
+}
+
+// beyondFailure returns the conditions on outbox row o that table failure has no columns for, or "".
+func (q *Query) beyondFailure(c *clauses) string {
+	switch {
+	case q.Tenant != "":
+		return tenant.OfSQL("o.headers") + " = " + c.parameter(q.Tenant) + " and " + q.isWrittenInPeriod(c)
+	case q.hasWrittenFilter():
+		return q.isWrittenInPeriod(c)
+	}
+	return ""
 }
 
 // addFailureStatus adds the conditions for Statuses and Exhausted on table failure.

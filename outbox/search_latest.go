@@ -3,14 +3,12 @@ package outbox
 import (
 	"context"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"jetmesh/internal/pg/anydriver"
-	"jetmesh/outbox/internal/store"
 )
 
 // maxKinds bounds the combinations of consumer, event type and aggregate type whose rows are merged for one page. A
@@ -28,7 +26,7 @@ func (q search) byTime() bool {
 }
 
 // latest reads a page of the newest rows of the matching consumers, event types and aggregate types. Every row that it
-// reads matches, unless the query filters by status, state or tenant. ok is false if the indexes are not built yet, or
+// reads matches, unless the query filters by status, state, tenant or the time of the write. ok is false if the indexes are not built yet, or
 // more than maxKinds combinations match.
 func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
 	if missing, err := q.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexKind, indexCreated); err != nil || len(missing) > 0 {
@@ -102,15 +100,26 @@ func (q search) latestStep(ctx context.Context, positions string, kinds []any, a
 	} else if !q.query.CreatedTo.IsZero() {
 		below = pgtype.Timestamptz{Time: q.query.CreatedTo, Valid: true}
 	}
-	items, err = store.QueryAll(ctx, q.tx, scanRow, q.schema.SQL(`select `+listColumns+` from (`+positions+`) p, lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
-		order by p.created_at desc, p.seq desc`), append([]any{below, seq, q.query.CreatedFrom, step}, kinds...)...)
-	if err != nil || len(items) == 0 {
-		return nil, last, false, err
+	c := clauses{args: append([]any{below, seq, q.query.CreatedFrom, step}, kinds...)}
+	inPeriod := q.query.isWrittenInPeriod(&c)
+	// Of the rows outside the period, only the step's last is returned: the next step begins there.
+	rows, _ := q.tx.Query(ctx, q.schema.SQL(`select `+listColumns+`, `+inPeriod+`, p.n = $4::bigint
+		from (select *, row_number() over (order by created_at desc, seq desc) as n from (`+positions+`) p) p,
+			lateral (select * from {{schema}}.outbox o where o.seq = p.seq offset 0) o
+		where `+inPeriod+` or p.n = $4 order by p.created_at desc, p.seq desc`), c.args...) // Err returns the error
+	defer rows.Close()
+	for rows.Next() {
+		var matches bool
+		r, err := scanColumns(func(to ...any) error { return rows.Scan(append(to, &matches, &more)...) })
+		if err != nil {
+			return nil, last, false, err
+		}
+		last = pagePosition{r.Seq, r.CreatedAt}
+		if matches && q.query.keeps(&r) {
+			items = append(items, r)
+		}
 	}
-	last = pagePosition{items[len(items)-1].Seq, items[len(items)-1].CreatedAt}
-	more = len(items) == step
-	items = slices.DeleteFunc(items, func(r Row) bool { return !q.query.keeps(&r) })
-	return items, last, more, nil
+	return items, last, more, rows.Err()
 }
 
 // kinds lists the combinations of consumer, event type and aggregate type that match the query. enough is false if

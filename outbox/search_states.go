@@ -80,6 +80,7 @@ const scheduledCursor = "s."
 func (s Schema) findScheduled(ctx context.Context, db SnapshotBeginner, q Query, limit int, cursor string) (page Page, err error) {
 	err = pgx.BeginTxFunc(ctx, db, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		var c clauses
+		q = q.withoutCopies()
 		q.addTo(&c, func(string) bool { return false })
 		page, err = s.pageOfScheduled(ctx, tx, c, len(q.Consumers) == 0, limit, strings.TrimPrefix(cursor, scheduledCursor))
 		return err

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/pg/readcommitted"
-	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/store"
 )
@@ -53,12 +53,16 @@ func (o Operator) Select(ctx context.Context, op string, q Query, take func(Sele
 	if len(q.Statuses) == 0 {
 		q.Statuses = []string{StatusFailed}
 	}
-	query, args := q.selectStatement()
 	var stopped error
 	err := pgx.BeginTxFunc(ctx, o.DB, readcommitted.Snapshot, func(tx pgx.Tx) error {
 		if _, err := tx.Exec(ctx, `select set_config('jit', 'off', true)`); err != nil { // JIT compilation takes longer than the query
 			return err
 		}
+		q, err := o.schema().narrowToWritten(ctx, tx, q)
+		if err != nil {
+			return err
+		}
+		query, args := q.selectStatement()
 		rows, err := tx.Query(ctx, o.schema().SQL(query+` order by seq`), args...)
 		if err != nil {
 			return err
@@ -103,11 +107,9 @@ func (q *Query) selectStatement() (query string, args []any) {
 	var c clauses
 	if q.onlyFailures() {
 		q.addFailures(&c)
-		if q.Tenant != "" {
-			c.add("o.tenant = $%d", q.Tenant)
-		}
+		ofRow := cmp.Or(q.beyondFailure(&c), "true")
 		return `select f.seq, o.id::text, o.generation, f.consumer from {{schema}}.failure f, lateral (
-			select id, generation, ` + tenant.OfSQL("headers") + ` as tenant from {{schema}}.outbox o where o.seq = f.seq offset 0) o where ` + c.where(), c.args
+			select id, generation, ` + ofRow + ` as matches from {{schema}}.outbox o where o.seq = f.seq offset 0) o where o.matches and ` + c.where(), c.args
 	}
 	var tracked []string
 	for _, status := range q.Statuses {

@@ -1148,6 +1148,9 @@ type AuditPage struct {
 
 // BatchPreview defines model for BatchPreview.
 type BatchPreview struct {
+	// CopyCursor with requestCopies: the relay is still copying. Repeat the request with this value until it is absent
+	CopyCursor string `json:"copyCursor,omitempty,omitzero"`
+
 	// Count to how many it would happen
 	Count int `json:"count"`
 
@@ -1156,6 +1159,9 @@ type BatchPreview struct {
 
 	// Incomplete for a tenant, or with outbox=*: an outbox did not do its part
 	Incomplete bool `json:"incomplete,omitempty,omitzero"`
+
+	// Notes in the response to a bulk request on events: what else it does not stop, such as taps, scheduled events and running handlers. Show them
+	Notes []string `json:"notes,omitempty,omitzero"`
 
 	// OtherOutboxes in the response to a bulk request: the outboxes whose events it leaves out
 	OtherOutboxes []string `json:"otherOutboxes,omitempty,omitzero"`
@@ -2020,11 +2026,16 @@ type Event struct {
 
 	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
 	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
+
+	// WrittenAt only of a subscriber's copy: when its event was published. createdAt is when the copy was made
+	WrittenAt time.Time `json:"writtenAt,omitempty,omitzero"`
 }
 
 // EventBatch One of ids, filter and preview
 type EventBatch struct {
-	DryRun bool `json:"dryRun,omitempty,omitzero"`
+	// CopyCursor of the previous answer to requestCopies
+	CopyCursor string `json:"copyCursor,omitempty,omitzero"`
+	DryRun     bool   `json:"dryRun,omitempty,omitzero"`
 
 	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
@@ -2036,6 +2047,9 @@ type EventBatch struct {
 	// Preview of a dryRun of the same kind: the job takes just the set that it has shown
 	Preview string `json:"preview,omitempty,omitzero"`
 	Reason  string `json:"reason,omitempty,omitzero"`
+
+	// RequestCopies with dryRun and a filter on waiting events: previews nothing, but asks the relay for the copies that the filter leaves out. The answer has only withoutCopy, and copyCursor or warning
+	RequestCopies bool `json:"requestCopies,omitempty,omitzero"`
 }
 
 // EventCounts Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
@@ -2146,6 +2160,9 @@ type EventDetail struct {
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
 	Withheld string `json:"withheld,omitempty,omitzero"`
+
+	// WrittenAt only of a subscriber's copy: when its event was published. createdAt is when the copy was made
+	WrittenAt time.Time `json:"writtenAt,omitempty,omitzero"`
 }
 
 // EventEdit defines model for EventEdit.
@@ -2174,6 +2191,8 @@ type EventEnqueued struct {
 
 // EventFailBatch One of ids, filter and preview
 type EventFailBatch struct {
+	// CopyCursor of the previous answer to requestCopies
+	CopyCursor   string `json:"copyCursor,omitempty,omitzero"`
 	DryRun       bool   `json:"dryRun,omitempty,omitzero"`
 	ErrorCode    string `json:"errorCode,omitempty,omitzero"`
 	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
@@ -2188,6 +2207,9 @@ type EventFailBatch struct {
 	// Preview of a dryRun of the same kind: the job takes just the set that it has shown
 	Preview string `json:"preview,omitempty,omitzero"`
 	Reason  string `json:"reason,omitempty,omitzero"`
+
+	// RequestCopies with dryRun and a filter on waiting events: previews nothing, but asks the relay for the copies that the filter leaves out. The answer has only withoutCopy, and copyCursor or warning
+	RequestCopies bool `json:"requestCopies,omitempty,omitzero"`
 }
 
 // EventFilter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
@@ -2233,6 +2255,10 @@ type EventFilter struct {
 
 	// Variant key of a failure group's variant; one or several
 	Variant Values `json:"variant,omitempty,omitzero"`
+
+	// WrittenFrom of the write or the publication. Prefer it to createdFrom, which compares with the time of a copy
+	WrittenFrom time.Time `json:"writtenFrom,omitempty,omitzero"`
+	WrittenTo   time.Time `json:"writtenTo,omitempty,omitzero"`
 }
 
 // EventGroup defines model for EventGroup.
@@ -2291,6 +2317,9 @@ type EventPage struct {
 
 	// NextCursor absent: the last page
 	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+
+	// SearchedTo with payloadText: events from before this time are left for nextCursor
+	SearchedTo time.Time `json:"searchedTo,omitempty,omitzero"`
 }
 
 // EventReplayBatch One of ids, filter and preview
@@ -2706,6 +2735,9 @@ type Job struct {
 	// Incomplete for a tenant, or with outbox=*: an outbox did not do its part
 	Incomplete bool    `json:"incomplete,omitempty,omitzero"`
 	Kind       JobKind `json:"kind"`
+
+	// Notes in the response to a bulk request on events: what else it does not stop, such as taps, scheduled events and running handlers. Show them
+	Notes []string `json:"notes,omitempty,omitzero"`
 
 	// OtherJobs in the response to a webhook replay in all outboxes: the ids of the jobs in the others
 	OtherJobs []string `json:"otherJobs,omitempty,omitzero"`
@@ -3259,6 +3291,9 @@ type PublishedEventPage struct {
 
 	// NextCursor absent: the last page
 	NextCursor string `json:"nextCursor,omitempty,omitzero"`
+
+	// SearchedTo with payloadText: events from before this time are left for nextCursor
+	SearchedTo time.Time `json:"searchedTo,omitempty,omitzero"`
 }
 
 // Rate defines model for Rate.
@@ -4196,6 +4231,9 @@ type WaitReason struct {
 	// EventId of earlier_event; absent if that has just been settled
 	EventId string `json:"eventId,omitempty,omitzero"`
 
+	// Limit of queued: what holds the queue back, in a few words. Needs outbox:subscription:view
+	Limit string `json:"limit,omitempty,omitzero"`
+
 	// Service that runs the subscription
 	Service string `json:"service,omitempty,omitzero"`
 
@@ -4712,6 +4750,9 @@ type Outcome string
 // OutcomeOfSaga defines model for OutcomeOfSaga.
 type OutcomeOfSaga = SagaOutcome
 
+// PayloadText defines model for PayloadText.
+type PayloadText = string
+
 // SagaName defines model for SagaName.
 type SagaName = string
 
@@ -4768,6 +4809,12 @@ type WithPayloads = bool
 
 // WithoutFlows defines model for WithoutFlows.
 type WithoutFlows = bool
+
+// WrittenFrom defines model for WrittenFrom.
+type WrittenFrom = time.Time
+
+// WrittenTo defines model for WrittenTo.
+type WrittenTo = time.Time
 
 // ListAuditParams defines parameters for ListAudit.
 type ListAuditParams struct {
@@ -5048,6 +5095,12 @@ type CountEventsParams struct {
 	// CreatedTo exclusive
 	CreatedTo CreatedTo `form:"createdTo,omitempty" json:"createdTo,omitempty,omitzero"`
 
+	// WrittenFrom inclusive. Compares with writtenAt, or with createdAt if that is absent
+	WrittenFrom WrittenFrom `form:"writtenFrom,omitempty" json:"writtenFrom,omitempty,omitzero"`
+
+	// WrittenTo exclusive. No index has it: follow nextCursor past short and empty pages
+	WrittenTo WrittenTo `form:"writtenTo,omitempty" json:"writtenTo,omitempty,omitzero"`
+
 	// ErrorCode of the last failure; may be repeated
 	ErrorCode ErrorCodes `form:"errorCode,omitempty" json:"errorCode,omitempty,omitzero"`
 
@@ -5101,6 +5154,12 @@ type ListEventsParams struct {
 	// CreatedTo exclusive
 	CreatedTo CreatedTo `form:"createdTo,omitempty" json:"createdTo,omitempty,omitzero"`
 
+	// WrittenFrom inclusive. Compares with writtenAt, or with createdAt if that is absent
+	WrittenFrom WrittenFrom `form:"writtenFrom,omitempty" json:"writtenFrom,omitempty,omitzero"`
+
+	// WrittenTo exclusive. No index has it: follow nextCursor past short and empty pages
+	WrittenTo WrittenTo `form:"writtenTo,omitempty" json:"writtenTo,omitempty,omitzero"`
+
 	// ErrorCode of the last failure; may be repeated
 	ErrorCode ErrorCodes `form:"errorCode,omitempty" json:"errorCode,omitempty,omitzero"`
 
@@ -5118,6 +5177,9 @@ type ListEventsParams struct {
 
 	// FailedFrom of the last failure, inclusive
 	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
+
+	// PayloadText part of the payload as the caller may see it, in any case. A page searches for half a second, and up to 16 MiB: follow nextCursor past short and empty pages. Scheduled events never match
+	PayloadText PayloadText `form:"payloadText,omitempty" json:"payloadText,omitempty,omitzero"`
 
 	// Sort created: the newest event first; failed: the latest failure first
 	Sort ListEventsParamsSort `form:"sort,omitempty" json:"sort,omitempty,omitzero"`
@@ -5172,6 +5234,12 @@ type ExportEventsParams struct {
 	// CreatedTo exclusive
 	CreatedTo CreatedTo `form:"createdTo,omitempty" json:"createdTo,omitempty,omitzero"`
 
+	// WrittenFrom inclusive. Compares with writtenAt, or with createdAt if that is absent
+	WrittenFrom WrittenFrom `form:"writtenFrom,omitempty" json:"writtenFrom,omitempty,omitzero"`
+
+	// WrittenTo exclusive. No index has it: follow nextCursor past short and empty pages
+	WrittenTo WrittenTo `form:"writtenTo,omitempty" json:"writtenTo,omitempty,omitzero"`
+
 	// ErrorCode of the last failure; may be repeated
 	ErrorCode ErrorCodes `form:"errorCode,omitempty" json:"errorCode,omitempty,omitzero"`
 
@@ -5189,6 +5257,9 @@ type ExportEventsParams struct {
 
 	// FailedFrom of the last failure, inclusive
 	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
+
+	// PayloadText part of the payload as the caller may see it, in any case. A page searches for half a second, and up to 16 MiB: follow nextCursor past short and empty pages. Scheduled events never match
+	PayloadText PayloadText `form:"payloadText,omitempty" json:"payloadText,omitempty,omitzero"`
 
 	// Sort created: the newest event first; failed: the latest failure first
 	Sort ExportEventsParamsSort `form:"sort,omitempty" json:"sort,omitempty,omitzero"`
@@ -5449,6 +5520,9 @@ type ListPublishedEventsParams struct {
 
 	// Tenant the exact value of the header tenant. No index has it: follow nextCursor past short and empty pages
 	Tenant EventTenant `form:"tenant,omitempty" json:"tenant,omitempty,omitzero"`
+
+	// PayloadText part of the payload as the caller may see it, in any case. A page searches for half a second, and up to 16 MiB: follow nextCursor past short and empty pages. Scheduled events never match
+	PayloadText PayloadText `form:"payloadText,omitempty" json:"payloadText,omitempty,omitzero"`
 
 	// From inclusive
 	From AuditFrom `form:"from,omitempty" json:"from,omitempty,omitzero"`

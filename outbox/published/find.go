@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -42,11 +43,19 @@ type Query struct {
 type Page struct {
 	Items      []Event
 	NextCursor string // empty on the last page
+	// SearchedTo is the CreatedAt of the last event that [Log.FindByPayload] has read. It is zero on the last page.
+	SearchedTo time.Time `json:",omitzero"`
 }
 
 // Find returns a page of events, newest first and without payloads. limit is at most 200, and 0 means 50. A page is
 // shorter if its events have many subscribers. An event that the relay numbers between two pages may appear in both.
-func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page Page, err error) {
+func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (Page, error) {
+	return l.FindByPayload(ctx, q, nil, limit, cursor)
+}
+
+// FindByPayload is [Log.Find] for the events that match accepts, or for all if it is nil. Its pages are bounded as those
+// of [outbox.Schema.FindByPayload].
+func (l Log) FindByPayload(ctx context.Context, q Query, match func(*mesh.Event) bool, limit int, cursor string) (page Page, err error) {
 	before := sortKey{unnumberedPosition, math.MaxInt64}
 	if cursor != "" {
 		if _, err := fmt.Sscanf(cursor, "%x-%x", &before.position, &before.seq); err != nil || before.String() != cursor {
@@ -66,7 +75,7 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 		}
 	}
 	err = l.read(ctx, func(r reader) error {
-		events, reached, err := r.search(ctx, q, before, limit+1)
+		events, last, err := r.search(ctx, q, match, before, limit+1)
 		if err != nil {
 			return err
 		}
@@ -76,10 +85,13 @@ func (l Log) Find(ctx context.Context, q Query, limit int, cursor string) (page 
 		}
 		page.Items = events[:n]
 		if n < len(events) {
-			reached = events[n-1].sortKey()
+			last = &events[n-1]
 		}
-		if reached != (sortKey{}) {
-			page.NextCursor = reached.String()
+		if last != nil {
+			page.NextCursor = last.sortKey().String()
+		}
+		if last != nil && match != nil {
+			page.SearchedTo = last.CreatedAt
 		}
 		return r.addStatuses(ctx, page.Items)
 	})
@@ -96,30 +108,48 @@ func (k sortKey) String() string { return fmt.Sprintf("%x-%x", k.position, k.seq
 
 func (e *Event) sortKey() sortKey { return sortKey{cmp.Or(e.Position, unnumberedPosition), e.seq} }
 
-// A search for a tenant reads up to maxStep events at a time, while tenantBudget lasts.
+// A search for a tenant or a payload reads up to maxStep events at a time, while searchBudget lasts.
 const (
 	maxStep      = 1000
-	tenantBudget = 500 * time.Millisecond
+	searchBudget = 500 * time.Millisecond
 )
 
-// search returns at least limit events, or all that are left. If its time runs out first, reached is the last event read.
-func (r reader) search(ctx context.Context, q Query, before sortKey, limit int) (events []Event, reached sortKey, err error) {
-	ends := time.Now().Add(tenantBudget)
+// search returns at least limit events, or all that are left. If its budget runs out first, last is the last event read.
+func (r reader) search(ctx context.Context, q Query, match func(*mesh.Event) bool, before sortKey, limit int) (events []Event, last *Event, err error) {
+	scan := store.NewPayloadScan(match, searchBudget)
 	for step := limit; ; step = min(4*step, maxStep) {
 		read, err := r.find(ctx, q, before, step)
-		for i := range read {
-			if q.Tenant == "" || tenant.Of(read[i].Headers) == q.Tenant {
+		if err != nil {
+			return nil, nil, err
+		}
+		matches := slices.Repeat([]bool{true}, len(read))
+		if match != nil {
+			if matches, err = scan.Read(ctx, r.tx, r.SQL("{{schema}}.topic_event"), plainEvents(read)); err != nil {
+				return nil, nil, err
+			}
+		}
+		for i, matched := range matches {
+			if matched && (q.Tenant == "" || tenant.Of(read[i].Headers) == q.Tenant) {
 				events = append(events, read[i])
 			}
 		}
-		if err != nil || len(events) >= limit || len(read) < step {
-			return events, sortKey{}, err
+		if len(events) >= limit || len(matches) == len(read) && len(read) < step {
+			return events, nil, nil
 		}
-		before = read[step-1].sortKey()
-		if time.Now().After(ends) {
-			return events, before, nil
+		last = &read[len(matches)-1]
+		if scan.Spent() {
+			return events, last, nil
 		}
+		before = last.sortKey()
 	}
+}
+
+func plainEvents(events []Event) []mesh.Event {
+	plain := make([]mesh.Event, len(events))
+	for i := range events {
+		plain[i] = events[i].Event
+	}
+	return plain
 }
 
 // These SQL fragments make up the statement in reader.find.

@@ -81,6 +81,36 @@ func (l Log) get(ctx context.Context, column, value string) (Event, error) {
 	return events[0], nil
 }
 
+// TimesOf returns the times at which the events of some copies were published, by the ids of the copies. These are the
+// times that [outbox.Query].WrittenFrom compares with. A user who may not read the log gets none.
+func (l Log) TimesOf(ctx context.Context, copyIDs []string) (map[string]time.Time, error) {
+	if len(copyIDs) == 0 {
+		return nil, nil
+	}
+	times := map[string]time.Time{}
+	err := l.read(ctx, func(r reader) error {
+		var id string
+		var at time.Time
+		query := `select o.id::text, ` + store.WrittenAt + ` from {{schema}}.outbox o where o.id = any($1::uuid[])`
+		rows, _ := r.tx.Query(ctx, r.SQL(query), store.UUIDs(copyIDs)) // ForEachRow returns the error
+		_, err := pgx.ForEachRow(rows, []any{&id, &at}, func() error {
+			times[id] = at
+			return nil
+		})
+		return err
+	})
+	if isUnreadable(err) {
+		return nil, nil
+	}
+	return times, err
+}
+
+// isUnreadable reports whether the schema or the user has no log.
+func isUnreadable(err error) bool {
+	state := store.SQLState(err)
+	return state == pgerrcode.InsufficientPrivilege || state == pgerrcode.UndefinedTable
+}
+
 // A reader reads from one database snapshot, so that each subscriber's position in the log agrees with its copies.
 type reader struct {
 	outbox.Schema

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/eventstate"
@@ -35,21 +34,25 @@ var willMatch = `(e.content_type <> '` + mesh.ErasedContentType + `'
 	and (coalesce(cardinality(@aggregateTypes::text[]), 0) = 0 or e.aggregate_type = any(@aggregateTypes))
 	and @aggregate::text in ('', e.aggregate_id) and @trace::text in ('', e.trace_id) and @tenant::text in ('', ` + tenant.OfSQL("e.headers") + `)
 	and (@key::text = '' or right(@key, length(e.idempotency_key) + 1) = ':' || e.idempotency_key)
-	and e.created_at >= coalesce(@from::timestamptz, '-infinity') and e.created_at < coalesce(@to::timestamptz, 'infinity'))`
+	and e.created_at >= greatest(@createdFrom::timestamptz, @writtenFrom::timestamptz, '-infinity')
+	and e.created_at < least(@createdTo::timestamptz, @writtenTo::timestamptz, 'infinity'))`
 
-// countUncopied selects consumers with a number of copies, and whether that is capped. The last row is for the bounds on
-// all consumers together.
-var countUncopied = `
+// withSubscribers begins a statement with the subscribers that the query selects, once for each type.
+const withSubscribers = `
 with subscribers as materialized (
 	select * from (
-		select consumer, event_type, coalesce(start_at, '-infinity') as start_at, place from {{schema}}.topic_subscriber where not removed
+		select consumer, event_type, coalesce(start_at, '-infinity') as start_at, place, taps_only from {{schema}}.topic_subscriber where not removed
 		union all
-		select r.*, 0 from unnest(@registered::text[], @registeredTypes::text[], @starts::timestamptz[]) r (consumer, event_type, start_at)
+		select r.*, 0, false from unnest(@registered::text[], @registeredTypes::text[], @starts::timestamptz[]) r (consumer, event_type, start_at)
 		where not exists (select from {{schema}}.topic_subscriber s where (s.consumer, s.event_type) = (r.consumer, r.event_type))
 	) s
 	where (coalesce(cardinality(@consumers::text[]), 0) = 0 or consumer = any(@consumers))
 		and (coalesce(cardinality(@types::text[]), 0) = 0 or event_type = any(@types))
-),
+),`
+
+// countUncopied selects consumers with a number of copies, and whether that is capped. The last row is for the bounds on
+// all consumers together.
+var countUncopied = withSubscribers + `
 unnumbered as materialized (
 	select event_type, count(*) as seen, count(*) filter (where ` + willMatch + `) as events
 	from (select * from {{schema}}.topic_event where position is null order by seq limit @limit::int) e group by event_type
@@ -75,20 +78,9 @@ func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Sub
 	if !admitsNewCopies(q) {
 		return Uncopied{}, nil
 	}
-	var consumers, types []string
-	var starts []time.Time
-	for _, s := range registered {
-		consumers = append(consumers, s.Consumer)
-		types = append(types, s.Type)
-		starts = append(starts, s.Start)
-	}
 	found := Uncopied{ByConsumer: map[string]int{}}
 	err := l.read(ctx, func(r reader) error {
-		rows, _ := r.tx.Query(ctx, r.SQL(countUncopied), pgx.NamedArgs{ // ForEachRow returns the error
-			"registered": consumers, "registeredTypes": types, "starts": starts, "limit": maxUncopied,
-			"consumers": q.Consumers, "types": q.Types, "aggregateTypes": q.AggregateTypes, "aggregate": q.AggregateID, "key": q.IdempotencyKey,
-			"trace": q.TraceID, "tenant": q.Tenant, "from": orNull(q.CreatedFrom), "to": orNull(q.CreatedTo),
-		})
+		rows, _ := r.tx.Query(ctx, r.SQL(countUncopied), argsOf(q, registered)) // ForEachRow returns the error
 		var consumer string
 		var events int
 		var capped bool
@@ -103,10 +95,77 @@ func (l Log) CountUncopied(ctx context.Context, q outbox.Query, registered []Sub
 		})
 		return err
 	})
-	if state := store.SQLState(err); state == pgerrcode.InsufficientPrivilege || state == pgerrcode.UndefinedTable {
+	if isUnreadable(err) {
 		return Uncopied{}, nil
 	}
 	return found, err
+}
+
+// argsOf returns the arguments of withSubscribers and willMatch.
+func argsOf(q outbox.Query, registered []Subscriber) pgx.NamedArgs {
+	var consumers, types []string
+	var starts []time.Time
+	for _, s := range registered {
+		consumers = append(consumers, s.Consumer)
+		types = append(types, s.Type)
+		starts = append(starts, s.Start)
+	}
+	return pgx.NamedArgs{
+		"registered": consumers, "registeredTypes": types, "starts": starts, "limit": maxUncopied,
+		"consumers": q.Consumers, "types": q.Types, "aggregateTypes": q.AggregateTypes, "aggregate": q.AggregateID, "key": q.IdempotencyKey,
+		"trace": q.TraceID, "tenant": q.Tenant,
+		"createdFrom": orNull(q.CreatedFrom), "createdTo": orNull(q.CreatedTo), "writtenFrom": orNull(q.WrittenFrom), "writtenTo": orNull(q.WrittenTo),
+	}
+}
+
+// A Gap is a subscriber's lack of copies for the matching events of one type.
+type Gap struct {
+	Consumer, Type string
+	Last           int64 // the position of the last such event; 0 if none is numbered yet
+	Progress       int64 // rises while the relay works towards that event
+	TapsOnly       bool  // the relay makes no copies, because the consumer has taps and no owner
+}
+
+// Gaps are the result of [Log.FindGaps].
+type Gaps struct {
+	List       []Gap
+	At         time.Time // by the database's clock
+	RelayEpoch int64     // of the active relay's lease; 0 if no relay is active
+}
+
+// selectGaps searches each type backwards, once for all its subscribers.
+var selectGaps = withSubscribers + `
+latest as materialized (
+	select t.event_type, e.* from (select event_type, min(place) as place from subscribers group by event_type) t, lateral (
+		select position, numbered_at from {{schema}}.topic_event e where e.event_type = t.event_type and e.position > t.place and ` + willMatch + `
+		order by e.position desc limit 1) e
+),
+unnumbered as materialized (select distinct event_type from {{schema}}.topic_event e where position is null and ` + willMatch + `)
+select s.consumer, s.event_type, coalesce(l.position, 0),
+	s.place + case when u.event_type is null then 0 else (select coalesce(max(last_position), 0) from {{schema}}.topic) end, s.taps_only
+from subscribers s
+left join latest l on l.event_type = s.event_type and l.position > s.place and l.numbered_at >= s.start_at
+left join unnumbered u on u.event_type = s.event_type and s.start_at <= now()
+where l.position is not null or u.event_type is not null order by s.consumer, s.event_type`
+
+// FindGaps tells how far the relay must copy before [Log.CountUncopied] finds nothing. It has no cap: if no event
+// matches, it reads all that some subscriber lacks.
+func (l Log) FindGaps(ctx context.Context, q outbox.Query, registered []Subscriber) (gaps Gaps, err error) {
+	if !admitsNewCopies(q) {
+		return Gaps{}, nil
+	}
+	err = l.read(ctx, func(r reader) (err error) {
+		const selectRelay = `select now(), case when lease_holder is not null and lease_until > now() then lease_epoch else 0 end from {{schema}}.meta`
+		if err := r.tx.QueryRow(ctx, r.SQL(selectRelay)).Scan(&gaps.At, &gaps.RelayEpoch); err != nil {
+			return err
+		}
+		gaps.List, err = store.QueryAll(ctx, r.tx, pgx.RowToStructByPos[Gap], r.SQL(selectGaps), argsOf(q, registered))
+		return err
+	})
+	if isUnreadable(err) {
+		return Gaps{}, nil
+	}
+	return gaps, err
 }
 
 func admitsNewCopies(q outbox.Query) bool {

@@ -29,18 +29,19 @@ func (s *Handlers) ListEvents(ctx context.Context, r peers.Request) (handler.Out
 		}
 		return e.CreatedAt, &e.Outbox
 	})
-	return handler.Out{Body: client.EventPage{Items: page.Items, NextCursor: page.NextCursor, Asked: page.asked}}, err
+	return handler.Out{Body: client.EventPage{Items: page.Items, NextCursor: page.NextCursor, SearchedTo: page.SearchedTo, Asked: page.asked}}, err
 }
 
 // ListPublishedEvents returns a page of the published events of all outboxes.
 func (s *Handlers) ListPublishedEvents(ctx context.Context, r peers.Request) (handler.Out, error) {
 	page, err := search(ctx, s, r, func(e *client.PublishedEvent) (time.Time, *string) { return e.CreatedAt, &e.Outbox })
-	return handler.Out{Body: client.PublishedEventPage{Items: page.Items, NextCursor: page.NextCursor, Asked: page.asked}}, err
+	return handler.Out{Body: client.PublishedEventPage{Items: page.Items, NextCursor: page.NextCursor, SearchedTo: page.SearchedTo, Asked: page.asked}}, err
 }
 
 type page[T any] struct {
-	Items      []T    `json:"items"`
-	NextCursor string `json:"nextCursor"`
+	Items      []T       `json:"items"`
+	NextCursor string    `json:"nextCursor"`
+	SearchedTo time.Time `json:"searchedTo"`
 	asked      []client.OutboxAnswer
 }
 
@@ -100,6 +101,9 @@ func search[T any](ctx context.Context, s *Handlers, r peers.Request, fields fun
 	for _, p := range all.found() {
 		at[cursorKey(p.Outbox)] = p.body.NextCursor
 		more = more || p.body.NextCursor != ""
+		if p.body.SearchedTo.After(merged.SearchedTo) {
+			merged.SearchedTo = p.body.SearchedTo
+		}
 	}
 	if more {
 		merged.NextCursor = at.String()

@@ -25,6 +25,8 @@ type Batch[Filter any] struct {
 	Preview                         string
 	DryRun, ResetRetries            bool
 	LeaveOutOvertaken               bool
+	RequestCopies                   bool
+	CopyCursor                      string
 	PerSecond                       int
 	Reason, ErrorCode, ErrorMessage string
 }
@@ -86,15 +88,21 @@ func (s *Handlers) DiscardDeadLetters(ctx context.Context, r letterBatch) (handl
 }
 
 func (s *Handlers) bulkEvents(ctx context.Context, kind client.JobKind, b *Batch[client.EventFilter]) (handler.Out, error) {
-	var missed unreached
+	if b.RequestCopies {
+		answer, err := s.requestCopies(ctx, b)
+		return handler.Out{Body: answer}, err
+	}
+	var missed *unreached
 	out, err := handleBatch(ctx, s, kind, "ids", b, func() (_ jobs.Selection, err error) {
 		// Count first: an event that gets its copy meanwhile is then reported too often, and not missed.
-		if missed, err = s.findUnreached(ctx, b.Filter); err != nil {
+		if missed, err = s.findUnreached(ctx, kind, b.Filter); err != nil {
 			return nil, err
 		}
-		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter)
+		return s.selectEvents(ctx, jobs.Kinds[kind].Event, b.Ids, b.Filter, missed.note)
 	})
-	out.Body = missed.addTo(out.Body)
+	if err == nil && missed != nil {
+		out.Body = missed.addTo(ctx, out.Body)
+	}
 	return out, err
 }
 

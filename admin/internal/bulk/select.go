@@ -20,10 +20,11 @@ import (
 	"jetmesh/saga/command"
 )
 
-// selectEvents selects the targets of a bulk operation on events, by ids or by filter.
-func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter) (jobs.Selection, error) {
+// selectEvents selects the targets of a bulk operation on events, by ids or by filter. It shows each to note.
+func (s *Handlers) selectEvents(ctx context.Context, op string, ids []string, f *client.EventFilter, note func(outbox.Selected)) (jobs.Selection, error) {
 	may := access.MissingForConsumer(ctx)
 	targetOf := func(c outbox.Selected) jobs.Target {
+		note(c)
 		return jobs.Target{ID: c.ID, Generation: c.Generation, Withheld: may(c.Consumer)}
 	}
 	if f == nil {
@@ -183,7 +184,8 @@ var filterLabels = [][2]string{
 	{"eventType", "type"}, {"commandType", "type"}, {"consumer", "subscriber"}, {"subscription", "subscription"}, {"variant", "variant"},
 	{"errorText", "error contains"}, {"errorCode", "error code"}, {"status", "status"}, {"state", "state"}, {"tenant", "tenant"},
 	{"aggregateType", "aggregate type"}, {"aggregateId", "aggregate"},
-	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"}, {"failedFrom", "failed since"},
+	{"idempotencyKey", "key"}, {"traceId", "trace"}, {"createdFrom", "written since"}, {"createdTo", "written before"},
+	{"writtenFrom", "written since"}, {"writtenTo", "written before"}, {"failedFrom", "failed since"},
 	{"fingerprint", "group"}, {"source", "outbox"},
 }
 

@@ -147,7 +147,7 @@ func (j *Runner) storeSet(ctx context.Context, parent string, ttl time.Duration,
 	err = selected(func(t Target) error {
 		total++
 		if total > maxTargets {
-			return &mesh.FieldError{Field: "filter", Reason: fmt.Sprintf("matches more than %d: narrow it, by createdFrom and createdTo for example", maxTargets)}
+			return &mesh.FieldError{Field: "filter", Reason: fmt.Sprintf("matches more than %d: narrow it, by a period for example", maxTargets)}
 		}
 		chunk = append(chunk, t)
 		if len(chunk) == ChunkSize {

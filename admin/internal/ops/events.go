@@ -27,21 +27,24 @@ func (s *Handlers) ListEvents(ctx context.Context, r handler.In[client.ListEvent
 	q, err := reader.query(&client.EventFilter{
 		Status: stringsOf(p.Status), State: stringsOf(p.State), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
+		WrittenFrom: p.WrittenFrom, WrittenTo: p.WrittenTo,
 		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
 	})
 	if err != nil {
 		return handler.Out{}, err
 	}
 	q.LatestFailed = p.Sort == "failed"
-	page, err := s.Schema.Find(ctx, s.DB, q, p.Limit, p.Cursor)
+	var page outbox.Page
+	if match := s.payloadMatcher(ctx, p.PayloadText); match != nil {
+		page, err = s.Schema.FindByPayload(ctx, s.DB, q, match, p.Limit, p.Cursor)
+	} else {
+		page, err = s.Schema.Find(ctx, s.DB, q, p.Limit, p.Cursor)
+	}
 	if err != nil {
 		return handler.Out{}, err
 	}
-	answer := client.EventPage{Items: make([]client.Event, len(page.Items)), NextCursor: page.NextCursor}
-	for i := range page.Items {
-		answer.Items[i] = reader.describe(&page.Items[i])
-	}
-	return handler.Out{Body: answer}, nil
+	items, err := reader.describeAll(page.Items...)
+	return handler.Out{Body: client.EventPage{Items: items, NextCursor: page.NextCursor, SearchedTo: render.UTC(page.SearchedTo)}}, err
 }
 
 func stringsOf[S ~string](list []S) (texts []string) {
@@ -125,7 +128,15 @@ func (s *Handlers) eventDetail(ctx context.Context, id string) (client.EventDeta
 	if err != nil && problem.Outage(err) == nil {
 		return client.EventDetail{}, "", err
 	}
-	d := EventDetailOf(s.eventReader(ctx).describe(&row), &row)
+	reader := s.eventReader(ctx)
+	described, failure := reader.describeAll(row)
+	if failure != nil {
+		return client.EventDetail{}, "", failure
+	}
+	d := EventDetailOf(described[0], &row)
+	if row.Status == outbox.StatusSkipped { // a skip does not stop a handler
+		_, d.Running, _ = reader.explainer().Explain(&row)
+	}
 	d.Attempts = render.DeliveryLog(&row, attempts)
 	d.Records = s.failureRecords(id, rec)
 	d.Incomplete = incomplete
@@ -246,7 +257,7 @@ func EventDetailOf(e client.Event, r *outbox.Row) client.EventDetail {
 		ErrorCode: e.ErrorCode, ErrorMessage: e.ErrorMessage, LockedBy: e.LockedBy, LockedAt: e.LockedAt, CreatedAt: e.CreatedAt, UpdatedAt: e.UpdatedAt,
 		PublishedAt: e.PublishedAt, DuplicateOf: e.DuplicateOf, Unowned: e.Unowned, SettledAt: e.SettledAt, NotBefore: e.NotBefore, ContentType: r.ContentType, Headers: webhook.ShownHeaders(r.Headers),
 		ReplacedBy: e.ReplacedBy, Replaces: e.Replaces, Held: e.Held, HeldBy: e.HeldBy, PublishedId: published.IDOf(&r.Event),
-		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant,
+		State: e.State, Running: e.Running, WaitReason: e.WaitReason, Tenant: e.Tenant, WrittenAt: e.WrittenAt,
 	}
 	d.Payload, d.PayloadBase64 = render.Payload(r.Payload, r.ContentType)
 	return d

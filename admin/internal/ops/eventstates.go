@@ -8,6 +8,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/redact"
+	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -39,6 +40,7 @@ func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
 	q := outbox.Query{
 		Statuses: f.Status, States: f.State, Consumers: f.Consumer, Types: f.EventType, AggregateTypes: f.AggregateType, AggregateID: f.AggregateId,
 		IdempotencyKey: f.IdempotencyKey, TraceID: f.TraceId, Tenant: f.Tenant, CreatedFrom: f.CreatedFrom, CreatedTo: f.CreatedTo,
+		WrittenFrom: f.WrittenFrom, WrittenTo: f.WrittenTo,
 		ErrorCodes: f.ErrorCode, Fingerprints: f.Fingerprint, Exhausted: f.Exhausted, FailedFrom: f.FailedFrom,
 		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(r.ctx), Hidden: r.HiddenFromSearch(r.ctx),
 	}
@@ -54,6 +56,23 @@ func (s *Handlers) checkTenantFilter(ctx context.Context, tenant string) error {
 		return &mesh.FieldError{Field: "tenant", Reason: "is a hidden field of this admin server: filter by aggregate instead"}
 	}
 	return nil
+}
+
+// describeAll is describe, and adds the times at which the copies among the rows were published.
+func (r eventReader) describeAll(rows ...outbox.Row) ([]client.Event, error) {
+	var copies []string
+	for i := range rows {
+		if published.IDOf(&rows[i].Event) != "" {
+			copies = append(copies, rows[i].ID)
+		}
+	}
+	times, err := published.Log{DB: r.DB, Schema: r.Schema}.TimesOf(r.ctx, copies)
+	events := make([]client.Event, len(rows))
+	for i := range rows {
+		events[i] = r.describe(&rows[i])
+		events[i].WrittenAt = render.UTC(times[rows[i].ID])
+	}
+	return events, err
 }
 
 // describe converts a row, with its present state.
@@ -83,6 +102,7 @@ func (s *Handlers) CountEvents(ctx context.Context, in handler.In[client.CountEv
 	q, err := r.query(&client.EventFilter{
 		Status: stringsOf(p.Status), Consumer: p.Consumer, EventType: p.EventType, AggregateType: p.AggregateType, AggregateId: p.AggregateId,
 		IdempotencyKey: p.IdempotencyKey, TraceId: p.TraceId, Tenant: p.Tenant, CreatedFrom: p.CreatedFrom, CreatedTo: p.CreatedTo,
+		WrittenFrom: p.WrittenFrom, WrittenTo: p.WrittenTo,
 		ErrorCode: p.ErrorCode, Fingerprint: p.Fingerprint, Exhausted: p.Exhausted, FailedFrom: p.FailedFrom, Variant: p.Variant, ErrorText: p.ErrorText,
 	})
 	if err != nil {

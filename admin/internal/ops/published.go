@@ -29,11 +29,11 @@ func (s *Handlers) ListPublishedEvents(ctx context.Context, r handler.In[client.
 	if err := s.checkTenantFilter(ctx, p.Tenant); err != nil {
 		return handler.Out{}, err
 	}
-	page, err := published.Log{DB: s.DB, Schema: s.Schema}.Find(ctx, published.Query{
+	page, err := published.Log{DB: s.DB, Schema: s.Schema}.FindByPayload(ctx, published.Query{
 		Type: p.EventType, AggregateType: p.AggregateType, AggregateID: p.AggregateId, IdempotencyKey: p.IdempotencyKey, TraceID: p.TraceId,
 		Tenant: p.Tenant, From: p.From, To: p.To,
-	}, p.Limit, p.Cursor)
-	answer := client.PublishedEventPage{Items: make([]client.PublishedEvent, len(page.Items)), NextCursor: page.NextCursor}
+	}, s.payloadMatcher(ctx, p.PayloadText), p.Limit, p.Cursor)
+	answer := client.PublishedEventPage{Items: make([]client.PublishedEvent, len(page.Items)), NextCursor: page.NextCursor, SearchedTo: render.UTC(page.SearchedTo)}
 	for i := range page.Items {
 		answer.Items[i] = reader.describePublished(&page.Items[i], maxListedSubscribers)
 	}

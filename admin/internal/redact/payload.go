@@ -61,13 +61,28 @@ func HidesTenant(fields []string) bool { return lists(fields, tenant.Header) }
 // are left out only if fields names their content type.
 func hidesWhole(record reflect.Value, fields []string) bool {
 	payload, _ := base64.StdEncoding.DecodeString(record.FieldByName("PayloadBase64").String())
-	if len(payload) == 0 || json.Valid(payload) {
+	headers, _ := record.FieldByName("Headers").Interface().(map[string]string)
+	e := mesh.Event{Payload: payload, Headers: headers, ContentType: record.FieldByName("ContentType").String()}
+	return isLeftOut(&e, record.Type() == reflect.TypeFor[client.PublishedEvent](), fields)
+}
+
+func isLeftOut(e *mesh.Event, published bool, fields []string) bool {
+	if len(e.Payload) == 0 || json.Valid(e.Payload) {
 		return false
 	}
-	headers, _ := record.FieldByName("Headers").Interface().(map[string]string)
-	media, _, _ := mime.ParseMediaType(record.FieldByName("ContentType").String())
-	return record.Type() == reflect.TypeFor[client.PublishedEvent]() || headers[mesh.PublishedIDHeader] != "" ||
-		lists(fields, media)
+	media, _, _ := mime.ParseMediaType(e.ContentType)
+	return published || e.Headers[mesh.PublishedIDHeader] != "" || lists(fields, media)
+}
+
+// ShownPayload returns what [Payloads] leaves of an event's payload. A published event has no consumer.
+func ShownPayload(e *mesh.Event, fields []string) []byte {
+	switch {
+	case len(fields) == 0:
+		return e.Payload
+	case isLeftOut(e, e.Consumer == "", fields):
+		return nil
+	}
+	return rawjson.Mask(e.Payload, fields)
 }
 
 func lists(fields []string, name string) bool {

@@ -1,6 +1,7 @@
 package snapshot
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -44,6 +45,7 @@ type owner struct {
 	*mesh.SubscriptionState
 	health  subhealth.Health
 	service string
+	limit   string
 	heads   map[[2]string]string // by aggregate type and id: the event that is retrying or running ahead of the others
 }
 
@@ -100,7 +102,11 @@ func (x *Explainer) reason(r *outbox.Row, o *owner) client.WaitReason {
 	}
 	switch head := o.heads[[2]string{r.AggregateType, r.AggregateID}]; {
 	case head != "" && head != r.ID:
-		return behind(head)
+		why := behind(head)
+		if slices.ContainsFunc(x.snap.runningRows(), func(r outbox.Row) bool { return r.ID == head && r.Status == outbox.StatusSkipped }) {
+			why.Text += " That event was skipped, but its handler is still running."
+		}
+		return why
 	case relayMissing:
 		return client.WaitReason{Code: noRelay, Text: "It was sent, but no relay is active to record its outcome."}
 	}
@@ -178,7 +184,7 @@ func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
 		}
 	}
 	switch ahead := olderThan(r, waiting); {
-	case o.Durable.FairBy != "" && r.ID != "":
+	case o.Durable.FairQueue != nil && len(o.Durable.FairQueue.Tenants) > 1 && r.ID != "":
 		why.Text = "It waits for its tenant's turn at " + r.Consumer + "."
 	case ahead == 0:
 		why.Text = "It is next in the queue of " + r.Consumer + "."
@@ -189,7 +195,43 @@ func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
 	if running > 0 {
 		why.Text += fmt.Sprintf(" Handlers are running on %s.", render.Count(running, "event"))
 	}
+	if o.limit != "" && x.mayView {
+		why.Limit = o.limit
+		why.Text += " " + render.Sentence(o.limit)
+	}
 	return why
+}
+
+// limitOf says what holds a subscription's queue back, or returns "".
+func (s *Snapshot) limitOf(subscription string) string {
+	var latest roster.SubscriptionInfo
+	slots := 0
+	for i := range s.Processes {
+		if info := s.Processes[i].Subscription(subscription); info != nil {
+			latest = *info
+			slots += info.Concurrency
+		}
+	}
+	if latest.LimitConcurrency > 0 {
+		slots = min(slots, latest.LimitConcurrency)
+	}
+	calls := map[roster.Run]bool{} // the events of a batch share one call
+	for _, run := range s.Runs {
+		if run.Subscription == subscription {
+			calls[roster.Run{Instance: run.Instance, Since: run.Since}] = true
+		}
+	}
+	switch full := slots > 0 && len(calls) >= slots; {
+	case full && slots == 1:
+		return "its only handler is busy"
+	case full:
+		return fmt.Sprintf("all %d handlers are busy", slots)
+	case latest.LimitRate > 0:
+		return fmt.Sprintf("its limit is %s in %s", render.Count(latest.LimitRate, "start"), cmp.Or(latest.LimitPer, time.Second))
+	case latest.LimitConcurrency > 0:
+		return fmt.Sprintf("its limit is %s at once", render.Count(latest.LimitConcurrency, "handler"))
+	}
+	return ""
 }
 
 // olderThan estimates how many waiting events precede a row, as if their seqs were spread evenly.
@@ -213,7 +255,7 @@ func (x *Explainer) ownerOf(consumer string) *owner {
 	})
 	if i >= 0 {
 		sub := &x.snap.Subscriptions[i]
-		o = &owner{SubscriptionState: sub, health: x.facts().Of(sub), service: x.facts().ServiceOf(sub), heads: x.headsOf(sub)}
+		o = &owner{SubscriptionState: sub, health: x.facts().Of(sub), service: x.facts().ServiceOf(sub), limit: x.snap.limitOf(sub.Name), heads: x.headsOf(sub)}
 	}
 	x.owners[consumer] = o
 	return o
@@ -225,11 +267,11 @@ func (x *Explainer) headsOf(sub *mesh.SubscriptionState) map[[2]string]string {
 		b := &x.snap.Blocked[sub.Name][i]
 		heads[[2]string{b.AggregateType, b.AggregateID}] = b.Head.EventID
 	}
-	if !sub.Durable.Ordered || x.snap.rows == nil {
+	if !sub.Durable.Ordered {
 		return heads
 	}
-	for i := range x.snap.rows.running {
-		if r := &x.snap.rows.running[i]; slices.Contains(sub.Consumers, r.Consumer) {
+	for _, r := range x.snap.runningRows() {
+		if slices.Contains(sub.Consumers, r.Consumer) {
 			heads[[2]string{r.AggregateType, r.AggregateID}] = r.ID
 		}
 	}

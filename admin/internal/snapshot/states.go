@@ -2,9 +2,12 @@ package snapshot
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/google/uuid"
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
@@ -27,7 +30,7 @@ type rowStates struct {
 	byConsumer map[string][]outbox.StateCount
 	capped     map[string][]string // as in [outbox.StateCounts], and also for withoutCopy
 	uncopied   map[string]int      // by consumer
-	running    []outbox.Row        // up to a page of them
+	running    []outbox.Row        // up to a page of them, and the skipped events whose handlers still run
 }
 
 func newRowStates(counts outbox.StateCounts, uncopied published.Uncopied) *rowStates {
@@ -80,9 +83,39 @@ func (c *Cache) readRowStates(ctx context.Context, snap *Snapshot) (_ *rowStates
 			return nil, err
 		}
 	}
+	skipped, err := c.readSkippedRuns(ctx, q.Running, running.Items)
+	if err != nil {
+		return nil, err
+	}
 	r := newRowStates(counts, uncopied)
-	r.running = running.Items
+	r.running = slices.Concat(running.Items, skipped)
 	return r, nil
+}
+
+// readSkippedRuns returns the skipped events among the longest runs. listed are known to be running.
+func (c *Cache) readSkippedRuns(ctx context.Context, ids []string, listed []outbox.Row) (skipped []outbox.Row, err error) {
+	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
+		return uuid.Validate(id) != nil || slices.ContainsFunc(listed, func(r outbox.Row) bool { return r.ID == id })
+	})
+	for _, id := range ids[:min(len(ids), maxListedRuns)] {
+		row, _, err := c.deps.Schema.Get(ctx, c.deps.DB, id)
+		if err != nil && !errors.Is(err, outbox.ErrNotFound) { // the event may be another outbox's
+			return nil, err
+		}
+		if row.Status == outbox.StatusSkipped {
+			row.Payload = nil
+			skipped = append(skipped, row)
+		}
+	}
+	return skipped, nil
+}
+
+// runningRows returns the rows of this outbox on which a handler runs, as far as they are known.
+func (s *Snapshot) runningRows() []outbox.Row {
+	if s.rows == nil {
+		return nil
+	}
+	return s.rows.running
 }
 
 // RunningIDs returns the events on which an owner's handler runs.

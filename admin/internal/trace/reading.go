@@ -47,7 +47,7 @@ func (r reading) mayBeRecord() bool {
 	return !r.onlyAggregate() && err == nil && id.String() == r.id
 }
 
-const searchAdvice = "payloads and headers are not searched: give a whole id, or an aggregate such as order/O-1"
+const searchAdvice = "give a whole id, or an aggregate such as order/O-1, or search payloads with `jetmesh events ls --payload-text`"
 
 // notFound says what was searched for a text, and what to try. withheld lists the parts that the caller may not view.
 func notFound(text string, withheld []string) error {

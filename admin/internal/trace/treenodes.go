@@ -152,7 +152,7 @@ func (c *collector) publishedNodes(e *published.Event) []client.TraceNode {
 		handler := handlerNode(&event, cmp.Or(s.CopyID, render.FirstCopyID(uuid.MustParse(e.ID), s.Consumer)), s.Consumer, string(s.State))
 		handler.RecordId = s.CopyID
 		handler.Failures = s.RetryCount
-		if s.State == published.NotCopied {
+		if s.State == published.NotCopied || s.CopyStatus == outbox.StatusPending || s.CopyStatus == outbox.StatusDispatching {
 			c.waits(&handler, event.At)
 		}
 		nodes = append(nodes, handler)

@@ -20,6 +20,8 @@ type Subscriber struct {
 	// them.
 	Survey Survey `json:"survey,omitzero"`
 	Reset  Reset  `json:"reset,omitzero"`
+	// CopyRequests are such requests too, by the id of their outbox. Release 0.5 drops them.
+	CopyRequests map[string]CopyRequest `json:"copyRequests,omitempty"`
 }
 
 // A Topic is a consumer's subscription to one event type. Its times have the precision of Postgres, a microsecond.

@@ -51,6 +51,11 @@ type SubscriptionInfo struct {
 	Routes      map[string][]string `json:"routes,omitempty"`  // event types by consumer name
 
 	HoldOnFailure bool `json:"holdOnFailure,omitempty"` // the program's code sets HoldOnFailure
+	// These are the fields of the subscription's Limit. They are empty before 0.6.
+	LimitConcurrency int           `json:"limitConcurrency,omitempty"`
+	LimitRate        int           `json:"limitRate,omitempty"`
+	LimitPer         time.Duration `json:"limitPer,omitempty"`
+
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`
 	// ReadModels lists the consumers whose read models the process can empty.

@@ -63,6 +63,8 @@ func ForAPIRequest(console string, asked *url.URL) string {
 		return Page(console, chosen, page)
 	case page == "find":
 		return Page(console, url.Values{"id": {id}}, page)
+	case filter.Has("payloadText"): // only the search looks inside payloads
+		return Page(console, url.Values{"id": filter["payloadText"]}, "find")
 	case page == "notifications": // one page shows all rules
 		return Page(console, nil, page)
 	case page == "dead-letters" && !one: // no page lists dead letters

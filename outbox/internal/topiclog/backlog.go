@@ -67,7 +67,7 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 		switch {
 		case len(s.places) == 0:
 			delete(l.backlog, consumer)
-		case !s.unsettled.counted || !l.hasRoom(consumer, &s.unsettled):
+		case !s.unsettled.counted || !l.fitsBatch(s):
 			if due(s.unsettled.nextCount) {
 				toCount = append(toCount, s)
 			}

@@ -26,6 +26,9 @@
 // loop serves the other subscribers in turn, and counts their unsettled copies. The place of a subscriber without room
 // does not advance, and the events after that place are not purged.
 //
+// An operator can skip only copies. So a [subscribers.CopyRequest] makes the backlog loop copy up to a position although
+// the subscriber has no room. These copies wait in the table, as the written events of a lagging owner do.
+//
 // Copies are inserted without looking up their ids and keys. If one is taken, the transaction fails and runs again with
 // the lookups.
 //

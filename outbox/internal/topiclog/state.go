@@ -19,6 +19,7 @@ type subscriber struct {
 	survey   subscribers.Survey // the latest request to count the events that a rebuild would lose
 	reset    subscribers.Reset  // the latest request to empty the read model
 	loss     subscribers.Loss   // the answer to survey
+	request  subscribers.CopyRequest
 
 	unsettled   unsettled
 	servedAt    time.Time // when the backlog loop last tried to copy for the subscriber
@@ -43,7 +44,7 @@ func (l *Log) lags(s *subscriber) bool {
 
 // mayCopy reports whether the subscriber can take a whole batch now.
 func (l *Log) mayCopy(s *subscriber) bool {
-	return l.hasRoom(s.Consumer, &s.unsettled) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
+	return l.fitsBatch(s) && !s.mayHaveSupersededCopies() && !s.AwaitsEmptying() && !l.session.TapsOnly(s.Consumer)
 }
 
 // toBacklog hands a subscriber to the backlog loop. No live step may be running, except the caller's.

@@ -124,6 +124,7 @@ func (l *Log) sync(ctx context.Context) error {
 	for _, theirs := range remote {
 		l.noteSurvey(theirs)
 		l.noteReset(theirs)
+		l.noteCopyRequest(theirs)
 	}
 	if len(changes) > 0 {
 		l.Logger.Info().Int("changes", len(changes)).Str("consumer", changes[0].Consumer).Msg("subscribers changed")

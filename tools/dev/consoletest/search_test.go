@@ -81,7 +81,7 @@ func TestSearchFindsWhatViewsPrint(t *testing.T) {
 		b.awaitAddress(address)
 	}
 	b.open("/find?id=mailbox")
-	b.sees("It does not look inside payloads")
+	b.sees("All payloads were searched.")
 	b.press("Search errors")
 	b.sees("no mailbox")
 }

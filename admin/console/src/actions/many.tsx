@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 
-import { api, ask, inOutbox, Problem, type Schemas } from '../api/client';
+import { api, ask, inOutbox, Problem, type Schemas, sleep } from '../api/client';
 import { findOutbox, outboxes, several, shownOutbox } from '../api/outboxes';
 import { close, closer, Dialog, show } from '../frame/dialog';
 import { newKey } from '../key';
@@ -84,6 +84,19 @@ function whyLeftOut({ refused, refusedCount }: Preview, replays: boolean): strin
   return `will be refused: ${(real ?? refused[0])?.detail ?? 'their status does not allow it'}`;
 }
 
+/** Has the relay copy the published events that a filter means. The last answer says which it will not copy. */
+async function awaitCopies(path: string, outbox: string, filter: Schemas['EventFilter'], signal: AbortSignal, progress: (left: number) => void): Promise<Preview> {
+  for (let copyCursor: string | undefined; ;) {
+    const answer = await ask(api.POST(path as `${typeof base}/events/skip-batch`, {
+      body: { filter, dryRun: true, requestCopies: true, ...(copyCursor ? { copyCursor } : {}) }, signal, ...inOutbox(outbox),
+    })) as Preview;
+    progress(answer.copyCursor ? answer.withoutCopy ?? 0 : 0);
+    copyCursor = answer.copyCursor;
+    if (!copyCursor) return answer;
+    await sleep(second / 2, signal);
+  }
+}
+
 const paces = [5, 20, 100, undefined];
 const typedFrom = 100;
 
@@ -104,6 +117,8 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
   const [reason, setReason] = useState('');
   const [typed, setTyped] = useState('');
   const [busy, setBusy] = useState(false);
+  const [uncopied, setUncopied] = useState<Record<string, number>>({});
+  const copying = Object.values(uncopied).reduce((a, b) => a + b, 0);
 
   // The paths answer alike: a preview to a dry run, a job otherwise.
   const send = (outbox: string, body: object, signal?: AbortSignal) => ask(api.POST(path as `${typeof base}/events/replay-batch`, {
@@ -113,7 +128,16 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
   useEffect(() => {
     const stop = new AbortController();
     const names = everywhere ? (outboxes.peek() ?? []).map((o) => o.name) : [ofAll ? '' : chosenOutbox.peek()];
-    const counted = names.map((outbox) => send(outbox, { ...choice, dryRun: true }, stop.signal).then((answer) => ({ outbox, preview: answer as Preview }), (e: unknown): Part => {
+    const filter = noun === 'event' && !replays && 'filter' in choice ? choice.filter as Schemas['EventFilter'] : undefined;
+    const partOf = async (outbox: string): Promise<Part> => {
+      const progress = (left: number) => setUncopied((all) => ({ ...all, [outbox]: left }));
+      const copies = filter?.state?.includes('waiting') ? await awaitCopies(path, outbox, filter, stop.signal, progress) : undefined;
+      const answer = await send(outbox, { ...choice, dryRun: true }, stop.signal) as Preview;
+      // The preview also warns of events that were published after the dialog opened.
+      return { outbox, preview: copies ? { ...answer, warning: copies.warning ?? '' } : answer };
+    };
+    setUncopied({});
+    const counted = names.map((outbox) => partOf(outbox).catch((e: unknown): Part => {
       if (everywhere && e instanceof Problem) return { outbox };
       throw e;
     }));
@@ -181,7 +205,7 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
         <button class={`btn ${replays ? 'btn-main' : 'btn-danger'}`} disabled={!ready}>{busy ? doing(verb) : capital(`${verb} ${number(taken)}`)}</button>
       </>}
     >
-      {!preview && !problem && <Loading rows={2} />}
+      {!preview && !problem && (copying > 0 ? <p role="status">The relay is copying published events for the subscriber: {number(copying)} to go.</p> : <Loading rows={2} />)}
       {preview && (n > 0 || preview.refusedCount > 0) && (
         <div class="sum">
           {n > 0 && <><b>{number(taken)}</b><span>{replays ? 'will be replayed, oldest first' : `will be ${past[verb]}`}</span></>}
@@ -190,6 +214,7 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
         </div>
       )}
       {parts?.map((p) => p.preview?.warning && <Bar key={p.outbox} shape="failed">{everywhere && `${p.outbox}: `}{p.preview.warning}</Bar>)}
+      {parts?.flatMap((p) => p.preview?.notes?.map((text) => <Bar key={p.outbox + text} kind="is-info">{everywhere && `${p.outbox}: `}{text}</Bar>))}
       {silent.length > 0 && <Bar kind="is-bad" shape="dead">Not included, because they did not answer: {list(silent)}.</Bar>}
       {noun === 'event' && several.value && 'filter' in choice && (
         <label class="opt"><input class="check" type="checkbox" checked={everywhere} disabled={busy} onChange={(e) => { setParts(undefined); setEverywhere(e.currentTarget.checked); }} />

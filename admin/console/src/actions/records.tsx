@@ -23,9 +23,12 @@ export function replayEvent({ id, name, etag, after }: Target, pausedSubscriptio
   });
 }
 
-export function skipEvent({ id, name, etag, after }: Target): void {
+export function skipEvent({ id, name, etag, after }: Target, runningOn?: string): void {
+  const effect = runningOn
+    ? `A skip does not stop the handler that is running on ${runningOn}. It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, restart that process.`
+    : 'The event will not be delivered to its handler.';
   act({
-    title: `Skip ${name}?`, text: 'The event will not be delivered to its handler. You can replay it until its retention period ends.', button: 'Skip', danger: true, reason: 'required',
+    title: `Skip ${name}?`, text: `${effect} You can replay ${runningOn ? 'the event' : 'it'} until its retention period ends.`, button: 'Skip', danger: true, reason: 'required',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/events/{id}/skip', { params: { path: { id }, header: headers(key, etag) }, body: reason ? { reason } : {} })),
     done: { text: `Skipped ${name}`, then: { word: 'Undo: replay', go: () => replayEvent({ id, name, ...(after ? { after } : {}) }) } }, ...(after ? { after } : {}),
   });

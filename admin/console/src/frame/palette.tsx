@@ -90,7 +90,10 @@ export function Palette({ start = '' }: { start?: string }): JSX.Element {
       e.preventDefault();
       setAt(Math.max(0, Math.min(hits.length - 1, current + step)));
     }
-    if (e.key === 'Enter') open(hits[current]);
+    if (e.key === 'Enter') {
+      e.preventDefault(); // the focus returns to the button that opened the palette, and the key would press it
+      open(hits[current]);
+    }
   };
   return (
     <Modal class="palette" label="Search">
@@ -140,7 +143,7 @@ function useTrace(id: string): Trace | Problem | undefined {
 
 /** Stands in for the results while there are none. */
 function searching(id: string, problem: Problem | undefined): Hit {
-  const more = !problem ? 'searching…' : problem.status === 404 ? 'nothing has this id' : problem.message;
+  const more = !problem ? 'searching…' : problem.status === 404 ? 'nothing has this id: search payloads' : problem.message;
   return { icon: 'search', word: id, more, to: link('find', { id }) };
 }
 

@@ -17,6 +17,7 @@ import { go, link, place } from '../router';
 import { second } from '../time';
 import { count } from '../words';
 import { answerOf } from './find/answer';
+import { InPayloads } from './find/payloads';
 import { Life } from './records/life';
 import { momentsOf } from './records/moments';
 import { Incomplete } from './records/page';
@@ -48,10 +49,10 @@ function All({ id }: { id: string }): JSX.Element {
   if (live.error?.status === 404 && !found) {
     return (
       <>
-        <Head tab="No results" title={<>No results for <span class="mono">{id}</span></>} />
-        <h2 class="vh">Help</h2>
+        <Head tab="Search" title={<>Search for <span class="mono">{id}</span></>} />
+        <InPayloads text={id} />
         <State icon="search" title="Nothing has this id">
-          <p>The search covers the ids of events, commands, sagas, aggregates and traces, idempotency keys, and the numbers of dead letters. It does not look inside payloads or headers.</p>
+          <p>The search covers the ids of events, commands, sagas, aggregates and traces, idempotency keys, and the numbers of dead letters. It does not look inside headers or hidden fields.</p>
           <p>Try the whole id in its exact case, or the aggregate that the events are about, such as <code>order/O-1</code>. Handled and skipped events are purged after their retention.</p>
           {live.error.message.includes('also not searched') && <p>{live.error.message}</p>}
           <div class="btns">

@@ -29,7 +29,8 @@ const exportable = new Set<Listing['path']>(['events', 'failure-groups', 'dead-l
 
 /** Flags that are not the parameter's name in kebab case. */
 const flags: Record<string, string> = {
-  state: 'status', eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until', source: 'outbox',
+  state: 'status', eventType: 'type', commandType: 'type', idempotencyKey: 'key', createdFrom: 'since', createdTo: 'until', writtenFrom: 'since', writtenTo: 'until',
+  failedFrom: 'failed-since', fingerprint: 'group', from: 'since', to: 'until', source: 'outbox',
 };
 
 /** These flags take their values with commas; the others are repeated. */

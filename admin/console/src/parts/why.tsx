@@ -31,7 +31,7 @@ function phraseOf(why: Reason): string {
     case 'no_process': return `no process is running ${who}`;
     case 'paused': return why.subscription && !why.until ? `${who} is disabled` : `${who} is paused`;
     case 'earlier_event': return 'about to be sent';
-    case 'queued': return why.ahead ? `queued behind about ${count(why.ahead, 'event')}` : `queued at ${who}`;
+    case 'queued': return (why.ahead ? `queued behind about ${count(why.ahead, 'event')}` : `queued at ${who}`) + (why.limit ? ` (${why.limit})` : '');
     case 'unknown': return 'NATS does not answer';
     default: return why.text;
   }

@@ -160,9 +160,10 @@ func TestEventsWithoutACopyAreNeverLeftOutSilently(t *testing.T) {
 	o.Handle(mesh.Subscribe("mail", topic, mesh.FromOldest, func(context.Context, mesh.Delivery[struct{}]) error { return nil }))
 	id := o.publishOrder(topic.Type)
 	awaitScreen(t, "events ls --status waiting", "1 published event also waits for its copy")
-	for _, flags := range []string{"--dry-run", "--yes", "--yes --all-outboxes"} {
-		o.expect(exitOK, "", "This leaves out 1 published event", "events skip --subscriber mail --status waiting "+flags)
+	for flags, code := range map[string]int{"waiting --dry-run": exitOK, "pending --yes": exitOK, "waiting --yes": 6, "waiting --yes --all-outboxes": 6} {
+		o.expect(code, "", "This leaves out 1 published event", "events skip --subscriber mail --status "+flags)
 	}
+	o.expect(6, "", "No relay is active", "events mark-handled --subscriber mail --status waiting --yes")
 	awaitScreen(t, "published show "+id, "subscribers waiting for the relay")
 	awaitScreen(t, "trace "+id, "This request waits for the relay", "O-1 waiting", "the relay has yet to copy it")
 
@@ -202,7 +203,7 @@ func TestStatusDegradesWithAnOlderAdminServer(t *testing.T) {
 		switch query := r.URL.Query(); {
 		case !strings.HasSuffix(r.URL.Path, "/events"):
 			return http.StatusNotFound, `{"status": 404, "code": "no_such_path"}`
-		case query.Has("state") || query.Has("tenant"):
+		case query.Has("state") || query.Has("tenant") || query.Has("writtenFrom"):
 			return http.StatusUnprocessableEntity, `{"status": 422, "code": "invalid_request", "detail": "unknown parameter"}`
 		}
 		return http.StatusOK, `{"items": [{"id": "` + strings.Join(r.URL.Query()["status"], "+") + `", "status": "dispatching"}]}`
@@ -210,6 +211,7 @@ func TestStatusDegradesWithAnOlderAdminServer(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--status waiting": "pending+dispatching waiting", "--status pending": "pending waiting", "--status retrying": "failed waiting",
 		"--status running": "needs an admin server of 0.6", "--tenant acme": "needs an admin server of 0.6",
+		"--payload-text ann": "needs an admin server of 0.6", "--status pending --since 1h": "pending waiting",
 	} {
 		if shown := onScreen(t, "events ls "+flags); !strings.Contains(shown, want) {
 			t.Errorf("events ls %s lacks %q", flags, want)

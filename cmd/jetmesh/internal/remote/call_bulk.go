@@ -69,6 +69,9 @@ type batch struct {
 	start       func(ctx context.Context, key, preview string) (client.Job, error)
 	repeatFlags string // what a repeat of the command needs besides, such as absolute times in place of durations
 
+	requestCopies func(ctx context.Context, cursor string) (client.BatchPreview, error) // see [adminCall.awaitCopies]
+	needsCopies   bool
+
 	leaveOutOvertaken func() // changes both requests; only for replays of events and dead letters
 
 	// startsEmpty reports whether to start a job even if nothing matches, because only a job ends a replay that an
@@ -100,6 +103,10 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if bulk.allOutboxes {
 		return c.runBatchEverywhere(k, v, b, bulk, key, keyGiven)
 	}
+	missing, err := c.awaitCopies(&b, bulk)
+	if err != nil {
+		return err
+	}
 	previewID := ""
 	if bulk.dryRun || !bulk.yes {
 		preview, err := operate.Call(c.ctx, b.preview)
@@ -107,7 +114,9 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			return err
 		}
 		c.hintAtLeftOut(preview.Value.OtherOutboxes)
+		missing.replace(&preview.Value.WithoutCopy, &preview.Value.Warning)
 		c.hintAtMissingCopies(preview.Value.WithoutCopy, preview.Value.Warning)
+		c.printNotes("", preview.Value.Notes)
 		if preview.Value.Incomplete {
 			c.printHint("The count is incomplete: some %ss cannot be reached now.", k.noun)
 		}
@@ -118,7 +127,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 			if err := b.startIfEmpty(c.ctx, &preview.Value); err != nil {
 				return err
 			}
-			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete, "try again later"))
+			return cmp.Or(c.reportEmptyBatch(k, v, preview), incompleteError(k, preview.Value.Incomplete, "try again later"), missing.err())
 		}
 		if err := c.confirmBatch(batchQuestion(k, v, preview.Value), k, &b, preview.Value.Overtaken); err != nil {
 			return err
@@ -145,6 +154,10 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if started.Value.Incomplete {
 		c.remark("incomplete", true)
 	}
+	if notes := started.Value.Notes; len(notes) > 0 {
+		c.remark("notes", notes)
+	}
+	missing.replace(&started.Value.WithoutCopy, &started.Value.Warning)
 	if n := started.Value.WithoutCopy; n > 0 {
 		c.remark("withoutCopy", n)
 	}
@@ -153,6 +166,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	}
 	if bulk.yes {
 		defer c.hintAtLeftOut(started.Value.OtherOutboxes)
+		defer c.printNotes("", started.Value.Notes)
 		defer c.hintAtMissingCopies(started.Value.WithoutCopy, started.Value.Warning)
 	}
 	switch {
@@ -163,7 +177,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	default:
 		_, err = fmt.Fprintln(c.out, operate.Printable(started.Value.Id))
 	}
-	return cmp.Or(err, incompleteError(k, started.Value.Incomplete, "within a day, "+repeat+" sends only the rest"))
+	return cmp.Or(err, incompleteError(k, started.Value.Incomplete, "within a day, "+repeat+" sends only the rest"), missing.err())
 }
 
 // incompleteError returns the error for an action in which an outbox did not do its part, or nil.
@@ -360,6 +374,7 @@ type bulkCommand struct {
 	short, long string
 	hasFilter   func() bool
 	resolve     func(*adminCall) error // completes the filter; may be nil
+	needsCopies func() bool            // whether the filter means published events that may have no copy yet; may be nil
 	after       func(*adminCall)       // follows an action by filter that has succeeded; may be nil
 	// find returns the ids for a filter that the API cannot select by, and nil for any other. It may be nil.
 	find         func(*adminCall) ([]string, error)
@@ -437,7 +452,9 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 			}
 		}
 		request := bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond, leaveOutOvertaken: bulk.leaveOutOvertaken}
-		err = c.runBatch(k, m.verb, m.batch(c.Client, request), bulk, flags.key, keyGiven)
+		b := m.batch(c.Client, request)
+		b.needsCopies = m.needsCopies != nil && m.needsCopies()
+		err = c.runBatch(k, m.verb, b, bulk, flags.key, keyGiven)
 		if err == nil && len(args) == 0 && m.after != nil {
 			m.after(c)
 		}

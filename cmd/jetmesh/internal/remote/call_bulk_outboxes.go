@@ -27,7 +27,8 @@ type outboxPart struct {
 	Job     *client.Job          `json:"job,omitempty"`
 	Error   string               `json:"error,omitempty"`
 
-	err error
+	missing *missingCopies
+	err     error
 }
 
 // runBatchEverywhere is runBatch with a job in each outbox that has matching events. An outbox that fails stops no other.
@@ -48,11 +49,17 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 			}
 		}
 	}
+	inEach(func(_ context.Context, p *outboxPart) (err error) {
+		p.missing, err = c.awaitCopies(&b, bulk)
+		return err
+	})
 	var sum client.BatchPreview
 	inEach(func(ctx context.Context, p *outboxPart) error {
 		preview, err := operate.Call(ctx, b.preview)
 		if err == nil {
 			p.Preview = &preview.Value
+			p.missing.replace(&p.Preview.WithoutCopy, &p.Preview.Warning)
+			c.printNotes(p.Outbox+": ", p.Preview.Notes)
 			sum.Count += preview.Value.Count
 			sum.RefusedCount += refusedCount(preview.Value)
 			sum.Overtaken += preview.Value.Overtaken
@@ -101,7 +108,11 @@ func (c *adminCall) runBatchEverywhere(k resource, v verb, b batch, bulk bulkFla
 		p.Job = &job.Value
 		return c.report(job.Value).Err()
 	})
-	return c.printParts(k, v, parts)
+	err = c.printParts(k, v, parts)
+	for i := range parts {
+		err = cmp.Or(err, parts[i].missing.err())
+	}
+	return err
 }
 
 // printParts prints each outbox's result. It returns an error unless all have done their part.

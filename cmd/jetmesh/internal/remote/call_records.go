@@ -38,15 +38,15 @@ func (f *recordFilter) register(cmd *cobra.Command, kind string, states []string
 	flags.StringVar(&f.aggregateID, "aggregate-id", "", "only this aggregate id")
 	flags.StringVar(&f.key, "key", "", "only this idempotency key")
 	flags.StringVar(&f.traceID, "trace-id", "", "only this trace id")
-	flags.Var(&f.since, "since", "created at or after (createdFrom): a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
-	flags.Var(&f.until, "until", "created before (createdTo), in the same form")
+	flags.Var(&f.since, "since", "written or published at or after: a time like 2026-01-31T08:00:00Z, or how long ago, 90m or 7d")
+	flags.Var(&f.until, "until", "written or published before, in the same form")
 	settings.CommandLineOnly(cmd, "status", "aggregate-id", "key", "trace-id", "since", "until")
 	completeValues(cmd, "status", states...)
 }
 
 // isSet reports whether any filter flag was given.
 func (f *recordFilter) isSet() bool {
-	return cmp.Or(f.status, f.consumer, f.recordType, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || !f.since.Time.IsZero() || !f.until.Time.IsZero()
+	return cmp.Or(f.status, f.consumer, f.recordType, f.aggregateType, f.aggregateID, f.key, f.traceID) != "" || f.hasPeriod()
 }
 
 // An action is an API operation on one record.

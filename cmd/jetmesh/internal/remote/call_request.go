@@ -40,6 +40,9 @@ type bulkRequest struct {
 	perSecond int
 
 	leaveOutOvertaken bool
+
+	requestCopies bool // see [adminCall.awaitCopies]
+	copyCursor    string
 }
 
 func (r *bulkRequest) byFilter() bool { return len(r.ids) == 0 && r.preview == "" }
@@ -58,6 +61,11 @@ func batchAction[Body any, Params jobParams](preview func(*client.Client, contex
 		return batch{
 			leaveOutOvertaken: func() { r.leaveOutOvertaken = true },
 			preview:           func(ctx context.Context) (client.BatchPreview, error) { return preview(c, ctx, body(&r)) },
+			requestCopies: func(ctx context.Context, cursor string) (client.BatchPreview, error) {
+				asking := r
+				asking.requestCopies, asking.copyCursor = true, cursor
+				return preview(c, ctx, body(&asking))
+			},
 			start: func(ctx context.Context, key, previewID string) (client.Job, error) {
 				if previewID != "" {
 					r.ids = nil

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -34,18 +35,23 @@ func newEventsList(s *settings.Settings) *cobra.Command {
 	f := eventFilter{aggregateTypes: repeatedFlag{alwaysAddsUp: true}}
 	var p paging
 	var sort string
+	var text searchText
 	var file exportFlags
 	cmd := &cobra.Command{Use: "ls", Short: "List events, newest first", Args: settings.CheckArgs(cobra.NoArgs),
 		Long: `List events, newest first. --status, --subscriber and --type take comma-separated values.
 They and --aggregate-type may be repeated.
 
 A terminal also says why events wait, and its list covers all outboxes. A pipe and -o json need
---outbox '*' for all outboxes.`}
+--outbox '*' for all outboxes. --export covers one outbox: name it with --outbox.`}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
 		if err := f.resolve(c); err != nil {
 			return err
 		}
+		if err := c.checkPayloadText(text); err != nil {
+			return err
+		}
 		q := f.query()
+		q.PayloadText = string(text)
 		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
 			q.Sort = client.ListEventsParamsSort(sort)
 		}
@@ -56,13 +62,14 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		} else {
 			err = c.listEvents(&f, q, p)
 		}
-		if err == nil {
+		if err == nil && text == "" { // counts cannot filter by it
 			f.hintAtWaiting(c)
 			f.hintAtUncopied(c)
 		}
 		return err
 	})
 	f.register(cmd, eventstate.All)
+	text.registerForPayloads(cmd)
 	cmd.Flags().StringVar(&sort, "sort", "created", "sort order: created (newest event first) or failed (latest failure first)")
 	settings.CommandLineOnly(cmd, "sort")
 	completeValues(cmd, "sort", "created", "failed")
@@ -77,23 +84,32 @@ func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p pagi
 		q.State = client.EventStates{client.EventRetrying}
 	}
 	var notes progressNotes
-	return listing[client.Event]{
+	empty := true
+	err := listing[client.Event]{
 		plural: "events",
 		fetch: func(ctx context.Context, p paging) (any, error) {
 			q.Limit, q.Cursor = p.limit, p.cursor
 			return c.ListEvents(ctx, q)
 		},
-		sparse: q.Tenant != "" || len(q.State) > 0,
+		sparse: q.Tenant != "" || len(q.State) > 0 || q.PayloadText != "" || !q.WrittenFrom.IsZero() || !q.WrittenTo.IsZero(),
 		header: []string{"ID", "STATUS", "CREATED", "TYPE", "AGGREGATE", "CONSUMER", "RETRIES", "NEXT RETRY", "ERROR", "WHY"},
 		piped:  []string{"ID", "CONSUMER", "TYPE", "AGGREGATE", "STATUS", "RETRIES", "NEXT RETRY", "ERROR", "CREATED"},
 		shown:  f.columns(),
 		row: func(e client.Event) []any {
 			notes.add(e)
+			empty = false
+			if c.terminal() {
+				e.CreatedAt = cmp.Or(e.WrittenAt, e.CreatedAt)
+			}
 			return []any{e.Id, eventStateCell(e.State, e.Status, e.NextRetryAt), e.CreatedAt, e.EventType, aggregateCell(e.AggregateType, e.AggregateId), e.Consumer,
 				attemptsCell(e.Status, e.RetryCount, e.MaxRetries), e.NextRetryAt, errorCell(e.ErrorCode, e.ErrorMessage), whyCell(&e)}
 		},
 		below: notes.print,
 	}.search(c, p, func(e client.Event) string { return e.Outbox })
+	if err == nil && empty {
+		f.hintAtTaps(c)
+	}
+	return err
 }
 
 // columns returns a terminal's columns for the events that the filter selects.

@@ -25,23 +25,35 @@ func newEventsReplay(s *settings.Settings) *cobra.Command {
 
 // batch builds the body of an operation that takes only a reason.
 func (f *eventFilter) batch(r *bulkRequest) client.EventBatch {
-	return client.EventBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
+	return client.EventBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond,
+		RequestCopies: r.requestCopies, CopyCursor: r.copyCursor}
 }
 
 func newEventsSkip(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "skip", short: "Skip events that are not handled yet", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).SkipEvent, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtUnskipped,
+	one.warn = warnOfRunningHandler
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbSkip, single: one, hasFilter: f.isSet, resolve: f.resolve, needsCopies: f.selectsWaiting, after: f.hintAtUnskipped,
 		batch: batchAction((*client.Client).PreviewSkipEvents, (*client.Client).SkipEvents, f.batch)})
 	f.register(cmd, markableStates)
 	return cmd
 }
 
+func warnOfRunningHandler(answer any) string {
+	running := runningText(answer.(client.EventDetail).Running)
+	if running == "" {
+		return ""
+	}
+	return "A skip does not stop its handler, which has been running " + running +
+		". It keeps its slot, and in an ordered subscriber its aggregate. If it hangs, restart that process."
+}
+
 func newEventsFail(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "fail", short: "Mark events failed; this counts as a failed attempt", flags: actionFlags{hasIfMatch: true, hasFailure: true}, do: recordAction((*client.Client).FailEvent, (*actionFlags).failBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtWaiting, batch: batchAction((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
-		return client.EventFailBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage}
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbFail, single: one, hasFilter: f.isSet, resolve: f.resolve, needsCopies: f.selectsWaiting, after: f.hintAtWaiting, batch: batchAction((*client.Client).PreviewFailEvents, (*client.Client).FailEvents, func(r *bulkRequest) client.EventFailBatch {
+		return client.EventFailBatch{Ids: r.ids, Filter: f.bulkFilter(r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond, ErrorCode: r.errorCode, ErrorMessage: r.errorMessage,
+			RequestCopies: r.requestCopies, CopyCursor: r.copyCursor}
 	})})
 	f.register(cmd, markableStates)
 	return cmd
@@ -50,7 +62,7 @@ func newEventsFail(s *settings.Settings) *cobra.Command {
 func newEventsMarkHandled(s *settings.Settings) *cobra.Command {
 	var f eventFilter
 	one := action{name: "mark-handled", short: "Mark events handled without running their handler", flags: actionFlags{hasIfMatch: true}, do: recordAction((*client.Client).DispatchEvent, (*actionFlags).plainBody)}
-	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, resolve: f.resolve, after: f.hintAtWaiting,
+	cmd := newBulkMark(s, eventResource, bulkCommand{verb: verbDispatch, single: one, hasFilter: f.isSet, resolve: f.resolve, needsCopies: f.selectsWaiting, after: f.hintAtWaiting,
 		batch: batchAction((*client.Client).PreviewDispatchEvents, (*client.Client).DispatchEvents, f.batch)})
 	f.register(cmd, markableStates)
 	return cmd

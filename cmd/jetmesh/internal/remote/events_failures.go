@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -23,6 +24,7 @@ type eventFilter struct {
 	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
 	tenant         string
 	byStatus       statusFilter // set by resolve
+	knowsWritten   func() bool  // set by resolve; whether the outbox that is asked now filters by the time of the write
 	failedSince    operate.TimeFlag
 }
 
@@ -58,22 +60,38 @@ func (f *eventFilter) isExhausted() *bool {
 	return &f.exhausted
 }
 
+// A period is --since and --until in the parameters of the API.
+type period struct{ createdFrom, createdTo, writtenFrom, writtenTo time.Time }
+
+func (f *eventFilter) period() period {
+	if f.hasPeriod() && f.knowsWritten() {
+		return period{writtenFrom: f.since.Time, writtenTo: f.until.Time}
+	}
+	return period{createdFrom: f.since.Time, createdTo: f.until.Time}
+}
+
+func (f *recordFilter) hasPeriod() bool { return !f.since.Time.IsZero() || !f.until.Time.IsZero() }
+
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
 func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {
 	if !r.byFilter() {
 		return nil
 	}
+	t := f.period()
 	return &client.EventFilter{Status: f.byStatus.statuses, State: f.byStatus.states, Tenant: f.tenant,
 		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
-		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
+		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID,
+		CreatedFrom: t.createdFrom, CreatedTo: t.createdTo, WrittenFrom: t.writtenFrom, WrittenTo: t.writtenTo,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 
 // query returns the filter as parameters of a list request.
 func (f *eventFilter) query() client.ListEventsParams {
+	t := f.period()
 	return client.ListEventsParams{Status: convertAll[client.EventStatus](f.byStatus.statuses), State: convertAll[client.EventState](f.byStatus.states), Tenant: f.tenant,
 		Consumer: splitCommas(f.consumer), EventType: splitCommas(f.recordType), AggregateType: f.aggregateTypes.all,
-		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID, CreatedFrom: f.since.Time, CreatedTo: f.until.Time,
+		AggregateId: f.aggregateID, IdempotencyKey: f.key, TraceId: f.traceID,
+		CreatedFrom: t.createdFrom, CreatedTo: t.createdTo, WrittenFrom: t.writtenFrom, WrittenTo: t.writtenTo,
 		ErrorCode: f.codes, Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Exhausted: f.isExhausted(), FailedFrom: f.failedSince.Time}
 }
 

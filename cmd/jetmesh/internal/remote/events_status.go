@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/eventstate"
+	"jetmesh/mesh"
 )
 
 // A statusFilter is the value of --status, in the parameters of the API. An event must match all of them.
@@ -102,6 +104,7 @@ func waitingLeftOut(words []string) string {
 
 // resolve translates --status for the admin server. Call it before the filter is used.
 func (f *eventFilter) resolve(c *adminCall) (err error) {
+	f.knowsWritten = c.knowsStates
 	if err := c.checkTenant(f.tenant); err != nil {
 		return err
 	}
@@ -115,6 +118,9 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 	if c.knowsStates() {
 		return nil
 	}
+	if f.hasPeriod() {
+		c.printHint("This admin server is older than 0.6: for a published event, --since and --until compare with the time of its copy.")
+	}
 	if i := slices.Index(words, eventstate.Waiting); i >= 0 { // lists call both statuses waiting there
 		words = slices.Replace(words, i, i+1, eventstate.Statuses(eventstate.Waiting)...)
 	}
@@ -124,11 +130,20 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 	return nil
 }
 
-// knowsStates reports whether the admin server filters by state and tenant, as it does since 0.6. In doubt it says yes,
+// knowsStates reports whether the admin server has the filters of 0.6, such as state and tenant. In doubt it says yes,
 // and leaves the error to the command's own request.
 func (c *adminCall) knowsStates() bool {
 	_, err := c.ListEvents(withoutLink(c.ctx), client.ListEventsParams{State: client.EventStates{client.EventRunning}, Limit: 1})
+	if hasStatus(err, http.StatusForbidden) { // an older server lacks this path, whatever the token may do
+		_, err = c.CountEvents(withoutLink(c.ctx), client.CountEventsParams{})
+		return !hasStatus(err, http.StatusNotFound)
+	}
 	return !isInvalid(err)
+}
+
+func hasStatus(err error, status int) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Status == status
 }
 
 func (c *adminCall) checkTenant(tenant string) error {
@@ -150,6 +165,7 @@ func (f *eventFilter) count(c *adminCall, statuses ...client.EventStatus) client
 	q := f.query()
 	counts, _ := c.CountEvents(ctx, client.CountEventsParams{Status: statuses, Tenant: q.Tenant, Consumer: q.Consumer, EventType: q.EventType, AggregateType: q.AggregateType,
 		AggregateId: q.AggregateId, IdempotencyKey: q.IdempotencyKey, TraceId: q.TraceId, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo,
+		WrittenFrom: q.WrittenFrom, WrittenTo: q.WrittenTo,
 		ErrorCode: q.ErrorCode, Fingerprint: q.Fingerprint, Variant: q.Variant, ErrorText: q.ErrorText, Exhausted: q.Exhausted, FailedFrom: q.FailedFrom})
 	return counts
 }
@@ -179,13 +195,30 @@ func (f *eventFilter) hintAtUnskipped(c *adminCall) {
 	c.suggestStatus("Without --status, this leaves out", f.count(c, "pending", "dispatching"), []string{eventstate.Waiting})
 }
 
+// selectsWaiting reports whether the request has the state waiting. The older statuses do not count.
+func (f *eventFilter) selectsWaiting() bool {
+	return slices.Contains(f.byStatus.states, eventstate.Waiting)
+}
+
 // hintAtUncopied tells of the published events that wait, but that no list of events has.
 func (f *eventFilter) hintAtUncopied(c *adminCall) {
-	if !slices.Contains(f.byStatus.states, eventstate.Waiting) {
+	if !f.selectsWaiting() {
 		return
 	}
 	if counts := f.count(c, "pending"); counts.WithoutCopy > 0 {
 		c.printHint("%s: see jetmesh published ls.", withoutCopyText(&counts))
+	}
+}
+
+// hintAtTaps explains an empty list of a subscriber that is a tap.
+func (f *eventFilter) hintAtTaps(c *adminCall) {
+	if c.json {
+		return
+	}
+	for _, name := range splitCommas(f.consumer) {
+		if sub, err := c.GetSubscription(withoutLink(c.ctx), name); err == nil && sub.Kind == mesh.KindTap {
+			c.printHint("%s is a tap, and has no list of events. jetmesh subs show counts them, and jetmesh dead ls lists the exhausted.", operate.Printable(name))
+		}
 	}
 }
 

@@ -27,11 +27,13 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 	var p paging
 	var f client.ListPublishedEventsParams
 	var since, until operate.TimeFlag
+	var text searchText
 	cmd := &cobra.Command{Use: "ls", Short: "List published events, newest first", Args: settings.CheckArgs(cobra.NoArgs)}
 	withAPI(s, cmd, func(c *adminCall, _ []string) error {
-		if err := c.checkTenant(f.Tenant); err != nil {
+		if err := cmp.Or(c.checkTenant(f.Tenant), c.checkPayloadText(text)); err != nil {
 			return err
 		}
+		f.PayloadText = string(text)
 		return listing[client.PublishedEvent]{
 			plural: "published events",
 			fetch: func(ctx context.Context, p paging) (any, error) {
@@ -41,7 +43,7 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 				f.To = until.Time
 				return c.ListPublishedEvents(ctx, f)
 			},
-			sparse: f.Tenant != "",
+			sparse: f.Tenant+f.PayloadText != "",
 			header: []string{"ID", "TYPE", "SUBSCRIBERS", "AGGREGATE", "CREATED"},
 			shown:  []operate.Column{idColumn, typeColumn, aggregateColumn, operate.Cut("SUBSCRIBERS", 22), outboxColumn, ageColumn},
 			row: func(e client.PublishedEvent) []any {
@@ -51,6 +53,7 @@ func newPublishedList(s *settings.Settings) *cobra.Command {
 	})
 	p.register(cmd)
 	registerTenant(cmd, &f.Tenant)
+	text.registerForPayloads(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&f.EventType, "type", "", "only events of this type")
 	flags.StringVar(&f.AggregateType, "aggregate-type", "", "only this aggregate type; needs --aggregate-id")

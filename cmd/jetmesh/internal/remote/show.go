@@ -101,6 +101,9 @@ func showEvent(t *operate.Table, a operate.Answer[client.EventDetail]) {
 	} else if e.Unowned {
 		t.Field("unowned", "only taps have received it; an owner that starts within its retention gets it")
 	}
+	if !e.WrittenAt.IsZero() {
+		t.Field("published", operate.DualText{Terminal: operate.Time(e.WrittenAt)})
+	}
 	t.Field("created", e.CreatedAt)
 	t.Field("updated", e.UpdatedAt)
 	t.Field(t.Text(operate.DualText{Terminal: "sent", Piped: "published"}), e.PublishedAt)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +29,7 @@ actions. Attempts that failed the same way share a line. A pipe gets only the ti
 
 ID is an event, command or saga id, an idempotency key, an aggregate such as O-24 or parcel/O-24,
 a trace id, or the Webhook-Id of a batch. A published event is shown with each subscriber's status
-and its copies.`}
+and its copies. If nothing has the id, a terminal gets the aggregates whose recent payloads contain it.`}
 	withTimeline := cmd.Flags().Bool("timeline", false, "on a terminal, show the timeline below the tree")
 	all := cmd.Flags().Bool("all", false, "show the timeline with each attempt on its own line")
 	onlyTree := cmd.Flags().Bool("tree", false, "show only the tree, also in a pipe or as JSON")
@@ -52,7 +53,11 @@ and its copies.`}
 			return explain(c.printTree(ids[0]))
 		}
 		if c.terminal() {
-			return explain(c.showTrace(ids[0], *withTimeline, *all))
+			err := c.showTrace(ids[0], *withTimeline, *all)
+			if missing, ok := errors.AsType[*operate.Error](err); ok && missing.Exit == operate.ExitNotFound {
+				err = c.offerPayloadHits(ids[0], missing)
+			}
+			return explain(err)
 		}
 		var trace client.Trace
 		get := func(ctx context.Context) (client.Trace, error) { return c.Trace(ctx, ids[0]) }
@@ -87,7 +92,10 @@ func (c *adminCall) showTrace(id string, withTimeline, eachAttempt bool) error {
 	}
 	trace := &answer.Value
 	if len(tree.Nodes) > 0 {
+		folded := map[string]string{}
+		tree.Nodes = foldOtherAggregates(tree.Nodes, id, folded)
 		notes := c.explainSteps(tree.Nodes)
+		maps.Copy(notes, folded)
 		verdict := findings{trace, &tree, recordsOf(trace), c.subscriptions}.verdictOn(id)
 		err = operate.PrintMarked(c.out, verdict.tone, verdict.sentence, "", 2)
 		fmt.Fprintln(c.out)

@@ -178,8 +178,11 @@ func (f findings) troubleOfOwner(step *client.TraceNode) (verdict, bool) {
 	if strings.HasPrefix(state, "no-") {
 		verb = "has"
 	}
-	waited := operate.Brief(time.Duration(float64(step.WaitedMs) * float64(time.Millisecond)))
-	sentence := fmt.Sprintf("has waited %s for %s, which %s %s", waited, handlerName(step), verb, strings.ReplaceAll(state, "-", " "))
+	waits := "waits"
+	if step.WaitedMs > 0 {
+		waits = "has waited " + operate.Brief(time.Duration(float64(step.WaitedMs)*float64(time.Millisecond)))
+	}
+	sentence := fmt.Sprintf("%s for %s, which %s %s", waits, handlerName(step), verb, strings.ReplaceAll(state, "-", " "))
 	return verdict{sentence, operate.Health(owner.Health).Tone}, true
 }
 

@@ -19,6 +19,7 @@ func TestVerdictSaysWhatBecameOfAnID(t *testing.T) {
 		{want: "O-3 stopped at mail and 1 other step: no template", nodes: `{"kind": "handler", "name": "stats", "tap": true, "state": "exhausted"},
 			{"kind": "handler", "name": "print", "state": "retrying"}, {"kind": "handler", "name": "mail", "state": "exhausted", "errorCode": "x", "error": "no template\nstack"}`},
 		{want: "O-3 is retrying at the flow gift: timeout", nodes: `{"kind": "handler", "name": "flow-gift", "state": "retrying", "errorCode": "timeout"}`},
+		{want: "O-3 waits for fax, which has no process", nodes: `{"kind": "handler", "name": "fax", "state": "in flight"}`},
 		{want: "O-3 has waited 5m for fax, which has no process", nodes: `{"kind": "handler", "name": "fax", "state": "in flight", "waitedMs": 300000}`},
 		{want: "O-3 waits for mail", nodes: `{"kind": "handler", "name": "mail", "state": "pending"}`},
 		{want: "O-3 waits for mail and 1 other step", nodes: `{"kind": "handler", "name": "mail", "state": "waiting"}, {"kind": "handler", "name": "sms", "state": "in flight"}`},

@@ -60,7 +60,7 @@ function whatIsOpen({ records, trace, tree, subscriptions }: Results): Answer | 
     const look = lookOf(owner?.health);
     const othersFlood = owner?.fairBy && look.word === 'behind'; // says nothing about this event's tenant
     if (owner && !othersFlood && !first.errorCode && state !== 'held' && state !== 'running' && look.rank > 0 && !['failing', 'retrying', 'unknown'].includes(look.word)) {
-      const sentence = `has waited ${span(first.waitedMs ?? 0)} for ${nameOf(first)}, which ${look.word.startsWith('no ') ? 'has' : 'is'} ${look.word}`;
+      const sentence = `${first.waitedMs ? `has waited ${span(first.waitedMs)}` : 'waits'} for ${nameOf(first)}, which ${look.word.startsWith('no ') ? 'has' : 'is'} ${look.word}`;
       return { sentence, shape: look.shape, action: { word: 'View', to: link('subscriptions', owner.name) } };
     }
     const [to, more] = [linkOf(first), all.length > 1 ? ` and ${count(all.length - 1, 'other step')}` : ''];

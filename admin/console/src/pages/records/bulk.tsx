@@ -79,7 +79,7 @@ export function Bulk({ kind, rows, filter, selection, after }: Props): JSX.Eleme
   );
 }
 
-const simple = ['status', 'consumer', 'eventType', 'commandType', 'aggregateType', 'aggregateId', 'idempotencyKey', 'traceId', 'tenant', 'createdFrom', 'createdTo'];
+const simple = ['status', 'consumer', 'eventType', 'commandType', 'aggregateType', 'aggregateId', 'idempotencyKey', 'traceId', 'tenant', 'createdFrom', 'createdTo', 'writtenFrom', 'writtenTo'];
 
 /** The filter as the API takes it for many, if that means the same as the list; otherwise their ids have to be read. */
 function asFilter(verb: Verb, filter: Query): Query | undefined {

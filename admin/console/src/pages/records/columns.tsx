@@ -10,7 +10,7 @@ import { Ago } from '../../parts/when';
 import { Why } from '../../parts/why';
 import { link, place, refine } from '../../router';
 import { now, span } from '../../time';
-import type { Kind, Row } from './kind';
+import { type Kind, type Row, writtenAt } from './kind';
 import { chosenState } from './tabs';
 import { gist } from '../../words';
 
@@ -19,7 +19,7 @@ interface Choosable extends Column<Row> { name: string; word: string }
 const choosable: readonly Choosable[] = [
   { name: 'tries', word: 'Attempts', head: 'Attempts', width: 'w-s', class: 'num dim', cell: (r) => (r.status === 'failed' ? tries(r) : r.retryCount + (r.settledAt && r.status !== 'skipped' && !r.unowned ? 1 : 0)) },
   { name: 'error', word: 'Details', head: 'Details', class: 'dim c4', cell: matter },
-  { name: 'took', word: 'Duration', head: 'Duration', width: 'w-s', class: 'num dim', cell: (r) => (r.settledAt && r.status !== 'skipped' ? span(Date.parse(r.settledAt) - Date.parse(r.createdAt)) : '') },
+  { name: 'took', word: 'Duration', head: 'Duration', width: 'w-s', class: 'num dim', cell: (r) => (r.settledAt && r.status !== 'skipped' ? span(Date.parse(r.settledAt) - Date.parse(writtenAt(r))) : '') },
   { name: 'next', word: 'Next retry', head: 'Next retry', width: 'w-con', class: 'num dim', cell: (r) => (r.nextRetryAt && r.status === 'failed' ? `in ${span(Date.parse(r.nextRetryAt) - now.value)}` : '') },
   { name: 'key', word: 'Key', head: 'Key', width: 'w-type', class: 'mono', cell: (r) => <span title={r.idempotencyKey}>{r.idempotencyKey}</span> },
   { name: 'tenant', word: 'Tenant', head: 'Tenant', width: 'w-type', class: 'dim', cell: (r) => <span title={r.tenant}>{r.tenant}</span> },
@@ -51,7 +51,7 @@ export function columns(kind: Kind): readonly Column<Row>[] {
     ...(kind.noun === 'event' && place.value.all && !narrow.value ? [{ head: 'Outbox', width: 'w-of', cell: (r: Row) => <OutboxTag name={r.outbox} /> }] : []),
     ...choosable.filter((c) => names.includes(c.name)),
     ...(names.includes('error') ? [] : [{ head: '', cell: () => '' }]), // takes what is left
-    { head: 'Written', width: 'w-ago', class: 'num dim c2', cell: (r) => <Ago at={r.createdAt} /> },
+    { head: 'Written', width: 'w-ago', class: 'num dim c2', cell: (r) => <Ago at={writtenAt(r)} /> },
   ];
 }
 

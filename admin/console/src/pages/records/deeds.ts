@@ -18,7 +18,7 @@ export function decide(kind: Kind, what: What, row: Row, { etag, after, paused }
   const target = { id: row.id, name: nameOf(row), etag, after: after as () => void };
   if (kind.noun === 'command') decideCommand(what === 'done' ? 'succeed' : what, target);
   else if (what === 'replay') replayEvent(target, paused);
-  else if (what === 'skip') skipEvent(target);
+  else if (what === 'skip') skipEvent(target, row.running?.instance);
   else markEvent(what === 'done' ? 'dispatch' : 'fail', target);
 }
 

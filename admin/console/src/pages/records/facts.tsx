@@ -22,7 +22,8 @@ export function Facts({ kind, of: r, owner }: { kind: Kind; of: Detail; owner: S
         {row('Tenant', r.tenant && <a class="link" href={link('events', { tenant: r.tenant })}>{r.tenant}</a>, r.tenant)}
         {row('Idempotency key', r.idempotencyKey && <span class="mono">{r.idempotencyKey}</span>, r.idempotencyKey)}
         {row('Trace', r.traceId && <><a class="link mono" href={link('find', { id: r.traceId })}>{r.traceId}</a>{traceUrl && <> <a class="link nowrap" href={traceUrl} target="_blank" rel="noreferrer">Open trace</a></>}</>, r.traceId)}
-        {row('Written', <At at={r.createdAt} />)}
+        {row('Written', <At at={r.writtenAt ?? r.createdAt} />)}
+        {row('Copied', r.writtenAt && <At at={r.createdAt} />)}
         {row('Failed attempts', r.retryCount > r.maxRetries ? String(r.retryCount) : `${r.retryCount} of ${r.maxRetries}`)}
         {row('Error', r.errorCode && <a class="link mono" href={link(kind.path, kind.noun === 'event' ? { errorCode: r.errorCode, consumer: r.consumer } : { status: r.status, consumer: r.consumer })}>{r.errorCode}</a>)}
         {row('Waits behind', r.heldBy && <a class="link mono" href={link('events', r.heldBy)}>{r.heldBy}</a>)}

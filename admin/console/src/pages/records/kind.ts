@@ -27,6 +27,8 @@ export interface Row extends Open {
   errorMessage?: string;
   lockedBy?: string;
   createdAt: string;
+  /** Of a subscriber's copy: when its event was published. */
+  writtenAt?: string;
   updatedAt: string;
   publishedAt?: string;
   settledAt?: string;
@@ -37,6 +39,8 @@ export interface Row extends Open {
   replacedBy?: string;
   replaces?: string;
 }
+
+export const writtenAt = (r: Row): string => r.writtenAt ?? r.createdAt;
 
 export interface Detail extends Row, Message {
   attempts?: readonly Schemas['Attempt'][];
@@ -99,7 +103,10 @@ export const events: Kind = {
     { name: 'status', word: 'Status', several: true, hidden: true, show: (v) => statusWords[v] ?? stateWord(v) },
     { ...common.consumer, several: true },
     { name: 'eventType', word: 'Type', several: true },
-    common.aggregateId, tenantFilter, common.idempotencyKey, common.traceId, common.createdFrom, common.createdTo,
+    common.aggregateId, tenantFilter, common.idempotencyKey, common.traceId,
+    { ...common.createdFrom, name: 'writtenFrom' }, { ...common.createdTo, name: 'writtenTo' },
+    // The time of a subscriber's copy, which charts and older addresses select by.
+    { ...common.createdFrom, word: 'Written or copied since', hidden: true }, { ...common.createdTo, word: 'Written or copied before', hidden: true },
     errorTextFilter,
     { name: 'errorCode', word: 'Error code', several: true, rare: true },
     { name: 'aggregateType', word: 'Aggregate type', several: true, rare: true },

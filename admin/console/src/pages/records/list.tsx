@@ -16,6 +16,7 @@ import { Head } from '../../parts/head';
 import { Icon } from '../../parts/icon';
 import { Scope } from '../../parts/outboxes';
 import { Part, State } from '../../parts/states';
+import { useSubscriptions } from '../../parts/subscriptions';
 import { Table, useSelection } from '../../parts/table';
 import { link, place, refine } from '../../router';
 import { capital, count, stateWord } from '../../words';
@@ -26,7 +27,7 @@ import { decide, nameOf, whyNot, type What } from './deeds';
 import type { Kind, Page, Row, Troubles } from './kind';
 import { useKnown } from './known';
 import { listed } from './opened';
-import { chosenState, hasFailed, tabFilter, Tabs, useTabCounts, WithoutCopy } from './tabs';
+import { chosenState, forServer, hasFailed, tabFilter, Tabs, useTabCounts, WithoutCopy } from './tabs';
 import { Write } from './write';
 import '../../style/records.css';
 
@@ -40,9 +41,9 @@ export function RecordList({ kind }: { kind: Kind }): JSX.Element {
   const sort = address.get('sort'), cursor = address.get('cursor') ?? undefined;
   const counts = useTabCounts(kind);
   const tab = kind.noun === 'event' ? tabFilter(counts) : {};
-  const filter = { ...asked(filters), ...tab };
+  const filter = { ...forServer(asked(filters), counts), ...tab };
   const query = { ...filter, ...(sort ? { sort } : {}) };
-  const key = [...address].filter(([name]) => name !== 'columns').join('&') + JSON.stringify(tab);
+  const key = [...address].filter(([name]) => name !== 'columns').join('&') + JSON.stringify([tab, Object.keys(filter)]);
   const all = kind.noun === 'event' && place.value.all; // only for reading, because an action runs in one outbox
   const live = useLive<Page>(`${kind.path} ${key}`, (signal) => firstMatches((from) => kind.list({ ...query, limit: 50, ...(from ? { cursor: from } : {}) }, signal, all), cursor), { newer: newerOnes });
   const troubles = useLive<Troubles>(`troubles of ${kind.path}`, kind.troubles);
@@ -155,6 +156,7 @@ function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.El
   if (set.length === 0) return <State icon={kind.path} title={none}>{!state && <p>None have been written yet, or all have been purged.</p>}{state === 'running' && <p>An event is listed here once its handler has run for a second.</p>}</State>;
   return (
     <State icon="search" title={set.length === 1 ? `${none} match this filter` : `${none} match these filters`}>
+      {kind.noun === 'event' && query.has('consumer') && <Taps names={query.getAll('consumer')} />}
       {['', 'handled', 'skipped'].includes(state) && <p>Handled and skipped {kind.noun}s are purged after the retention period.</p>}
       <div class="btns">
         {set.map((f) => <button key={f.name} class="btn" type="button" onClick={() => refine({ [f.name]: undefined })}><Icon name="x" />Remove filter: {f.word}</button>)}
@@ -162,4 +164,10 @@ function Empty({ kind, more }: { kind: Kind; more: string | undefined }): JSX.El
       </div>
     </State>
   );
+}
+
+/** Explains an empty list of subscribers that are taps. */
+function Taps({ names }: { names: readonly string[] }): JSX.Element {
+  const taps = useSubscriptions(0).value?.filter((s) => s.kind === 'tap' && names.includes(s.name)) ?? [];
+  return <>{taps.map((s) => <p key={s.name}><a class="link" href={link('subscriptions', s.name)}>{s.name}</a> is a tap, and has no list of events. Its page counts them.</p>)}</>;
 }

@@ -7,7 +7,7 @@ import { runSentence, whySentence } from '../../parts/why';
 import { link } from '../../router';
 import { clock, now, second, span } from '../../time';
 import { capital, list } from '../../words';
-import type { Detail, Kind } from './kind';
+import { type Detail, type Kind, writtenAt } from './kind';
 import { tapName, waitsOf } from './moments';
 
 type Subscription = Schemas['Subscription'];
@@ -35,7 +35,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
       }
       return (
         <>
-          {r.decidedBy ? `Marked as handled by ${r.decidedBy}` : `Handled by ${r.consumer}`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(r.createdAt))} after it was written.{' '}
+          {r.decidedBy ? `Marked as handled by ${r.decidedBy}` : `Handled by ${r.consumer}`} {ago(r.settledAt)}, {span(Date.parse(r.settledAt ?? r.updatedAt) - Date.parse(writtenAt(r)))} after it was written.{' '}
           {left || (trace && !trace.incomplete?.length && 'No action is needed.')}
         </>
       );
@@ -43,7 +43,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
     case 'skipped': {
       const by = r.records?.find((x) => x.status === 'skipped');
       const who = r.decidedBy || by?.decidedBy, why = r.reason || by?.reason, did = r.replacedBy ? 'edited and replayed' : 'skipped';
-      return <>{who ? `${capital(did)} by ${who}` : capital(did)} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention period ends.'}</>;
+      return <>{who ? `${capital(did)} by ${who}` : capital(did)} {ago(r.settledAt)}{why && <>: <span class="who"><q>{why}</q></span></>}.{!r.replacedBy && ' It can be replayed until its retention period ends.'}{r.running && <> A skip does not stop a handler. {runSentence(r.running)}</>}</>;
     }
     case 'failed':
       if (exhausted(r)) {
@@ -55,7 +55,7 @@ export function sentence(kind: Kind, r: Detail, subscriptions: readonly Subscrip
       return <>{r.consumer} failed {r.retryCount === 1 ? 'once' : `${r.retryCount} times`}{r.retryCount <= r.maxRetries && ` (limit ${r.maxRetries})`}. {paused || `The next attempt is${comes(r)}.`}</>;
     case 'pending':
     default:
-      return r.waitReason ? <>Waiting, written {ago(r.createdAt)}. {whySentence(r.waitReason)}</> : <>{waiting(kind, r)}{paused}</>;
+      return r.waitReason ? <>Waiting, written {ago(writtenAt(r))}. {whySentence(r.waitReason)}</> : <>{waiting(kind, r)}{paused}</>;
   }
 }
 
@@ -71,7 +71,7 @@ function comes(r: Detail): string {
 
 /** Of a command, or of an event whose server gives no reason. */
 function waiting(kind: Kind, r: Detail): ComponentChildren {
-  const age = now.value - Date.parse(r.createdAt);
+  const age = now.value - Date.parse(writtenAt(r));
   if (r.status === 'running') return `${r.decidedBy ? `Taken over by ${r.decidedBy}` : `Running at ${r.consumer}${r.lockedBy ? ` on ${r.lockedBy}` : ''}`}, for ${span(now.value - Date.parse(r.updatedAt))}.`;
   if (r.heldBy) return <>Waiting behind an <a class="link" href={link('events', r.heldBy)}>earlier event for the same {r.aggregateType}</a>, to keep their order.</>;
   if (away().some((s) => s.name === 'NATS')) return `Waiting for ${span(age)} because NATS is down. It will be delivered when NATS is back.`;

@@ -51,6 +51,13 @@ export function tabFilter(counts: Live<Counts | null>): Query {
   return (isOld(counts) ? before06[state] : undefined) ?? { state };
 }
 
+const periodBefore06: Record<string, string | undefined> = { writtenFrom: 'createdFrom', writtenTo: 'createdTo' };
+
+/** The filters under the names that the server knows. */
+export function forServer(filter: Query, counts: Live<Counts | null>): Query {
+  return isOld(counts) ? Object.fromEntries(Object.entries(filter).map(([name, value]) => [periodBefore06[name] ?? name, value])) : filter;
+}
+
 /** The states of events, each with the length of its list. */
 export function Tabs({ counts }: { counts: Live<Counts | null> }): JSX.Element {
   const { query, all } = place.value;

@@ -1,0 +1,51 @@
+package bulk
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"jetmesh/internal/engine/subscribers"
+	"jetmesh/outbox/published"
+)
+
+func TestWaitForCopiesEndsWithoutProgress(t *testing.T) {
+	t.Parallel()
+	text, began := "", time.Date(2026, 1, 31, 8, 0, 0, 0, time.UTC)
+	for _, step := range []struct {
+		after    time.Duration
+		progress int64
+		goesOn   bool
+	}{{0, 0, true}, {copyPatience - time.Second, 0, true}, {2 * copyPatience, 500, true}, {3 * copyPatience, 500, false}} {
+		cursor, err := parseCopyCursor(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := cursor.advance([]published.Gap{{Progress: step.progress}}, began.Add(step.after)); got != step.goesOn || cursor.began != began.UnixMicro() {
+			t.Errorf("%+v: got %t with %+v", step, got, cursor)
+		}
+		text = cursor.String()
+	}
+}
+
+func TestObstaclesToCopiesAreNamed(t *testing.T) {
+	t.Parallel()
+	stopped := func(reason string, takesRequests bool) *subscribers.Report {
+		return &subscribers.Report{TakesCopyRequests: takesRequests, Consumers: map[string]subscribers.Progress{"sms": {Stopped: reason}}}
+	}
+	gap := published.Gap{Consumer: "sms"}
+	rebuilding := []subscribers.Subscriber{{Consumer: "sms", Run: 1, Marks: subscribers.Marks{Paused: 1}}}
+	for want, got := range map[string]string{
+		"older than 0.6":  obstacleTo(gap, stopped(subscribers.StoppedUnsettled, false), nil),
+		"too many failed": obstacleTo(gap, stopped(subscribers.StoppedExhausted, true), nil),
+		"its rebuild":     obstacleTo(gap, stopped("", true), rebuilding),
+		"only taps":       obstacleTo(published.Gap{Consumer: "sms", TapsOnly: true}, stopped("", true), nil),
+	} {
+		if !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+	if got := obstacleTo(gap, stopped(subscribers.StoppedUnsettled, true), nil); got != "" {
+		t.Errorf("got %q; want no obstacle at a relay that takes requests", got)
+	}
+}
