@@ -62,9 +62,10 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 	if err != nil || skipped != bad || wrong > 0 {
 		t.Errorf("%d events were skipped, %d of them good ones; want the %d bad ones: %v", skipped, wrong, bad, err)
 	}
-	if out := o.expect(exitOK, "good-", "", "events ls --until "+since); strings.Contains(out, "bad-") {
-		t.Errorf("--until lists later events:\n%s", out)
+	if _, out := screenOf(t, "events ls --until "+since); !strings.Contains(out, "good-") || strings.Contains(out, "bad-") {
+		t.Errorf("--until must list only the earlier events:\n%s", out)
 	}
+	o.expect(exitOK, "good-30", "", "events ls --all --since "+since) // a script that polls sees late copies
 	o.expect(exitOK, "", "stats is a tap", "events ls --subscriber stats --status waiting")
 }
 

@@ -50,6 +50,9 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		if err := c.checkPayloadText(text); err != nil {
 			return err
 		}
+		if !c.terminal() && len(f.byStatus.states) == 0 { // a script that polls with --since would miss late copies
+			f.knowsWritten = func() bool { return false }
+		}
 		q := f.query()
 		q.PayloadText = string(text)
 		if sort != "created" { // omit the default sort order: servers of release 0.1 do not know the parameter
