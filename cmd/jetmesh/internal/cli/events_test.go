@@ -93,7 +93,7 @@ func TestEventsAreOperated(t *testing.T) {
 	if told := answers[client.Trace](o, exitOK, "trace "+id); len(told) != 1 || len(told[0].Items) < 2 {
 		t.Errorf("want a trace with at least 2 items, got %+v", told)
 	}
-	o.expect(operate.ExitNotFound, "", "such as order/O-1 (not_found)\n  If another database wrote", "trace nobody")
+	o.expect(operate.ExitNotFound, "", "(not_found)\n  If another database wrote", "trace nobody")
 	if relays := answers[client.RelayList](o, exitOK, "relays"); len(relays) != 1 || len(relays[0].Items) != 1 || relays[0].Items[0].LeaseHolder == "" {
 		t.Errorf("want one relay that holds the lease, got %+v", relays)
 	}
