@@ -5,5 +5,5 @@ import "embed"
 // Files are the pages, in Markdown, and their pictures. The other pages of this folder only forward the links of released
 // programs; the console redirects those itself.
 //
-//go:embed README.md guide operating reference developers pictures
+//go:embed README.md guide operating upgrade reference developers pictures
 var Files embed.FS

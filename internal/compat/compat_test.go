@@ -22,13 +22,13 @@ func TestVariableTakesAReleaseOrNames(t *testing.T) {
 }
 
 func TestManualHasEachDifference(t *testing.T) {
-	page, err := os.ReadFile("../../docs/operating/upgrade.md")
+	page, err := os.ReadFile("../../docs/upgrade/0.5.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range all {
 		if !strings.Contains(string(page), "\n| `"+string(d)+"` |") {
-			t.Errorf("upgrade.md has no row for %s", d)
+			t.Errorf("the upgrade page of 0.5 has no row for %s", d)
 		}
 	}
 }

@@ -56,7 +56,10 @@ func TestEachSectionOfThePromisesHasAQuickTest(t *testing.T) {
 		}
 	})
 	tested := string(readFile(t, "../../docs/developers/promises.md"))
-	sections := headingLine.FindAllString(string(readFile(t, "../../docs/reference/promises.md")), -1)[1:]
+	// Up to "Sizes", the page lists only limits.
+	page := string(readFile(t, "../../docs/reference/promises.md"))
+	_, page, _ = strings.Cut(page, "\n## Sizes\n")
+	sections := regexp.MustCompile(`(?m)^## .*$`).FindAllString(page, -1)
 	for _, heading := range sections {
 		_, section, _ := strings.Cut(tested, "\n"+heading+"\n")
 		section, _, _ = strings.Cut(section, "\n## ")
