@@ -36,15 +36,17 @@
 // # Failures
 //
 // A message is acked only after the handler's outcome is stored, so a crash repeats a step and loses nothing.
-// After an error, a panic or a timeout the event is retried with [Backoff]. When its retries are used up, or the error
-// is [Permanent], it becomes a [DeadLetter]. Its [Record] has the failure count, the errors and the time of the next
-// retry. An event whose handler keeps killing its process is exhausted with the code crash_loop.
+// After an error, a panic or a timeout the event is retried with [Backoff]. When its attempts and its RetryFor are used
+// up, or the error is [Permanent], the event is exhausted, and NATS keeps a copy as a [DeadLetter]. The event's [Record]
+// has the failure count, the errors and the time of the next retry. An event whose handler keeps killing its process is
+// exhausted with the code crash_loop.
 //
 // # Order
 //
 // A subscription with [Subscription.Ordered] handles the events of each aggregate (aggregate type
 // and id) one at a time, in the order of the stream; different aggregates run concurrently, up to Concurrency. Its
-// durable is marked as ordered, so that relays send the aggregate's events in the order of their commits.
+// durable is marked as ordered, so that relays send the aggregate's events in the order of their commits. There is no
+// order between a written and a published event, or between two outboxes.
 //
 //   - One process is active and fetches messages. Another takes over within a second after a clean stop, and about 8 s
 //     after a crash or a lost connection.

@@ -13,25 +13,6 @@ import (
 	"jetmesh/mesh"
 )
 
-func ExampleOn() {
-	m, stop := exampletest.Mesh() // a service calls mesh.Connect and mesh.New
-	defer stop()
-	ctx, done := context.WithCancel(context.Background())
-	defer done()
-
-	type Order struct{ Cents int }
-	m.Handle(mesh.On("mail", "order.placed", func(_ context.Context, d mesh.Delivery[Order]) error {
-		fmt.Println("receipt for", d.AggregateID, "over", d.Data.Cents)
-		done() // Run acks this event, then returns
-		return nil
-	}))
-	relayOrder(m, `{"cents": 1200}`)
-	if err := m.Run(ctx); err != nil {
-		log.Fatal(err)
-	}
-	// Output: receipt for O-1 over 1200
-}
-
 // A subscriber without a database. The example of outbox.Client.Publish shows the publisher's side.
 func ExampleHandle() {
 	m, stop := exampletest.Mesh()
@@ -76,7 +57,7 @@ func ExampleTap() {
 	// Output: analytics saw order.placed
 }
 
-// An error that no retry can mend makes a dead letter at the first attempt.
+// A permanent error exhausts the event at the first attempt. NATS keeps a copy of the event as a dead letter.
 func ExamplePermanent() {
 	m, stop := exampletest.Mesh()
 	defer stop()

@@ -7,13 +7,44 @@ import (
 	"log"
 	"time"
 
+	"jetmesh/internal/testkit/exampletest"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 )
 
-// A subscription handles the events of a consumer. Here the event is published by hand, as a relay does; a
-// service writes it with package outbox.
+// The subscriber mail handles the topic order.placed. Its first attempt fails, so the event is retried.
+// The example of package outbox shows the publisher's side.
 func Example() {
+	type Order struct{ Cents int }
+	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+	mail := mesh.Handle(orderPlaced.Subscriber("mail", mesh.FromOldest), func(_ context.Context, d mesh.Delivery[Order]) error {
+		fmt.Printf("attempt %d: receipt for %s over %d\n", d.Attempt, d.AggregateID, d.Data.Cents)
+		if d.Attempt == 1 {
+			return mesh.RetryAfter(time.Millisecond, errors.New("the mail server is busy"))
+		}
+		done() // Run finishes this event, then returns
+		return nil
+	})
+	mail.RetryFor = 24 * time.Hour
+
+	// A service passes mail to service.Run instead of the following lines.
+	m, stop := exampletest.Mesh()
+	defer stop()
+	m.Handle(mail)
+	relayOrder(m, `{"cents": 1200}`)
+	if err := m.Run(ctx); err != nil {
+		log.Fatal(err)
+	}
+	// Output:
+	// attempt 1: receipt for O-1 over 1200
+	// attempt 2: receipt for O-1 over 1200
+}
+
+// A program can run its handlers without package service, on a connection of its own.
+func ExampleNew() {
 	url, stop := natstest.ForExample() // a service: os.Getenv("JETMESH_NATS_URL")
 	defer stop()
 	nc, err := mesh.Connect(url)
@@ -26,29 +57,21 @@ func Example() {
 		log.Fatal(err)
 	}
 	ctx, done := context.WithCancel(context.Background())
+	defer done()
 	if err := m.ApplyTopology(ctx, mesh.Topology{}); err != nil { // as `jetmesh topology apply` does
 		log.Fatal(err)
 	}
-	type order struct{ Total int }
-	sub := mesh.On("mail", "order.created", func(_ context.Context, d mesh.Delivery[order]) error {
-		fmt.Printf("attempt %d: order %s over %d\n", d.Attempt, d.AggregateID, d.Data.Total)
-		if d.Attempt == 1 {
-			return mesh.RetryAfter(time.Millisecond, errors.New("the mail server is busy"))
-		}
-		done() // Run acks this event, then returns
+
+	type Order struct{ Cents int }
+	receipts := mesh.Route[Order]{Consumer: "mail", Type: "order.placed"}
+	m.Handle(mesh.Handle(receipts, func(_ context.Context, d mesh.Delivery[Order]) error {
+		fmt.Println("receipt for", d.AggregateID, "over", d.Data.Cents)
+		done()
 		return nil
-	})
-	sub.Concurrency = 4
-	m.Handle(sub)
-	e := mesh.Event{ID: "0198f0c4-5b1e-7c3a-9d2e-3f4a5b6c7d8e", Consumer: "mail", Type: "order.created",
-		AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{"total":12}`)}
-	if _, err := m.JetStream().PublishMsg(ctx, e.Message(m.Names.EventSubject(e.Consumer, e.Type), e.MsgID())); err != nil {
-		log.Fatal(err)
-	}
+	}))
+	relayOrder(m, `{"cents": 1200}`)
 	if err := m.Run(ctx); err != nil {
 		log.Fatal(err)
 	}
-	// Output:
-	// attempt 1: order O-1 over 12
-	// attempt 2: order O-1 over 12
+	// Output: receipt for O-1 over 1200
 }

@@ -66,6 +66,9 @@
 // aggregate, for example by locking its row. Only one event or one atomic batch of an aggregate is in flight at a time,
 // so an event that must be sent again is never overtaken.
 //
+// There is no order between a written and a published event, or between two outboxes. A scheduled or debounced event
+// takes its place when it is due.
+//
 // # Consumers without an owner
 //
 // If only taps subscribe to a consumer, its rows are dispatched once they are sent, with [Row].Unowned set. When

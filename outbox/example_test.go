@@ -11,45 +11,54 @@ import (
 
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/service"
 )
 
-// An event is written in the transaction of what it tells of, and its row knows what became of it.
+// A shop publishes an event in the transaction that stores an order. The subscriber loyalty adds points exactly once.
 func Example() {
+	type Order struct{ Cents int }
+	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
+
 	db, nc, stop := exampleServers() // a migrated database with a relay (jetmesh serve), a connection to NATS
 	defer stop()
-	m, err := mesh.New(nc, mesh.Config{})
-	if err != nil {
+	ctx, done := context.WithCancel(context.Background())
+	defer done()
+	if _, err := db.Exec(ctx, `create table orders (id text); create table points (points int)`); err != nil {
 		log.Fatal(err)
 	}
-	ctx, done := context.WithCancel(context.Background())
-	var written outbox.Written
-	err = outbox.InTx(ctx, db, func(tx pgx.Tx) (err error) {
-		// … what the service does, with tx, and
-		written, err = outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.created", AggregateType: "order", AggregateID: "O-1",
-			IdempotencyKey: "order-created-O-1", Payload: []byte(`{"total":12}`)})
+
+	box := outbox.New(db)
+	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, `insert into orders values ('O-1')`); err != nil {
+			return err
+		}
+		_, err := box.Publish(ctx, tx, orderPlaced.New("O-1", Order{Cents: 1200}))
 		return err
 	})
 	if err != nil {
 		log.Fatal(err)
 	}
-	fmt.Println("status:", written.Row.Status)
-	m.Handle(mesh.On("mail", "order.created", func(_ context.Context, d mesh.Delivery[struct{ Total int }]) error {
-		fmt.Println("handled:", d.AggregateID, d.Data.Total)
-		done()
-		return nil
-	}))
-	if err := m.Run(ctx); err != nil {
+
+	loyalty := outbox.Handle(box, orderPlaced.Subscriber("loyalty", mesh.FromOldest), func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
+		defer done() // Run lets this transaction commit, then returns
+		_, err := tx.Exec(ctx, `insert into points values ($1)`, d.Data.Cents/100)
+		return err
+	})
+	loyalty.Concurrency = 2 // each running handler holds a connection
+	err = service.Run(ctx, service.Config{DB: db, NATSURL: nc.ConnectedUrl(), Subscriptions: []mesh.Subscription{loyalty}})
+	if err != nil {
 		log.Fatal(err)
 	}
-	row := awaitRow(db, written.Row.ID, outbox.StatusDispatched) // until the outcome is back
-	fmt.Println("status:", row.Status, "after attempt", row.Attempt)
-	// Output:
-	// status: pending
-	// handled: O-1 12
-	// status: dispatched after attempt 1
+
+	var points int
+	if err := db.QueryRow(context.Background(), `select sum(points) from points`).Scan(&points); err != nil {
+		log.Fatal(err)
+	}
+	fmt.Println(points, "points")
+	// Output: 12 points
 }
 
-// What has failed for good is found by its status, and tried once more, or skipped, by an operator.
+// An operator lists the exhausted events, replays one and skips the other.
 func ExampleOperator() {
 	db, nc, stop := exampleServers()
 	defer stop()
@@ -68,8 +77,9 @@ func ExampleOperator() {
 	}))
 	ended := make(chan error, 1)
 	go func() { ended <- m.Run(ctx) }()
-	err = outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.New(db).Write(ctx, tx, []mesh.Event{
+	box := outbox.New(db)
+	err = box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Write(ctx, tx, []mesh.Event{
 			{Consumer: "mail", Type: "order.created", AggregateType: "order", AggregateID: "O-1", Payload: []byte(`{}`)},
 			{Consumer: "mail", Type: "order.created", AggregateType: "order", AggregateID: "O-2", Payload: []byte(`{}`)},
 		}...)

@@ -17,16 +17,23 @@ import (
 )
 
 // With an idempotency key, a repeated request writes no second event.
-func ExampleWrite() {
+func ExampleClient_Write() {
+	type Order struct{ Cents int }
+	printInvoice := mesh.Route[Order]{Consumer: "printer", Type: "invoice.print", AggregateType: "order"}
+
 	db, stop := exampleOutbox() // a migrated database
 	defer stop()
-	ctx := context.Background()
+	box := outbox.New(db)
 	for range 2 {
-		err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-			written, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.placed", AggregateType: "order",
-				AggregateID: "O-1", IdempotencyKey: mesh.Keyf("order-placed:%s", "O-1"), Payload: []byte(`{"cents": 1200}`)})
-			fmt.Println("existed:", written.Existed)
-			return err
+		err := box.InTx(context.Background(), func(ctx context.Context, tx pgx.Tx) error {
+			e := printInvoice.New("O-1", Order{Cents: 1200})
+			e.IdempotencyKey = mesh.Keyf("invoice:%s", "O-1")
+			written, err := box.Write(ctx, tx, e)
+			if err != nil {
+				return err
+			}
+			fmt.Println("existed:", written[0].Existed)
+			return nil
 		})
 		if err != nil {
 			log.Fatal(err)
@@ -38,20 +45,22 @@ func ExampleWrite() {
 }
 
 // An error rolls the transaction back, and its events with it.
-func ExampleInTx() {
+func ExampleClient_InTx() {
+	type Order struct{ Cents int }
+	printInvoice := mesh.Route[Order]{Consumer: "printer", Type: "invoice.print", AggregateType: "order"}
+
 	db, stop := exampleOutbox()
 	defer stop()
 	ctx := context.Background()
-	err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.placed", AggregateType: "order",
-			AggregateID: "O-1", Payload: []byte(`{}`)})
-		if err != nil {
+	box := outbox.New(db)
+	err := box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		if _, err := box.Write(ctx, tx, printInvoice.New("O-1", Order{Cents: 1200})); err != nil {
 			return err
 		}
 		return errors.New("out of stock")
 	})
 	fmt.Println(err)
-	page, err := outbox.List(ctx, db, outbox.Filter{Consumer: "mail"}, 50, "")
+	page, err := outbox.List(ctx, db, outbox.Filter{Consumer: "printer"}, 50, "")
 	fmt.Println(len(page.Items), "events", err)
 	// Output:
 	// out of stock
@@ -97,43 +106,6 @@ func ExampleMigrate() {
 	// Output: <nil>
 }
 
-// A subscriber from the oldest event gets an order that was published before it first ran.
-func ExampleSubscribe() {
-	type Order struct{ Cents int }
-	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
-
-	db, nc, stop := exampleServers() // a migrated database with a relay (jetmesh serve), a connection to NATS
-	defer stop()
-	ctx, done := context.WithCancel(context.Background())
-	defer done()
-	err := outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `create table points (order_id text, points int)`); err != nil {
-			return err
-		}
-		return outbox.Publish(ctx, tx, orderPlaced, "O-1", Order{Cents: 1200})
-	})
-	if err != nil {
-		log.Fatal(err)
-	}
-
-	m, err := mesh.New(nc, mesh.Config{})
-	if err != nil {
-		log.Fatal(err)
-	}
-	m.Handle(outbox.Subscribe(db, "loyalty", orderPlaced, mesh.FromOldest, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Order]) error {
-		defer done() // Run lets this transaction commit, then returns
-		_, err := tx.Exec(ctx, `insert into points values ($1, $2)`, d.AggregateID, d.Data.Cents/100)
-		return err
-	}))
-	if err := m.Run(ctx); err != nil {
-		log.Fatal(err)
-	}
-	var points int
-	err = db.QueryRow(context.Background(), `select sum(points) from points`).Scan(&points)
-	fmt.Println(points, err)
-	// Output: 12 <nil>
-}
-
 // A relay in your own process takes the place of `jetmesh serve`. Package outbox/service runs it with one call.
 func ExampleNewRelay() {
 	db, drop := exampleOutbox()
@@ -149,8 +121,9 @@ func ExampleNewRelay() {
 	ended := make(chan error)
 	go func() { ended <- relay.Run(ctx) }()
 
-	err = outbox.InTx(ctx, db, func(tx pgx.Tx) error {
-		_, err := outbox.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.placed", AggregateType: "order",
+	box := outbox.New(db)
+	err = box.InTx(ctx, func(ctx context.Context, tx pgx.Tx) error {
+		_, err := box.Write(ctx, tx, mesh.Event{Consumer: "mail", Type: "order.placed", AggregateType: "order",
 			AggregateID: "O-1", Payload: []byte(`{}`)})
 		return err
 	})

@@ -3,12 +3,14 @@ package guide
 import (
 	"context"
 	"log/slog"
+	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"jetmesh/admin/embedded"
 	"jetmesh/mesh"
@@ -39,6 +41,16 @@ func Run(ctx context.Context) error {
 		RetryFor:      24 * time.Hour,
 		Slog:          slog.Default(),
 	})
+}
+
+func RunWithProbes(ctx context.Context, cfg service.Config, mux *http.ServeMux) error {
+	s, err := service.New(cfg)
+	if err != nil {
+		return err
+	}
+	mux.Handle("/internal/", s.Handler())  // /internal/metrics and the probes
+	prometheus.MustRegister(s.Collector()) // or only the metrics, in your own registry
+	return s.Run(ctx)
 }
 
 func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {

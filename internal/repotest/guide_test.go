@@ -7,7 +7,8 @@ import (
 )
 
 var (
-	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+	goBlock  = regexp.MustCompile("(?s)```go\n(.*?)```")
+	listItem = regexp.MustCompile(`(?m)^([-*]|\d+\.) `)
 	// The short forms are not deprecated, so staticcheck does not find them.
 	shortForm = regexp.MustCompile(`\b(outbox\.(Write|Publish|InTx|Once|Subscribe)|mesh\.(On|Subscribe)|MaxRetries)\b`)
 )
@@ -48,12 +49,22 @@ func TestGuideShowsCodeThatIsCompiled(t *testing.T) {
 	})
 }
 
-func TestGuidePagesBeginWithCodeAndEndWithWhatCanGoWrong(t *testing.T) {
+// Further pitfalls belong in the reference, so that a reader still finds the usual ones.
+func TestGuidePageHasAtMostFourPitfalls(t *testing.T) {
 	t.Parallel()
+	sections := 0
 	guide(t, func(path, text string) {
-		anchors := anchorsOf(text)
-		if _, body, _ := strings.Cut(text, "\n\n"); !strings.HasPrefix(body, "```") || anchors[len(anchors)-1] != "what-can-go-wrong" {
-			t.Errorf(`%s must begin with code, and end with the section "What can go wrong"`, path)
+		_, section, found := strings.Cut(codeBlock.ReplaceAllString(text, ""), "\n## What can go wrong\n")
+		if !found {
+			return
+		}
+		sections++
+		section, _, _ = strings.Cut(section, "\n## ")
+		if n := len(listItem.FindAllString(section, -1)); n > 4 {
+			t.Errorf("%s has %d pitfalls, want at most 4: move the others to the reference", path, n)
 		}
 	})
+	if sections < 10 {
+		t.Errorf(`only %d pages have the section "What can go wrong"`, sections)
+	}
 }
