@@ -21,8 +21,8 @@ build: ## build bin/jetmesh
 console: # the bundle of the web console, from its source
 	scripts/console.sh
 
-reference: postgres # docs/reference/settings.md and docs/reference/metrics.md, from the help of flags and metrics
-	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh/internal/cli ./internal/repotest
+reference: postgres # the lists of settings, metrics, log lines and doctor's checks in docs/reference, from the code
+	UPDATE_REFERENCE=1 go test -tags full -count 1 -run ^TestReferenceOf ./cmd/jetmesh/internal/cli ./internal/diagnose/doctor ./internal/repotest
 
 recipes: # the code in examples/recipes that ent, sqlc and protobuf generate
 	go -C examples/recipes generate ./...

@@ -5,6 +5,6 @@
 //
 // The findings about subscriptions and endpoints come from the conditions of package subhealth.
 //
-// To add a check, declare a check variable, list it in examination.postgres or examination.nats, and give it a section
-// of the manual in runbook.go.
+// To add a check, declare a check variable, list it in examination.postgres or examination.nats, and describe it in
+// runbook.go. Then run make reference, which writes the manual's list of checks.
 package doctor

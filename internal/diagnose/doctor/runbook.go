@@ -1,59 +1,221 @@
 package doctor
 
+// A description is the manual's entry for a name that findings have in [Finding.Check].
+type description struct {
+	check   string
+	runbook string // the link that is printed with a warning or an error; default: the list of all checks
+	text    string // Markdown; links start at the repository's root
+}
+
 // runbook returns the link to the manual's section for a check's warnings and errors.
 func runbook(check string) string {
-	switch check {
-	case "postgres.connection":
-		return "docs/operating/runbook.md#postgres-is-down"
-	case "nats.connection":
-		return "docs/operating/runbook.md#nats-is-down"
-	case "postgres.oldest_transaction", "postgres.prepared_transactions", "outbox.table":
-		return "docs/operating/runbook.md#an-old-transaction"
-	case "postgres.connections", "postgres.disk", "postgres.standby", "postgres.locks":
-		return "docs/operating/runbook.md#postgres-is-overloaded"
-	case "streams.writes":
-		return "docs/operating/runbook.md#the-disk-of-nats-was-full"
-	case "admin.backup":
-		return "docs/operating/runbook.md#a-lost-nats-store"
-	case "nats.leaf_node":
-		return "docs/operating/servers.md#large-events"
-	case "relay.lease":
-		return "docs/operating/runbook.md#no-active-relay"
-	case "outbox.unpublished", "outbox.unsettled", "outbox.waiting", "outbox.stalled":
-		return "docs/operating/runbook.md#stuck-events"
-	case "outbox.unowned":
-		return "docs/operating/runbook.md#a-handover-waits"
-	case "topics.waiting":
-		return "docs/operating/runbook.md#published-events-wait"
-	case "topics.stopped", "topics.abandoned", "topics.retention", "topics.unsubscribed", "topics.rebuild", "topics.corrupt", "topics.types", "topics.misspelt", "topics.order":
-		return "docs/operating/runbook.md#a-subscriber-is-stuck"
-	case "outbox.failed", "dead_letters":
-		return "docs/operating/runbook.md#failed-events"
-	case "outbox.held", "subscription.hold":
-		return "docs/operating/runbook.md#held-events"
-	case "commands.overdue":
-		return "docs/operating/runbook.md#overdue-commands"
-	case "commands.failing":
-		return "docs/operating/runbook.md#failing-commands"
-	case "sagas":
-		return "docs/operating/runbook.md#dead-sagas"
-	case "flows.dead", "flows.stalled", "flows.overdue", "flows.flagged", "flows.failover":
-		return "docs/operating/runbook.md#stuck-flows"
-	case "streams.state":
-		return "docs/operating/runbook.md#a-full-stream"
-	case "webhooks":
-		return "docs/operating/runbook.md#failing-webhooks"
-	case "process.failing":
-		return "docs/operating/runbook.md#a-process-keeps-failing"
-	case "subscription.lag", "subscription.hung", "subscription.pool", "subscription.fair":
-		return "docs/operating/runbook.md#subscription-lag"
-	case "subscription.passed_over":
-		return "docs/operating/runbook.md#a-tap-passed-over-events"
-	case "subscription.restored":
-		return "docs/operating/runbook.md#a-database-was-restored"
-	case "subscription.gap":
-		return "docs/operating/runbook.md#a-tap-missed-events"
-	default:
-		return "docs/operating/runbook.md#doctor-checks"
+	for _, area := range descriptions {
+		for _, d := range area.checks {
+			if d.check == check && d.runbook != "" {
+				return d.runbook
+			}
+		}
 	}
+	return "docs/operating/runbook.md#doctor-checks"
+}
+
+// descriptions are the source of docs/reference/checks.md. After a change, run make reference.
+var descriptions = []struct {
+	title  string
+	checks []description
+}{
+	{"Postgres", []description{
+		{"postgres.connection", "docs/operating/runbook.md#postgres-is-down",
+			"`doctor` cannot connect to Postgres. The server may be down, still recovering, or out of connections."},
+		{"postgres.version", "",
+			"The Postgres server is too old, or is unfit for an outbox, as a standby is. Upgrade the server, or connect to the primary."},
+		{"postgres.settings", "",
+			"A setting of Postgres harms the mesh. See [Settings of Postgres](docs/operating/servers.md#settings-of-postgres)."},
+		{"postgres.grants", "",
+			"The database user of `doctor` may not read one of jetmesh's tables. Give the user the grant."},
+		{"postgres.row_security", "",
+			"Row-level security hides rows from the database user of `doctor`, so other checks would miss problems. Give the user a policy."},
+		{"postgres.proxy", "",
+			"The connection goes through a proxy that pools transactions, so Postgres cannot wake the relay. See [PgBouncer](docs/operating/servers.md#pgbouncer)."},
+		{"postgres.wal", "",
+			"Only informs. Says whether relays can tell a restart of Postgres from a failover. See [Managed Postgres](docs/operating/servers.md#managed-postgres)."},
+		{"postgres.oldest_transaction", "docs/operating/runbook.md#an-old-transaction",
+			"A transaction has been open for 5 min (warning) or 1 h (error)."},
+		{"postgres.prepared_transactions", "docs/operating/runbook.md#an-old-transaction",
+			"A prepared transaction was neither committed nor rolled back."},
+		{"postgres.replication_slots", "",
+			"Nobody reads a replication slot, or the slot's reader is far behind. Drop the slot if its reader is gone."},
+		{"postgres.connections", "docs/operating/runbook.md#postgres-is-overloaded",
+			"90 % of `max_connections` are in use."},
+		{"postgres.disk", "docs/operating/runbook.md#postgres-is-overloaded",
+			"The database's disk is full."},
+		{"postgres.standby", "docs/operating/runbook.md#postgres-is-overloaded",
+			"Commits are waiting for a synchronous standby."},
+		{"postgres.locks", "docs/operating/runbook.md#postgres-is-overloaded",
+			"A transaction holds a lock that blocks the outbox."},
+		{"postgres.migration_lock", "",
+			"An idle session holds the lock that migrations take. End that session."},
+		{"clock.postgres", "",
+			"The clock of Postgres differs from this machine's clock by more than 2 s. Run NTP. Retries work even with wrong clocks."},
+		{"schema.migrations", "",
+			"The outbox's tables do not match this program. Run `jetmesh migrate up`; services can keep writing meanwhile. If the schema is too new, [use a newer program](docs/operating/upgrade.md#going-back). If somebody renamed the schema, rename it back."},
+		{"schema.indexes", "",
+			"An index of the outbox is missing or unusable. Run `jetmesh migrate up`; services can keep writing meanwhile."},
+	}},
+	{"NATS", []description{
+		{"nats.connection", "docs/operating/runbook.md#nats-is-down",
+			"`doctor` cannot connect to NATS."},
+		{"nats.server", "",
+			"The NATS server is too old, or has no JetStream. Upgrade the server, or turn JetStream on."},
+		{"nats.permissions", "",
+			"The NATS user lacks a permission. See [NATS users](docs/operating/security.md#nats-users)."},
+		{"nats.leaf_node", "docs/operating/servers.md#large-events",
+			"A leaf node has a smaller `max_payload` than its hub, so large events may not pass."},
+		{"nats.limits", "",
+			"A limit of the NATS account or server restricts the mesh. See [Limits of NATS](docs/operating/servers.md#limits-of-nats)."},
+		{"nats.storage", "",
+			"The NATS account, or one of its tiers, has used 80 % of its storage. Raise the limit."},
+		{"clock.nats", "",
+			"The clock of NATS differs from this machine's clock by more than 2 s. Run NTP. Retries work even with wrong clocks."},
+		{"streams.configuration", "",
+			"A stream is missing, or differs from what jetmesh needs. See [Streams that differ](docs/operating/upgrade.md#streams-that-differ)."},
+		{"streams.state", "docs/operating/runbook.md#a-full-stream",
+			"A stream is 80 % full (warning) or 90 % full (error)."},
+		{"streams.replicas", "",
+			"A NATS server of the cluster is offline, has been silent for 5 s, or is 10,000 operations behind. Bring the server back, and stop no other server until it has caught up."},
+		{"streams.writes", "docs/operating/runbook.md#the-disk-of-nats-was-full",
+			"A stream refuses all writes, as it does after the disk was full."},
+		{"admin.backup", "docs/operating/runbook.md#a-lost-nats-store",
+			"NATS has lost tokens, notification rules or webhook endpoints that the backup in Postgres still has."},
+	}},
+	{"Outboxes and relays", []description{
+		{"relay.lease", "docs/operating/runbook.md#no-active-relay",
+			"No relay is active for this outbox."},
+		{"outbox.unpublished", "docs/operating/runbook.md#stuck-events",
+			"An event has waited 30 s (warning) or 5 min (error) to be sent to NATS."},
+		{"outbox.unsettled", "docs/operating/runbook.md#stuck-events",
+			"An event has waited 15 min (warning) or 150 min (error) to be handled."},
+		{"outbox.backlog", "",
+			"`doctor` could not count the waiting events, so the two checks above are missing. Follow the printed advice."},
+		{"outbox.stalled", "docs/operating/runbook.md#stuck-events",
+			"Events have made no progress for 1 min, and no handler is running."},
+		{"outbox.waiting", "docs/operating/runbook.md#stuck-events",
+			"Events wait in Postgres because their subscriber does not exist or is far behind."},
+		{"outbox.unowned", "docs/operating/runbook.md#a-handover-waits",
+			"A new owner still lacks events that only taps have received."},
+		{"outbox.failed", "docs/operating/runbook.md#failed-events",
+			"Events are retrying or exhausted."},
+		{"outbox.held", "docs/operating/runbook.md#held-events",
+			"An exhausted event holds back the later events of its aggregate, because the subscriber sets `HoldOnFailure`."},
+		{"outbox.skipped", "",
+			"A handler ran an event although an operator had skipped the event. Undo the handler's effect."},
+		{"outbox.scheduled", "",
+			"Scheduled events are past their time. See [Overdue events](docs/reference/scheduling.md#overdue-events)."},
+		{"outbox.recurring", "",
+			"The schedule of a recurring event needs a correction. See [Recurring events](docs/reference/recurring.md#what-can-go-wrong)."},
+		{"outbox.tenant_header", "",
+			"Events have a header such as `Tenant`, which jetmesh does not recognise. Write `tenant` in lower case."},
+		{"outbox.table", "docs/operating/runbook.md#an-old-transaction",
+			"The outbox table has many dead rows, usually because of an old transaction."},
+		{"outbox.copied", "",
+			"This database is a copy of another database, such as a restored dump. See [Backup and restore](docs/operating/backups-and-server-moves.md#backup-and-restore)."},
+		{"outboxes", "",
+			"This outbox has never had a relay on this NATS server. Check the URLs of both Postgres and NATS."},
+		{"outboxes.unread", "",
+			"No relay reads the results that handlers report to an outbox. Start that outbox's relay. If this database replaces that outbox, [adopt it](docs/operating/backups-and-server-moves.md#a-copy-in-place-of-the-original). If that outbox is gone, [forget it](docs/operating/servers.md#an-outbox-that-is-gone)."},
+		{"outboxes.unanswered", "",
+			"The admin server of another outbox did not answer, so that outbox was not checked. See [Silent outbox](docs/operating/runbook.md#silent-outbox)."},
+		{"outboxes.silent", "",
+			"The relay of another outbox shows no sign of life, so that outbox's new events are not sent. See [Silent outbox](docs/operating/runbook.md#silent-outbox)."},
+	}},
+	{"Topics", []description{
+		{"topics.waiting", "docs/operating/runbook.md#published-events-wait",
+			"A published event has waited 30 s (warning) or 5 min (error) for the relay."},
+		{"topics.subscribers", "",
+			"Looks at all subscribers of topics, and reports their problems under the names below."},
+		{"topics.stopped", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"The relay has stopped copying published events for a subscriber."},
+		{"topics.abandoned", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"No process has run a subscriber for a week."},
+		{"topics.retention", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"A subscriber still needs events that are an hour past their retention."},
+		{"topics.declared", "",
+			"A `Retention` still applies although the subscriber's code no longer declares it. To end it, run `jetmesh topics retain`."},
+		{"topics.unsubscribed", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"A handler or webhook endpoint is not subscribed to a published type that it takes."},
+		{"topics.misspelt", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"A webhook endpoint's tenant or filter nearly matches the headers of recent events, but not exactly."},
+		{"topics.order", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"An ordered subscriber got the past events of a new type after newer events."},
+		{"topics.rebuild", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"The rebuild of a read model has not finished."},
+		{"topics.corrupt", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"A subscriber's registration in NATS is unreadable."},
+		{"topics.types", "docs/operating/runbook.md#a-subscriber-is-stuck",
+			"An outbox publishes too many event types to list or watch them all."},
+		{"topics.no_events", "",
+			"Only informs. Lists the subscribed types that have never had an event."},
+		{"topics.no_subscriber", "",
+			"Only informs. Lists the published types that have no subscriber."},
+	}},
+	{"Services and subscribers", []description{
+		{"service", "",
+			"A service is not running. This one line replaces all findings that follow from the stop. See [A service is not running](docs/operating/runbook.md#a-service-is-not-running)."},
+		{"process.failing", "docs/operating/runbook.md#a-process-keeps-failing",
+			"A relay, a role of `jetmesh serve` or a service has kept failing for 20 s."},
+		{"subscription", "",
+			"`doctor` could not read the state of some subscribers. Try again, as the NATS user `admin`."},
+		{"subscription.lag", "docs/operating/runbook.md#subscription-lag",
+			"A subscriber is 10,000 events (warning) or 100,000 events (error) behind, or one of its events has waited 5 min. The check also reports a subscriber that is paused, stalled, crashing or without a process."},
+		{"subscription.pool", "docs/operating/runbook.md#subscription-lag",
+			"A subscriber's transactional handlers get no database connection."},
+		{"subscription.hung", "docs/operating/runbook.md#subscription-lag",
+			"A handler has ignored its timeout, and is still running."},
+		{"subscription.fair", "docs/operating/runbook.md#subscription-lag",
+			"Some events wait in plain order although the subscriber sets `FairBy`."},
+		{"subscription.hold", "docs/operating/runbook.md#held-events",
+			"A process that is too old for `HoldOnFailure` runs a subscriber that sets the option. Upgrade that process."},
+		{"subscription.restored", "docs/operating/runbook.md#a-database-was-restored",
+			"A subscriber's database went back in time, and has lost the effects of handled events."},
+		{"subscription.programs", "",
+			"Different services, or different databases, use one subscriber name, so each gets only some of the events. Give each service its own name."},
+		{"subscription.settings", "",
+			"The processes of a subscriber have differed in `MaxAttempts` for 30 min. Deploy the same value everywhere."},
+		{"subscription.change", "",
+			"A `jetmesh subs move` or `jetmesh subs set` has not finished. If the command was interrupted, [run it again](docs/operating/changing-services.md#move-a-consumer-to-another-service)."},
+		{"subscription.gap", "docs/operating/runbook.md#a-tap-missed-events",
+			"The stream dropped events before a tap had received them."},
+		{"subscription.passed_over", "docs/operating/runbook.md#a-tap-passed-over-events",
+			"A tap passed over events of a type for which it had no handler."},
+		{"dead_letters", "docs/operating/runbook.md#failed-events",
+			"NATS stores dead letters, which are the records of exhausted events."},
+	}},
+	{"Sagas, flows and compensation commands", []description{
+		{"commands.overdue", "docs/operating/runbook.md#overdue-commands",
+			"A compensation command has been due for 5 min, and no executor has taken it."},
+		{"commands.failing", "docs/operating/runbook.md#failing-commands",
+			"A compensation command has used its attempts, and is still retried because of `RetryFor`."},
+		{"sagas", "docs/operating/runbook.md#dead-sagas",
+			"A saga is dead, is overdue, or keeps failing to be undone."},
+		{"flows", "",
+			"`doctor` could not read the flows, so the checks below are missing. Follow the printed advice."},
+		{"flows.dead", "docs/operating/runbook.md#stuck-flows",
+			"A flow cannot go on without an operator."},
+		{"flows.stalled", "docs/operating/runbook.md#stuck-flows",
+			"A flow has failed to go on, and will try again."},
+		{"flows.overdue", "docs/operating/runbook.md#stuck-flows",
+			"A flow's deadline has passed, and the flow has not reacted."},
+		{"flows.flagged", "docs/operating/runbook.md#stuck-flows",
+			"A flow has an event or a success that it cannot account for."},
+		{"flows.failover", "docs/operating/runbook.md#stuck-flows",
+			"Flows were open while Postgres failed over."},
+	}},
+	{"Other checks", []description{
+		{"webhooks", "docs/operating/runbook.md#failing-webhooks",
+			"A webhook endpoint is disabled, failing or paused, or its queue is full or late."},
+		{"jobs.stalled", "",
+			"A bulk job has made no progress for 30 s. Start an admin server on [the job's database](docs/reference/admin-api.md#several-databases), read that server's log, or run `jetmesh jobs cancel`. The check sees jobs only as the NATS user `admin`."},
+		{"jetmesh.version", "",
+			"Only informs. Shows the version of this program."},
+	}},
 }
