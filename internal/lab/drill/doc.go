@@ -25,7 +25,7 @@
 // wipe, the drill recreates the endpoints and replays the missed events, as an operator would.
 //
 // Some transactions also enqueue a compensation command. A relay stores it in NATS, and a handler process executes it.
-// Each command must succeed, even if a wipe removes it from NATS. As docs/reference/limits.md says, a command may run more
+// Each command must succeed, even if a wipe removes it from NATS. As docs/reference/promises.md says, a command may run more
 // than once, so repeats are counted but allowed.
 //
 // The reference application, jetmesh/examples/platform/demo, runs alongside with its own database and relays. One

@@ -92,7 +92,7 @@
   note: "See [A database was restored](docs/operating/runbook.md#a-database-was-restored)."
 - lines:
     - "a restore of the handlers' database would go unnoticed: run `jetmesh migrate up` and `migrate grants` there"
-  note: "The handlers work. But they cannot [write the mark](docs/reference/limits.md#restores) by which jetmesh notices a restore."
+  note: "The handlers work. But they cannot [write the mark](docs/reference/promises.md#restores) by which jetmesh notices a restore."
 - lines:
     - "cannot send events again to a restored subscriber, retrying"
   note: "The subscriber gets no events from this outbox meanwhile. Fix the error, or run `jetmesh recover --accept`."
@@ -123,7 +123,7 @@
   note: "Read `error`. The relay tries again after 5 s."
 - lines:
     - "a failed event has neither a row nor a message, and cannot be retried"
-  note: "The event is [lost](docs/reference/limits.md#failing-handlers). Write the event again if you need it."
+  note: "The event is [lost](docs/reference/promises.md#failing-handlers). Write the event again if you need it."
 - lines:
     - "outcomes cannot be stored, their events stay unsettled"
   note: "Postgres refuses the results that handlers have reported. Please report this as a bug. The events are delivered again after `--claim-timeout`."
@@ -505,7 +505,7 @@
   note: "Start an admin server with the [mail settings](docs/operating/notifications.md#mail)."
 - lines:
     - "dropping notifications: too many are waiting or were sent recently"
-  note: "Fix the failures, or narrow the rule. See [the limits of notifications](docs/reference/limits.md#notifications)."
+  note: "Fix the failures, or narrow the rule. See [the limits of notifications](docs/reference/promises.md#notifications)."
 - lines:
     - "the login provider is unavailable; sessions and tokens still work"
   note: "Check `--admin-oidc-issuer`."
