@@ -41,7 +41,7 @@ func ExamplePublish() {
 	orderPlaced := mesh.Topic[Order]{Type: "order.placed", AggregateType: "order"}
 
 	env := outboxtest.New(t, outboxtest.Config{})
-	env.Handle(mesh.Subscribe("search", orderPlaced, mesh.FromOldest, func(context.Context, mesh.Delivery[Order]) error {
+	env.Handle(mesh.Handle(orderPlaced.Subscriber("search", mesh.FromOldest), func(context.Context, mesh.Delivery[Order]) error {
 		return nil
 	}))
 	id := outboxtest.Publish(env, orderPlaced, "O-1", Order{Cents: 1200})

@@ -38,7 +38,7 @@ func ExampleRun() {
 		DB:            db,
 		NATSURL:       os.Getenv("NATS_URL"),
 		RelayNATSURL:  os.Getenv("RELAY_NATS_URL"),
-		Subscriptions: []mesh.Subscription{outbox.Subscribe(db, "loyalty", OrderPlaced, mesh.FromOldest, reward)},
+		Subscriptions: []mesh.Subscription{outbox.Handle(outbox.New(db), OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward)},
 		Listen:        "127.0.0.1:9464",
 		Slog:          slog.Default(),
 	})
