@@ -32,7 +32,7 @@ var logAreas = []struct{ title, prefixes string }{
 	{"Webhooks", "webhook internal/hookqueue admin/internal/hooktaps"},
 	{"Admin API", "admin"},
 	{"Embedded NATS", "admin/embedded"},
-	{"The jetmesh command", "cmd internal/devserver"},
+	{"The jetmesh command", "cmd internal/devserver internal/diagnose/health"},
 }
 
 func logArea(file string) (title string) {

@@ -64,7 +64,7 @@ func TestDescriptionsMatchTheChecks(t *testing.T) {
 	}
 	for _, area := range descriptions {
 		for _, d := range area.checks {
-			if !undescribed[d.check] {
+			if !undescribed[d.check] && !strings.HasPrefix(d.check, "flows.") { // these end in a flow's condition
 				t.Errorf("runbook.go describes %s twice, or no check has that name", d.check)
 			}
 			delete(undescribed, d.check)
