@@ -52,8 +52,8 @@ func (t *searchText) Set(value string) error {
 // showVariants prints a row for each variant of each failure group, with a sample error.
 func showVariants(t *operate.Table, groups []client.FailureGroup) {
 	t.Header("GROUP", "VARIANT", "EVENTS", "SUBSCRIBER", "TYPE", "ERROR", "SINCE", "NEXT RETRY")
-	t.Terminal(operate.Whole("GROUP"), operate.Whole("VARIANT").Optional(1), operate.Whole("EVENTS"), operate.Cut("SUBSCRIBER", 10), typeColumn, operate.Cut("ERROR", 28),
-		operate.Whole("SINCE").Optional(2), operate.Whole("NEXT RETRY").Optional(3))
+	t.Terminal(operate.Whole("GROUP"), operate.Whole("VARIANT").Optional(1), operate.Whole("EVENTS"), operate.Cut("SUBSCRIBER", 10), typeColumn.Optional(2), operate.Cut("ERROR", 28),
+		operate.Whole("SINCE").Optional(3), operate.Whole("NEXT RETRY").Optional(4))
 	for _, g := range groups {
 		rest := client.FailureVariant{Total: g.Total, Exhausted: g.Exhausted, Retryable: g.Retryable}
 		row := func(v client.FailureVariant) {
