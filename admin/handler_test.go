@@ -71,6 +71,8 @@ func TestHandlerServesBelowItsPrefix(t *testing.T) {
 		s.wants(s.raw("GET", "?theme=dark", "", nil), 200, `src="console.js"`)
 		s.wants(s.raw("GET", "/console.js", "", nil), 200, "jetmesh")
 		s.wants(s.raw("GET", "/docs/operating/runbook.md", "", nil), 200, `<a href="../../">Console</a>`)
+		s.wants(s.raw("GET", "/docs", "", nil), 200, `<main class="prose"`)
+		s.wants(s.raw("GET", "/docs/", "", nil), 200, `<main class="prose"`)
 		s.wants(s.raw("GET", "/openapi.json", "", nil), 200, `"servers":[{"url":"/ops/mesh"}]`)
 		s.wants(s.raw("GET", "es", "", nil), 200, "shop")
 		s.wants(s.raw("GET", "/metrics", "", nil), 404, "no such path")

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Builds the console's bundle, which is committed so that building jetmesh needs no Node. An import cycle is an error.
-# With -check, it checks types and style, and fails if the committed bundle is out of date.
+# Builds the bundles of the console and the manual, which are committed so that building jetmesh needs no Node. An import cycle is an error.
+# With -check, it checks types and style, and fails if a committed bundle is out of date.
 # With -packages, it only installs the npm packages, which the tests need too.
 set -eu
 cd "$(dirname "$0")/../admin/console"
@@ -36,9 +36,14 @@ trap 'rm -rf "$tmp"' EXIT
 new=$tmp/dist
 npx openapi-typescript ../openapi.yaml --default-non-nullable=false -o src/api/schema.d.ts >/dev/null 2>&1
 here=$PWD
-go -C ../../tools tool esbuild "$here/src/main.tsx" --bundle --minify --format=esm --target=es2023,chrome123,firefox121,safari17.5 \
-	--jsx=automatic --jsx-import-source=preact --outfile="$new/console.js" --metafile="$tmp/meta.json" --log-level=warning
-node cycles.js "$tmp/meta.json"
+bundle() { # name, entry, format
+	go -C ../../tools tool esbuild "$here/$2" --bundle --minify --format="$3" --target=es2023,chrome123,firefox121,safari17.5 \
+		--jsx=automatic --jsx-import-source=preact --outfile="$new/$1.js" --metafile="$tmp/$1.json" --log-level=warning
+	node cycles.js "$tmp/$1.json"
+}
+bundle console src/main.tsx esm
+bundle manual src/manual/main.tsx iife # not a module, so that it sets the theme before the page is drawn
+node licenses.js "$tmp/console.json" "$tmp/manual.json" >"$new/licenses.txt"
 if [ "${1:-}" != -check ]; then
 	cp "$new"/* dist
 	exit 0

@@ -1,20 +1,12 @@
 package console
 
 import (
-	"bytes"
-	"compress/gzip"
-	"crypto/sha256"
-	"embed"
-	"encoding/hex"
 	"fmt"
 	"strings"
 	"sync"
 
 	"github.com/gofiber/fiber/v2"
 )
-
-//go:embed dist
-var dist embed.FS
 
 // contentSecurityPolicy allows only the console's own script, styles and server.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -48,50 +40,13 @@ func Mount(app *fiber.App, before fiber.Handler) {
 		app.Get("/"+name, before, show)
 		app.Get("/"+name+"/:id", before, show)
 	}
+	app.Get("/docs", before, serveManual)
 	app.Get("/docs/*", before, serveManual)
-	app.Get("/console.js", before, serveAsset(script, "text/javascript; charset=utf-8"))
-	app.Get("/console.css", before, serveAsset(style, "text/css; charset=utf-8"))
-}
-
-// An asset is a file of the bundle, with its gzipped form and its ETag.
-type asset struct {
-	data, gzipped []byte
-	etag          string
-}
-
-func loadAsset(name string) asset {
-	data, err := dist.ReadFile("dist/" + name)
-	if err != nil {
-		panic(err) // unreachable: the file is embedded
-	}
-	var packed bytes.Buffer
-	w, _ := gzip.NewWriterLevel(&packed, gzip.BestCompression)
-	_, _ = w.Write(data) // writes to a bytes.Buffer cannot fail
-	_ = w.Close()
-	sum := sha256.Sum256(data)
-	return asset{data, packed.Bytes(), `"` + hex.EncodeToString(sum[:8]) + `"`}
+	app.Get("/console.js", before, func(c *fiber.Ctx) error { return script().serve(c) })
+	app.Get("/console.css", before, func(c *fiber.Ctx) error { return style().serve(c) })
 }
 
 var (
 	script = sync.OnceValue(func() asset { return loadAsset("console.js") })
 	style  = sync.OnceValue(func() asset { return loadAsset("console.css") })
 )
-
-// serveAsset returns a handler for an asset. Browsers revalidate it on each page load, and get 304 if it is unchanged.
-func serveAsset(get func() asset, media string) fiber.Handler {
-	return func(c *fiber.Ctx) error {
-		a := get()
-		c.Set(fiber.HeaderContentType, media)
-		c.Set(fiber.HeaderCacheControl, "no-cache")
-		c.Set(fiber.HeaderVary, fiber.HeaderAcceptEncoding)
-		c.Set(fiber.HeaderETag, a.etag)
-		if c.Get(fiber.HeaderIfNoneMatch) == a.etag {
-			return c.SendStatus(fiber.StatusNotModified)
-		}
-		if c.AcceptsEncodings("gzip") == "" {
-			return c.Send(a.data)
-		}
-		c.Set(fiber.HeaderContentEncoding, "gzip")
-		return c.Send(a.gzipped)
-	}
-}

@@ -3,69 +3,118 @@ package console
 import (
 	"bytes"
 	_ "embed"
-	"fmt"
-	"html"
+	"encoding/json"
+	"html/template"
+	"io/fs"
+	"net/url"
 	"path"
-	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/gofiber/fiber/v2"
-	"github.com/yuin/goldmark"
-	"github.com/yuin/goldmark/extension"
-	"github.com/yuin/goldmark/parser"
 
 	"jetmesh/docs"
 )
 
-//go:embed manual.css
-var manualStyle []byte
+const (
+	manualPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	// picturePolicy lets an SVG picture use its own styles.
+	picturePolicy = "default-src 'none'; style-src 'unsafe-inline'; frame-ancestors 'none'"
 
-const manualPolicy = "default-src 'none'; style-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
+	contentsPage = "README.md"
+)
 
-const manualPage = `<!doctype html>
-<html lang="en">
-<meta charset="utf-8">
-<meta name="viewport" content="width=device-width, initial-scale=1">
-<title>%s · jetmesh</title>
-<link rel="icon" href="data:,">
-<link rel="stylesheet" href="%[2]smanual.css">
-<nav><a href="%[2]s../">Console</a> · <a href="%[2]sREADME.md">Manual</a> · <a href="%[2]soperating/runbook.md">Runbook</a></nav>
-<main>%[3]s</main>
-`
+//go:embed manual.html
+var manualLayout string
+
+// A manual is the documentation, ready to be served.
+type manual struct {
+	files     map[string]asset  // by their paths below /docs/
+	redirects map[string]string // from a former page to a relative address
+}
+
+// servedManual is built at the first request, so that programs whose manual nobody reads do not pay for it.
+var servedManual = sync.OnceValues(func() (*manual, error) { return newManual(docs.Files, movedText) })
+
+// newManual renders all pages of a folder. The moves have the form of moved.txt.
+func newManual(folder fs.FS, moveLines string) (*manual, error) {
+	pages, err := readPages(folder)
+	if err != nil {
+		return nil, err
+	}
+	layout, err := template.New("page").Parse(manualLayout)
+	if err != nil {
+		return nil, err
+	}
+	index, err := json.Marshal(searchEntries(pages))
+	if err != nil {
+		return nil, err
+	}
+	m := &manual{redirects: map[string]string{}, files: map[string]asset{
+		"manual.js":   loadAsset("manual.js"),
+		"manual.css":  loadAsset("manual.css"),
+		"search.json": newAsset(".json", index),
+	}}
+
+	moves := parseMoves(moveLines, pages)
+	for former, current := range moves.homes {
+		m.redirects[former] = rootOf(former) + current + "?from=" + url.QueryEscape(former)
+	}
+	parts := partsOf(pages)
+	for name, p := range pages {
+		var out bytes.Buffer
+		view := pageView{page: p, Root: rootOf(name), Parts: parts, Notices: moves.noticesOn(name)}
+		if err := layout.Execute(&out, view); err != nil {
+			return nil, err
+		}
+		m.files[name] = newAsset(".html", out.Bytes())
+	}
+	return m, nil
+}
+
+// A pageView holds the data of manual.html.
+type pageView struct {
+	*page
+	Root    string
+	Parts   []part
+	Notices []notice
+}
 
 // rootOf returns the relative path from a page to the manual's folder. Addresses are relative for a console below a prefix.
 func rootOf(page string) string { return strings.Repeat("../", strings.Count(page, "/")) }
-
-// unlinkSource removes a page's links to files of the repository, which the server does not have.
-func unlinkSource(page, content string) string {
-	link := regexp.MustCompile(`(?s)<a href="` + regexp.QuoteMeta(rootOf(page)+"../") + `([^"]*)">(.*?)</a>`)
-	return link.ReplaceAllString(content, `<span title="$1 in the source">$2</span>`)
-}
 
 // serveManual serves the documentation under the same paths as in the repository, so that links from alerts and from
 // jetmesh doctor work in both places.
 func serveManual(c *fiber.Ctx) error {
 	name := c.Params("*")
-	if name == "manual.css" {
-		return c.Type("css", "utf-8").Send(manualStyle)
+	switch {
+	case name == "" && strings.HasSuffix(c.Path(), "/"):
+		return c.Redirect(contentsPage, fiber.StatusTemporaryRedirect)
+	case name == "":
+		return c.Redirect("docs/"+contentsPage, fiber.StatusTemporaryRedirect)
+	case strings.HasPrefix(name, "pictures/"):
+		return servePicture(c, name)
 	}
-	if page, ok := moved[name]; ok {
-		return c.Redirect(rootOf(name)+page, fiber.StatusTemporaryRedirect) // temporary, since a rollback undoes the move
+	m, err := servedManual()
+	if err != nil {
+		return err
 	}
-	text, err := docs.Files.ReadFile(name)
+	if to, ok := m.redirects[name]; ok {
+		return c.Redirect(to, fiber.StatusTemporaryRedirect) // temporary, since a rollback undoes the move
+	}
+	file, ok := m.files[name]
+	if !ok {
+		return fiber.ErrNotFound
+	}
+	c.Set(fiber.HeaderContentSecurityPolicy, manualPolicy)
+	return file.serve(c)
+}
+
+func servePicture(c *fiber.Ctx, name string) error {
+	data, err := docs.Files.ReadFile(name)
 	if err != nil {
 		return fiber.ErrNotFound
 	}
-	if strings.HasPrefix(name, "pictures/") {
-		return c.Type(path.Ext(name)).Send(text)
-	}
-	var body bytes.Buffer
-	markdown := goldmark.New(goldmark.WithExtensions(extension.Table), goldmark.WithParserOptions(parser.WithAutoHeadingID()))
-	if err := markdown.Convert(text, &body); err != nil {
-		return err
-	}
-	title, _, _ := strings.Cut(strings.TrimPrefix(string(text), "# "), "\n")
-	content := addFormerAnchors(name, unlinkSource(name, body.String()))
-	c.Set(fiber.HeaderContentSecurityPolicy, manualPolicy)
-	return c.Type("html", "utf-8").SendString(fmt.Sprintf(manualPage, html.EscapeString(title), rootOf(name), content))
+	c.Set(fiber.HeaderContentSecurityPolicy, picturePolicy)
+	return c.Type(path.Ext(name)).Send(data)
 }

@@ -1,6 +1,7 @@
 import { useLayoutEffect } from 'preact/hooks';
 
 import { isOpen } from './frame/dialog';
+import { keysAreOn } from './keyswitch';
 
 type Keys = Record<string, () => void>;
 
@@ -12,17 +13,6 @@ export function useKeys(keys: Keys): void {
     layers.add(keys);
     return () => void layers.delete(keys);
   });
-}
-
-const stored = 'jetmesh.keys';
-
-export function keysAreOn(): boolean {
-  return localStorage.getItem(stored) !== 'off';
-}
-
-export function turnKeys(on: boolean): void {
-  if (on) localStorage.removeItem(stored);
-  else localStorage.setItem(stored, 'off');
 }
 
 function typing(target: EventTarget | null): boolean {

@@ -61,7 +61,16 @@ function put(query: URLSearchParams, name: string, value: Query[string]): void {
   for (const one of typeof value === 'object' ? value : [value]) query.append(name, String(one));
 }
 
+/** The server renders the manual's pages, so the browser has to load them. */
+function inManual(to: string): boolean {
+  return `${new URL(to, location.href).pathname}/`.startsWith(root + 'docs/');
+}
+
 export function go(to: string, how: 'push' | 'replace' = 'push'): void {
+  if (inManual(to)) {
+    location.assign(to);
+    return;
+  }
   navigate(to, how);
   place.value = read();
 }
@@ -84,7 +93,7 @@ export function followLinks(): void {
     if (e.defaultPrevented || e.button !== 0 || e.metaKey || e.ctrlKey || e.shiftKey || e.altKey) return;
     const a = (e.target as Element).closest('a');
     if (!a || a.target || a.hasAttribute('download') || a.origin !== location.origin || !a.pathname.startsWith(root)) return;
-    if (a.pathname.startsWith(root + 'api/') || a.getAttribute('href')?.startsWith('#')) return;
+    if (a.pathname.startsWith(root + 'api/') || inManual(a.href) || a.getAttribute('href')?.startsWith('#')) return;
     e.preventDefault();
     const fromHere = a.pathname === location.pathname;
     go(a.href);

@@ -83,6 +83,13 @@ export function clock(iso: string | number): string {
   return `${parts(at, { day: 'numeric', month: 'short', ...(year(at) === year(now.value) ? {} : { year: 'numeric' }) })} ${time}`;
 }
 
+/** "from 01:43 to 01:44", of the minute that ends then. */
+export function minuteUntil(iso: string): string {
+  const end = Date.parse(iso);
+  const time = (at: number) => parts(at, { hour: '2-digit', minute: '2-digit' });
+  return `from ${time(end - minute)} to ${time(end)}`;
+}
+
 /** "02:41:08.031". */
 export function exactClock(iso: string): string {
   return parts(Date.parse(iso), { hour: '2-digit', minute: '2-digit', second: '2-digit', fractionalSecondDigits: 3 });

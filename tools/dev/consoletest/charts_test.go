@@ -3,8 +3,11 @@
 package consoletest
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
@@ -87,4 +90,22 @@ func TestDoctorPageAndEnvironmentName(t *testing.T) {
 	if !env.NC.IsConnected() {
 		t.Error("doctor closed the server's connection")
 	}
+}
+
+func TestPipelineNamesTheMinuteOfItsRate(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t))
+	m := s.admin.Service.Mesh
+	bucket := mesh.Documents{Mesh: m, Bucket: m.Names.AdminBucket()}
+	// Two minutes that an earlier server has recorded. They lie ahead, so that this server records no later one.
+	end := time.Now().UTC().Truncate(time.Minute).Add(30 * time.Minute)
+	for _, at := range []int64{end.Unix()/60 - 1, end.Unix() / 60} {
+		meshtest.Await(t, "the bucket", func() bool {
+			_, err := bucket.Put(t.Context(), fmt.Sprint("rate.", at), []byte(`{"subs":{"mail":[0,0,0]},"handled":{"mail":155}}`), 0, time.Hour)
+			return err == nil || errors.Is(err, mesh.ErrConflict)
+		})
+	}
+	b := newTab(t, s.base, desk)
+	b.open("/")
+	b.sees("Handled 155 from " + end.Add(-time.Minute).Format("15:04") + " to " + end.Format("15:04"))
 }

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 
-import { keysAreOn, turnKeys } from '../keys';
+import { keysAreOn, turnKeys } from '../keyswitch';
 import { allowed } from './allowed';
 import { close, Dialog } from './dialog';
 import { pages } from './pages';

@@ -29,4 +29,5 @@ export const pages: readonly PageLink[] = [
   { path: 'jobs', word: 'Jobs and audit', icon: 'jobs', key: 'j', group: 'Operations', kinds: [], more: true },
   { path: 'notifications', word: 'Notifications', icon: 'bell', key: 'n', group: 'Operations', kinds: [], more: true },
   { path: 'doctor', word: 'Doctor', icon: 'doctor', key: 'd', group: 'Operations', kinds: [], more: true },
+  { path: 'docs', word: 'Manual', icon: 'book', key: 'h', group: 'Operations', kinds: [], more: true },
 ];

@@ -2,6 +2,7 @@ import type { JSX } from 'preact';
 
 const icons = {
   bell: <><path d="M4 11V7a4 4 0 0 1 8 0v4l1 1.25H3zM6.75 14h2.5"/></>,
+  book: <><path d="M8 4.25C6.5 3 4.5 2.75 2 3v9.5c2.5-.25 4.5 0 6 1.25 1.5-1.25 3.5-1.5 6-1.25V3c-2.5-.25-4.5 0-6 1.25v9.5"/></>,
   clock: <><circle cx="8" cy="8" r="5.5"/><path d="M8 5v3.25l2 1.25"/></>,
   cols: <><path d="M2.5 3.5h11v9h-11zM6.5 3.5v9M10 3.5v9"/></>,
   commands: <><path d="M6 3 2.5 6.5 6 10M3 6.5h6.5a4 4 0 0 1 0 7H7"/></>,

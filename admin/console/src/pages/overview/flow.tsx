@@ -8,7 +8,7 @@ import { lookOf } from '../../parts/health';
 import { Sign } from '../../parts/icon';
 import { called } from '../../parts/subscriptions';
 import { link } from '../../router';
-import { clock } from '../../time';
+import { clock, minuteUntil } from '../../time';
 import { capital, number } from '../../words';
 
 type Subscription = Schemas['Subscription'];
@@ -61,7 +61,7 @@ export function Flow({ overview: { relay, counts, states, tapStates, servers }, 
         <svg class="fan fan-in" viewBox={`0 0 72 ${height}`} preserveAspectRatio="none" height={height} aria-hidden="true">
           {shown.map((l, i) => l.kind !== 'bad' && l.kind !== 'off' && <path key={l.name} class={l.kind} d={curve((i + 0.5) * laneHeight, height / 2)} stroke-width={l.kind ? 1.5 : 2.5} />)}
         </svg>
-        <div class="stage stage-last"><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{old ? `per minute, ${old}` : 'in the last minute'}</span></div>
+        <div class="stage stage-last"><h3>Handled</h3><b>{rate ? number(rate.handled) : '…'}</b><span>{rate ? minuteUntil(rate.at) : 'per minute'}</span></div>
       </div>
     </section>
   );
