@@ -54,5 +54,5 @@ export function runbookOf(c: Cause): string {
   if (c.errorCode === 'commands_overdue') return root + 'docs/operating/runbook.md#overdue-commands';
   if (c.errorCode === 'commands_failing') return root + 'docs/operating/runbook.md#failing-commands';
   if (isHeld(c)) return root + 'docs/operating/runbook.md#held-events';
-  return root + (isOverdue(c) ? 'docs/reference/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
+  return root + (isOverdue(c) ? 'docs/guide/scheduling.md#overdue-events' : sections[isBlocked(c) ? 'events-failing' : c.code]);
 }
