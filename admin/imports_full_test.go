@@ -108,14 +108,6 @@ func TestImportBehindABacklogIsSelectedByItsTimeOfPublication(t *testing.T) {
 	}
 	env.AwaitCount(outbox.StatusSkipped, 8)
 
-	op := outbox.Operator{DB: env.Pool, Mesh: env.NewMesh()}
-	good := outbox.Unwanted{Consumer: "prices", Before: from}
-	if types, err := op.WrittenTypes(t.Context(), good); err != nil || types[0].ToSkip != 6 {
-		t.Errorf("got %+v, %v; want 6 events to give up", types, err)
-	}
-	if done, err := op.GiveUp(t.Context(), good, outbox.Action{}); err != nil || done.Published+done.Unpublished != 6 {
-		t.Errorf("got %+v, %v; want 6 events given up", done, err)
-	}
 	onlyBad("&state=skipped")
 	if c := get[client.EventCounts](s, "/event-counts?"+period); c.Skipped != 8 {
 		t.Errorf("got %+v; want 8 skipped events", c)

@@ -25,7 +25,7 @@ import (
 type Unwanted struct {
 	Consumer string
 	Types    []string  // event types to select; default all
-	Before   time.Time // only events written or published before this time; default now
+	Before   time.Time // only events written before this time; default now
 }
 
 // A WrittenType summarises a consumer's events of one type.
@@ -48,7 +48,7 @@ type GivenUp struct {
 const (
 	whereUnsettled   = `status in ('pending', 'dispatching', 'failed')`
 	whereUnwanted    = whereUnsettled + ` and ` + whereTypeAndTime
-	whereTypeAndTime = `(coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and {{written}} < coalesce($3::timestamptz, 'infinity')`
+	whereTypeAndTime = `(coalesce(cardinality($2::text[]), 0) = 0 or event_type = any($2)) and created_at < coalesce($3::timestamptz, 'infinity')`
 	setSkipped       = `status = 'skipped', tracked_status = 'skipped', generation = generation + 1, attempt = 0, next_retry_at = null, updated_at = now(), settled_at = now()`
 )
 
@@ -60,22 +60,12 @@ func (u Unwanted) args(more ...any) []any {
 	return append([]any{u.Consumer, u.Types, before}, more...)
 }
 
-// statement fills in the time with which Before compares a row o.
-func (u Unwanted) statement(ctx context.Context, d Database, text string) (string, error) {
-	q, err := d.Schema.narrowToWritten(ctx, d.db(), Query{WrittenTo: u.Before})
-	written := "o.created_at"
-	if q.hasWrittenFilter() {
-		written = store.WrittenAt
-	}
-	return d.Schema.SQL(strings.ReplaceAll(text, "{{written}}", written)), err
-}
-
 const selectConsumerTypes = `
 select event_type, count(*), count(*) filter (where ` + whereUnwanted + `), max(created_at)
 from (
-	select consumer, event_type, status, created_at, log_position, logged_at from {{schema}}.outbox
-	union all select consumer, event_type, 'pending', created_at, null, null from {{schema}}.scheduled
-) o where consumer = $1 group by event_type order by max(created_at) desc, event_type`
+	select consumer, event_type, status, created_at from {{schema}}.outbox
+	union all select consumer, event_type, 'pending', created_at from {{schema}}.scheduled
+) e where consumer = $1 group by event_type order by max(created_at) desc, event_type`
 
 // WrittenTypes lists a consumer's event types, most recently written first. It reads every row of the consumer.
 func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenType, err error) {
@@ -83,10 +73,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 	if err := d.require(ctx, "outbox", "select"); err != nil {
 		return nil, err
 	}
-	statement, err := u.statement(ctx, d, selectConsumerTypes)
-	if err == nil {
-		list, err = store.QueryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], statement, u.args()...)
-	}
+	list, err = store.QueryAll(ctx, d.db(), pgx.RowToStructByPos[WrittenType], d.Schema.SQL(selectConsumerTypes), u.args()...)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list the event types of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
@@ -98,7 +85,7 @@ func (o Operator) WrittenTypes(ctx context.Context, u Unwanted) (list []WrittenT
 // It returns the ids of failed rows only if $7 is set, and always the range of their seqs.
 const skipUnpublished = `
 with looked as materialized (
-	select seq, id, ` + whereUnwanted + ` as unwanted, status = 'failed' as failed from {{schema}}.outbox o
+	select seq, id, ` + whereUnwanted + ` as unwanted, status = 'failed' as failed from {{schema}}.outbox
 	where consumer between $1 and $1 and seq > $4 and seq <= $5 order by consumer, seq limit 5000 -- by the index outbox_consumer
 ), skipped as (
 	update {{schema}}.outbox set ` + setSkipped + ` where seq = any(array(
@@ -144,8 +131,7 @@ func (o Operator) GiveUp(ctx context.Context, u Unwanted, a Action) (done GivenU
 		}
 	}
 	// Cancel first, so that an event that becomes due meanwhile is still found in the outbox.
-	cancel := `delete from {{schema}}.scheduled where consumer = $1 and ` + strings.Replace(whereTypeAndTime, "{{written}}", "created_at", 1)
-	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(cancel), u.args()...)
+	cancelled, err := d.db().Exec(ctx, d.Schema.SQL(`delete from {{schema}}.scheduled where consumer = $1 and `+whereTypeAndTime), u.args()...)
 	if err != nil {
 		return done, fmt.Errorf("outbox: cancel the scheduled events of %s: %w", u.Consumer, d.Schema.explainMissing(err))
 	}
@@ -177,11 +163,10 @@ type skipSweep struct {
 
 // run skips the unwanted events in a range of seqs, and returns the range of the failed ones, or zeros.
 func (s skipSweep) run(ctx context.Context, first, last int64, withFailed bool) (firstFailed, lastFailed int64, err error) {
-	statement, err := s.unwanted.statement(ctx, s.database(), skipUnpublished)
 	for seq := first - 1; seq < last && err == nil; {
 		var skipped, low, high int64
 		var published []string
-		row := s.db().QueryRow(ctx, statement, s.unwanted.args(seq, last, s.owned, withFailed)...)
+		row := s.db().QueryRow(ctx, s.schema().SQL(skipUnpublished), s.unwanted.args(seq, last, s.owned, withFailed)...)
 		if err := row.Scan(&seq, &skipped, &published, &low, &high); err != nil {
 			return 0, 0, fmt.Errorf("outbox: skip events of %s: %w", s.unwanted.Consumer, err)
 		}

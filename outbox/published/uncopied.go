@@ -142,7 +142,8 @@ latest as materialized (
 ),
 unnumbered as materialized (select distinct event_type from {{schema}}.topic_event e where position is null and ` + willMatch + `)
 select s.consumer, s.event_type, coalesce(l.position, 0),
-	s.place + case when u.event_type is null then 0 else (select coalesce(max(last_position), 0) from {{schema}}.topic) end, s.taps_only
+	(select coalesce(sum(place), 0)::bigint from {{schema}}.topic_subscriber p where p.consumer = s.consumer and not p.removed)
+		+ case when u.event_type is null then 0 else (select coalesce(max(last_position), 0) from {{schema}}.topic) end, s.taps_only
 from subscribers s
 left join latest l on l.event_type = s.event_type and l.position > s.place and l.numbered_at >= s.start_at
 left join unnumbered u on u.event_type = s.event_type and s.start_at <= now()

@@ -71,6 +71,8 @@ func (l *Log) planBacklog() (toCount, toCopy []*subscriber, pause time.Duration)
 			if due(s.unsettled.nextCount) {
 				toCount = append(toCount, s)
 			}
+		case !l.hasRoom(consumer, &s.unsettled) && !s.unsettled.nextCount.After(now): // copies may get parked during a request
+			toCount = append(toCount, s)
 		case !l.mayCopy(s):
 		case !lags:
 			delete(l.backlog, consumer)

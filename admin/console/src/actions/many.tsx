@@ -133,8 +133,8 @@ function ManyDialog({ kind, choice, which = '', note, everywhere: inAll = false,
       const progress = (left: number) => setUncopied((all) => ({ ...all, [outbox]: left }));
       const copies = filter?.state?.includes('waiting') ? await awaitCopies(path, outbox, filter, stop.signal, progress) : undefined;
       const answer = await send(outbox, { ...choice, dryRun: true }, stop.signal) as Preview;
-      // The preview also warns of events that were published after the dialog opened.
-      return { outbox, preview: copies ? { ...answer, warning: copies.warning ?? '' } : answer };
+      // If the wait left nothing out, the preview may still warn of events that were published meanwhile.
+      return { outbox, preview: copies?.warning ? { ...answer, warning: copies.warning } : answer };
     };
     setUncopied({});
     const counted = names.map((outbox) => partOf(outbox).catch((e: unknown): Part => {

@@ -80,7 +80,7 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 			})
 		}}
 	cmd.Flags().StringSliceVar(&u.Types, "type", nil, "only events of these types")
-	cmd.Flags().Var(&before, "before", "only events written or published before: 2026-01-31T08:00:00Z, or 7d ago")
+	cmd.Flags().Var(&before, "before", "only events written before: 2026-01-31T08:00:00Z, or 7d ago")
 	cmd.Flags().BoolVar(&dry, "dry-run", false, "only show the types")
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	settings.CommandLineOnly(cmd, "type", "before", "dry-run", "yes")

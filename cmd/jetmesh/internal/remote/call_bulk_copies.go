@@ -47,9 +47,10 @@ func (c *adminCall) awaitCopies(b *batch, bulk bulkFlags) (*missingCopies, error
 	}
 }
 
-// replace corrects the count of a later answer, which includes the events that were published after the command began.
+// replace gives a later answer the reason why the wait has ended. If the wait left nothing out, that answer's own warning
+// stays: it is about events that were published meanwhile.
 func (m *missingCopies) replace(events *int, warning *string) {
-	if m != nil {
+	if m != nil && m.warning != "" {
 		*events, *warning = m.events, m.warning
 	}
 }

@@ -29,7 +29,8 @@ func (f *recordFilter) commandStatus() string {
 		}
 		statuses = append(statuses, status)
 	}
-	if statuses = distinct(statuses); len(statuses) == 1 {
+	statuses = distinct(statuses)
+	if len(statuses) == 1 {
 		return statuses[0]
 	}
 	return ""

@@ -108,8 +108,10 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 	if err := c.checkTenant(f.tenant); err != nil {
 		return err
 	}
-	words, ok := statusWords(f.status), false
-	if f.byStatus, ok = filterByStatus(words); ok {
+	words := statusWords(f.status)
+	var ok bool
+	f.byStatus, ok = filterByStatus(words)
+	if ok {
 		return nil
 	}
 	if f.byStatus, err = filterByState(words); err != nil {
@@ -124,7 +126,8 @@ func (f *eventFilter) resolve(c *adminCall) (err error) {
 	if i := slices.Index(words, eventstate.Waiting); i >= 0 { // lists call both statuses waiting there
 		words = slices.Replace(words, i, i+1, eventstate.Statuses(eventstate.Waiting)...)
 	}
-	if f.byStatus, ok = filterByStatus(words); !ok {
+	f.byStatus, ok = filterByStatus(words)
+	if !ok {
 		return settings.NewUsageError(fmt.Errorf("--status %s needs an admin server of 0.6 or newer: upgrade it, or use waiting, failing, skipped and handled", f.status))
 	}
 	return nil
