@@ -49,6 +49,10 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 	o.Write(later)
 
 	skip := "events skip --subscriber sms --status waiting --since " + since
+	meshtest.Await(t, "the admin server to know the new tap", func() bool {
+		_, _, errs := runCommand(t, strings.Fields(skip+" --dry-run")...)
+		return strings.Contains(strings.Join(strings.Fields(errs), " "), "the tap stats")
+	})
 	o.expect(exitOK, "0 events would be skipped", "published events that the relay has not copied", skip+" --dry-run")
 	code, shown := screenOf(t, skip+" --yes")
 	shown = strings.Join(strings.Fields(shown), " ")
