@@ -155,10 +155,24 @@ func TestMigrateTakesOverFailures(t *testing.T) {
 	}
 }
 
-// A success that touches an index costs six times as much.
+// A success that touches an index costs six times as much. No index covers what a success changes, so only a full page
+// makes it touch one. With the default fillfactor, that happens to a few rows when a whole page is settled at once.
 func TestSuccessesTouchNoIndex(t *testing.T) {
 	t.Parallel()
+	if touched := indexedSuccesses(t, `alter table mesh.outbox set (fillfactor = 40)`); touched > 0 {
+		t.Errorf("with room in the pages, %d of 300 updates touched indexes", touched)
+	}
+	if touched := indexedSuccesses(t, `select`); touched > 75 {
+		t.Errorf("by default, %d of 300 updates touched indexes; want at most a quarter", touched)
+	}
+}
+
+// indexedSuccesses settles 300 events in one statement, and returns how many of the updates touched an index.
+func indexedSuccesses(t *testing.T, setup string) int {
 	env := meshtest.New(t)
+	if _, err := env.Pool.Exec(t.Context(), setup); err != nil {
+		t.Fatal(err)
+	}
 	// No relay runs: it would track the rows that take long on a busy machine, which touches one.
 	if err := fixture.Succeed(t.Context(), fixture.RelayOn(t, env, env.Pool), env.Write(fixture.Events("orders", 300)...), nil); err != nil {
 		t.Fatal(err)
@@ -171,9 +185,7 @@ func TestSuccessesTouchNoIndex(t *testing.T) {
 		}
 		return updated >= 300
 	})
-	if hot < updated {
-		t.Errorf("%d of %d updates touched indexes", updated-hot, updated)
-	}
+	return updated - hot
 }
 
 func TestFindTakesSeveralValuesAndSortsByTheLatestFailure(t *testing.T) {
