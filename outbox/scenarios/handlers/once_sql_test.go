@@ -78,9 +78,8 @@ func TestSQLHandlersHaveOneEffect(t *testing.T) {
 		if n := scan[int](t, env, `select count(*) from mesh.outbox_attempt where error_message like '%return that error%'`); n != 1 {
 			t.Errorf("%d attempts name the ignored error, want 1", n)
 		}
-		if n := db.Stats().InUse; n != 0 {
-			t.Errorf("%d connections are in use, want 0", n)
-		}
+		// The subscriptions still run, and may borrow a connection for a moment. One that has leaked never returns.
+		meshtest.Await(t, "all connections to be back in the pool", func() bool { return db.Stats().InUse == 0 })
 	})
 }
 
