@@ -10,9 +10,27 @@ import (
 type load struct {
 	label                string
 	payload, subscribers int
+	rate                 int // events a second over a whole life; both libraries must keep up with it on two cores
 }
 
-var loads = []load{{"300 bytes", 300, 1}, {"4 kB", 4000, 1}, {"4 kB, three subscribers", 4000, 3}}
+var loads = []load{{"300 bytes", 300, 1, 200}, {"4 kB", 4000, 1, 200}, {"4 kB, three subscribers", 4000, 3, 100}}
+
+// maxOldest is the age in seconds at which a row shows that purging has not kept up. The retention is a minute.
+const maxOldest = 90
+
+// purged returns a library's figures over a whole life.
+func (r *report) purged(l load, library string) figures {
+	f := r.of("purging", l.contender(library))
+	if f.Oldest > maxOldest {
+		r.lacks("purging", "run in which purging kept up for "+f.Name)
+	}
+	return f
+}
+
+// atRate labels a load over a whole life.
+func (r *report) atRate(l load) string {
+	return fmt.Sprintf("%s, %s a second", l.label, whole(r.purged(l, "river").Rate))
+}
 
 // contender returns life's name for a library, such as topic3:4000.
 func (l load) contender(library string) string {
@@ -23,15 +41,14 @@ func (l load) contender(library string) string {
 }
 
 func (r *report) purging() string {
-	t := table{{"event", "way", "CPU time, µs", "Postgres's part", "latency, ms", "WAL, kB", "oldest row, s"}}
+	t := table{{"events", "way", "CPU time, µs", "Postgres's part", "latency, ms", "WAL, kB", "oldest row, s"}}
 	for _, l := range loads {
 		for _, library := range []string{"topic", "river"} {
-			f := r.of("purging", l.contender(library))
-			t.add(l.label, labels[library], spread(f.each(cpuTime), whole), whole(f.PostgresCPU), f.latency(), tenths(f.WAL/1000), whole(f.Oldest))
+			f := r.purged(l, library)
+			t.add(r.atRate(l), labels[library], spread(f.each(cpuTime), whole), whole(f.PostgresCPU), f.latency(), tenths(f.WAL/1000), whole(f.Oldest))
 		}
 	}
-	first := r.of("purging", loads[0].contender("river"))
-	return fmt.Sprintf("%s, at %s events a second.\n\n%s", first.runs(), whole(first.Rate), t)
+	return fmt.Sprintf("%s.\n\n%s", r.purged(loads[0], "river").runs(), t)
 }
 
 func cpuTime(f figures) float64 { return f.CPU }
@@ -104,15 +121,15 @@ func (r *report) summary() string {
 		t.add(label, tenths(median(ours)), tenths(median(theirs)), verdict(ours, theirs))
 	}
 	for _, l := range loads {
-		ours, theirs := r.of("purging", l.contender("topic")), r.of("purging", l.contender("river"))
+		ours, theirs := r.purged(l, "topic"), r.purged(l, "river")
 		milliseconds := func(f figures) float64 { return f.CPU / 1000 }
-		add("**"+l.label+":** CPU time, ms", ours.each(milliseconds), theirs.each(milliseconds))
+		add("**"+r.atRate(l)+":** CPU time, ms", ours.each(milliseconds), theirs.each(milliseconds))
 		latency := func(f figures) float64 { return f.P50 }
 		add("median latency, ms", ours.each(latency), theirs.each(latency))
 		kB := func(library string) []float64 { return []float64{r.of("disk", l.contender(library)).Tables / 1000} }
 		add("disk in Postgres, kB", kB("topic"), kB("river"))
 	}
-	return fmt.Sprintf("At %s events a second:\n\n%s", whole(r.of("purging", loads[0].contender("river")).Rate), t)
+	return t.String()
 }
 
 // verdict compares two figures. It claims a difference only if the ranges of their runs do not overlap.

@@ -32,6 +32,16 @@ func TestRateThatDidNotHoldIsNoResult(t *testing.T) {
 	}
 }
 
+func TestRunThatDidNotPurgeIsNoResult(t *testing.T) {
+	for oldest, wantErr := range map[string]bool{"70": false, "157": true} {
+		r := report{results{"purging": {Output: []byte(`[{"name": "topic:300", "oldest_row_s": ` + oldest + `}]`)}}, map[string]error{}}
+		r.purged(loads[0], "topic")
+		if err := r.errs["purging"]; (err != nil) != wantErr {
+			t.Errorf("oldest row of %s s: got error %v", oldest, err)
+		}
+	}
+}
+
 func TestFillReplacesOnlyItsBlock(t *testing.T) {
 	const second = "text\n<!-- measured: b -->\nkept\n<!-- /measured -->\n"
 	got, err := fill("<!-- measured: a -->\nold\n<!-- /measured -->\n"+second, "a", "new")

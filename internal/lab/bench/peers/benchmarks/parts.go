@@ -38,7 +38,7 @@ const quickRate = 200
 func (p plan) parts() []part {
 	var latency, chart, purging []string
 	for _, l := range loads {
-		purging = append(purging, l.contender("topic"), l.contender("river"))
+		purging = append(purging, fmt.Sprint(l.contender("topic"), "=", l.rate), fmt.Sprint(l.contender("river"), "=", l.rate))
 	}
 	for _, rate := range latencyRates {
 		latency = append(latency, fmt.Sprint("topic=", rate), fmt.Sprint("once=", rate))
@@ -55,7 +55,7 @@ func (p plan) parts() []part {
 	search := max(p.aging, 8*p.trial) + p.hold*9/4 + setUp
 	disk := diskContenders()
 	return []part{
-		{"purging", "life", flags("-purging %s -rate %d -aging %s -runs %d -length %s", strings.Join(purging, ","), quickRate, p.aging, p.runs, p.purging),
+		{"purging", "life", flags("-purging %s -aging %s -runs %d -length %s", strings.Join(purging, ","), p.aging, p.runs, p.purging),
 			time.Duration(len(purging)) * (setUp + p.aging + time.Duration(p.runs)*p.purging)},
 		{"disk", "life", flags("-disk %s -length %s", strings.Join(disk, ","), p.disk), time.Duration(len(disk)) * (setUp + p.disk)},
 		repeated("cost", "-only", []string{"topic", "topic@40ms", "once", "batch", "topic3"}, 4, p.costRuns, p.cost),

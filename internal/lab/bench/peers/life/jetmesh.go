@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 	"golang.org/x/sync/errgroup"
 
+	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -85,6 +86,7 @@ func newJetmesh(ctx context.Context, on *servers, s settings, subs []mesh.Subscr
 			return contender{}, err
 		}
 	}
+	meshaccess.Engine(relaying).Bus.Tuning.NewBucketGrace = 0 // a new mesh would keep its topics' log for the first hour
 	if err := relaying.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return contender{}, err
 	}
