@@ -121,6 +121,30 @@ func TestEachSubscriberHasAStatus(t *testing.T) {
 	}
 }
 
+// The relay copies a subscriber's types in the order of the log, so it may work for long on another type than the gap's.
+func TestGapProgressesWhileAnotherTypeIsCopied(t *testing.T) {
+	t.Parallel()
+	l := newLog(t, 20, 2)
+	exec(t, l, `insert into mesh.topic_subscriber (consumer, event_type, place) values ('c', 't0', 0), ('c', 't1', 0), ('other', 't0', 0)`)
+	progress := func() int64 {
+		t.Helper()
+		gaps, err := l.FindGaps(t.Context(), outbox.Query{Consumers: []string{"c"}, Types: []string{"t1"}}, nil)
+		if err != nil || len(gaps.List) != 1 || gaps.List[0].Last != 17 {
+			t.Fatalf("got %+v, %v; want one gap up to position 17", gaps, err)
+		}
+		return gaps.List[0].Progress
+	}
+	before := progress()
+	exec(t, l, `update mesh.topic_subscriber set place = 6 where consumer = 'other'`)
+	if progress() != before {
+		t.Error("another subscriber's copies count as progress")
+	}
+	exec(t, l, `update mesh.topic_subscriber set place = 6 where consumer = 'c' and event_type = 't0'`)
+	if progress() <= before {
+		t.Error("the copies of another type do not count as progress")
+	}
+}
+
 func TestManySubscribersShortenAPage(t *testing.T) {
 	t.Parallel()
 	l := newLog(t, 30, 1)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/testkit/meshtest"
@@ -63,6 +64,34 @@ func TestExhaustedCopiesHaveABoundOfTheirOwn(t *testing.T) {
 	e.exec(e.Pool, exhaust, 2*maxParked)
 	e.awaitReport("too many exhausted copies", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedExhausted })
 	await(e, 5500, copiesOf, "c")
+}
+
+func TestCopyRequestEndsAtTheBoundOfExhaustedCopies(t *testing.T) {
+	t.Parallel()
+	e := newEnv(t)
+	e.Tuning.CopyBatch, e.Tuning.MaxUnsettled = 2, 2
+	e.subscribe("c", oldest, "a")
+	e.publish("a", 1, 3*maxParked)
+	e.exec(e.Pool, `update mesh.topic_event set aggregate_id = seq`)
+	e.relay()
+	r := e.awaitReport("a stopped subscriber", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedUnsettled })
+	// From now on, each copy is exhausted at once. The sleep lets the time of the next count come before all are made.
+	e.exec(e.Pool, `
+		create function exhaust() returns trigger language plpgsql as $$
+		begin
+			new.status = 'failed';
+			new.tracked_status = 'failed';
+			perform pg_sleep(0.001);
+			return new;
+		end $$;
+		create trigger exhaust before insert on mesh.outbox for each row execute function exhaust()`)
+	if err := e.store.RequestCopies(t.Context(), "c", r.Source, map[string]int64{"a": 3 * maxParked}, time.Now()); err != nil {
+		t.Fatal(err)
+	}
+	e.awaitReport("too many exhausted copies", func(r subscribers.Report) bool { return r.Consumers["c"].Stopped == subscribers.StoppedExhausted })
+	if copies := scan[int](e, copiesOf, "c"); copies < maxParked || copies == 3*maxParked {
+		t.Errorf("%d copies, want the request to end soon after %d", copies, maxParked)
+	}
 }
 
 func TestFollowersOfARetryingCopyLeaveRoomForOthers(t *testing.T) {
