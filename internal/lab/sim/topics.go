@@ -29,6 +29,7 @@ var topics = feature{
 		}},
 		{"subscribe {subscriber} type={type} from={oldest|now|now|10s} at={outbox}", 3, subscribe},
 		{"unsubscribe {subscriber} type={type} at={outbox}", 1, unsubscribe},
+		{"request-copies {subscriber} at={outbox}", 1, requestCopies},
 		{"retain type={type} for={1m|forever} at={outbox}", 1, retain},
 	},
 	situations: []situation{
@@ -38,7 +39,7 @@ var topics = feature{
 		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} type={type} in={outbox}; ...; idle 100s"},
 	},
 	next: map[string]string{
-		"subscribed": "subscribe unsubscribe", "uncopied": "subscribe", "wipe": "subscribe subscribe subscribe unsubscribe", "unsubscribe": "publish subscribe",
+		"subscribed": "subscribe unsubscribe", "uncopied": "subscribe request-copies", "wipe": "subscribe subscribe subscribe unsubscribe", "unsubscribe": "publish subscribe",
 		"declared": "unsubscribe unsubscribe retain deploying",
 	},
 	start:         func(w *world) { w.addReader(&reader{name: "report", once: true, owes: w.ownerOf("report")}) },
@@ -98,6 +99,27 @@ func retain(w *world, l line) bool {
 		})
 	}
 	return err == nil
+}
+
+// requestCopies waits for a subscriber's copies as a bulk skip does, but skips nothing, so every promise stays in force.
+// An active relay must make the copies, unless the answer names an obstacle.
+func requestCopies(w *world, l line) bool {
+	db, began := w.database(l.arg("at")), time.Now()
+	filter := &client.EventFilter{Consumer: client.Values{l.target()}, State: client.Values{"waiting"}, WrittenTo: began.Add(-time.Second)}
+	answer, err := w.admin(db).PreviewSkipEvents(call(), client.EventBatch{Filter: filter, RequestCopies: true})
+	waited := answer.CopyCursor != ""
+	for err == nil && answer.CopyCursor != "" {
+		time.Sleep(500 * time.Millisecond)
+		answer, err = w.admin(db).PreviewSkipEvents(call(), client.EventBatch{Filter: filter, RequestCopies: true, CopyCursor: answer.CopyCursor})
+	}
+	if err != nil || !waited {
+		return false
+	}
+	excused := w.delayed(began, time.Now(), "relay-"+db.name, "admin-"+db.name)
+	if w.checks("left-out", excused, "request-copies", began) && strings.Contains(answer.Warning, "no progress") {
+		w.fail("left-out", "request-copies", "%s", answer.Warning)
+	}
+	return true
 }
 
 func (w *world) shortestTopicRetention() time.Duration {
