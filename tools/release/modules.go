@@ -35,7 +35,7 @@ func modulesOf(binary string) (map[string]string, error) {
 
 var licence = regexp.MustCompile(`(?i)^((un)?licen[cs]e|copying|notice|patents)`)
 
-// addLicences adds the licences of all modules in the binaries, and of the standard library.
+// addLicences adds the licences of all modules in the binaries, of the standard library and of the console's libraries.
 func (r *release) addLicences(ctx context.Context) error {
 	goroot, err := output(ctx, r.dir, nil, "go", "env", "GOROOT")
 	if err != nil {
@@ -60,7 +60,7 @@ func (r *release) addLicences(ctx context.Context) error {
 			folders[path] = dir
 		}
 	}
-	var errs []error
+	errs := []error{r.common.addFile("licenses/console.txt", filepath.Join(r.dir, "admin", "console", "dist", "licenses.txt"))}
 	for path, dir := range folders {
 		entries, err := os.ReadDir(dir)
 		if err != nil {
