@@ -141,8 +141,9 @@ func (s Schema) debounce(ctx context.Context, d driver, in *writeInput, i int) (
 // you write an event that they must not follow, such as the deletion of their aggregate.
 //
 // Make e as you would to write or publish it. It names the events by its Consumer, its Type and its Debounce.Key. Without
-// a key, it names those about its aggregate, whatever their keys, and with the header tenant no other tenant's.
-// Without that header it names every tenant's, also if the client lists it. Its other fields are ignored.
+// a key, it names those about its aggregate, whatever their keys. Its other fields are ignored, except for the header
+// tenant, which may come from [Client.WithContextHeaders]. With a tenant, it names no other tenant's events. Without one,
+// it names every tenant's.
 //
 // An event whose transaction has not committed is not found, so lock the aggregate's row in both transactions.
 func (c Client[Tx]) CancelDebounced(ctx context.Context, tx Tx, e mesh.Event) (cancelled int, err error) {

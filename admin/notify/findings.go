@@ -287,7 +287,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 		}
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < subhealth.UnservedAfter,
-			Advice: "start a service that handles this consumer. If its name is a mistake, skip the events.\njetmesh events ls --status pending --consumer " + w.Consumer,
+			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --consumer " + w.Consumer,
 			Cause: Cause{
 				Text: pluralize(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),

@@ -128,7 +128,7 @@ func (n Names) Permissions(r Role) Permissions {
 		read(checkpoints)
 		add("$KV." + n.FloorsBucket() + ".>")
 		if r == RoleWebhook {
-			// Read webhook endpoints with their secrets, which no other service may read, and enable or disable them.
+			// Read webhook endpoints with their secrets, which other roles are not granted, and enable or disable them.
 			read(webhooks)
 			list(webhooks)
 			list(checkpoints)

@@ -21,7 +21,7 @@ var checkProcessClashes = check{"subscription.programs", func(ctx context.Contex
 	for _, c := range roster.Clashes(processes, e.m.Now()) {
 		if c.Programs != nil {
 			f := ok("different services run this subscription and take each other's events: %s", strings.Join(c.Programs, ", ")).
-				level(Warning, "give each service its own consumer, and write an event for each").fact("programs", c.Programs).advises(advice.SeveralServices).stopsWork()
+				level(Warning, "give each service its own subscriber name, and publish the events, or write one for each").fact("programs", c.Programs).advises(advice.SeveralServices).stopsWork()
 			f.Subject = c.Subscription
 			findings = append(findings, f)
 		}

@@ -105,7 +105,7 @@ var checkBacklog = check{"outbox.backlog", func(ctx context.Context, e *examinat
 		about = "about "
 	}
 	unpublished := e.backlogFinding("outbox.unpublished", about, b.Pending, b.OldestPending, e.Unpublished,
-		"check that a relay is active and that owners keep up: see relay.lease, outbox.waiting and subscription.lag")
+		"check that a relay is active and that subscribers keep up: see relay.lease, outbox.waiting and subscription.lag")
 	unsettled := e.backlogFinding("outbox.unsettled", "", 0, b.OldestUnsettled, e.Unsettled,
 		"check whether the event's handler is stuck or not running; see subscription.lag")
 	if b.OldestUnsettled > 0 {
@@ -159,12 +159,12 @@ var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e 
 		return nil, err
 	}
 	if len(list) == 0 {
-		return []Finding{ok("no consumer's events wait for an owner")}, nil
+		return []Finding{ok("no events wait for a subscriber")}, nil
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%s waiting, the oldest for %s: no subscription owns the consumer, or its owner lags", counted(c.Rows, "event is", "events are"), formatAge(c.Oldest)).
-			level(Warning, "start the service that handles consumer %s; if it no longer exists, skip the events", c.Consumer).
+		f := ok("%s waiting, the oldest for %s: the subscriber does not run, or it lags", counted(c.Rows, "event is", "events are"), formatAge(c.Oldest)).
+			level(Warning, "start the service of subscriber %s; if it no longer exists, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
 		findings = append(findings, f)

@@ -84,7 +84,7 @@ func (e *examination) excuseDeadSagaEvents(findings []Finding) {
 		return
 	}
 	findings[i].excuse()
-	findings[i].Found = "events about dead sagas wait for an owner, which is optional: skip them once the sagas are repaired"
+	findings[i].Found = "events about dead sagas wait for a subscriber, which is optional: skip them once the sagas are repaired"
 	if slices.ContainsFunc(findings, waits) {
 		return
 	}

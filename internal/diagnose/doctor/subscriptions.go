@@ -29,7 +29,7 @@ var checkSubscriptions = check{"subscription", func(ctx context.Context, e *exam
 	list, err := e.m.Subscriptions(ctx)
 	unanswered := (*mesh.UnansweredError)(nil)
 	if errors.As(err, &unanswered) {
-		f := ok("no leader reports the state of these durables: %s", strings.Join(unanswered.Durables, ", ")).level(Warning, "try again in a few seconds")
+		f := ok("no leader reports the state of these subscribers: %s", strings.Join(unanswered.Durables, ", ")).level(Warning, "try again in a few seconds")
 		return []Finding{f}, nil
 	}
 	if err != nil {
