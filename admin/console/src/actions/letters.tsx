@@ -20,9 +20,11 @@ export function replayLetter(d: Letter, after: () => void): void {
   });
 }
 
+export const earlierStays = 'If an event was exhausted several times, the list then shows its earlier dead letter.';
+
 export function discardLetter(d: Letter, after: () => void): void {
   act({
-    title: `Discard ${letterName(d)}?`, text: 'The dead letter is deleted permanently. The event in the outbox is not changed.', button: 'Discard', danger: true, reason: 'required',
+    title: `Discard ${letterName(d)}?`, text: `The dead letter is deleted permanently. The event in the outbox is not changed. ${earlierStays}`, button: 'Discard', danger: true, reason: 'required',
     run: ({ reason, key }) => ask(api.POST('/api/v1/admin/outbox/dead-letters/{seq}/discard', {
       params: { path: { seq: d.seq }, header: { 'Idempotency-Key': key } }, body: reason ? { reason } : {},
     })),

@@ -7,7 +7,7 @@ import { type Choice, many } from '../actions/many';
 import { api, ask, inOutbox, type Schemas } from '../api/client';
 import { useLive } from '../api/live';
 import { findOutbox, several } from '../api/outboxes';
-import { discardLetter, letterName, replayLetter } from '../actions/letters';
+import { discardLetter, earlierStays, letterName, replayLetter } from '../actions/letters';
 import { copy } from '../parts/copy';
 import { Takeaway } from '../parts/export';
 import { asked, errorTextFilter, type Filter, Filters, Pager, variantFilter } from '../parts/filters';
@@ -65,7 +65,7 @@ export function DeadLetters(): JSX.Element {
         <h2 class="vh" id="letters">Results</h2>
         <Filters filters={filters} end={(
           <span class="btns">
-            <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter }]} />
+            <Takeaway listings={[{ word: 'Dead letters', path: 'dead-letters', filters: filter, note: 'If an event was exhausted several times, the export includes its earlier dead letters.' }]} />
             {some && !!live.value?.items.length && <>
               <ActButton permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice: { filter: { ...filter, latest: true } }, after: live.again })}>Replay all matching…</ActButton>
               <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice: all, note: `${earlier} ${gone}`, after: live.again })}>Discard all matching…</ActButton>
@@ -98,7 +98,7 @@ function Selected({ selection, again }: { selection: Selection; again: () => voi
     <div class="bulk" role="region" aria-label="Selection">
       <span><b>{number(selection.size)}</b> selected</span><span class="sep" />
       <ActButton main icon="replay" permission="outbox:dead-letter:replay" onClick={() => many({ kind: 'replay dead letters', choice, after })}>Replay…</ActButton>
-      <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice, note: gone, after })}>Discard…</ActButton>
+      <ActButton permission="outbox:dead-letter:discard" onClick={() => many({ kind: 'discard dead letters', choice, note: `${gone} ${earlierStays}`, after })}>Discard…</ActButton>
       <button class="btn btn-quiet" type="button" onClick={selection.clear}>Clear</button>
     </div>
   );

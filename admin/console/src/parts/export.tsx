@@ -85,7 +85,7 @@ function Export({ listings }: { listings: readonly [Listing, ...Listing[]] }): J
   const payloads = wanted && listing.path === 'events';
   const download = (format: string, word: string, main = false) => {
     const outbox = chosenOutbox.value || undefined;
-    const scope = listing.path === 'dead-letters' ? { source: outbox, latest: true } : { outbox }; // as on their page
+    const scope = listing.path === 'dead-letters' ? { source: outbox } : { outbox }; // as on their page
     const query = new URLSearchParams(Object.entries({ ...scope, ...listing.filters, format, payloads: payloads || undefined }).flatMap(([name, value]) => valuesOf(value).map((v) => [name, v])));
     return <a class={`btn ${main ? 'btn-main' : ''}`} href={`${root}api/v1/admin/outbox/${listing.path}/export?${query.toString()}`} download onClick={() => setTimeout(close)}>{word}</a>;
   };

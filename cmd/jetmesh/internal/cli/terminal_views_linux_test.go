@@ -54,6 +54,44 @@ func TestOnlyATerminalAsksForTheLatestDeadLetters(t *testing.T) {
 	}
 }
 
+func TestTerminalReplaysTheDeadLettersThatItLists(t *testing.T) {
+	t.Parallel()
+	adminAnswering(t, func(r *http.Request) (int, string) {
+		if body, _ := io.ReadAll(r.Body); strings.Contains(string(body), `"latest":true`) {
+			return http.StatusOK, `{"count": 249}`
+		}
+		return http.StatusOK, `{"count": 449, "items": []}`
+	})
+	for line, want := range map[string]string{"dead replay --dry-run --type t": "249 dead letters", "dead discard --dry-run --type t": "449 dead letters"} {
+		if _, shown := screenOf(t, line); !strings.Contains(shown, want) {
+			t.Errorf("jetmesh %s: want %s", line, want)
+		}
+	}
+	if _, out, _ := runCommand(t, "dead", "replay", "--dry-run", "--type", "t"); !strings.Contains(out, "449 dead letters") {
+		t.Errorf("a pipe gets %q, want the released count", out)
+	}
+}
+
+func TestReleasedFiltersCoverAnOutboxWithAnOlderAdminServer(t *testing.T) {
+	t.Parallel()
+	adminAnswering(t, func(r *http.Request) (int, string) {
+		switch query := r.URL.Query(); {
+		case strings.HasSuffix(r.URL.Path, "/outboxes"):
+			return http.StatusOK, `{"items": [{"name": "new", "own": true}, {"name": "old"}]}`
+		case query.Get("outbox") != "*":
+			return http.StatusOK, `{"items": []}`
+		case query.Has("state") || query.Has("writtenFrom"):
+			return http.StatusOK, `{"items": [], "asked": [{"name": "new", "answered": true}, {"name": "old", "reason": "failed", "detail": "unknown parameter"}]}`
+		}
+		return http.StatusOK, `{"items": [{"id": "e", "outbox": "old", "eventType": "parcel.lost", "status": "failed"}]}`
+	})
+	for _, line := range []string{"events ls --since 1h", "events ls --status retrying"} {
+		if code, shown := screenOf(t, line); code != exitOK || !strings.Contains(shown, "parcel.lost") {
+			t.Errorf("jetmesh %s: exit code %d; want the older outbox's event", line, code)
+		}
+	}
+}
+
 func TestAlreadyHandledEventsAreNoRefusalsOnATerminal(t *testing.T) {
 	t.Parallel()
 	adminAnswering(t, func(*http.Request) (int, string) {
@@ -85,4 +123,26 @@ func TestDeadLettersTakeEitherNameOfASubscriber(t *testing.T) {
 			t.Errorf("dead replay %s counts %d, want %d", flags, got, want)
 		}
 	}
+}
+
+func TestDeadLettersOfARemovedSubscriptionAreNotThoseOfItsSuccessor(t *testing.T) {
+	t.Parallel()
+	o := operated(t)
+	o.Relay(outbox.RelayConfig{})
+	sub := mesh.Handle(mesh.RawRoute("mail", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error { return mesh.Permanent(errors.New("refused")) })
+	_, stop := o.Handle(sub)
+	old := o.Write(meshtest.Event("mail"))[0].Row.ID
+	o.await(old, "dead ls --subscriber mail")
+	o.AwaitStatus(old, outbox.StatusFailed)
+	stop()
+	if err := o.NewMesh().RemoveSubscription(t.Context(), "mail", mesh.RemoveOptions{Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	sub.Name = "mail-v2"
+	o.Handle(sub)
+	live := o.Write(meshtest.Event("mail"))[0].Row.ID
+	o.await(live, "dead ls --subscriber mail-v2")
+	o.await("mail-v2", "subs ls")
+	o.expect(exitOK, "", "--subscriber mail-v2", "dead discard --yes --subscriber mail")
+	o.expect(exitOK, live, "", "dead ls")
 }

@@ -68,6 +68,7 @@ type batch struct {
 	// start starts the job. If preview is not empty, the job covers exactly the previewed records.
 	start       func(ctx context.Context, key, preview string) (client.Job, error)
 	repeatFlags string // what a repeat of the command needs besides, such as absolute times in place of durations
+	foundIDs    bool   // the ids come from a list, which may differ when the command is repeated
 
 	requestCopies func(ctx context.Context, cursor string) (client.BatchPreview, error) // see [adminCall.awaitCopies]
 	needsCopies   bool
@@ -143,7 +144,7 @@ func (c *adminCall) runBatch(k resource, v verb, b batch, bulk bulkFlags, key st
 	if err != nil {
 		if e := operate.AsProblem(err, false); e.Exit == operate.ExitInterrupted || e.Exit == operate.ExitUnreachable {
 			e.Detail += "; the job may have been started"
-			if previewID != "" {
+			if previewID != "" || b.foundIDs {
 				return operate.WithAdvice("jetmesh jobs ls shows it.", e)
 			}
 			return operate.WithAdvice("jetmesh jobs ls shows it; "+repeat+" is safe to repeat.", e)
@@ -453,6 +454,7 @@ func newBulkCommand(s *settings.Settings, k resource, m bulkCommand) *cobra.Comm
 		}
 		request := bulkRequest{actionFlags: &flags, ids: ids, perSecond: bulk.perSecond, leaveOutOvertaken: bulk.leaveOutOvertaken}
 		b := m.batch(c.Client, request)
+		b.foundIDs = len(args) == 0 && len(ids) > 0
 		b.needsCopies = m.needsCopies != nil && m.needsCopies()
 		err = c.runBatch(k, m.verb, b, bulk, flags.key, keyGiven)
 		if err == nil && len(args) == 0 && m.after != nil {

@@ -22,6 +22,7 @@ type deadFilter struct {
 	subscriber, eventType string
 
 	subscription, consumer string // the API's two parts of a subscriber, which had a flag each
+	latest                 bool   // leave out an event's earlier dead letters
 }
 
 func (f *deadFilter) register(s *settings.Settings, cmd *cobra.Command) {
@@ -43,8 +44,8 @@ func (f *deadFilter) isSet() bool {
 	return cmp.Or(f.subscriber, f.subscription, f.consumer, f.eventType) != "" || f.errorFilter.isSet()
 }
 
-// resolve turns the flags into the API's filter. A subscriber is the subscription of that name, or else the consumer of
-// that name at its owner.
+// resolve turns the flags into the API's filter. A subscriber is the subscription of that name, also a removed one that
+// has left dead letters. Otherwise it is the consumer of that name at its owner.
 func (f *deadFilter) resolve(c *adminCall) (err error) {
 	if f.subscriber != "" && f.subscription != "" {
 		return settings.NewUsageError(errors.New("--subscription is the former name of --subscriber: give only one"))
@@ -55,10 +56,20 @@ func (f *deadFilter) resolve(c *adminCall) (err error) {
 	}
 	subs := c.subscriptions()
 	named := slices.ContainsFunc(subs, func(sub client.Subscription) bool { return sub.Name == f.subscriber && sub.Exists })
-	if owner := ownerOf(subs, f.subscriber); owner != nil && !named {
-		f.subscription = owner.Name
-		f.consumer = f.subscriber
+	owner := ownerOf(subs, f.subscriber)
+	if owner == nil || named {
+		return nil
 	}
+	left, err := c.ListDeadLetters(withoutLink(c.ctx), client.ListDeadLettersParams{Subscription: f.subscriber, Limit: 1})
+	if err != nil {
+		return err
+	}
+	if len(left.Items) > 0 {
+		c.printHint("These are the dead letters of the removed subscription %s. Its events now go to --subscriber %s.", f.subscriber, owner.Name)
+		return nil
+	}
+	f.subscription = owner.Name
+	f.consumer = f.subscriber
 	return nil
 }
 
@@ -149,7 +160,11 @@ func newDeadReplay(s *settings.Settings) *cobra.Command {
 				Piped:    fmt.Sprintf("was replayed: event %s is sent to subscription %s again (generation %d)", r.EventId, r.Subscription, r.Generation),
 			})
 		}}
-	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, resolve: f.resolve, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
+	resolve := func(c *adminCall) error {
+		f.latest = f.isSet() && c.terminal() && c.knowsStates() // as `dead ls` counts there; the job would refuse the others
+		return f.resolve(c)
+	}
+	cmd := newBulkReplay(s, deadLetterResource, bulkCommand{single: replayOne, hasFilter: f.isSet, resolve: resolve, batch: batchAction((*client.Client).PreviewReplayDeadLetters, (*client.Client).ReplayDeadLetters, func(r *bulkRequest) client.DeadLetterReplayBatch {
 		return client.DeadLetterReplayBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, ResetRetries: r.resetRetries, PerSecond: r.perSecond,
 			LeaveOutOvertaken: r.leaveOutOvertaken}
 	})})
@@ -167,6 +182,7 @@ func newDeadDiscard(s *settings.Settings) *cobra.Command {
 	cmd := newBulkMark(s, deadLetterResource, bulkCommand{verb: verbDiscard, single: one, hasFilter: f.isSet, resolve: f.resolve, batch: batchAction((*client.Client).PreviewDiscardDeadLetters, (*client.Client).DiscardDeadLetters, func(r *bulkRequest) client.DeadLetterBatch {
 		return client.DeadLetterBatch{Seqs: seqsOf(r.ids), Filter: f.bulkFilter(s, r), Preview: r.preview, Reason: r.reason, PerSecond: r.perSecond}
 	})})
+	cmd.Long += "\n\nAn event that was exhausted several times has several dead letters. A filter removes all of them.\nA number removes one, and the list then shows the one before."
 	f.register(s, cmd)
 	return cmd
 }
@@ -184,5 +200,5 @@ func (f *deadFilter) bulkFilter(s *settings.Settings, r *bulkRequest) *client.De
 		return nil
 	}
 	return &client.DeadLetterFilter{Subscription: f.subscription, Consumer: f.consumer, EventType: f.eventType, Source: chosenSource(s),
-		Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text)}
+		Fingerprint: f.groups, Variant: f.variants, ErrorText: string(f.text), Latest: f.latest}
 }

@@ -50,8 +50,8 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		if err := c.checkPayloadText(text); err != nil {
 			return err
 		}
-		if !c.terminal() && len(f.byStatus.states) == 0 { // a script that polls with --since would miss late copies
-			f.knowsWritten = func() bool { return false }
+		if len(f.byStatus.states) == 0 { // a script that polls with --since would miss late copies
+			f.knowsWritten = func() bool { return c.terminal() && c.allKnowStates() }
 		}
 		q := f.query()
 		q.PayloadText = string(text)
@@ -83,7 +83,7 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 }
 
 func (c *adminCall) listEvents(f *eventFilter, q client.ListEventsParams, p paging) error {
-	if f.status == eventstate.Retrying && c.terminal() && c.knowsStates() { // for scripts, the word includes a retry that is running
+	if f.status == eventstate.Retrying && c.terminal() && c.allKnowStates() { // for scripts, the word includes a retry that is running
 		q.State = client.EventStates{client.EventRetrying}
 	}
 	var notes progressNotes

@@ -144,6 +144,17 @@ func (c *adminCall) knowsStates() bool {
 	return !isInvalid(err)
 }
 
+// allKnowStates is knowsStates for the outboxes that a terminal's list covers. It cannot tell an older server from one that
+// fails, so use it only to choose between two filters that both work.
+func (c *adminCall) allKnowStates() bool {
+	if c.outboxFlag() != client.AllOutboxes && len(c.otherOutboxes()) == 0 {
+		return c.knowsStates()
+	}
+	everywhere := client.WithOutbox(withoutLink(c.ctx), client.AllOutboxes)
+	page, err := c.ListEvents(everywhere, client.ListEventsParams{State: client.EventStates{client.EventRunning}, Limit: 1})
+	return err == nil && !slices.ContainsFunc(page.Asked, func(a client.OutboxAnswer) bool { return a.Reason == client.OutboxFailed })
+}
+
 func hasStatus(err error, status int) bool {
 	e, ok := errors.AsType[*client.Error](err)
 	return ok && e.Status == status

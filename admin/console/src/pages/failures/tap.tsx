@@ -26,7 +26,7 @@ export function TapRemedies({ group: g, subscription, endpoints, again }: Props)
   const deleted = isDeleted(g, endpoints);
   const home = id ? undefined : homeOf(g);
   const dead = g.exhausted > 0 && <a class="btn" href={lettersOf(g)}>View {count(g.exhausted, 'dead letter')}</a>;
-  const filter = { subscription, source: g.source, fingerprint: g.fingerprint, errorText: g.errorText };
+  const filter = { subscription, source: g.source, fingerprint: g.fingerprint, errorText: g.errorText, latest: true };
   const off = endpoint && !endpoint.enabled;
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(g, displayName(subscription)), note: withMix(g, off ? `${endpoint.name} is disabled. The events will wait until it is enabled.` : undefined), after: again });
   const news = g.status === 'failed' && now.value - Date.parse(g.lastSeenAt) < 10 * minute;

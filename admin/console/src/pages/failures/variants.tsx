@@ -59,7 +59,7 @@ function OwnActions({ variant: v, again }: { variant: Group; again: () => void }
 
 function TapActions({ variant: v, to, again }: { variant: Group; to: string; again: () => void }): JSX.Element | null {
   if (v.exhausted === 0) return null;
-  const filter = { subscription: v.subscription, source: v.source, fingerprint: v.fingerprint, variant: v.variant, errorText: v.errorText };
+  const filter = { subscription: v.subscription, source: v.source, fingerprint: v.fingerprint, variant: v.variant, errorText: v.errorText, latest: true };
   const replay = () => many({ kind: 'replay dead letters', choice: { filter }, which: whichOf(v, to), after: again });
   return <div class="btns"><ActButton permission="outbox:dead-letter:replay" onClick={replay}>Replay {number(v.exhausted)} × {codeOf(v.variant)}…</ActButton></div>;
 }
