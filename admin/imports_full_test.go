@@ -215,7 +215,7 @@ func TestPayloadSearchFindsOnlyWhatTheCallerMaySee(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
 	s := serve(t, env, func(cfg *admin.Config) { cfg.HiddenFields = []string{"card"} })
-	const payload = `{"mail":"Ann@Example.com","card":"4111"}`
+	const payload = `{"mail":"Ann@Example.com","firm":"M\u00fcller \u0026 \"Sons\"","card":"\u0034111"}`
 	for _, consumer := range []string{"mail", "mail", "mail", command.BridgeConsumer} {
 		hit, miss := meshtest.Event(consumer), meshtest.Event("mail")
 		hit.Payload = []byte(payload)
@@ -258,6 +258,7 @@ func TestPayloadSearchFindsOnlyWhatTheCallerMaySee(t *testing.T) {
 	}{
 		{s.token, "/events?", "ann@example.COM", 4}, {viewer, "/events?state=waiting&", "ann@example.com", 3}, {s.token, "/events?", "4111", 0},
 		{viewer, "/published-events?", "ann@example.com", 3}, {s.token, "/published-events?", "4111", 0},
+		{s.token, "/events?", `MÜLLER & "sons"`, 4}, {s.token, "/published-events?", `müller & "Sons"`, 3},
 	} {
 		if got := count(c.token, c.path, c.text); got != c.want {
 			t.Errorf("%s finds %s in %d events, want %d", c.path, c.text, got, c.want)
