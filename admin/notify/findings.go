@@ -161,7 +161,7 @@ func (s *survey) findEvents(ctx context.Context, f *findings) error {
 		}
 		p.Sample = samples[g.Sample]
 		p.Link = s.link(filter, "failures")
-		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --consumer " + g.Consumer
+		p.Advice = "fix the cause, then replay or skip the events.\njetmesh events replay --exhausted --subscriber " + g.Consumer
 		f.Problems = append(f.Problems, p)
 	}
 	return nil
@@ -287,7 +287,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 		}
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < subhealth.UnservedAfter,
-			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --consumer " + w.Consumer,
+			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --subscriber " + w.Consumer,
 			Cause: Cause{
 				Text: pluralize(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),

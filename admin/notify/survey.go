@@ -194,7 +194,7 @@ func (s *survey) commandProblems(context.Context) (found surveyResult, err error
 		c := &g.Latest
 		found.problems = append(found.problems, problem{
 			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
-			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --consumer " + c.Consumer,
+			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --subscriber " + c.Consumer,
 			Cause: Cause{
 				Text: pluralize(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),

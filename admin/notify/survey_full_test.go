@@ -60,7 +60,7 @@ func TestDatabasesShareAnIncidentAndAnUnreadableOneEndsNone(t *testing.T) {
 	create(t, n, rule)
 	again(t, notifiers[1].Survey)
 	contains(t, awaitAlert(t, n, c, hook, "311 events exhausted in mail"), "310 events of type order.created (outbox shop)", "no mailbox for",
-		"outbox=shop", "--consumer mail --outbox ")
+		"outbox=shop", "--subscriber mail --outbox ")
 	calm(t, m, notifiers...)
 
 	stopSecond()

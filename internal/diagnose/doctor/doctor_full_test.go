@@ -380,7 +380,7 @@ func TestReadOnlyPostgresUserSuffices(t *testing.T) {
 	if !strings.Contains(f.Advice, "grant") {
 		t.Errorf("got advice %q, want a grant", f.Advice)
 	}
-	expect(t, by, "postgres.oldest_transaction", doctor.Warning, "cannot see the transactions")
+	expect(t, by, "postgres.oldest_transaction", doctor.OK, "cannot see the transactions")
 	p.exec(`grant usage on schema mesh to ` + role)
 	p.exec(`grant select on all tables in schema mesh to ` + role)
 	p.exec(`grant pg_monitor to ` + role)

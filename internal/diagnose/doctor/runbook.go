@@ -40,7 +40,7 @@ var descriptions = []struct {
 		{"postgres.wal", "",
 			"Only informs. Says whether relays can tell a restart of Postgres from a failover. See [Managed Postgres](docs/operating/servers.md#managed-postgres)."},
 		{"postgres.oldest_transaction", "docs/operating/runbook.md#an-old-transaction",
-			"A transaction has been open for 5 min (warning) or 1 h (error)."},
+			"A transaction has been open for 5 min (warning) or 1 h (error). The check sees the transactions of other users only with the role `pg_monitor`."},
 		{"postgres.prepared_transactions", "docs/operating/runbook.md#an-old-transaction",
 			"A prepared transaction was neither committed nor rolled back."},
 		{"postgres.replication_slots", "",

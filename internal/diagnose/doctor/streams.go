@@ -30,7 +30,7 @@ var checkStreams = check{"streams.configuration", func(ctx context.Context, e *e
 		case !errors.As(err, &wrong):
 			other = append(other, err)
 		case wrong.Missing:
-			f := ok("does not exist").level(Error, "run `jetmesh topology apply` as the admin user; if NATS has lost its store, then `jetmesh topology restore`").fact("missing", true)
+			f := ok("does not exist").level(Error, "run `jetmesh topology apply` as the admin user; if NATS has lost its store, run `jetmesh recover` instead").fact("missing", true)
 			f.harm = failsProcesses
 			f.Subject = wrong.Stream
 			findings = append(findings, f)

@@ -55,8 +55,7 @@ var checkTransactions = check{"postgres.oldest_transaction", func(ctx context.Co
 	case open > e.Transaction:
 		f = f.level(Warning, "find out why it stays open, or end it with pg_terminate_backend(%d): %s", pid, bloatConsequence)
 	case !seesAll:
-		f.Found += "; this user cannot see the transactions of other users"
-		f = f.level(Warning, "grant pg_read_all_stats (or pg_monitor) to %s", databaseUser())
+		f.Found += "; this user cannot see the transactions of other users without the role pg_monitor"
 	}
 	return []Finding{f}, nil
 }}

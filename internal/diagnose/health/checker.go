@@ -130,7 +130,7 @@ func (h *Checker) checkStreams() error {
 	err := meshaccess.Engine(m).Topology.CheckStreams(ctx)
 	if missing := (*mesh.TopologyError)(nil); errors.As(err, &missing) {
 		h.streamsOKAt = time.Time{} // a missing stream is reported at once, without waiting for a leader election
-		return fmt.Errorf("%w; if NATS has lost its store, `jetmesh topology restore` then restores tokens, rules and webhook endpoints", err)
+		return fmt.Errorf("%w; if NATS has lost its store, run `jetmesh recover` instead, which also does the work of `jetmesh topology restore`", err)
 	}
 	if err != nil && time.Since(h.streamsOKAt) < electionGrace {
 		h.Logger.Debug().Err(err).Msg("look at the streams")

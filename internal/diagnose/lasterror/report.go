@@ -179,7 +179,7 @@ func remedyFor(err error) string {
 	case errors.Is(err, errNotConnected):
 		return "see that NATS runs, and that this process can reach its address"
 	case errors.Is(err, nats.ErrPermissionViolation):
-		return "give its NATS user the permissions that `jetmesh topology permissions` prints"
+		return "check that it logs in as the NATS user of its role; if so, give its NATS user the permissions that `jetmesh topology permissions` prints"
 	case errors.Is(err, jetstream.ErrStreamNotFound):
 		return "run `jetmesh topology apply`; the stream of webhook queues needs --webhook-queues"
 	case state == "42501" && strings.Contains(text, "row-level security"):
