@@ -32,6 +32,18 @@ func CancelAndRefund(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, 
 	return err
 }
 
+func RequestRefund(ctx context.Context, m *mesh.Mesh, o Order) error {
+	payload, err := json.Marshal(RefundRequest{Cents: o.Cents})
+	if err != nil {
+		return err
+	}
+	_, err = command.Commands{Mesh: m}.Enqueue(ctx, command.Command{
+		Consumer: "refunds", Type: "order.refund", AggregateType: "order", AggregateID: o.ID,
+		IdempotencyKey: mesh.Keyf("refund:%s", o.ID), Payload: payload,
+	})
+	return err
+}
+
 func RunRefunds(ctx context.Context, natsURL string, refund func(ctx context.Context, key string, cents int64) error) error {
 	handler := command.On("refunds", "order.refund", func(ctx context.Context, d command.Delivery[RefundRequest]) error {
 		return refund(ctx, d.IdempotencyKey, d.Data.Cents)
