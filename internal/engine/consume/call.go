@@ -91,7 +91,8 @@ func (pool *Pool) tooLarge(e *event.Event) *invoke.Failure {
 func (d *delivery) lastAttempt() int {
 	failures := d.event.Failures
 	if d.record != nil {
-		failures = d.currentRecord().RetryCount
+		rec := d.currentRecord()
+		failures = rec.RetryCount - rec.RetriesBefore
 	}
 	left := max(d.r.sub.retries(&d.event)-failures-1, 0)
 	if d.spared {

@@ -178,6 +178,9 @@ func (d *delivery) currentRecord() *meshtype.Record {
 			// A record that was lost and recreated lacks the earlier failures.
 			rec.RetryCount = max(rec.RetryCount, d.event.Failures)
 		}
+		if rec.Generation < d.event.Generation && rec.Status == meshtype.RecordDispatched {
+			rec.RetriesBefore = rec.RetryCount // a handled event that is sent again gets its attempts anew
+		}
 		if rec.Generation < d.event.Generation && rec.Closed() {
 			rec.Status = meshtype.RecordStarted // a result from before the latest replay must not apply to this run
 		}

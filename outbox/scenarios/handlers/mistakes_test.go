@@ -132,6 +132,33 @@ func TestAttemptReachesMaxAttemptsInTheLastRun(t *testing.T) {
 	}
 }
 
+func TestMaxAttemptsCountsFromAResetOfTheAttempts(t *testing.T) {
+	t.Parallel()
+	env, runs := meshtest.New(t), make(chan string, 10)
+	sub := fixture.QuickRetries(mesh.OnRaw("orders", mesh.AnyType, func(_ context.Context, d mesh.Delivery[[]byte]) error {
+		runs <- fmt.Sprint(d.Attempt, "/", d.MaxAttempts)
+		return errors.New("no")
+	}))
+	sub.MaxAttempts = 2
+	m, _ := env.Handle(sub)
+	env.Relay(outbox.RelayConfig{})
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	awaitExhausted := func(failures int) {
+		meshtest.Await(t, "the event to be exhausted", func() bool {
+			row, _ := env.Row(id)
+			return row.Status == outbox.StatusFailed && row.NextRetryAt == nil && row.RetryCount == failures
+		})
+	}
+	awaitExhausted(2)
+	if _, err := fixture.Operator(env, m).Replay(t.Context(), id, outbox.Action{ResetRetries: true}); err != nil {
+		t.Fatal(err)
+	}
+	awaitExhausted(4)
+	if got, want := []string{<-runs, <-runs, <-runs, <-runs}, []string{"1/2", "2/2", "3/4", "4/4"}; !slices.Equal(got, want) {
+		t.Errorf("the runs were %v, want %v", got, want)
+	}
+}
+
 func TestHandlerCanPassOnItsHeaders(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)

@@ -201,6 +201,29 @@ func TestLostEffectsAreNoticedAndComeBackOnce(t *testing.T) {
 	})
 }
 
+func TestRepairedEventGetsItsAttemptsAnew(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		sub := outbox.Handle(outbox.New(s.billing.Pool), charged, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[int]) error {
+			if d.Data == 4 && d.MaxAttempts != 3 {
+				s.t.Errorf("attempt %d is told that attempt %d is the last, want 3", d.Attempt, d.MaxAttempts)
+			}
+			if d.Data == 4 && d.Attempt < 3 {
+				return errors.New("try again")
+			}
+			return enter(ctx, tx, d)
+		})
+		sub.MaxAttempts = 3
+		s.lose(sub)
+		s.recover(repair.Options{})
+		s.start(sub)
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Fatalf("got %+v, want a complete repair", got)
+		}
+		s.expectEntries(false)
+	})
+}
+
 func TestOrderedSubscriberGetsLostEventsFirstEvenIfTheRelayComesLate(t *testing.T) {
 	for _, holds := range []bool{false, true} {
 		t.Run(fmt.Sprint("HoldOnFailure=", holds), func(t *testing.T) {
