@@ -223,6 +223,7 @@ func (c *Cache) refresh(ctx context.Context) {
 	if results[NATSServer] == nil {
 		c.readTopics(ctx, &snap)
 		c.readHealth(ctx, &snap)
+		snap.excuseHeldSchedule()
 	}
 	snap.Runs = roster.Runs(snap.Processes, c.deps.Mesh.Now())
 	if results[PostgresServer] == nil {

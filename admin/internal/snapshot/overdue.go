@@ -3,11 +3,14 @@ package snapshot
 import (
 	"context"
 	"errors"
+	"slices"
 
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/recurring"
 )
 
@@ -31,4 +34,13 @@ func (c *Cache) readSchedules(ctx context.Context, tx sharedTx, snap *Snapshot) 
 		err = nil
 	}
 	return err
+}
+
+// excuseHeldSchedule leaves out the due events that wait for a repair, which the restored subscribers report.
+func (s *Snapshot) excuseHeldSchedule() {
+	if !subhealth.HoldsSchedule(s.health.losses, func(source string) bool { return slices.Contains(s.OwnSources, source) }) {
+		return
+	}
+	s.Overdue = slices.DeleteFunc(slices.Clone(s.Overdue), func(g overdue.Group) bool { return g.Reason == overdue.NotMoved })
+	s.TopicLog.Due = topicwatch.Backlog{}
 }

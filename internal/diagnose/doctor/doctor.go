@@ -91,6 +91,7 @@ type examination struct {
 	health           *subhealth.Facts         // likewise
 
 	onlyOutages bool // see Outages
+	onlyUnmoved bool // all overdue events wait for the relay, and none for its key; set by checkScheduled
 	tableLocked bool // a lock blocks reads of an outbox table
 
 	topics *topicwatch.Mesh // the topics' state in NATS; set by checkSubscribers
@@ -111,6 +112,7 @@ func Run(ctx context.Context, cfg Config) Report {
 		findings = append(findings, e.run(ctx, checkSubscriptions)...)
 		e.excuseDeadSagaEvents(findings)
 		e.excuseTurns(findings)
+		e.excuseHeldSchedule(findings)
 		e.excuseLongRuns(findings)
 		e.nameEndpoints(ctx, findings)
 		findings = append(findings, e.run(ctx, checkSkippedTypes)...)

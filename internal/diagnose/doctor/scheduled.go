@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/diagnose/overdue"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/recurring"
 )
@@ -37,6 +38,7 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	if err != nil || len(groups) == 0 {
 		return nil, err
 	}
+	e.onlyUnmoved = len(groups) == 1 && groups[0].Reason == overdue.NotMoved
 	var found, ids []string
 	var late time.Duration
 	for _, g := range groups {
@@ -47,6 +49,21 @@ var checkScheduled = check{"outbox.scheduled", func(ctx context.Context, e *exam
 	return []Finding{ok("%s", strings.Join(found, "; ")).fact("overdueSeconds", seconds(late)).fact("eventIds", ids).
 		warn(func(flag string) string { return overdueAdvice(groups, flag) })}, nil
 }}
+
+// holdsSchedule reports whether the outbox's due events wait for the repair of its database. Call it after checkSubscriptions.
+func (e *examination) holdsSchedule() bool {
+	return e.health != nil && subhealth.HoldsSchedule(e.health.Losses, e.sources.Owns)
+}
+
+// excuseHeldSchedule takes back the warning about due events that wait for a repair, which the restored subscribers report.
+func (e *examination) excuseHeldSchedule(findings []Finding) {
+	for i := range findings {
+		if f := &findings[i]; f.Check == checkScheduled.name && e.onlyUnmoved && e.holdsSchedule() {
+			f.Found = "due events wait for the repair of this database"
+			f.excuse()
+		}
+	}
+}
 
 // maxMisleading bounds the findings if each customer has a schedule.
 const maxMisleading = 20

@@ -120,6 +120,9 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 	if err != nil {
 		return nil, err
 	}
+	if e.holdsSchedule() {
+		log.Due = topicwatch.Backlog{}
+	}
 	p, stalled := log.Stall(e.topics, e.Unpublished)
 	if !stalled {
 		return nil, nil

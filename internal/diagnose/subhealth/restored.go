@@ -3,6 +3,7 @@ package subhealth
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/engine/marks"
@@ -20,6 +21,16 @@ func ReadLosses(ctx context.Context, m *mesh.Mesh) (map[string][]*marks.Loss, er
 		}
 	}
 	return losses, err
+}
+
+// HoldsSchedule reports whether the relay of an outbox holds back its due events on purpose, until a repair has ended.
+func HoldsSchedule(losses map[string][]*marks.Loss, owns func(source string) bool) bool {
+	for _, list := range losses {
+		if slices.ContainsFunc(list, func(l *marks.Loss) bool { return l.HoldsScheduleOf(owns) }) {
+			return true
+		}
+	}
+	return false
 }
 
 func (s *subject) restore() {

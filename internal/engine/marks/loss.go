@@ -113,6 +113,11 @@ func (l *Loss) Outstanding() (n int) {
 	return n
 }
 
+// HoldsScheduleOf reports whether an outbox's due events wait for the repair, since a lost effect may cancel them.
+func (l *Loss) HoldsScheduleOf(owns func(source string) bool) bool {
+	return l.Alarming() && l.Outstanding() > 0 && slices.ContainsFunc(l.OwnSources, owns)
+}
+
 // Asked returns the part of an outbox whose relay works on the repair, or nil.
 func (l *Loss) Asked(source string) *Part {
 	if p := l.Parts[source]; p != nil && p.Asked && l.EndedAt.IsZero() {

@@ -2,7 +2,6 @@ package relay
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +27,7 @@ type scheduleHold struct {
 func (s *session) updateScheduleHold(all marks.Losses) {
 	left := 0
 	for _, l := range all.List {
-		if l.Alarming() && slices.ContainsFunc(l.OwnSources, s.owns) {
+		if l.HoldsScheduleOf(s.owns) {
 			left += l.Outstanding()
 		}
 	}

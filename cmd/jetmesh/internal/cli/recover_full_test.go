@@ -32,6 +32,23 @@ func logicalCopy(t *testing.T, beside, of *pgxpool.Pool) *pgxpool.Pool {
 	return pgtest.Open(t, must(pgxpool.ParseConfig(strings.Replace(of.Config().ConnString(), name, name+"_copy", 1)))(t))
 }
 
+// expectNoAlarmForDueEvents checks that the due events of a database under repair, which wait on purpose, are no problem of their own.
+func expectNoAlarmForDueEvents(t *testing.T, env *meshtest.Env, direct string) {
+	t.Helper()
+	must(env.Pool.Exec(t.Context(), `
+		select mesh.publish('reminder.due', 'order', '1', '{}', not_before => now() + interval '1 hour');
+		update mesh.topic_scheduled set not_before = now() - interval '1 hour'`))(t)
+	o := operatedOn(t, env)
+	o.await("has lost the effects", "overview")
+	for _, line := range []string{"overview", "doctor" + direct} {
+		_, out, _ := runCommand(t, strings.Fields(line)...)
+		if said := strings.Join(strings.Fields(out), " "); strings.Contains(said, "no relay has moved") || strings.Contains(said, "published event waiting") {
+			t.Errorf("%s blames the relay:\n%s", line, out)
+		}
+	}
+	must(env.Pool.Exec(t.Context(), `delete from mesh.topic_scheduled`))(t)
+}
+
 func TestRecoverRepairsARestoredDump(t *testing.T) {
 	t.Parallel()
 	server := natstest.Child(t)
@@ -88,6 +105,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	shop.await("billing has lost the effects", "overview")
 	shop.await("recoverDatabase", "audit -o json")
 	shop.expect(1, "subscription.restored", "", "doctor"+on(shop.Env))
+	expectNoAlarmForDueEvents(t, restored, on(restored))
 
 	run(restored)
 	restored.AwaitCount(outbox.StatusDispatched, orders)
