@@ -14,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/devserver/natsd"
+	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 )
@@ -338,5 +340,24 @@ func TestReadOfARecordAsksOnce(t *testing.T) {
 	}
 	if rec := read(); rec != nil {
 		t.Errorf("in a bucket made anew: %+v", rec)
+	}
+}
+
+// A repair sends a handled event again. With the long delay of its earlier failures, the repair would take minutes.
+func TestBackoffBeginsAnewAfterASuccess(t *testing.T) {
+	t.Parallel()
+	backoff := mesh.Backoff{Base: time.Millisecond, Cap: 1000 * time.Hour}
+	busy := invoke.Failed("busy", "try again")
+	var rec mesh.Record
+	rec.MaxRetries = 100
+	for range 40 {
+		ledger.Conclude(&rec, mesh.Attempt{}, busy, backoff)
+	}
+	ledger.Conclude(&rec, mesh.Attempt{}, nil, backoff)
+	for n := range 5 {
+		ledger.Conclude(&rec, mesh.Attempt{}, busy, backoff)
+		if got, most := rec.NextRetryAt.Sub(rec.UpdatedAt), backoff.Base<<n; got > most {
+			t.Fatalf("failure %d after the success is retried in %v, want at most %v", n+1, got, most)
+		}
 	}
 }

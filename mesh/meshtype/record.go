@@ -1,6 +1,7 @@
 package meshtype
 
 import (
+	"slices"
 	"time"
 
 	"jetmesh/internal/engine/bounds"
@@ -77,9 +78,20 @@ func (r *Record) FailWith(f *invoke.Failure, b event.Backoff) {
 	}
 	delay := f.Delay
 	if delay < 0 {
-		delay = b.Delay(r.RetryCount)
+		delay = b.Delay(r.failuresInARow())
 	}
 	r.NextRetryAt = r.UpdatedAt.Add(delay)
+}
+
+// failuresInARow counts the failures since the latest success, including the one that is not in Attempts yet. An event
+// can fail after a success if it is sent again, as by a repair.
+func (r *Record) failuresInARow() int {
+	for i, a := range slices.Backward(r.Attempts) {
+		if a.ErrorCode == "" {
+			return len(r.Attempts) - i
+		}
+	}
+	return r.RetryCount
 }
 
 // exhausted reports whether no retry is left. RetryCount never decreases; a reset raises RetriesBefore instead.
