@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/outbox/internal/store"
 )
 
 // A Beginner begins transactions and runs statements. *pgxpool.Pool, *pgxpool.Conn, *pgx.Conn and pgx.Tx implement it.
@@ -34,4 +35,21 @@ func withOwnSettings(db Querier) Querier {
 		return readcommitted.DB{Pool: pool}
 	}
 	return db
+}
+
+// queryInIndexOrder runs a query with [readcommitted.InIndexOrder]. A transaction or a connection keeps the caller's
+// settings.
+func queryInIndexOrder[T any](ctx context.Context, db Querier, scan pgx.RowToFunc[T], query string, args ...any) (list []T, err error) {
+	pool, ok := withOwnSettings(db).(readcommitted.DB)
+	if !ok {
+		return store.QueryAll(ctx, db, scan, query, args...)
+	}
+	batch := readcommitted.NewBatch()
+	batch.Queue(readcommitted.InIndexOrder)
+	batch.Queue(query, args...).Query(func(rows pgx.Rows) (err error) {
+		list, err = pgx.CollectRows(rows, scan)
+		return err
+	})
+	err = pool.Send(ctx, batch)
+	return list, err
 }

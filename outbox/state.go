@@ -145,7 +145,7 @@ func (s Schema) waitingConsumers(ctx context.Context, db Querier, limit int) ([]
 		w.Oldest = seconds(oldest)
 		return w, err
 	}
-	list, err := store.QueryAll(ctx, withOwnSettings(db), scan, s.SQL(waitingQuery), limit)
+	list, err := queryInIndexOrder(ctx, db, scan, s.SQL(waitingQuery), limit)
 	if err != nil {
 		return nil, fmt.Errorf("outbox: look for consumers that wait: %w", err)
 	}

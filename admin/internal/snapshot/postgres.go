@@ -94,6 +94,9 @@ func (c *Cache) readOwnID(ctx context.Context, tx sharedTx, snap *Snapshot) erro
 }
 
 func (c *Cache) readWaiting(ctx context.Context, tx sharedTx, snap *Snapshot) error {
+	if _, err := tx.Exec(ctx, readcommitted.InIndexOrder); err != nil {
+		return err
+	}
 	return storeOnSuccess(&snap.WaitingConsumers)(c.deps.Schema.WaitingConsumers(ctx, tx))
 }
 

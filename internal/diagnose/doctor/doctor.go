@@ -243,6 +243,16 @@ func (e *examination) read(ctx context.Context, do func(tx pgx.Tx) error) error 
 	})
 }
 
+// readInIndexOrder is read for queries that jump through an index.
+func (e *examination) readInIndexOrder(ctx context.Context, do func(tx pgx.Tx) error) error {
+	return e.read(ctx, func(tx pgx.Tx) error {
+		if _, err := tx.Exec(ctx, readcommitted.InIndexOrder); err != nil {
+			return err
+		}
+		return do(tx)
+	})
+}
+
 func newMesh(nc *nats.Conn, prefix, domain string) (*mesh.Mesh, error) {
 	return mesh.New(nc, mesh.Config{Prefix: prefix, Domain: domain, Logger: zerolog.Nop()})
 }

@@ -151,7 +151,7 @@ var checkFailedEvents = check{"outbox.failed", func(ctx context.Context, e *exam
 // stays cheap.
 var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e *examination) ([]Finding, error) {
 	var list []outbox.WaitingConsumer
-	err := e.read(ctx, func(tx pgx.Tx) (err error) {
+	err := e.readInIndexOrder(ctx, func(tx pgx.Tx) (err error) {
 		list, err = e.Schema.WaitingConsumers(ctx, tx)
 		return err
 	})

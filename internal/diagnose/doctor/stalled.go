@@ -51,7 +51,7 @@ from waiting where since < now() - make_interval(secs => $1) order by consumer, 
 
 // checkStalledEvents reports events that are stuck for any reason. Other checks report specific causes.
 var checkStalledEvents = check{"outbox.stalled", func(ctx context.Context, e *examination) (findings []Finding, err error) {
-	err = e.read(ctx, func(tx pgx.Tx) error {
+	err = e.readInIndexOrder(ctx, func(tx pgx.Tx) error {
 		rows, _ := tx.Query(ctx, e.Schema.SQL(stalledEventsSQL), stalledAfter.Seconds()) // CollectRows returns the error
 		findings, err = pgx.CollectRows(rows, scanStalled)
 		return err

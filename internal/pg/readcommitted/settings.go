@@ -59,3 +59,9 @@ func ResetIfReadOnly(pool *pgxpool.Pool, err error) {
 		pool.Reset()
 	}
 }
+
+// InIndexOrder is a statement that makes the rest of its transaction take rows in the order of an index. Statements
+// that jump through an index need it. With stale statistics, Postgres expects a single row, and may read and sort all
+// rows of another index for each jump.
+const InIndexOrder = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true),
+	set_config('enable_incremental_sort', 'off', true), set_config('jit', 'off', true)`

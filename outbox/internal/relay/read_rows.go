@@ -44,8 +44,7 @@ const selectLargeRows = `select ` + itemColumns + ` from (
 
 // forceIndexScans is for statements that read a few rows of a queue table in order. Such a table's statistics are stale
 // within minutes, and Postgres would then scan the whole table or sort all matching rows.
-const forceIndexScans = `select set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_sort', 'off', true),
-	set_config('enable_incremental_sort', 'off', true), set_config('jit', 'off', true)`
+const forceIndexScans = readcommitted.InIndexOrder
 
 // forceGenericPlan is forceIndexScans plus a cached plan, for a statement that only one index can serve. With a limit
 // as a parameter Postgres would otherwise plan every call, which takes longer than reading one event.

@@ -9,7 +9,7 @@ import (
 )
 
 // The relay plans each statement once. Here it does so while the statistics show empty tables, and the plans must still
-// be good after the tables have grown.
+// be good after the tables have grown. So must those of a relay that starts when many consumers have waiting events.
 func TestStepsReadFewRowsWhateverTheStatisticsSay(t *testing.T) {
 	t.Parallel()
 	const others, steps = 2000, 40
@@ -36,11 +36,16 @@ func TestStepsReadFewRowsWhateverTheStatisticsSay(t *testing.T) {
 	}
 	await(e, steps, copiesOf, fmt.Sprint("late", steps))
 	stop()
+	stop = e.relay()
+	e.publish("a", steps+1, steps+1)
+	j.expect(t, span(1, steps+1))
+	stop()
 	e.TableScans(tables...) // waits for the statistics
 	for _, table := range []string{"topic_event", "outbox"} {
 		read := scan[int](e, `select idx_tup_fetch + seq_tup_read from pg_stat_user_tables where relname = $1`, table)
 		if read > others*steps/2 {
-			t.Errorf("%d rows of %s were read in %d steps, want far fewer than %d in each", read, table, steps, others)
+			byIndex := scan[string](e, `select string_agg(indexrelname || ' ' || idx_tup_fetch, ', ') from pg_stat_user_indexes where relname = $1`, table)
+			t.Errorf("%d rows of %s were read in %d steps, want far fewer than %d in each; by index: %s", read, table, steps, others, byIndex)
 		}
 	}
 }
