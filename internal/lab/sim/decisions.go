@@ -56,6 +56,7 @@ type decisionState struct {
 	skipped  []string
 	failed   []span // of the marks that operators have failed; each counts as an attempt
 	edits    []span // of marks
+	resets   []decision
 }
 
 // onRow picks one of a mark's rows, and prefers those that are not handled.
@@ -83,7 +84,11 @@ func onRow(act func(*world, line, *database, client.Event) bool) func(*world, li
 
 func (w *world) replay(db *database, row client.Event, reset bool) bool {
 	w.lift(row.Consumer, row.TraceId)
+	began := time.Now()
 	_, err := w.admin(db).ReplayEvent(call(), row.Id, client.ReplayAction{ResetRetries: reset})
+	if state := stateOf[decisionState](w); reset && exhausted(row) && err == nil {
+		state.resets = append(state.resets, decision{consumer: row.Consumer, mark: row.TraceId, eventID: row.Id, since: began})
+	}
 	if r := w.reader(row.Consumer); r != nil && !r.once && !refused(err) && w.skipMetRun(r, row) {
 		r.repeats[row.TraceId]++
 	}
@@ -216,6 +221,7 @@ func dropScheduled(w *world, l line) bool {
 
 // checkDecisions: an event that was skipped does not run, and a payload that was corrected does not come back.
 func checkDecisions(w *world, f *facts) {
+	checkResets(w, f)
 	for _, d := range stateOf[decisionState](w).standing {
 		w.checks(map[bool]string{false: "overruled", true: "uncorrected"}[d.edited], w.hit(d.since.Add(-patience), d.since, "handler"), d.eventID)
 		for _, r := range f.runsOf(d.consumer, d.mark) {
@@ -233,4 +239,21 @@ func checkDecisions(w *world, f *facts) {
 // skippedMark reports whether an operator may have skipped one of a mark's rows.
 func (w *world) skippedMark(mark string) bool {
 	return slices.Contains(stateOf[decisionState](w).skipped, mark)
+}
+
+// checkResets: after a replay that resets the attempts, the handler is told that it has all of them again.
+func checkResets(w *world, f *facts) {
+	for _, reset := range stateOf[decisionState](w).resets {
+		runs := filter(f.runsOf(reset.consumer, reset.mark), func(r run) bool { return r.eventID == reset.eventID && !r.began.Before(reset.since) })
+		e := w.event(reset.mark)
+		if len(runs) == 0 || e == nil || runs[0].attempt == 0 {
+			continue
+		}
+		next := runs[0]
+		spentUnseen := next.settings["batch"] != "0" || w.timesMarked(e.Mark) > 0 || w.mayHaveAwaitedNote(f, e, next)
+		excused := spentUnseen || w.shaken(reset.since, next.began, "admin", "relay", "handler")
+		if w.checks("attempts", excused, reset) && next.last-next.attempt+1 < maxAttempts {
+			w.fail("attempts", reset.consumer, "after a reset, attempt %d of %s is told that %d is the last", next.attempt, e.Mark, next.last)
+		}
+	}
 }
