@@ -116,7 +116,7 @@ func replayAll(w *world) {
 	hopeless := func(mark string) bool { e := w.event(mark); return e != nil && e.Script == "bad" }
 	for db, rows := range f.rows {
 		for _, row := range filter(rows, func(row client.Event) bool { return exhausted(row) || time.Until(row.NextRetryAt) > time.Hour }) {
-			if hopeless(row.TraceId) {
+			if hopeless(row.TraceId) || row.ErrorCode == "replacement_lost" { // the runbook says to skip an interrupted edit
 				w.skip(db, row)
 			} else {
 				w.replay(db, row, true)
