@@ -145,3 +145,6 @@ func (w *connectionWait) AwaitRate(ctx context.Context) {
 func (w *connectionWait) IsWithdrawn(ctx context.Context) bool {
 	return time.Since(w.ended) > promptStart && (w.isNewlyDecided() || w.missedDecision(ctx) || w.d.r.gate.closed(ctx))
 }
+
+// NoteCommitting implements [sibling.Recall].
+func (w *connectionWait) NoteCommitting() { w.d.committing.Store(true) }

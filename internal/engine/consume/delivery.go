@@ -41,6 +41,7 @@ type delivery struct {
 
 	connection  connection             // set while a transactional handler holds a database connection
 	inbox       atomic.Pointer[string] // set by outbox.FirstDelivery; atomic, as an abandoned handler may still set it
+	committing  atomic.Bool            // a transactional handler has succeeded, and its commit has begun
 	half        *gather.Half           // set once the event's batch was split
 	passedOver  bool                   // no handler ran, so the aggregate's next event need not wait for the ack
 	spared      bool                   // the run began within RetryFor, so its failure does not exhaust the event

@@ -36,12 +36,12 @@ func (h *hungHandlers) remove(d *delivery) {
 	delete(h.running, d)
 }
 
-// hasAlone reports whether a handler hangs on this event and no other.
+// hasAlone reports whether a handler hangs on this event and no other. A commit that hangs is the database's fault.
 func (h *hungHandlers) hasAlone(eventID string) bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for d := range h.running {
-		if d.event.ID == eventID && (d.seat == nil || d.seat.Alone()) {
+		if d.event.ID == eventID && !d.committing.Load() && (d.seat == nil || d.seat.Alone()) {
 			return true
 		}
 	}

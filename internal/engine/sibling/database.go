@@ -65,12 +65,15 @@ const NoInbox = "none"
 // ErrNotCalled marks the postponement of an event whose attempt ended before its handler was called.
 var ErrNotCalled = errors.New("the handler was not called")
 
-// A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note.
+// A Recall checks again what allowed an attempt, once the attempt has waited for its inbox note. It also hears when
+// only the commit is left.
 type Recall interface {
 	// AwaitRate waits until the subscription's rate allows the handler to start.
 	AwaitRate(context.Context)
 	// IsWithdrawn reports whether an operator has withdrawn the event, by a decision or a pause.
 	IsWithdrawn(context.Context) bool
+	// NoteCommitting records that the handler has succeeded, so that a slow commit is not taken for its hang.
+	NoteCommitting()
 }
 
 type recallKey struct{}
@@ -91,6 +94,13 @@ func AwaitRate(ctx context.Context) {
 func IsWithdrawn(ctx context.Context) bool {
 	r, ok := ctx.Value(recallKey{}).(Recall)
 	return ok && r.IsWithdrawn(ctx)
+}
+
+// NoteCommitting tells the [Recall] of ctx, if it has one.
+func NoteCommitting(ctx context.Context) {
+	if r, ok := ctx.Value(recallKey{}).(Recall); ok {
+		r.NoteCommitting()
+	}
 }
 
 // CodeCommittedEarly is the error code of a handler that has committed its event's inbox note, and then failed.

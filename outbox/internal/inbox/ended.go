@@ -45,6 +45,7 @@ func (c *handlerCall[Tx]) run(ctx context.Context, t Transaction[Tx], n Note, ha
 	defer func() {
 		if c.returned && c.failure == nil {
 			c.ended = t.Ended()
+			sibling.NoteCommitting(ctx)
 		} else {
 			c.ended = hasEnded(ctx, t)
 		}

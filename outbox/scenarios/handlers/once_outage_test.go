@@ -9,6 +9,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -100,4 +101,37 @@ func TestConnectionThatBreaksBeforeTheHandlerCostsNoAttempt(t *testing.T) {
 			t.Errorf("attempt %d ended the event after %d failures (%s), want 1 after 0", row.Attempt, row.RetryCount, row.ErrorMessage)
 		}
 	})
+}
+
+// A commit can hang, as when a synchronous replica is away. Retries then wait for its inbox note.
+func TestHungCommitSpendsOneAttempt(t *testing.T) {
+	t.Parallel()
+	env := fixture.WithEffects(t)
+	fixture.Exec(t, env, `create function hang() returns trigger language plpgsql as 'begin perform pg_advisory_xact_lock(7); return null; end';
+		create constraint trigger hang after insert on effect initially deferred for each row execute function hang()`)
+	lock, err := env.Pool.Begin(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer lock.Rollback(context.Background())
+	if _, err := lock.Exec(t.Context(), `select pg_advisory_xact_lock(7)`); err != nil {
+		t.Fatal(err)
+	}
+	sub := outbox.OnceRaw(env.Pool, "orders", mesh.AnyType, fixture.Effect)
+	sub.Timeout = time.Second
+	sub.MaxAttempts = 2
+	log, _, _ := handleLogged(env, fixture.QuickRetries(sub))
+	env.Relay(outbox.RelayConfig{})
+	id := env.Write(meshtest.Event("orders"))[0].Row.ID
+	meshtest.Await(t, "a retry to time out", func() bool { return log.Has("waited too long for its inbox note") || log.Has("is exhausted") })
+	if log.Has("is exhausted") {
+		t.Fatalf("the event is exhausted:\n%s", log)
+	}
+	if err := lock.Rollback(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	env.AwaitStatus(id, outbox.StatusDispatched)
+	if n := fixture.EffectsOf(t, env, id); n != 1 {
+		t.Errorf("got %d effects, want 1", n)
+	}
 }
