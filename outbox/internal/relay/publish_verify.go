@@ -83,6 +83,10 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		it.tracked = store.TrackRedeliver
 		p.s.stats.duplicateOwn.Add(1)
 		return again(own)
+	case sameEvent && it.streamSeq == it.lostSeq && other.LastAttempt < it.event.LastAttempt:
+		// In a recreated stream, the previous message got the sequence of the one that it replaced. So it has this id too.
+		p.s.stats.duplicateOwn.Add(1)
+		return again(fmt.Sprintf("%s~%d", own, it.event.LastAttempt))
 	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.recheckDuplicate(ctx, it)
