@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +26,18 @@ var erasure = feature{
 // erasedMarks says when an erasure of a mark has succeeded.
 type erasedMarks map[string]time.Time
 
+// erasures lists, by aggregate, those that were not refused.
+type erasures []span
+
+// erasedBetween reports whether an erasure of an aggregate may have been at work between two times of Postgres's clock.
+func (w *world) erasedBetween(aggregate string, from, to time.Time) bool {
+	skew := w.settings.duration("skew")
+	return slices.ContainsFunc(*stateOf[erasures](w), func(s span) bool {
+		s = s.longer(aftermath) // its job may outlast the wait for it
+		return s.of == aggregate && s.overlaps(from.Add(-skew), to.Add(-skew))
+	})
+}
+
 func erase(w *world, l line) bool {
 	api, began, aggregate := w.adminAt(l), time.Now(), l.target()
 	jobs, err := api.EraseAggregate(client.WithOutbox(call(), "*"), client.EraseAction{AggregateType: "order", AggregateId: aggregate, SkipUnfinished: l.arg("skip") != "", Reason: "the history says so"})
@@ -36,6 +49,7 @@ func erase(w *world, l line) bool {
 		job, err = awaitJob(w.admin(w.database(job.Outbox)), job, nil)
 		complete = complete && err == nil && job.Result == client.JobResultComplete
 	}
+	*stateOf[erasures](w) = append(*stateOf[erasures](w), span{of: aggregate, from: began, to: time.Now()})
 	erased := stateOf[erasedMarks](w)
 	if *erased == nil {
 		*erased = erasedMarks{}

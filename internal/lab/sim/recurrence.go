@@ -260,6 +260,7 @@ func checkOccurrences(w *world, f *facts) {
 			})
 			switch {
 			case !repeated:
+			case o.Name == "timer" && w.erasedBetween(o.Payload.Aggregate, before.At, o.Made): // it is gone until its next declaration
 			case changed:
 				w.checkGapAtPause(before, o, changes, state.declared[o.Template])
 			case o.Name == "timer" && (w.history.has("retime") || w.history.has("canary+timer")):

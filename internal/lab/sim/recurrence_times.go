@@ -151,8 +151,7 @@ func (w *world) checkSkip(a occurrence, skipped time.Time, f *facts) {
 // the slowest of them would.
 func (w *world) checkDeployGap(a, b occurrence) {
 	skew := w.settings.duration("skew")
-	erased := w.history.has("erase") // it removes the schedule until the next declaration
-	excused := erased || w.delayed(a.At.Add(-skew), b.Made.Add(-skew), "relay-alpha")
+	excused := w.delayed(a.At.Add(-skew), b.Made.Add(-skew), "relay-alpha")
 	if w.checks("occurrence", excused, "gap", b.ID) && b.At.Sub(a.At) > time.Minute {
 		w.fail("occurrence", b.Name, "it has made nothing between %s and %s", w.clock(a.At), w.clock(b.At))
 	}
