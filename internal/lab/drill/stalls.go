@@ -122,7 +122,8 @@ func (d *drill) queues(ctx context.Context) (map[queue]queueState, error) {
 func checksNaming(report doctor.Report, consumer string) []string {
 	checks := map[string]bool{}
 	for _, f := range report.Findings {
-		if f.Level != doctor.OK && (f.Subject == consumer || strings.Contains(f.Found, consumer)) {
+		withinTimeout := consumer == workload.StallHung && f.Check == "outbox.stalled" // no problem yet, but doctor must show the run
+		if (f.Level != doctor.OK || withinTimeout) && (f.Subject == consumer || strings.Contains(f.Found, consumer)) {
 			checks[f.Check] = true
 		}
 	}

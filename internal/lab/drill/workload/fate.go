@@ -32,7 +32,7 @@ func IsOrdered(consumer string) bool {
 // The consumers of the stalls that the drill causes at its end, for doctor to find. The oracle ignores their events.
 const (
 	StallPrefix = "stall-"
-	StallHung   = StallPrefix + "hung"   // the handler never returns
+	StallHung   = StallPrefix + "hung"   // the handler runs until its long timeout
 	StallSlot   = StallPrefix + "slot"   // the handler ignores its timeout, and holds the only slot of a Limit
 	StallPaused = StallPrefix + "paused" // the subscription is paused
 	StallAbsent = StallPrefix + "absent" // no subscription owns the consumer
