@@ -109,9 +109,9 @@ SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count
 sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kills
 	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run TestSearch -duration $(DURATION) -with '$(WITH)') $(FLAGS)
 
-sim-gate: DURATION = 100s
+# The search for a fault ends after a number of histories, so that a slow machine finds as much as a fast one.
 sim-gate: postgres # puts old faults back, one at a time, and fails if the search misses too many; some of them: RUN=pause
-	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -duration $(DURATION) $(FLAGS)
+	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -histories 80 -duration 1h $(FLAGS)
 
 saga-gate: setup # removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/lab/sagagate

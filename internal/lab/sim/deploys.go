@@ -28,6 +28,7 @@ var deploys = feature{
 	situations: []situation{
 		{name: "unrelayed", lines: "stop relay-alpha1; {emit} in=; ...; start relay-alpha1"},
 		{name: "unhandled", lines: "stop handler1; {emit}; ...; start handler1"},
+		{name: "renewing", needs: "ordering", lines: "restart-at handler1 request=lease; {emit}; wait 6s"},
 	},
 	next:  map[string]string{"burst": "restart", "handled": "unrelayed", "retrying": "restart", "failing": "restart", "running": "restart", "lagging": "restart", "restart": "burst", "restart-at": "burst"},
 	words: requestWords,
@@ -45,7 +46,11 @@ func restartAt(w *world, l line) bool {
 	if p == nil || p.running == nil {
 		return false
 	}
-	sent := p.running.watchFor(l.arg("request"), arrives)
+	i := p.running
+	sent := i.watchFor(l.arg("request"), func() fate {
+		i.wire.freeze(20 * time.Millisecond) // or the answer would mostly come before the stop
+		return arrives
+	})
 	w.write(line{"write", fmt.Sprint("r", len(w.events)), "agg=9"}, "orders") // so that there are requests
 	sent()
 	return w.stop(p) && w.start(p)

@@ -126,11 +126,11 @@ func (w *world) setTrap(l line, kind string, times int, feature string, spring f
 }
 
 // watchFor gives the process's next request of a kind a fate. sent waits up to 3 s for that request.
-func (i *instance) watchFor(kind string, f fate) (sent func()) {
+func (i *instance) watchFor(kind string, spring func() fate) (sent func()) {
 	sprung := make(chan struct{}, 1)
 	t := &trap{kind: kind, spring: func() fate {
-		signal(sprung)
-		return f
+		defer signal(sprung)
+		return spring()
 	}}
 	i.wire.change(func() { i.wire.traps = append(i.wire.traps, t) })
 	return func() {

@@ -45,7 +45,7 @@ func catches(t *testing.T, sound *player, f oldFault) bool {
 	}
 	defer os.Remove(binary)
 	out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+dir,
-		fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
+		fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-histories=", *maxHistories), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
 	for _, found := range regexp.MustCompile(`(?m)^\w+, seed (\d+): (`+f.rules+`) .*`).FindAllStringSubmatch(string(out), -1) {
 		h := must(Parse(string(must(os.ReadFile(filepath.Join(dir, found[2]+"-"+found[1]+".txt"))))))
 		if broken := sound.judge(h).Violations; len(broken) > 0 {

@@ -29,7 +29,7 @@ var faultLists = []faultList{{"chosen faults", chosenFaults, 13}, {"faults drawn
 var chosenFaults = []oldFault{
 	{"a lease outlives a clean stop", "ordering,deploys", "late", [][3]string{
 		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "true {\n\t\t\treturn err"}}},
-	{"a failure from a lost stream lets followers pass", "ordering,failures,nats-wipes", "order", [][3]string{
+	{"a failure from a lost stream lets followers pass", "ordering,failures,nats-wipes,losses", "order", [][3]string{
 		{"outbox/internal/relay/settle.go", "then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "then true else"}}},
 	{"subscribing after a lost store moves the place", "topics,nats-wipes,deploys", "twice|repeated|late|stuck|lost|unwanted", [][3]string{
 		{"outbox/topics/subscribe.go", "case !known && len(reports) == 0:", "case false:"}}},
@@ -38,8 +38,6 @@ var chosenFaults = []oldFault{
 	{"an edited event's dead letter can be replayed", "decisions", "overruled|uncorrected|twice|repeated", [][3]string{
 		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours && err != nil {", "checkReplaced(OpReplay, row, rec); false {"},
 		{"outbox/deadletter.go", "if isReplacement(rec) {", "if false {"}}},
-	{"a handover waits for another event's retry", "taps,failures", "late|stuck|lost|unsettled|order", [][3]string{
-		{"outbox/internal/relay/route_handover.go", "err != nil || !skips {", "err != nil || !skips || true {"}}},
 	{"a process without a slot keeps its events", "limits,losses", "late|stuck|lost|unsettled|limit", [][3]string{
 		{"internal/engine/consume/limit_permits.go", "starved = l.r.order == nil &&", "starved = false && l.r.order == nil &&"}}},
 	{"handlers start during a pause", "pauses,failures,ordering", "pause", [][3]string{

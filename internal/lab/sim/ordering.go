@@ -16,6 +16,9 @@ var ordering = feature{
 	ops:      []op{{"reorder ordered={no|yes|hold}", 1, reorder}},
 	words:    map[string]string{"steps-burst": "handler:lease relay:event", "steps-running": "handler:lease", "steps-handled": "handler:lease"},
 	next:     map[string]string{"exhausted": "reorder", "retrying": "reorder"},
+	situations: []situation{
+		{name: "released", needs: "failures", lines: "reorder ordered=hold; {emit} script=poison; {emit}; until {mark} exhausted; wait 6s; reorder ordered=no; wait 11s"},
+	},
 }
 
 // reorder changes the durables first, and then the code. Until both agree, a process follows the durable.

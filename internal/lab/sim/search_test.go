@@ -21,7 +21,8 @@ import (
 // A search plays histories on all cores, and keeps count.
 type search struct {
 	t     *testing.T
-	found atomic.Bool // what -until asks for
+	found atomic.Bool  // what -until asks for
+	begun atomic.Int64 // histories
 
 	mu        sync.Mutex
 	seed      uint64
@@ -43,7 +44,7 @@ func TestSearch(t *testing.T) {
 	for range runtime.GOMAXPROCS(0) {
 		p := newPlayer(t)
 		workers.Go(func() {
-			for time.Since(began) < *searchFor && !s.found.Load() {
+			for time.Since(began) < *searchFor && !s.found.Load() && s.begun.Add(1) <= int64(*maxHistories) {
 				s.try(p, began)
 			}
 		})

@@ -38,6 +38,9 @@ var natsWipes = feature{
 			*stateOf[wipes](w) = append(*stateOf[wipes](w), time.Now())
 		})
 	}}},
+	// The relay does not know that it has sent the event, and gets its failure before the durable is back.
+	situations: []situation{{name: "failure-outlives-store", needs: "losses", lines: "lose-answer relay-alpha1 request=event times=10; " +
+		"{emit} script=flaky; {emit}; until {mark} running; wipe after=0s apply=yes meets=outcome; lose handler1 request=api times=3; wait 6s"}},
 	next: map[string]string{
 		"burst": "wipe", "failing": "wipe wipe", "uncopied": "wipe wipe", "retrying": "wipe", "exhausted": "wipe", "paused": "wipe", "unrelayed": "wipe", "asking": "wipe", "rebuild": "wipe", "skip": "wipe",
 	},
@@ -61,7 +64,7 @@ func (w *world) wipedBetween(from, to time.Time) bool {
 
 func (w *world) restartNATS(l line, meanwhile func()) bool {
 	if handlers := w.instances("handler"); l.arg("meets") != "" && len(handlers) > 0 {
-		handlers[0].watchFor(l.arg("meets"), lost)()
+		handlers[0].watchFor(l.arg("meets"), func() fate { return lost })()
 	}
 	defer w.accident("NATS").endIn(patience)
 	w.nats.Stop()

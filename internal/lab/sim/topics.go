@@ -34,8 +34,8 @@ var topics = feature{
 	},
 	situations: []situation{
 		{name: "subscribed", lines: "subscribe {subscriber} type={type} from={oldest|now}; publish {new} type={type} agg={agg} in={outbox}; wait 1s"},
-		{name: "uncopied", needs: "deploys", lines: "set copies=2; subscribe {subscriber} type={type}; wait 6s; slow-down {subscriber} for=10s;" +
-			strings.Repeat("publish {new} type={type};", 4) + "wait 1s; stop relay-alpha1; ...; start relay-alpha1"},
+		{name: "uncopied", needs: "deploys", lines: leaveUncopied + "...; start relay-alpha1"},
+		{name: "forgotten", needs: "nats-wipes", lines: leaveUncopied + "wipe after=0s apply=yes; wait 6s; subscribe {subscriber} type={type} from=now; start relay-alpha1"},
 		{name: "declared", needs: "retention", lines: "set topic-retention=1m; set keeps=1h; publish {new} type={type} in={outbox}; ...; idle 100s"},
 	},
 	next: map[string]string{
@@ -46,6 +46,10 @@ var topics = feature{
 	subscriptions: func(_ *world, i *instance) []mesh.Subscription { return i.handlers("report", "report", true) },
 	atRest:        checkPublished,
 }
+
+// leaveUncopied stops the relay while a subscriber is behind in the log.
+var leaveUncopied = "set copies=2; subscribe {subscriber} type={type}; wait 6s; slow-down {subscriber} for=10s;" +
+	strings.Repeat("publish {new} type={type};", 4) + "wait 1s; stop relay-alpha1;"
 
 func (i *instance) route(reader, consumer, kind string) mesh.Route[payload] {
 	topic := mesh.Topic[payload]{Type: kind, AggregateType: "order", Retention: i.settings.duration("keeps")}
