@@ -39,6 +39,7 @@ type Loss struct {
 	Unmarked    bool             `json:"unmarked,omitempty"`    // the backup is older than NATS's record, so any outbox may have a part
 	Keyless     bool             `json:"keyless,omitempty"`     // its handler wrote events without a key
 	FormerNames []string         `json:"formerNames,omitempty"` // the database may have its notes under these names
+	Interrupts  bool             `json:"interrupts,omitempty"`  // it came during a repair, whose events may still be on their way
 
 	ApprovedAt time.Time `json:"approvedAt,omitzero"`
 	EndedAt    time.Time `json:"endedAt,omitzero"`
@@ -188,6 +189,7 @@ func (l *Loss) include(earlier *Loss) {
 	l.Unmarked = l.Unmarked || earlier.Unmarked
 	l.Keyless = l.Keyless || earlier.Keyless
 	l.Returned = l.Returned || earlier.Returned
+	l.Interrupts = earlier.Interrupts || !earlier.ApprovedAt.IsZero()
 	l.FormerNames = slices.Concat(l.FormerNames, earlier.FormerNames)
 	for source, p := range earlier.Parts {
 		if p.Missing() {

@@ -36,6 +36,11 @@ type lostRow struct {
 	Copy          bool
 }
 
+// wasReopened reports whether an earlier session, or the repair that l interrupts, has sent the row on its way again.
+func (row lostRow) wasReopened(l *marks.Loss) bool {
+	return row.Status == store.StatusPending || l.Interrupts && row.Generation > 0 && row.Status != "dispatched"
+}
+
 // inStream is the SQL condition that the owner has a message of row o to answer.
 const inStream = `(o.status = 'dispatching' and coalesce(o.tracked_status, 'dispatching') = 'dispatching' or o.tracked_status = 'failed' and o.next_retry_at is not null)`
 
@@ -64,12 +69,13 @@ func (r *subscriberRepair) reopen(ctx context.Context, l *marks.Loss, fence mark
 	for seq, more := int64(0), true; more; {
 		began := time.Now()
 		var rows []lostRow
+		var reopened []int64
 		rows, seq, more, err = r.findLost(ctx, l, seq)
 		if err == nil {
 			rows, err = r.withoutSuperseded(ctx, rows)
 		}
 		if err == nil {
-			rows, err = r.reopenRows(ctx, cmp.Or(owner.Subscription, l.Subscription), owner.Ordered, rows)
+			reopened, err = r.reopenRows(ctx, cmp.Or(owner.Subscription, l.Subscription), owner.Ordered, rows)
 		}
 		if err == nil {
 			err = store.Throttle(ctx, time.Since(began)/4)
@@ -78,6 +84,9 @@ func (r *subscriberRepair) reopen(ctx context.Context, l *marks.Loss, fence mark
 			return nil, fmt.Errorf("reopen the events of %s: %w", l.Consumer, err)
 		}
 		for _, row := range rows {
+			if _, found := slices.BinarySearch(reopened, row.Seq); !found && !row.wasReopened(l) {
+				continue
+			}
 			report.Events++
 			report.First = cmp.Or(report.First, row.Seq)
 			report.Last = row.Seq
@@ -136,8 +145,8 @@ with reopened as (
 select array(select seq from reopened order by seq)`
 )
 
-// reopenRows returns the rows that are pending again.
-func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered bool, rows []lostRow) ([]lostRow, error) {
+// reopenRows returns the seqs of the rows that it has made pending, in order.
+func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered bool, rows []lostRow) ([]int64, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -170,10 +179,7 @@ func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered
 			break
 		}
 	}
-	return slices.DeleteFunc(rows, func(row lostRow) bool {
-		_, found := slices.BinarySearch(reopened, row.Seq)
-		return !found && row.Status != store.StatusPending
-	}), err
+	return reopened, err
 }
 
 // nextGeneration returns a generation above that of the failure record, which would otherwise supply the outcome. An
