@@ -37,7 +37,8 @@ type Subscribed struct {
 	Known        bool    `json:"known"`  // an outbox has published this type, so the name is not a typo
 	Purged       []Purge `json:"purged"` // purged events after the start, which the subscriber misses
 	// RepeatsUntil is set if the consumer had subscribed before, and now starts before it was unsubscribed at this time.
-	// It may handle the events up to then again, because their copies and inbox notes may have been purged.
+	// It may handle the events up to then again, if their copies and inbox notes were purged, or a rebuild has left
+	// them out.
 	RepeatsUntil time.Time `json:"repeatsUntil,omitzero"`
 	// LateHistory means that the consumer's owner is ordered, but may get this type's past events after newer ones of its
 	// other types. [Operator.Rebuild] delivers all of them in order.

@@ -76,6 +76,7 @@ func rebuild(w *world, l line) bool {
 			w.excuse("report", e.Mark, "the rebuild begins after it, and no copy waits")
 		}
 	}
+	w.notePassedOver(at)
 	*state = rebuildState{ever: true, pending: &action, from: at, answer: answer}
 	w.announceRepeats(before, answer, err)
 	r := w.reader("report")

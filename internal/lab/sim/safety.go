@@ -33,6 +33,7 @@ func checkOnce(w *world, f *facts, r *reader, e *event) {
 	allowed := 1 + r.repeats[e.Mark]
 	if e.consumer == "" {
 		allowed *= 1 + r.rebuilds
+		allowed += w.timesAskedAfterRebuild(f, r.consumer(), e)
 	}
 	if e.consumer == "" && !r.once {
 		allowed += w.timesAskedAgain(f, r.consumer(), e)

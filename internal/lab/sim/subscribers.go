@@ -18,8 +18,9 @@ type registration struct {
 
 type topicState struct {
 	registrations []registration
-	retained      int           // how often operators have set a retention
-	shortest      time.Duration // of the retentions that operators have set
+	passedOver    map[*event]time.Time // when a rebuild of report first began after the event
+	retained      int                  // how often operators have set a retention
+	shortest      time.Duration        // of the retentions that operators have set
 }
 
 func (w *world) register(r registration, changed bool, err error) bool {
@@ -84,6 +85,27 @@ func (w *world) timesAskedAgain(f *facts, consumer string, e *event) int {
 	return len(filter(w.registrations(f, consumer, e.kind), func(r registration) bool {
 		return e.entered().After(r.from) && e.entered().Before(r.repeatsUntil) && r.answered.After(purged)
 	}))
+}
+
+// timesAskedAfterRebuild is like timesAskedAgain, for an event that a rebuild has left out. The new run has no copy of it.
+func (w *world) timesAskedAfterRebuild(f *facts, consumer string, e *event) int {
+	rebuilt, passedOver := stateOf[topicState](w).passedOver[e]
+	return len(filter(w.registrations(f, consumer, e.kind), func(r registration) bool {
+		return consumer == "report" && passedOver && r.asked.After(rebuilt) && e.entered().After(r.from) && e.entered().Before(r.repeatsUntil)
+	}))
+}
+
+// notePassedOver notes the events that lie before a rebuild's start.
+func (w *world) notePassedOver(start time.Time) {
+	state := stateOf[topicState](w)
+	if state.passedOver == nil {
+		state.passedOver = map[*event]time.Time{}
+	}
+	for _, e := range w.events {
+		if _, noted := state.passedOver[e]; !noted && e.entered().Before(start.Add(time.Second)) {
+			state.passedOver[e] = time.Now()
+		}
+	}
 }
 
 // mayBeLoggedAfter reports whether an event may have waited for a relay until a time. Its commit time is then unknown.

@@ -156,7 +156,8 @@ func subscribedLines(w io.Writer, done topics.Subscribed) []string {
 		lines = append(lines, operate.Word(w, "No handler runs for ", "No subscription owns consumer ")+done.Consumer+" yet: its events wait for one. Taps do not count.")
 	}
 	if !done.RepeatsUntil.IsZero() {
-		lines = append(lines, fmt.Sprintf("Warning: it subscribed until %s. It handles those events again if their copies and inbox notes were purged.", operate.Time(done.RepeatsUntil)))
+		lines = append(lines, fmt.Sprintf("Warning: it subscribed until %s. It handles those events again if their copies and inbox notes were purged. "+
+			"It also does if a rebuild has left them out.", operate.Time(done.RepeatsUntil)))
 	}
 	if done.LateHistory {
 		lines = append(lines, fmt.Sprintf("Warning: it is ordered, but gets this history after newer events of its other types. "+
