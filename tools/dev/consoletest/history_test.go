@@ -3,7 +3,7 @@
 package consoletest
 
 import (
-	"strings"
+	"regexp"
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
@@ -43,7 +43,8 @@ func TestHistoryTellsWhatHappened(t *testing.T) {
 	b.sees("the bank is back")
 	b.press("14 failed again")
 	b.sees("handled")
-	if rows := eval[int](b, `document.querySelectorAll('tbody tr').length`); rows != 14 || strings.Contains(b.text(), "bad-") {
+	badPayout := regexp.MustCompile(`\bbad-`) // a UUID may contain "bad-" too
+	if rows := eval[int](b, `document.querySelectorAll('tbody tr').length`); rows != 14 || badPayout.MatchString(b.text()) {
 		t.Errorf("the job lists %d events, want the 14 that it replayed", rows)
 	}
 

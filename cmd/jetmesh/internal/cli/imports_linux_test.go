@@ -5,6 +5,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -66,7 +67,8 @@ func TestOneCommandDropsAnImportBehindABacklog(t *testing.T) {
 	if err != nil || skipped != bad || wrong > 0 {
 		t.Errorf("%d events were skipped, %d of them good ones; want the %d bad ones: %v", skipped, wrong, bad, err)
 	}
-	if _, out := screenOf(t, "events ls --until "+since); !strings.Contains(out, "good-") || strings.Contains(out, "bad-") {
+	badMember := regexp.MustCompile(`\bbad-`) // a UUID may contain "bad-" too
+	if _, out := screenOf(t, "events ls --until "+since); !strings.Contains(out, "good-") || badMember.MatchString(out) {
 		t.Errorf("--until must list only the earlier events:\n%s", out)
 	}
 	o.expect(exitOK, "good-30", "", "events ls --all --since "+since) // a script that polls sees late copies
