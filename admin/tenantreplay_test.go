@@ -6,6 +6,7 @@ import (
 	"slices"
 	"testing"
 
+	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
@@ -27,8 +28,8 @@ func TestTenantRunsOneReplayAtATime(t *testing.T) {
 }
 
 // serveWithoutJobs leaves every job unfinished.
-func serveWithoutJobs(t *testing.T, env *meshtest.Env) *server {
-	s := serve(t, env)
+func serveWithoutJobs(t *testing.T, env *meshtest.Env, change ...func(*admin.Config)) *server {
+	s := serve(t, env, change...)
 	s.stop()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -5,12 +5,18 @@ package admin_test
 import (
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/rs/zerolog"
+
+	"jetmesh/admin"
 	"jetmesh/admin/client"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/webhook"
+	"jetmesh/webhook/endpoints"
 )
 
 func TestEventOutsideAnEndpointsFiltersIsNotResent(t *testing.T) {
@@ -84,4 +90,46 @@ func TestPublishersEventIDFindsAnEndpointsCopy(t *testing.T) {
 	}
 	copyID := as[client.WebhookRedelivered](s, s.token, "POST", "/webhook-endpoints/"+e.Id+"/redeliver", `{"eventId":"`+id+`"}`, 200).EventId
 	c.await(t, 2, copyID)
+}
+
+func TestReplayWaitsForAnEndpointThatHasNoSubscriptionYet(t *testing.T) {
+	t.Parallel()
+	for name, want := range map[string]struct{ replayed, refused int }{"placed": {1, 0}, "removed": {0, 1}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			env := meshtest.New(t)
+			var retried atomic.Bool
+			s := serveWithoutJobs(t, env, func(cfg *admin.Config) {
+				cfg.Logger = env.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, message string) {
+					if strings.HasPrefix(message, "job cannot continue") {
+						retried.Store(true)
+					}
+				}))
+			})
+			env.Run("jobs", s.admin.Service.Jobs.Run)
+			c, id := newCustomer(t), writeFor(env, "acme")
+			e := endpoints.Endpoint{Name: "acme", Consumers: []string{"orders"}, Settings: webhook.Endpoint{URL: c.URL, Secrets: []webhook.Secret{{Value: hookSecret}}}}
+			e, err := endpoints.NewRegistry(s.admin.Service.Mesh).Create(t.Context(), e, "ann") // only stored, as after a restore
+			if err != nil {
+				t.Fatal(err)
+			}
+			path := "/webhook-endpoints/" + e.ID
+			job := as[client.Job](s, s.token, "POST", path+"/replay", `{"from":"2020-01-01T00:00:00Z"}`, 202)
+			if job = s.awaitJob(s.token, job.Id, func(j client.Job) bool { return retried.Load() || ended(j) }); ended(job) {
+				t.Fatalf("the job did not wait, and refused %+v", job.Refused)
+			}
+
+			if name == "removed" {
+				as[client.WebhookEndpoint](s, s.token, "DELETE", path, "", 200)
+			}
+			s.admin.LookAtEndpoints(t.Context())
+			if job = s.awaitJob(s.token, job.Id, ended); job.Replayed != want.replayed || job.RefusedCount != want.refused {
+				t.Fatalf("got %+v, want %+v", job, want)
+			}
+			if name == "placed" {
+				runEndpoints(t, env)
+				c.await(t, 1, id)
+			}
+		})
+	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"jetmesh/admin/internal/problem"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -29,7 +30,7 @@ func (j *Runner) redeliver(ctx context.Context, doc Job, targets []Target, a out
 // a full queue, and only while the endpoint is enabled and not failing.
 func (j *Runner) refuseIfPermanent(ctx context.Context, doc Job, t Target, err error) error {
 	if errors.Is(err, mesh.ErrNoSubscription) {
-		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
+		return j.refuseIfRemoved(ctx, t)
 	}
 	if !errors.Is(err, hookqueue.ErrFull) {
 		return err
@@ -39,4 +40,17 @@ func (j *Runner) refuseIfPermanent(ctx context.Context, doc Job, t Target, err e
 		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint's queue is full: replay again when it has caught up"}
 	}
 	return err
+}
+
+// refuseIfRemoved returns the error for a target whose subscription is missing. A new or restored endpoint may not have
+// its subscription yet. The job then waits, because an admin server creates it within seconds.
+func (j *Runner) refuseIfRemoved(ctx context.Context, t Target) error {
+	id, _ := endpoints.IDOf(t.Subscription)
+	switch _, err := endpoints.NewRegistry(j.Bucket.Mesh).Get(ctx, id); {
+	case errors.Is(err, endpoints.ErrNotFound):
+		return &outbox.StateError{Op: outbox.OpReplay, EventID: t.ID, Reason: "the endpoint was removed"}
+	case err != nil:
+		return err
+	}
+	return problem.New(503, problem.CodeUnavailable, "the endpoint's subscription has not been created yet")
 }

@@ -132,6 +132,9 @@ func (d *drill) replayWebhooks(ctx context.Context, process string, ids []string
 			if err == nil {
 				job, err = c.Wait(ctx, job.Id, nil)
 			}
+			if job.RefusedCount > 0 {
+				d.logf("replay to endpoint %s refused %d events: %+v", id, job.RefusedCount, job.Refused[:min(len(job.Refused), 3)])
+			}
 			if err == nil && job.Done != job.Total {
 				return fmt.Errorf("job %s is %s, at %d of %d", job.Id, job.State, job.Done, job.Total)
 			}
