@@ -465,6 +465,9 @@ func (d *delivery) connect(handlers context.Context) bool {
 		d.connection = connection{w.seat, w}
 	}
 	slow := w.end()
+	if slow && d.permit != nil && w.seat == nil { // after an outage, each process has a handler that is about to start
+		d.r.limiter.startAgain(ctx, d.permit, time.Since(w.began))
+	}
 	got := ctx.Err() == nil
 	if slow && got {
 		d.r.starvation.gotConnection()

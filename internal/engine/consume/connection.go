@@ -137,7 +137,7 @@ func (w *connectionWait) missedDecision(ctx context.Context) bool {
 // AwaitRate implements [sibling.Recall]. Only a repeated run can have waited for an earlier one's note.
 func (w *connectionWait) AwaitRate(ctx context.Context) {
 	if d := w.d; d.permit != nil && d.mayHaveRun() {
-		d.r.limiter.startAgain(ctx, time.Since(w.ended))
+		d.r.limiter.startAgain(ctx, d.permit, time.Since(d.startedAt))
 	}
 }
 

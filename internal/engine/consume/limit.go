@@ -223,9 +223,9 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 
 // startAgain waits for the next free start, if a handler has missed its own by much. The handler holds a slot and a
 // transaction, so it goes ahead of the queue, and starts anyway if NATS does not answer.
-func (l *limiter) startAgain(ctx context.Context, late time.Duration) {
+func (l *limiter) startAgain(ctx context.Context, p *permit, late time.Duration) {
 	interval := startInterval(l.r.sub.Limit)
-	if interval == 0 || late < max(limitReserveAhead, interval/5) {
+	if interval == 0 || ctx.Err() != nil || late < max(limitReserveAhead, interval/5) {
 		return
 	}
 	asking, cancel := context.WithTimeout(ctx, limitRenewInterval)
@@ -233,6 +233,7 @@ func (l *limiter) startAgain(ctx context.Context, late time.Duration) {
 	var wait time.Duration
 	_, err := kv.Change(asking, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) bool {
 		now := l.r.bus.Now()
+		s.refund(l.r.sub.Limit, p.start)
 		wait = max(s.LastStart.Add(interval).Sub(now), 0)
 		s.LastStart = now.Add(wait)
 		return true
