@@ -177,7 +177,7 @@ func (w *world) transact(l line, statement func(context.Context, pgx.Tx) error, 
 	}
 	tx := (*open)[name]
 	tx.committed = append(tx.committed, committed)
-	err := statement(ctx, tx)
+	err := cmp.Or(statement(ctx, tx), ctx.Err()) // a statement may take its timeout for a refusal
 	if err != nil {
 		w.log.Info().Err(err).Msg("the writer rolls back")
 	}
