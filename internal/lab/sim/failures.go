@@ -66,7 +66,7 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		}
 	case p.Script == heavyScript:
 		time.Sleep(heavyTime)
-	case p.Script == heavyFailureScript && earlier < maxAttempts-1:
+	case p.Script == heavyFailureScript && broken && earlier < maxAttempts-1: // a receiver that failed on would keep its breaker open
 		time.Sleep(heavyTime)
 		return err
 	case p.Script == "slow":

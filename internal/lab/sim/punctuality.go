@@ -113,7 +113,9 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 			ended = cmp.Or(run.ended, time.Now())
 		}
 		list = append(list, span{from: run.began, to: ended})
-		if run.settings["limit"] == "one" && run.ended.IsZero() { // its process may have left with the slot
+		slotCounts := run.settings["limit"] == "one" || run.settings["limit"] == "rate" && w.history.has("relimit")
+		stoppedWhileHung := ended.Sub(run.began) > handlerTimeout && w.history.has("reorder")
+		if slotCounts && (run.ended.IsZero() || stoppedWhileHung) { // its subscription may have stopped with the slot
 			list = append(list, span{from: ended, to: ended.Add(run.settings.duration("ack-wait"))})
 		}
 		if run.settings["limit"] == "rate" {

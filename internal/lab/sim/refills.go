@@ -67,7 +67,10 @@ func checkRefills(w *world, f *facts) {
 		}
 		_, erased := (*stateOf[erasedMarks](w))[x.mark]
 		excused := w.wipedSince(x.at) || r.excused[x.mark] != "" || len(w.twins(r, e)) > 0 || r.name == "report" && w.rebuilt() || erased
-		succeededSince := func(run run) bool { return run.succeeded && (run.ended.After(x.at) || run.batchEnded.After(x.at)) }
+		succeededSince := func(run run) bool {
+			mayCommitLate := w.hit(run.ended, run.ended.Add(time.Millisecond), run.process) && w.hit(x.at, x.at, run.process)
+			return run.succeeded && (run.ended.After(x.at) || run.batchEnded.After(x.at) || mayCommitLate)
+		}
 		if w.checks("unrefilled", excused, x.mark, x.at) && !slices.ContainsFunc(f.runsOf(r.name, x.mark), succeededSince) {
 			f.expect("unrefilled", r.name, "%s was refilled at %s, but has not succeeded since", x.mark, w.clock(x.at))
 		}

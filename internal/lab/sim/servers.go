@@ -116,7 +116,11 @@ func (w *world) limitStream(room int) bool {
 			w.start(w.process(i.name))
 		}
 	}
-	state.lasts.endIn(takeover) // with the aftermath, a minute: a relay may miss a trimmed message only at its next check
+	unnoticed := takeover // with the aftermath, a minute: a relay may miss a trimmed message only at its next check
+	if len(w.databases) > 1 {
+		unnoticed += time.Minute // if another relay has trimmed it, the check after that rules out an outcome in transit
+	}
+	state.lasts.endIn(unnoticed)
 	state.lasts = nil
 	if room > 0 && err == nil {
 		state.lasts = w.accident("stream")
