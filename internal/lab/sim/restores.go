@@ -70,6 +70,8 @@ type restoreState struct {
 	stopped []string            // the processes that wait for the line bring-back
 	losses  []*loss
 	repairs []*span // from a recover until a report is complete
+
+	backupMarked bool // otherwise the backup cannot be told from a new copy of the template
 }
 
 // A loss is what one restore has taken, which may be nothing.
@@ -113,7 +115,7 @@ func backUp(w *world, _ line) bool {
 			rows, _ := tx.Query(ctx, `select t::text from `+table+` t`)
 			backup[table] = must(pgx.CollectRows(rows, pgx.RowTo[string]))
 		}
-		return nil
+		return tx.QueryRow(ctx, `select exists (select from mesh.mark where raised_at is not null)`).Scan(&stateOf[restoreState](w).backupMarked)
 	}))
 	stateOf[restoreState](w).backup = backup
 	return false
@@ -184,7 +186,7 @@ func (w *world) describeLost(f *facts, x effect) lostEffect {
 		committed := slices.MaxFunc([]time.Time{r.ended, r.batchEnded}, time.Time.Compare)
 		from, to := committed.Add(-patience), committed.Add(markWithin)
 		lost.acked = !w.hit(from, to, r.process)
-		lost.marked = lost.acked && !w.mayLackLogins(lost.reader, from, to)
+		lost.marked = lost.acked && stateOf[restoreState](w).backupMarked && !w.mayLackLogins(lost.reader, from, to)
 	}
 	if !lost.acked {
 		const dispatched = `select exists (select from mesh.outbox where consumer = $1 and trace_id = $2 and status = 'dispatched')`
