@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"slices"
+	"strings"
 
 	"jetmesh/admin/client"
 )
@@ -42,8 +43,10 @@ func checkHealth(w *world, f *facts) {
 		f.expect("silent", "health", "%d subscriptions need attention, but the overview says: %s", attention, overview.Verdict)
 	}
 	starving := w.phase == healed && stateOf[starvedProcess](w).name != ""
+	// An ordered subscription's postponed event waits in NATS, and does stall its aggregate.
+	postponing := w.history.has("ordered") && slices.ContainsFunc(f.waiting, func(why string) bool { return strings.HasSuffix(why, "is postponed") })
 	for _, c := range overview.Causes {
-		if c.ErrorCode == "process_failing" && starving {
+		if c.ErrorCode == "process_failing" && starving || c.ErrorCode == "subscription_stalled" && postponing {
 			continue
 		}
 		if c.ErrorCode == "process_failing" || c.ErrorCode == "subscription_stalled" || c.ErrorCode == "subscription_starved" {
