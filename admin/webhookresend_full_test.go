@@ -115,7 +115,8 @@ func TestReplayWaitsForAnEndpointThatHasNoSubscriptionYet(t *testing.T) {
 			}
 			path := "/webhook-endpoints/" + e.ID
 			job := as[client.Job](s, s.token, "POST", path+"/replay", `{"from":"2020-01-01T00:00:00Z"}`, 202)
-			if job = s.awaitJob(s.token, job.Id, func(j client.Job) bool { return retried.Load() || ended(j) }); ended(job) {
+			job = s.awaitJob(s.token, job.Id, func(j client.Job) bool { return retried.Load() || ended(j) })
+			if ended(job) {
 				t.Fatalf("the job did not wait, and refused %+v", job.Refused)
 			}
 
@@ -123,7 +124,8 @@ func TestReplayWaitsForAnEndpointThatHasNoSubscriptionYet(t *testing.T) {
 				as[client.WebhookEndpoint](s, s.token, "DELETE", path, "", 200)
 			}
 			s.admin.LookAtEndpoints(t.Context())
-			if job = s.awaitJob(s.token, job.Id, ended); job.Replayed != want.replayed || job.RefusedCount != want.refused {
+			job = s.awaitJob(s.token, job.Id, ended)
+			if job.Replayed != want.replayed || job.RefusedCount != want.refused {
 				t.Fatalf("got %+v, want %+v", job, want)
 			}
 			if name == "placed" {
