@@ -112,7 +112,7 @@ func TestPurgedEventsAreMissedByTheTap(t *testing.T) {
 	known := func(pending uint64) func() bool {
 		return func() bool {
 			a := e.checkpoint("tap_slow").Ahead
-			return a != nil && a.Pending == pending && a.Deliveries == 2
+			return a != nil && a.Pending == pending && a.Deliveries == 2 && a.Last == 15 // a gap ends at Last
 		}
 	}
 	await(t, "the tap to know what is before it", known(8))
