@@ -3,7 +3,6 @@ package sim
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"jetmesh/admin/client"
 )
@@ -43,10 +42,8 @@ func checkHealth(w *world, f *facts) {
 		f.expect("silent", "health", "%d subscriptions need attention, but the overview says: %s", attention, overview.Verdict)
 	}
 	starving := w.phase == healed && stateOf[starvedProcess](w).name != ""
-	// An ordered subscription's postponed event waits in NATS, and does stall its aggregate.
-	postponing := w.history.has("ordered") && slices.ContainsFunc(f.waiting, func(why string) bool { return strings.HasSuffix(why, "is postponed") })
 	for _, c := range overview.Causes {
-		if c.ErrorCode == "process_failing" && starving || c.ErrorCode == "subscription_stalled" && postponing {
+		if c.ErrorCode == "process_failing" && starving || c.ErrorCode == "subscription_stalled" && w.postponesInOrder(f, c.Subscription) {
 			continue
 		}
 		if c.ErrorCode == "process_failing" || c.ErrorCode == "subscription_stalled" || c.ErrorCode == "subscription_starved" {
@@ -68,4 +65,14 @@ func checkHealth(w *world, f *facts) {
 			}
 		}
 	}
+}
+
+// postponesInOrder reports whether an ordered subscription has a postponed event. That waits in NATS, and does stall
+// its aggregate.
+func (w *world) postponesInOrder(f *facts, subscription string) bool {
+	r := w.reader(subscription)
+	if r == nil || !w.history.has("ordered") {
+		return false
+	}
+	return slices.ContainsFunc(w.events, func(e *event) bool { return w.waitsItself(f, r, e) == "is postponed" })
 }
