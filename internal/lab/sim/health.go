@@ -71,8 +71,10 @@ func checkHealth(w *world, f *facts) {
 // its aggregate.
 func (w *world) postponesInOrder(f *facts, subscription string) bool {
 	r := w.reader(subscription)
-	if r == nil || !w.history.has("ordered") {
+	if r == nil || w.phase != healed || !w.history.has("ordered") {
 		return false
 	}
-	return slices.ContainsFunc(w.events, func(e *event) bool { return w.waitsItself(f, r, e) == "is postponed" })
+	return slices.ContainsFunc(w.events, func(e *event) bool {
+		return len(f.effectsOf(r.name, e.Mark)) == 0 && w.waitsItself(f, r, e) == "is postponed"
+	})
 }
