@@ -126,6 +126,29 @@ func TestWritersWithSlowCommitsStopNotifying(t *testing.T) {
 	meshtest.Await(t, "the idle relay to sleep again", func() bool { return scan[bool](t, env, `select relay_asleep from mesh.meta`) })
 }
 
+// The relay times commits by its lease's renewals. If it counted their statement too, one event would be too many here.
+func TestWritersKeepNotifyingWhileOnlyTheRenewalsStatementIsSlow(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	exec(t, env, `create table renewals (); create table silenced ();
+		create function slow() returns trigger language plpgsql as 'begin perform pg_sleep(0.5); insert into public.renewals default values; return new; end';
+		create trigger slow before update on mesh.meta for each row when (new.lease_until > old.lease_until) execute function slow();
+		create function note() returns trigger language plpgsql as 'begin insert into public.silenced default values; return null; end';
+		create trigger note after update on mesh.meta for each row when (old.relay_asleep and not new.relay_asleep) execute function note()`)
+	var s fixture.Sink
+	env.Handle(s.On("orders"))
+	env.Relay(outbox.RelayConfig{})
+	meshtest.Await(t, "the relay to sleep after two renewals", func() bool {
+		return scan[bool](t, env, `select relay_asleep and (select count(*) from renewals) >= 2 from mesh.meta`)
+	})
+
+	env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatched)
+
+	if scan[bool](t, env, `select exists (select from silenced)`) {
+		t.Error("after one event, the relay told writers to stop notifying")
+	}
+}
+
 func TestWritersNotifyOnlyARelayThatIsAlive(t *testing.T) {
 	t.Parallel()
 	for name, change := range map[string]string{

@@ -32,8 +32,8 @@ type lease struct {
 	epoch    int64
 	deadline atomic.Pointer[expiry.Deadline]
 	position atomic.Pointer[walPosition]
-	renewals traffic.Recent
-	lapsed   chan struct{} // signals a renewal so late that writers had stopped sending NOTIFY
+	renewals traffic.Recent // their round trip and commit
+	lapsed   chan struct{}  // signals a renewal so late that writers had stopped sending NOTIFY
 
 	home             string // identity of the database
 	inherited        bool   // the previous holder did not release its lease
@@ -143,14 +143,15 @@ func (l *lease) renew(ctx context.Context) error {
 	asked := time.Now()
 	since := l.position.Load()
 	here := &walPosition{Asked: l.relay.m.Now()}
+	var statementSeconds float64 // planning and running it can take longer than the commit
 	err := pooler.WithoutPing(ctx, func(ctx context.Context) error {
 		batch := readcommitted.NewBareBatch()
 		batch.Queue(l.relay.cfg.Schema.SQL(`
 			update {{schema}}.meta set lease_until = clock_timestamp() + $2 * interval '1 ms', lease_holder = $5
 			where (select `+readcommitted.Overrides+`) is not null and lease_epoch = $1 and `+l.sql.follows+` and not `+identity.UnadoptedSQL+`
-			returning lease_until, `+l.sql.columns),
+			returning date_part('epoch', clock_timestamp() - now()), lease_until, `+l.sql.columns),
 			l.epoch, l.relay.tuning.Lease.Milliseconds(), since.Timeline, since.WAL, l.holder(),
-		).QueryRow(func(row pgx.Row) error { return row.Scan(&here.Lease, &here.Timeline, &here.WAL) })
+		).QueryRow(func(row pgx.Row) error { return row.Scan(&statementSeconds, &here.Lease, &here.Timeline, &here.WAL) })
 		return l.relay.db.Send(ctx, batch)
 	})
 	if errors.Is(err, pgx.ErrNoRows) {
@@ -159,7 +160,8 @@ func (l *lease) renew(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("renew the relay's lease: %w", err)
 	}
-	l.renewals.Add(time.Since(asked))
+	statement := time.Duration(statementSeconds * float64(time.Second))
+	l.renewals.Add(time.Since(asked) - statement)
 	l.extend(asked)
 	l.position.Store(here)
 	l.relay.clock.observe(l.epoch, here.Lease.Add(-l.relay.tuning.Lease), asked, time.Now())
