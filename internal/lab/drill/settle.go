@@ -11,12 +11,13 @@ import (
 )
 
 // openWork selects the events that are not finished. $1 says whether the late owner has started.
+// $2 says whether to include the exhausted events that only wait for the drill's next replay.
 //
 // A command is open until the outbox knows that it has ended. If a truncate came earlier, the next wipe would lose it.
 const openWork = `(
 	select consumer, updated_at as since from mesh.outbox
 	where status in ('pending', 'dispatching')
-		or status = 'failed' and (next_retry_at is not null or consumer in ('` + workload.Replayed + `', '` + workload.HoldingSubscriber + `'))
+		or status = 'failed' and (next_retry_at is not null or consumer = '` + workload.HoldingSubscriber + `' or $2 and consumer = '` + workload.Replayed + `')
 		or consumer = 'jetmesh-commands' and status <> 'failed' and command_ended is not true
 		or $1 and unowned
 	union all
@@ -32,7 +33,7 @@ func (d *drill) count(ctx context.Context) (settled, open int, err error) {
 	counts, err := queryAll[struct{ Written, Open int }](ctx, d, `select
 		(select count(*) from drill_removed) + (select count(*) from (`+uncopiedEvents+`) uncopied`+judged+` +
 		(select count(*) from mesh.outbox`+judged+` + (select count(*) from mesh.scheduled`+judged+`,
-		(select count(*) from `+openWork+judged, d.ownerStarted.Load())
+		(select count(*) from `+openWork+judged, d.ownerStarted.Load(), true)
 	for _, c := range counts {
 		settled += c.Written - c.Open
 		open += c.Open

@@ -104,13 +104,14 @@ func (d *drill) watchStalls(ctx context.Context, settle func(context.Context) er
 	return named, <-settled
 }
 
+// queues leaves out the events that wait for the drill's replay, since its job can queue behind other jobs.
 func (d *drill) queues(ctx context.Context) (map[queue]queueState, error) {
 	rows, err := queryAll[struct {
 		Database, Consumer string
 		Open               int
 		Changed            int64
 	}](ctx, d, `select current_database()::text, consumer, count(*), (extract(epoch from max(since)) * 1e6)::bigint
-		from `+openWork+` where since <= now() group by consumer`, d.ownerStarted.Load())
+		from `+openWork+` where since <= now() group by consumer`, d.ownerStarted.Load(), false)
 	states := map[queue]queueState{}
 	for _, r := range rows {
 		states[queue{r.Database, r.Consumer}] = queueState{r.Open, r.Changed}
