@@ -109,6 +109,12 @@ func replayCommand(api *client.Client, c *commandRecord) error {
 	return err
 }
 
+func (w *world) carriesSkippedCommand(row client.Event) bool {
+	return row.Consumer == command.BridgeConsumer && slices.ContainsFunc(*stateOf[commandRecords](w), func(c *commandRecord) bool {
+		return c.mark == row.TraceId && c.skipped
+	})
+}
+
 // checkCommands: each committed command succeeds, and is shown as succeeded only then.
 func checkCommands(w *world, f *facts) {
 	for _, c := range filter(*stateOf[commandRecords](w), func(c *commandRecord) bool { return c.committed && !c.skipped }) {

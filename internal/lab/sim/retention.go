@@ -20,7 +20,7 @@ func (s settings) inboxRetention() time.Duration {
 	return s.duration("retention") + s.duration("inbox-margin")
 }
 
-// checkResidue: after the retention, nothing remains of settled events.
+// checkResidue: after the retention, nothing remains of settled events. A skipped command keeps its row for a replay.
 func checkResidue(w *world) {
 	kept := w.settings.duration("retention")
 	if kept > time.Minute { // longer ones are there to differ, and would only take time here
@@ -33,7 +33,9 @@ func checkResidue(w *world) {
 		left = ""
 		for _, rows := range f.rows {
 			for _, row := range filter(rows, settled) {
-				left = fmt.Sprintf("the %s row of %s for %s", row.Status, row.TraceId, row.Consumer)
+				if !w.carriesSkippedCommand(row) {
+					left = fmt.Sprintf("the %s row of %s for %s", row.Status, row.TraceId, row.Consumer)
+				}
 			}
 		}
 		for _, letter := range f.letters {
