@@ -187,10 +187,11 @@ func (w *world) receive(conn net.Conn) {
 	}
 }
 
-// clearRefillReport does what the overview asks for once an ordered endpoint's events have outlasted the stream.
+// clearRefillReport does what the overview asks for once the stream has dropped an ordered endpoint's events.
 func (w *world) clearRefillReport() {
 	id, api := stateOf[hookState](w).id, w.admin(w.databases[0])
-	if id == "" || w.settings["hook-ordered"] != "yes" || w.settings.duration("stream-retention") >= time.Hour {
+	mayHaveDropped := w.settings.duration("stream-retention") < time.Hour || w.shaken(w.began, time.Now(), "stream")
+	if id == "" || w.settings["hook-ordered"] != "yes" || !mayHaveDropped {
 		return
 	}
 	if e, err := api.GetWebhookEndpoint(call(), id); err == nil && e.Enabled && !e.UnorderedSince.IsZero() && e.LostSince.IsZero() {
