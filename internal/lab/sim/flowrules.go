@@ -159,7 +159,7 @@ func checkEnd(w *world, f *facts, r *flowRecord, toldOfParcel bool) {
 	}
 	if len(f.effectsOf("timeout of "+shipped.Type, r.mark)) > 0 && shippedBetween(since, reserved[0].At.Add(stepWithin-time.Second)) && !toldOfParcel &&
 		r.committed.Sub(r.began) < time.Minute && state.disturbed[anyMark].IsZero() && state.disturbed[r.mark].IsZero() {
-		w.fail("ignored-event", "flow", "the order of %s was shipped in time, but the flow was undone, and nobody is told", r.mark)
+		f.expect("ignored-event", "flow", "the order of %s was shipped in time, but the flow was undone, and nobody is told", r.mark)
 	}
 	for _, e := range slices.Concat(f.effectsOf("timeout of "+reserve.Type, r.mark), f.effectsOf("timeout of "+collect.Type, r.mark)) {
 		skipped := state.disturbed[r.mark].After(r.retried)
@@ -189,7 +189,7 @@ func checkParcels(w *world, f *facts, r *flowRecord) {
 	}
 	parcels, accounted := state.countParcels(r.order, r.committed, end), f.balance("done", r.mark)+f.balance("late "+shipped.Type, r.mark)
 	if parcels > accounted {
-		w.fail("ignored-event", "flow", "%s has accounted for %d of its %d parcels", r.mark, accounted, parcels)
+		f.expect("ignored-event", "flow", "%s has accounted for %d of its %d parcels", r.mark, accounted, parcels)
 	}
 }
 
