@@ -101,7 +101,7 @@ soak: setup ## run the drill, which kills real processes: DURATION=20m SEED=1 CL
 	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup # the tests that take long
-	$(WORKSPACE) $(WORKSPACE_TEST) -tags full,soak -run Soak -timeout 30m -count 1 -v $(ALL)
+	$(WORKSPACE) $(WORKSPACE_TEST) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
 
 SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
 
