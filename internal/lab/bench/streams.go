@@ -81,14 +81,18 @@ func syncInterval(conf []byte) (string, error) {
 
 // resetStreams deletes all streams with their durables, and recreates the mesh's streams.
 func (b *bench) resetStreams(ctx context.Context) error {
-	names := b.js.StreamNames(ctx)
-	for name := range names.Name() {
+	var names []string
+	list := b.js.StreamNames(ctx)
+	for name := range list.Name() { // the listing's timeout includes this loop
+		names = append(names, name)
+	}
+	if err := list.Err(); err != nil {
+		return fmt.Errorf("list streams: %w", err)
+	}
+	for _, name := range names {
 		if err := b.js.DeleteStream(ctx, name); err != nil {
 			return fmt.Errorf("delete stream %s: %w", name, err)
 		}
-	}
-	if err := names.Err(); err != nil {
-		return fmt.Errorf("list streams: %w", err)
 	}
 	if err := b.mesh.ApplyTopology(ctx, mesh.Topology{}); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/nats-io/nats.go/jetstream"
 
 	streams "jetmesh/internal/natsx/streamread"
 )
@@ -36,8 +37,13 @@ func readStores(o *operatedMesh) stores {
 		check(o.Pool.QueryRow(ctx, `select coalesce(string_agg(r::text, ' '), '') from `+table+` r`).Scan(&text))
 		all[table] = text
 	}
+	var listed []*jetstream.StreamInfo
 	list := m.JetStream().ListStreams(ctx)
-	for s := range list.Info() {
+	for s := range list.Info() { // the listing's timeout includes this loop
+		listed = append(listed, s)
+	}
+	check(list.Err())
+	for _, s := range listed {
 		var text strings.Builder
 		fmt.Fprintln(&text, s.Config)
 		if s.Config.Name == m.Names.AuditStream() { // no NATS user may read its single messages
@@ -50,7 +56,6 @@ func readStores(o *operatedMesh) stores {
 		}
 		all[s.Config.Name] = text.String()
 	}
-	check(list.Err())
 	for name, text := range all {
 		var decoded []byte
 		for _, word := range base64Word.FindAllString(text, -1) {
