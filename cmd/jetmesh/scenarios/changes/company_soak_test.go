@@ -18,7 +18,6 @@ import (
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/natstest"
-	"jetmesh/internal/testkit/pgtest"
 )
 
 // A company runs the two services of testdata/shop, on a cluster of three NATS servers.
@@ -54,11 +53,21 @@ func newCompany(t *testing.T, r release) *company {
 }
 
 func (c *company) newSite(name, tables string) *site {
-	s := &site{name: name, database: "postgres", postgres: pgtest.Server(c.t, true)}
+	s := &site{name: name, database: name, postgres: startPostgres(c.t)}
 	for i := range s.adminAddresses {
 		s.adminAddresses[i] = fmt.Sprint("127.0.0.1:", freeport.Take())
 	}
+	c.postgresTool("psql", "-c", "create database "+name, s.postgres.URL("postgres"))
 	c.postgresTool("psql", "-c", tables, s.url())
+	return s
+}
+
+// startPostgres starts a server with a system identifier of its own. Those of pgtest all come from one image.
+func startPostgres(t *testing.T) *postgres.Server {
+	dir := clitest.Must(os.MkdirTemp("", "jetmesh-pgtest-"))(t)
+	t.Cleanup(func() { os.RemoveAll(dir) })
+	s := clitest.Must(postgres.Start(t.Context(), postgres.Config{Dir: dir, Durable: true}))(t)
+	t.Cleanup(func() { s.Stop() })
 	return s
 }
 
