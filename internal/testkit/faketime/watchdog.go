@@ -24,13 +24,17 @@ func (w *watchdog) beat() (stop func()) {
 
 // watch must be called outside the bubble. It counts its own ticks, so that a suspended process does not fail.
 func (w *watchdog) watch(test string) (stop func()) {
-	still := 0
+	var still, blocked int
 	return everySecond(func() {
 		still++
 		if w.moved.Swap(false) {
 			still = 0
 		}
-		if still >= patience || still >= 3 && waitOnlyForMutexes() {
+		blocked++
+		if still < 3 || !waitOnlyForMutexes() {
+			blocked = 0
+		}
+		if still >= patience || blocked >= 3 { // one look may meet a mutex that is just being handed on
 			fmt.Printf("faketime: the clock of %s has stood still for %d real seconds. It moves only when every goroutine waits "+
 				"for a timer, channel, Cond or WaitGroup of the test. These do not:\n\n%s\n", test, still, clockStoppers())
 			os.Exit(1)
@@ -66,7 +70,7 @@ func clockStoppers() string {
 	return strings.Join(found, "\n\n")
 }
 
-// waitOnlyForMutexes reports that the clock cannot move again, since the holder of a mutex waits for it.
+// waitOnlyForMutexes reports that only waits for mutexes stop the clock. If that lasts, a mutex's holder waits for the clock.
 func waitOnlyForMutexes() bool {
 	stoppers := clockStoppers()
 	return stoppers != "" && len(mutexWaiter.FindAllString(stoppers, -1)) == strings.Count(stoppers, "\n\n")+1
