@@ -168,17 +168,28 @@ func (l *lease) renew(ctx context.Context) error {
 	return nil
 }
 
+// unchecked reports whether the session has neither ruled out a loss nor seen NATS store its checkpoint.
+func (l *lease) unchecked() bool { return !l.noDataLoss.Load() && !l.positionRecorded.Load() }
+
+// checkpointPosition returns the position to store in NATS. NATS may store it although its reply is lost, and release
+// would then restore a lease that looks like a backup's. So while release may do that, the position is provisional: it
+// names the previous lease.
+func (l *lease) checkpointPosition() (p walPosition, provisional bool) {
+	p = *l.position.Load()
+	provisional = l.unchecked() && l.previousEnd != nil && l.previousEnd.Before(p.Lease)
+	if provisional {
+		p.Lease = *l.previousEnd
+	}
+	return p, provisional
+}
+
 // release lets the next relay start at once. If it fails, the lease expires.
 //
-// The next relay needs the previous lease's state to detect lost transactions. So release restores that state if this
-// session has neither ruled out a loss nor stored its checkpoint in NATS. In all other cases release must not restore
-// it. NATS may have stored a checkpoint even though its reply was lost, and compared with that checkpoint the previous
-// lease would look like a restored backup.
-//
-// For the same reason, neither release nor renew changes the lease in a database that has taken over.
+// The next relay needs the previous lease's state to detect lost transactions, so an unchecked session restores that
+// state. For the same reason, neither release nor renew changes the lease in a database that has taken over.
 func (l *lease) release() {
 	var before *time.Time
-	unchecked := !l.noDataLoss.Load() && !l.positionRecorded.Load()
+	unchecked := l.unchecked()
 	if unchecked {
 		before = l.previousEnd
 	}

@@ -103,9 +103,10 @@ func (r *outcomeReader) stop() {
 // database's checkpoint in the durable's metadata.
 func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.Consumer, error) {
 	var metadata map[string]string
+	var provisional bool
 	if source == r.sourceID {
 		known := r.checkpoint
-		known.Database = *r.lease.position.Load()
+		known.Database, provisional = r.lease.checkpointPosition()
 		var err error
 		if metadata, err = known.metadata(); err != nil {
 			return nil, err
@@ -127,6 +128,9 @@ func (r *recovery) bindOutcomes(ctx context.Context, source string) (jetstream.C
 	}
 	if source == r.sourceID {
 		r.lease.positionRecorded.Store(true)
+	}
+	if provisional {
+		return r.bindOutcomes(ctx, source) // now with this session's lease
 	}
 	return durable, nil
 }

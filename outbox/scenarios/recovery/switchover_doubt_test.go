@@ -3,11 +3,15 @@
 package recovery
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
@@ -152,4 +156,69 @@ func TestRefillBeforeASwitchoverIsNoLoss(t *testing.T) {
 			t.Error("the relay has warned of a loss")
 		}
 	})
+}
+
+// NATS stores the first checkpoint after the switchover, but the relay does not learn that, and starts a new session.
+func TestUnconfirmedCheckpointAfterASwitchoverIsNoLoss(t *testing.T) {
+	eachServer(t, func(t *testing.T, p *loggedPair) {
+		p.awaitQuiet(t)
+		p.killRelay(t)
+		p.switchOver(t)
+		server := &garblingServer{InProcessConnProvider: p.NC.Opts.InProcessServer}
+		nc, err := nats.Connect("", nats.InProcessServer(server))
+		requireNoError(t, err)
+		t.Cleanup(nc.Close)
+		p.NC = nc
+		p.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "the answer to the checkpoint", server.garbled.Load)
+		p.awaitRelay(t)
+		p.want(t, flowReports, 0)
+		if p.log.Has(lossWarning) {
+			t.Error("the relay has warned of a loss")
+		}
+	})
+}
+
+// With the previous lease in the checkpoint, a second restore of the same backup could go unnoticed.
+func TestCheckpointAfterARecoveryNamesTheNewLease(t *testing.T) {
+	eachServer(t, func(t *testing.T, p *loggedPair) {
+		p.killRelay(t)
+		p.switchOver(t)
+		previous := scan[time.Time](t, p.Env, `select lease_until from mesh.meta`)
+		p.Relay(outbox.RelayConfig{})
+		p.awaitRelay(t)
+		var stored struct{ Database struct{ Lease time.Time } }
+		p.checkpoint(t, &stored)
+		if !stored.Database.Lease.After(previous) {
+			t.Errorf("the checkpoint's lease ends at %v, want after %v", stored.Database.Lease, previous)
+		}
+	})
+}
+
+// A garblingServer makes the first answer to a relay's checkpoint unreadable.
+type garblingServer struct {
+	nats.InProcessConnProvider
+	garbled atomic.Bool
+}
+
+func (s *garblingServer) InProcessConn() (net.Conn, error) {
+	conn, err := s.InProcessConnProvider.InProcessConn()
+	if err != nil {
+		return nil, err
+	}
+	return garblingConn{conn, s}, nil
+}
+
+type garblingConn struct {
+	net.Conn
+	server *garblingServer
+}
+
+func (c garblingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	answer := []byte(`{"type":"io.nats.jetstream.api.v1.consumer_create_response","stream_name":"MESH_OUTCOMES"`)
+	if at := bytes.Index(p[:n], answer); at >= 0 && !c.server.garbled.Swap(true) {
+		p[at] = '?'
+	}
+	return n, err
 }
