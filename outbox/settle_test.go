@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 
@@ -86,5 +87,53 @@ func TestAttemptsWhoseOutcomesAreLostAreInTheDeliveryLog(t *testing.T) {
 	env.AwaitStatus(next, outbox.StatusDispatched)
 	if _, attempts := env.Row(id); len(attempts) != 2 || attempts[1].ErrorMessage != "still down" {
 		t.Errorf("attempts %+v; want 2, the second with the error 'still down'", attempts)
+	}
+}
+
+// Two runs of an event can overlap, and a restored NATS gives out attempt numbers again. The failure that exhausts the
+// event then need not have the highest number. No further run follows it, so a row that ignored it would never settle.
+func TestExhaustionAppliesWhateverItsAttemptNumber(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	fixture.Own(t, env, "orders")
+	env.Relay(outbox.RelayConfig{})
+	failure := func(attempt int) wire.Outcome {
+		return wire.Outcome{Attempt: attempt, RetryCount: 2, Code: mesh.CodeError, Message: "retried", RetryIn: time.Hour}
+	}
+	postponed := func(attempt int) wire.Outcome {
+		o := failure(attempt)
+		o.Postponed = true
+		return o
+	}
+	exhausted := func(attempt int, message string) wire.Outcome {
+		return wire.Outcome{Attempt: attempt, RetryCount: 3, Code: mesh.CodeError, Message: message, Exhausted: true}
+	}
+	last := exhausted(3, "last")
+	send := func(row outbox.Row, outcomes ...wire.Outcome) {
+		for i := range outcomes {
+			outcomes[i].EventID = row.ID
+			outcomes[i].StreamSeq = uint64(row.StreamSeq)
+		}
+		fixture.Settle(t, env, "handler", outcomes...)
+		marker := env.Write(meshtest.Event("unowned"))[0].Row.ID // outcomes apply in order
+		fixture.Settle(t, env, "handler", wire.Outcome{EventID: marker, Attempt: 1})
+		env.AwaitStatus(marker, outbox.StatusDispatched)
+	}
+	for name, messages := range map[string][][]wire.Outcome{
+		"after a postponement with its number": {{postponed(3)}, {last}},
+		"after a later postponement":           {{postponed(4)}, {last}},
+		"after a failure that NATS has lost":   {{failure(4)}, {last}},
+		"behind a postponement in one message": {{postponed(3), last}},
+		"ahead of one in one message":          {{last, postponed(4)}},
+		"before an older exhaustion":           {{last}, {exhausted(2, "older")}},
+	} {
+		row := env.AwaitStatus(env.Write(meshtest.Event("orders"))[0].Row.ID, outbox.StatusDispatching)
+		for _, outcomes := range messages {
+			send(row, outcomes...)
+		}
+		row, _ = env.Row(row.ID)
+		if row.Status != outbox.StatusFailed || row.NextRetryAt != nil || row.ErrorMessage != last.Message {
+			t.Errorf("%s: the row is %s with the error %q and a retry at %v; want it exhausted", name, row.Status, row.ErrorMessage, row.NextRetryAt)
+		}
 	}
 }

@@ -16,11 +16,11 @@ import (
 
 // settleRows applies the last outcome of each event. If one attempt ran twice, the success wins.
 //
-// An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success
-// applies whatever its attempt number, because two runs of one event may number their attempts differently. A skipped
-// or dispatched row ignores all outcomes, with two exceptions. A dispatched row accepts a failure of a later
-// generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because an owner before 0.3
-// handles the message published for taps.
+// An outcome of an older generation changes nothing, and neither does the failure of an older attempt. A success or the
+// first exhaustion applies whatever its attempt number: two runs of one event may number their attempts differently, and
+// no run follows. A skipped or dispatched row ignores all outcomes, with two exceptions. A dispatched row accepts a
+// failure of a later generation, which comes from outbox.Operator.Refill. An unowned row accepts any outcome, because an
+// owner before 0.3 handles the message published for taps.
 //
 // The failure of a lost message may arrive late. It does not cancel the row's pending republish, and does not overwrite
 // stream_seq if the republish is already recorded. A postponed event has no message in the stream to wait on: its row
@@ -52,7 +52,8 @@ from (
 		as c (id, generation, attempt, retry_count, retry_in, code, message, instance, started_at, duration_ms, stream_seq, published_at, postponed)
 ) u
 where o.id = u.id and (o.status in ('pending', 'dispatching', 'failed') and ((u.generation, u.attempt) > (o.generation, o.attempt)
-		or u.generation = o.generation and u.status = 'dispatched')
+		or u.generation = o.generation and u.status = 'dispatched'
+		or u.generation = o.generation and u.retry_in is null and (o.status <> 'failed' or o.next_retry_at is not null))
 	or o.status = 'dispatched' and u.status = 'failed' and u.generation > o.generation
 	or ` + store.AwaitsOwner + ` and u.generation >= o.generation)
 	and case when o.status = 'pending' and u.retry_in is not null and u.postponed is not true

@@ -113,10 +113,15 @@ func (c *settleColumns) supersededBy(at int, o *wire.Outcome) bool {
 	if o.Succeeded() != c.succeeded(at) {
 		return o.Succeeded()
 	}
+	if o.Exhausted != c.exhausted(at) {
+		return o.Exhausted
+	}
 	return c.attempts[at] < o.Attempt
 }
 
 func (c *settleColumns) succeeded(at int) bool { return c.codes[at] == nil }
+
+func (c *settleColumns) exhausted(at int) bool { return !c.succeeded(at) && c.retryIn[at] == nil }
 
 // args returns the arguments of settleRows. It omits columns that hold only null or 0, because unnest pads short arrays
 // with null.
