@@ -77,7 +77,9 @@ func (w *world) resume(r *reader) bool {
 	}
 	was := r.stopped
 	_, err := w.admin(w.databases[0]).ResumeSubscription(call(), r.subscription, client.Action{})
-	if e, _ := errors.AsType[*client.Error](err); was != "disabled" && (err == nil || e != nil && e.Status == http.StatusNotFound) {
+	e, _ := errors.AsType[*client.Error](err)
+	lost := e != nil && e.Status == http.StatusNotFound && was != "being rebuilt" // a rebuild outlives the store
+	if was != "disabled" && (err == nil || lost) {
 		r.stopped = ""
 	} else if was == "being rebuilt" {
 		r.stopped = "paused"
