@@ -205,6 +205,7 @@ func (r *run) end(ctx context.Context, script string, err error) {
 		r.again = 24 * time.Hour
 	case errors.As(err, new(*mesh.PermanentError)):
 	case errors.As(err, new(*mesh.PostponedError)):
+		r.postponed = true
 		r.again = postponement + r.settings.duration("poll") // the relay may have to send it again
 	case script == "tomorrow" && errors.Is(err, errScript):
 		r.again = 24 * time.Hour

@@ -40,6 +40,7 @@ type run struct {
 	again           time.Duration // after a failure: within this the event must run again, or 0 if it need not
 	spoiled         time.Time     // when its call ended with a panic or a timeout, which fails a whole batch
 	batchEnded      time.Time     // when its batch's call returned, which precedes the commit; zero without a batch
+	postponed       bool
 }
 
 // A serviceStart is a handler process whose subscriptions have started.

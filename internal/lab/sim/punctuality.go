@@ -133,6 +133,8 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 		}
 		wait := span{from: ended, to: ended.Add(run.again)}
 		switch {
+		case run.postponed:
+			wait.to = w.relayBackAt(e.outbox, ended).Add(run.again) // the delay begins when a relay stores it
 		case run.again > 0:
 		case own || ahead && r.holds: // only an operator ends this wait
 			wait.to = w.decidedAt(run)
@@ -151,6 +153,16 @@ func (w *world) waitsForRuns(f *facts, r *reader, e *event) (list []span) {
 		}
 	}
 	return list
+}
+
+// relayBackAt returns the end of the vacancy of an outbox's relay at some time, or that time if a relay was running.
+func (w *world) relayBackAt(outbox *database, at time.Time) time.Time {
+	for _, s := range w.vacancies("relay-" + outbox.name) {
+		if s.overlaps(at, at) {
+			return cmp.Or(s.to, time.Now())
+		}
+	}
+	return at
 }
 
 func (r run) isOfSameEvent(other run) bool { return other.Mark == r.Mark }
