@@ -89,10 +89,18 @@ func (w *world) replay(db *database, row client.Event, reset bool) bool {
 	if state := stateOf[decisionState](w); reset && exhausted(row) && err == nil {
 		state.resets = append(state.resets, decision{consumer: row.Consumer, mark: row.TraceId, eventID: row.Id, since: began})
 	}
-	if r := w.reader(row.Consumer); r != nil && !r.once && !refused(err) && w.skipMetRun(r, row) {
+	if r := w.reader(row.Consumer); r != nil && !r.once && !refused(err) && (w.skipMetRun(r, row) || w.replayMetRun(r, row, began)) {
 		r.repeats[row.TraceId]++
 	}
 	return err == nil
+}
+
+// replayMetRun reports whether a retry was running during a replay that began at some time and has just ended. That
+// run may succeed unrecorded.
+func (w *world) replayMetRun(r *reader, row client.Event, began time.Time) bool {
+	return row.Status == client.EventStatusFailed && slices.ContainsFunc(w.observe().runsOf(r.name, row.TraceId), func(run run) bool {
+		return run.began.Before(began) && (run.ended.IsZero() || run.succeeded && run.ended.After(began))
+	})
 }
 
 // skipMetRun reports whether a row was skipped while its handler was running. That run may succeed unrecorded.
