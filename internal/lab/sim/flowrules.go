@@ -132,7 +132,10 @@ func (w *world) explainsFlag(f *facts, r *flowRecord, shown client.Flow) bool {
 // mayMissDeadline reports whether a flow's messages may have waited for long, up to some time.
 func (w *world) mayMissDeadline(r *flowRecord, until time.Time) bool {
 	refused := slices.ContainsFunc(w.reader("orders").heldUp, func(s *span) bool { return s.overlaps(r.began, until) }) && w.history.has("refuse-notes")
-	return refused || w.delayed(r.began, until, "handler", "relay-alpha", "relay-"+w.database(w.settings["home"]).name) || w.shaken(r.began, until, "stream") ||
+	paused := slices.ContainsFunc(stateOf[pauseState](w).pauses, func(s *span) bool {
+		return w.readerOrStandIn(s.of).owes == nil && s.overlaps(r.began, until)
+	})
+	return refused || paused || w.delayed(r.began, until, "handler", "relay-alpha", "relay-"+w.database(w.settings["home"]).name) || w.shaken(r.began, until, "stream") ||
 		r.committed.Sub(r.began) >= time.Second || w.history.has("skew")
 }
 
