@@ -86,6 +86,7 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 	for ctx.Err() == nil {
 		looking, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 		doc, revision, err := l.ledger.ReadLease(looking, l.subscription)
+		cancel()
 		if err == nil && (revision != seen || seenAt.IsZero()) {
 			seen = revision
 			seenAt = time.Now()
@@ -101,12 +102,14 @@ func (l *lease) acquire(ctx context.Context, denied func(error)) (ends expiry.De
 			if doc != nil {
 				l.doc.Epoch = doc.Epoch + 1
 			}
-			if err = l.store(looking, revision); err == nil {
-				cancel()
+			// A stop must not cancel the write: the server may store it, and nobody would release the lease.
+			writing, cancel := context.WithTimeout(context.WithoutCancel(ctx), natsconn.PublishTimeout)
+			err = l.store(writing, revision)
+			cancel()
+			if err == nil {
 				return expiry.After(began, leaseTTL), doc != nil && doc.Released, true
 			}
 		}
-		cancel()
 		look := leasePollInterval
 		if errors.Is(err, nats.ErrPermissionViolation) {
 			denied(err)
