@@ -103,15 +103,14 @@ soak: setup ## run the drill, which kills real processes: DURATION=20m SEED=1 CL
 soak-tests: setup # the tests that take long
 	$(WORKSPACE) $(WORKSPACE_TEST) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
 
-SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0 -failures '$(CURDIR)/.cache/sim'
+SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0
 
 # HISTORY=file runs one history, with its logs.
 sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kills
 	@$(SIM) $(if $(HISTORY),-run TestHistory -history '$(abspath $(HISTORY))',-run TestSearch -duration $(DURATION) -with '$(WITH)') $(FLAGS)
 
-# The search for a fault ends after a number of histories, so that a slow machine finds as much as a fast one.
-sim-gate: postgres # puts old faults back, one at a time, and fails if the search misses too many; some of them: RUN=pause
-	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' -histories 80 -duration 1h $(FLAGS)
+sim-gate: postgres # puts each old fault back, and demands that its history fails; some of them: RUN=pause
+	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' $(FLAGS)
 
 saga-gate: setup # removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/lab/sagagate

@@ -34,7 +34,7 @@ func Write(dir string, edits ...Edit) (string, error) {
 	}
 	list := struct{ Replace map[string]string }{map[string]string{}}
 	for path, text := range changed {
-		copied := filepath.Join(dir, filepath.Base(path))
+		copied := filepath.Join(dir, fmt.Sprint(len(list.Replace), "-", filepath.Base(path))) // files of two packages may share a name
 		if err := os.WriteFile(copied, []byte(text), 0o600); err != nil {
 			return "", err
 		}

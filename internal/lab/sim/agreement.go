@@ -61,7 +61,7 @@ func checkRow(w *world, f *facts, db *database, row client.Event) {
 	case row.Status == client.EventStatusDispatched && w.checks("not-handled", mayPass, row.Id) && len(runs) == 0 && !w.isSuperseded(db, row):
 		f.expect("not-handled", r.name, "the row of %s is dispatched, but its handler never succeeded", e.Mark)
 	case w.checks("unsettled", !settled(row) && w.phase == healed && w.waits(f, r, e) != "", row.Id) && !settled(row):
-		f.expect("unsettled", r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))
+		f.expect(w.stuckOr("unsettled"), r.name, "the row of %s in %s stays %s %s, after %d successes", e.Mark, db.name, row.Status, row.ErrorCode, len(runs))
 	}
 }
 

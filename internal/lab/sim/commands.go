@@ -124,7 +124,7 @@ func checkCommands(w *world, f *facts) {
 		waits := w.lacksRelay(c.outbox) || w.phase == healed && shown.Status == client.CommandStatusFailed
 		excused := waits || w.skippedMark(c.mark) || succeeded && w.wipedSince(w.began)
 		if w.checks("lost", excused, c.mark) && (!succeeded || shown.Status != client.CommandStatusSucceeded) {
-			f.expect("lost", "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
+			f.expect(w.stuckOr("lost"), "executor", "the command %s is %s (%v), and its handler has succeeded: %v", c.mark, shown.Status, err, succeeded)
 		}
 	}
 }

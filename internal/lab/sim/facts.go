@@ -97,6 +97,12 @@ func (f *facts) expect(rule, subject, format string, args ...any) {
 	f.unmet = append(f.unmet, Violation{rule, subject, fmt.Sprintf(format, args...)})
 }
 
+// awaitWork reports whether work is still missing, so that further rules of a mesh at rest cannot be judged. A wrong
+// diagnosis does not count, or it would hide those rules.
+func (f *facts) awaitWork() bool {
+	return slices.ContainsFunc(f.unmet, func(v Violation) bool { return v.Rule == "stuck" || v.verdict() == Broken })
+}
+
 func (f *facts) effectsOf(reader, mark string) []effect {
 	return filter(f.effects, func(e effect) bool { return e.Reader == reader && e.Mark == mark })
 }

@@ -64,6 +64,7 @@ func checkFlows(w *world, f *facts) {
 		}
 		if i >= 0 && w.checks("flagged", false, r.mark) && (flagged || late) && !w.explainsFlag(f, r, shown[i]) {
 			f.expect("flagged", "flow", "%s is %s with the problem %q, for no reason in the history: %s", r.mark, shown[i].State, shown[i].Problem, shown[i].Error)
+			flagged = flagged && w.phase == healed // after the repair, such a flag excuses no wrong books
 		}
 		switch {
 		case r.committed.IsZero():

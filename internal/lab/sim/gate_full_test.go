@@ -3,58 +3,85 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
+	"sync/atomic"
 	"testing"
 )
 
-var gate = flag.String("gate", "", "put back the old faults that match this regular expression, and search for each")
-
-// TestGate is `make sim-gate`. It reports how soon the search finds each old fault, and fails if it misses too many.
+// TestGate is `make sim-gate`. Each old fault must make its history violate a rule, so no excuse can hide one.
 func TestGate(t *testing.T) {
 	if *gate == "" {
 		return
 	}
-	sound := newPlayer(t)
-	for _, list := range faultLists {
-		tried := filter(list.faults, func(f oldFault) bool { return regexp.MustCompile(*gate).MatchString(f.name) })
-		var missed []string
-		for _, f := range tried {
-			if !catches(t, sound, f) {
-				missed = append(missed, f.name)
-			}
+	faults := filter(oldFaults, func(f oldFault) bool { return regexp.MustCompile(*gate).MatchString(f.name) })
+	if len(faults) == 0 {
+		t.Fatalf("no old fault matches %q", *gate)
+	}
+	if os.Getenv(faultVariable) == "" {
+		runWithOldFaults(t)
+		return
+	}
+	var caught atomic.Int64
+	playEach(t, faults, func(p *player, f oldFault) {
+		v, err := p.catch(f)
+		if err != nil {
+			t.Errorf("%s: %v", f.name, err)
+			return
 		}
-		fmt.Printf("%s: caught %d of %d, missed %q\n\n", list.name, len(tried)-len(missed), len(tried), missed)
-		if len(missed) > len(list.faults)-list.needed {
-			t.Errorf("%s: it must catch %d of %d, but has missed %q", list.name, list.needed, len(list.faults), missed)
-		}
+		caught.Add(1)
+		fmt.Printf("%-58s %s %s\n", f.name, v.Rule, v.Subject)
+	})
+	fmt.Printf("caught %d of %d old faults\n", caught.Load(), len(faults))
+}
+
+// runWithOldFaults runs the gate again, in a build that has the faults.
+func runWithOldFaults(t *testing.T) {
+	fmt.Println("Building the simulator with the old faults.")
+	dir := t.TempDir()
+	binary := filepath.Join(dir, "sim.test")
+	build := exec.Command("go", "test", "-c", "-tags=full", "-vet=off", "-ldflags=-s -w", "-o", binary, "-overlay", must(overlayOldFaults(dir)))
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("%v\n%s", err, out)
+	}
+	run := exec.Command(binary, "-test.run=^TestGate$", "-gate="+*gate, fmt.Sprint("-pin=", *pin), "-failures="+*failuresDir)
+	run.Env = append(os.Environ(), faultVariable+"=none")
+	run.Stdout = os.Stdout
+	run.Stderr = os.Stderr
+	if err := run.Run(); err != nil {
+		t.Error(err)
 	}
 }
 
-// catches counts only a history that passes without the fault.
-func catches(t *testing.T, sound *player, f oldFault) bool {
-	dir := t.TempDir()
-	binary := filepath.Join(dir, "sim.test")
-	build := exec.Command("go", "test", "-c", "-tags=full", "-vet=off", "-ldflags=-s -w", "-o", binary, "-overlay", must(f.overlay(dir)))
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", f.name, err, out)
+// catch returns a violation that a fault causes in its history.
+func (p *player) catch(f oldFault) (Violation, error) {
+	h := readHistory(f.file())
+	if r := p.play(h); len(r.Violations) > 0 {
+		return Violation{}, fmt.Errorf("its history fails without it: %s\nsaved with its log as %s", r.Violations, r.save(f.history))
 	}
-	defer os.Remove(binary)
-	out, _ := exec.Command(binary, "-test.run=^TestSearch$", "-until="+f.rules, "-shrink=0", "-with="+f.features, "-failures="+dir,
-		fmt.Sprint("-duration=", *searchFor), fmt.Sprint("-histories=", *maxHistories), fmt.Sprint("-seed=", *firstSeed)).CombinedOutput() // it fails if it finds the fault
-	for _, found := range regexp.MustCompile(`(?m)^\w+, seed (\d+): (`+f.rules+`) .*`).FindAllStringSubmatch(string(out), -1) {
-		h := must(Parse(string(must(os.ReadFile(filepath.Join(dir, found[2]+"-"+found[1]+".txt"))))))
-		if broken := sound.judge(h).Violations; len(broken) > 0 {
-			t.Errorf("this history fails without the fault too: %s\n%s", broken[0], h)
+	faulty := *p
+	faulty.env = []string{faultVariable + "=" + f.history, "PGOPTIONS=-c sim.fault=" + f.history}
+	runs, needed := 3, 1
+	if *pin {
+		runs, needed = 5, 5
+	}
+	var missed recording
+	failures := 0
+	for range runs {
+		r := faulty.play(h)
+		i := slices.IndexFunc(r.Violations, func(v Violation) bool { return v.Rule != died && v.Rule != tooSlow }) // those say nothing about the rules
+		if i < 0 {
+			missed = r
 			continue
 		}
-		fmt.Printf("%s: %.250s\n", f.name, found[0])
-		return true
+		failures++
+		if failures == needed {
+			return r.Violations[i], nil
+		}
 	}
-	fmt.Printf("%s: missed by %s\n", f.name, regexp.MustCompile(`(?m)^\d+ histories in \w+`).Find(out))
-	return false
+	return Violation{}, fmt.Errorf("its history has failed in %d of %d runs\nsaved with its log as %s", failures, runs, missed.save(f.history))
 }

@@ -1,100 +1,113 @@
 package sim
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
+	"strings"
 	"testing"
 
 	"jetmesh/internal/lab/overlay"
 )
 
-// An oldFault is one that the product had. The search for it always draws the features that it concerns.
+// An oldFault is one that the product had.
 type oldFault struct {
-	name, features string
-	rules          string      // a regular expression for those that it should break
-	edits          [][3]string // a file, its text, and the replacement
+	name    string
+	history string // in testdata; it fails with the fault, and passes without it
+	// Each edit is a file, its text, and the replacement, in which @ stands for that text. The conditions FAULT and
+	// SQL_FAULT are true while the fault is switched on, so that one build serves all faults.
+	edits [][3]string
 }
 
-// A faultList says how many of its faults the search must catch.
-type faultList struct {
-	name   string
-	faults []oldFault
-	needed int
+// One old fault has no history: a handover that waits for another event's retry. It needs an event that comes from no
+// outbox, and the simulator makes none. TestHandoverDoesNotWaitForTheRetryOfAnotherEvent guards it.
+var oldFaults = []oldFault{
+	{"a lease outlives a clean stop", "lease-outlives-a-clean-stop", [][3]string{
+		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "FAULT || @"}}},
+	{"a failure from a lost stream lets followers pass", "failure-outlives-its-stream", [][3]string{
+		{"outbox/internal/relay/settle.go", "(u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "SQL_FAULT or @"}}},
+	{"subscribing after a lost store moves the place", "subscribe-after-a-lost-store", [][3]string{
+		{"outbox/topics/subscribe.go", "!known && len(reports) == 0:", "!FAULT && @"}}},
+	{"an ordered tap does not get commit order", "ordered-tap-after-a-lost-publish", [][3]string{
+		{"outbox/internal/relay/route.go", "if !d.Ordered {", "if !d.Ordered || FAULT && d.Kind != mesh.KindOwner {"}}},
+	{"an edited event's dead letter can be replayed", "dead-letter-of-an-edited-event", [][3]string{
+		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
+		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
+	{"a process without a slot keeps its events", "starved-process-gets-its-event-back", [][3]string{
+		{"internal/engine/consume/limit_permits.go", "starved = l.r.order == nil &&", "@ !FAULT &&"}}},
+	{"handlers start during a pause", "pause-during-a-freeze", [][3]string{
+		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn FAULT || left > 0\n"}}},
+	{"an outage of Postgres costs attempts", "outage-of-postgres-costs-no-attempt", [][3]string{
+		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "@ !FAULT &&"}}},
+	{"an earlier success answers for a refill", "refill-is-killed-after-an-earlier-success", [][3]string{
+		{"internal/engine/consume/settle.go", "rec.Generation < d.event.Generation && rec.Closed() {", "!FAULT && @"}}},
+	{"an open transaction holds up all due events", "open-transaction-has-a-due-key", [][3]string{
+		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available then", "@ if SQL_FAULT then raise; end if;"}}},
+	{"only one outbox refills an endpoint", "endpoint-is-refilled-by-two-outboxes", [][3]string{
+		{"admin/internal/hooktaps/outboxes.go", "if !o.Own && ", "@!FAULT && "}}},
+	{"held events overtake an edited head", "edit-of-an-event-that-holds-others", [][3]string{
+		{"outbox/replace.go", "holds = durable.HoldOnFailure", "@ && !FAULT"}}},
+	{"held events stay when the hold is switched off", "hold-is-switched-off", [][3]string{
+		{"outbox/internal/relay/route_watcher.go", "return l.refreshDurablesLocked(ctx, info, l.routes.withHolding(", "if FAULT { return l.refreshDurablesLocked(ctx, info, l.routes.stale()) }; @"}}},
+	{"a flow takes an event from long before it", "flow-begins-long-after-its-event", [][3]string{
+		{"saga/flow/subscription.go", "return time.Now().Add(-clockskew.FlowSubscription)", "if FAULT { return time.Time{} }; @"},
+		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockskew.FlowSubscription)", "if FAULT { return oldest.StartedAt.Add(-time.Hour) }; @"},
+		{"internal/flows/flowstate/event.go", "return !committedBy.IsZero() &&", "@ !FAULT &&"}}},
+	{"refused notes cost attempts", "refused-notes-cost-no-attempt", [][3]string{
+		{"outbox/internal/inbox/outage.go", "!away && !slices.Contains(refusals, ", "!away && FAULT || @"}}},
+	{"unsubscribing ends a declared retention", "unsubscribe-keeps-a-declared-retention", [][3]string{
+		{"outbox/internal/topiclog/report.go", "and (not s.removed or s.changed_at", "and (not s.removed or not SQL_FAULT and s.changed_at"}}},
+	{"a handler is not told its last attempt", "handler-knows-its-last-attempt", [][3]string{
+		{"internal/engine/consume/call.go", "MaxAttempts: last,", "MaxAttempts: map[bool]int{false: last}[FAULT],"}}},
+	{"a reset that is repeated after a deploy empties nothing", "reset-is-repeated-after-a-deploy", [][3]string{
+		{"outbox/topics/rebuild_reset.go", "!slices.ContainsFunc(processes, isNew), err", "FAULT || @"}}},
+	{"a skipped reply does not flag its flow", "reply-to-a-flow-is-skipped", [][3]string{
+		{"outbox/flowskips.go", "if len(ids) == 0 {", "if FAULT || len(ids) == 0 {"}}},
+	{"a new timing applies to the times of an outage", "schedule-changes-during-an-outage", [][3]string{
+		{"internal/recurring/former.go", "range former {", "@ if FAULT { break }"}}},
+	{"a resume drops the times that were overdue", "schedule-is-paused-while-overdue", [][3]string{
+		{"internal/recurring/store.go", "next_at > now() + ahead then '[]'", "SQL_FAULT or @"}}},
+	{"a wait ends with a copy that a reset has superseded", "wait-meets-a-reset", [][3]string{
+		{"outbox/internal/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "if !FAULT { @ }"}}},
+	{"a relay's restart skips an occurrence", "restart-skips-an-occurrence", [][3]string{
+		{"outbox/internal/relay/maintain_recurring.go", "isDue && d.skipUnsettled", "!FAULT && @"}}},
+	{"an erasure ends a schedule's pause", "erasure-keeps-a-schedule-paused", [][3]string{
+		{"admin/internal/erase/recurring.go", "where name = $1 and paused", "@ and not SQL_FAULT"}}},
 }
 
-var faultLists = []faultList{{"chosen faults", chosenFaults, 13}, {"faults drawn by lot", drawnFaults, 7}}
+// faultVariable has the history's name of the fault that is switched on. It is set in every process of the gate's build.
+const faultVariable = "JETMESH_SIM_FAULT"
 
-var chosenFaults = []oldFault{
-	{"a lease outlives a clean stop", "ordering,deploys", "late", [][3]string{
-		{"internal/engine/consume/order_lease.go", "!errors.Is(err, errStaleLeaseWrite) {\n\t\t\treturn err", "true {\n\t\t\treturn err"}}},
-	{"a failure from a lost stream lets followers pass", "ordering,failures,nats-wipes,losses", "order", [][3]string{
-		{"outbox/internal/relay/settle.go", "then (u.published_at < (select stream_created from {{schema}}.meta)) is not true else", "then true else"}}},
-	{"subscribing after a lost store moves the place", "topics,nats-wipes,deploys", "twice|repeated|late|stuck|lost|unwanted", [][3]string{
-		{"outbox/topics/subscribe.go", "case !known && len(reports) == 0:", "case false:"}}},
-	{"an ordered tap does not get commit order", "ordering,taps,losses", "order", [][3]string{
-		{"outbox/internal/relay/route.go", "if !d.Ordered {", "if !d.Ordered || d.Kind != mesh.KindOwner {"}}},
-	{"an edited event's dead letter can be replayed", "decisions", "overruled|uncorrected|twice|repeated", [][3]string{
-		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours && err != nil {", "checkReplaced(OpReplay, row, rec); false {"},
-		{"outbox/deadletter.go", "if isReplacement(rec) {", "if false {"}}},
-	{"a process without a slot keeps its events", "limits,losses", "late|stuck|lost|unsettled|limit", [][3]string{
-		{"internal/engine/consume/limit_permits.go", "starved = l.r.order == nil &&", "starved = false && l.r.order == nil &&"}}},
-	{"handlers start during a pause", "pauses,failures,ordering", "pause", [][3]string{
-		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn true\n"}}},
-	{"an outage of Postgres costs attempts", "postgres-restarts", "attempts", [][3]string{
-		{"outbox/internal/inbox/outage.go", "away := !db.Shared() &&", "away := false && !db.Shared() &&"}}},
-	{"an earlier success answers for a refill", "refills,failures,kills", "unrefilled", [][3]string{
-		{"internal/engine/consume/settle.go", "rec.Status = meshtype.RecordStarted //", "_ = rec.Status //"}}},
-	{"an open transaction holds up all due events", "scheduling,keys,lasting", "late|stuck|lost", [][3]string{
-		{"outbox/internal/relay/maintain_schedule.go", "exception when lock_not_available", "exception when division_by_zero"}}},
-	{"only one outbox refills an endpoint", "webhooks,outboxes,retention", "late|stuck|lost", [][3]string{
-		{"admin/internal/hooktaps/outboxes.go", "if !o.Own && ", "if false && !o.Own && "}}},
-	{"held events overtake an edited head", "ordering,decisions", "order", [][3]string{
-		{"outbox/replace.go", "holds = durable.HoldOnFailure", "_ = durable"}}},
-	{"held events stay when the hold is switched off", "ordering,failures", "late|stuck|lost|unsettled", [][3]string{
-		{"outbox/internal/relay/route_watcher.go", "l.routes.withHolding(l.routes.stale())", "l.routes.stale()"}}},
-	{"a flow takes an event from long before it", "flows,deploys", "foreign-event", [][3]string{
-		{"saga/flow/subscription.go", "return time.Now().Add(-clockskew.FlowSubscription)", "return time.Time{}"},
-		{"saga/flow/subscription.go", "return oldest.CountsFrom().Add(-clockskew.FlowSubscription)", "return oldest.StartedAt.Add(-12 * clockskew.FlowSubscription)"},
-		{"internal/flows/flowstate/event.go", "return !committedBy.IsZero() &&", "return false &&"}}},
-}
+func (f oldFault) file() string { return filepath.Join("testdata", f.history+".txt") }
 
-var drawnFaults = []oldFault{
-	{"refused notes cost attempts", "refusals", "attempts", [][3]string{
-		{"outbox/internal/inbox/outage.go", "slices.Contains(refusals, ", "slices.Contains(refusals[:0], "}}},
-	{"unsubscribing ends a declared retention", "topics,retention", "purged", [][3]string{
-		{"outbox/internal/topiclog/report.go", "and (not s.removed or s.changed_at", "and (not s.removed or false and s.changed_at"}}},
-	{"a handler is not told its last attempt", "failures", "attempts", [][3]string{
-		{"internal/engine/consume/call.go", "MaxAttempts: last,", "MaxAttempts: 0 * last,"}}},
-	{"a reset that is repeated after a deploy empties nothing", "resets,deploys", "misinformed", [][3]string{
-		{"outbox/topics/rebuild_reset.go", "return !slices.ContainsFunc(processes, isNew), err", "return true || !slices.ContainsFunc(processes, isNew), err"}}},
-	{"a skipped reply does not flag its flow", "flows,decisions", "ignored-event", [][3]string{
-		{"outbox/flowskips.go", "if len(ids) == 0 {", "if len(ids) >= 0 {"}}},
-	{"a new timing applies to the times of an outage", "recurrence,deploys", "occurrence", [][3]string{
-		{"internal/recurring/former.go", "range former {", "range former[:0] {"}}},
-	{"a resume drops the times that were overdue", "recurrence,deploys", "occurrence", [][3]string{
-		{"internal/recurring/store.go", "when next_at > now() + ahead then '[]'", "when true then '[]'"}}},
-	{"a wait ends with a copy that a reset has superseded", "waits,resets,pauses", "wait", [][3]string{
-		{"outbox/internal/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "_ = discountSuperseded"}}},
-	{"a relay's restart skips an occurrence", "recurrence,deploys", "occurrence", [][3]string{
-		{"outbox/internal/relay/maintain_recurring.go", "if isDue && d.skipUnsettled", "if false && isDue && d.skipUnsettled"}}},
-	{"an erasure ends a schedule's pause", "recurrence,erasure", "occurrence", [][3]string{
-		{"admin/internal/erase/recurring.go", "where name = $1 and paused", "where name = $1 and false"}}},
-}
-
-func (f oldFault) overlay(dir string) (string, error) {
+// overlayOldFaults returns the overlay for a build that has all old faults, each switched off.
+func overlayOldFaults(dir string) (string, error) {
 	var edits []overlay.Edit
-	for _, e := range f.edits {
-		edits = append(edits, overlay.Edit{File: filepath.Join("../../..", e[0]), Old: e[1], New: e[2]})
+	imported := map[string]bool{}
+	for _, f := range oldFaults {
+		inGo := fmt.Sprintf("(faultos.Getenv(%q) == %q)", faultVariable, f.history)
+		inSQL := fmt.Sprintf("(current_setting('sim.fault', true) is not distinct from '%s')", f.history)
+		for _, e := range f.edits {
+			file := filepath.Join("../../..", e[0])
+			text := strings.NewReplacer("@", e[1], "SQL_FAULT", inSQL, "FAULT", inGo).Replace(e[2])
+			edits = append(edits, overlay.Edit{File: file, Old: e[1], New: text})
+			if strings.Contains(text, inGo) && !imported[file] {
+				imported[file] = true
+				edits = append(edits, overlay.Edit{File: file, Old: "\nimport ", New: "\nimport faultos \"os\"; import "})
+			}
+		}
 	}
 	return overlay.Write(dir, edits...)
 }
 
 func TestOldFaultsCanBePutBack(t *testing.T) {
-	for _, f := range slices.Concat(chosenFaults, drawnFaults) {
-		if _, err := f.overlay(t.TempDir()); err != nil {
-			t.Errorf("%s: %v", f.name, err)
+	if _, err := overlayOldFaults(t.TempDir()); err != nil {
+		t.Error(err)
+	}
+	for _, f := range oldFaults {
+		if len(readHistory(f.file())) == 0 {
+			t.Errorf("%s: its history is empty", f.name)
 		}
 	}
 }

@@ -2,7 +2,6 @@ package sim
 
 import (
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 )
@@ -75,28 +74,4 @@ func (j *journal) tallies() map[string]Tally {
 		tallies[check[0]] = t
 	}
 	return tallies
-}
-
-// A Violation is a broken rule.
-type Violation struct {
-	Rule    string
-	Subject string // the subscription, process or command that broke it
-	Text    string // what was expected, and what was seen
-}
-
-func (v Violation) String() string { return fmt.Sprintf("%s %s: %s", v.Rule, v.Subject, v.Text) }
-
-// fail notes a violation, unless the subject has broken the rule before.
-func (w *world) fail(rule, subject, format string, args ...any) {
-	v := Violation{rule, subject, fmt.Sprintf(format, args...)}
-	w.journal.add(func(j *journal) {
-		if !slices.ContainsFunc(j.violations, v.sameRule) {
-			w.log.Error().Msg("BROKEN " + v.String())
-			j.violations = append(j.violations, v)
-		}
-	})
-}
-
-func (v Violation) sameRule(other Violation) bool {
-	return v.Rule == other.Rule && v.Subject == other.Subject
 }

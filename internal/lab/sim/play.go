@@ -29,8 +29,8 @@ const (
 // restWithin is how long the mesh gets to come to rest. The slowest repair takes a claim timeout and two sweeps.
 const restWithin = 5 * time.Minute
 
-// Play runs a history. It must be called on fake time, and leaves the world's processes running. If log is not nil, it
-// gets the product's logs.
+// Play runs a history. It must be called on fake time, and leaves the world's processes running. log gets the
+// product's logs. Only a broken rule keeps the history from its repair.
 func Play(t *testing.T, h History, log io.Writer) Result {
 	w := newWorld(t, h, log)
 	w.boot()
@@ -59,14 +59,14 @@ func Play(t *testing.T, h History, log io.Writer) Result {
 	}
 	w.phase = healed
 	facts := w.rest()
-	if w.sound() {
+	if !w.isBroken() {
 		w.log.Info().Msg("> an operator repairs")
 		w.phase = repaired
 		w.mended.Store(true)
 		facts = w.rest()
 	}
 	for _, f := range slices.Backward(w.features) {
-		if f.finish != nil && w.sound() {
+		if f.finish != nil && !w.isBroken() {
 			f.finish(w)
 		}
 	}
@@ -98,11 +98,6 @@ func (w *world) boot() {
 	}
 }
 
-func (w *world) sound() (sound bool) {
-	w.journal.add(func(j *journal) { sound = len(j.violations) == 0 })
-	return sound
-}
-
 // rest waits until the rules of a mesh at rest hold twice in a row, and checks safety meanwhile.
 func (w *world) rest() *facts {
 	deadline, held := time.Now().Add(restWithin), false
@@ -119,12 +114,12 @@ func (w *world) rest() *facts {
 			if f.safety != nil {
 				f.safety(w, facts)
 			}
-			if f.atRest != nil && len(facts.unmet) == 0 {
+			if f.atRest != nil && !facts.awaitWork() {
 				f.atRest(w, facts)
 			}
 		}
 		switch holds := len(facts.unmet) == 0; {
-		case !w.sound(), holds && held:
+		case w.isBroken(), holds && held:
 			return facts
 		case !holds && time.Now().After(deadline):
 			for _, v := range facts.unmet {

@@ -13,10 +13,7 @@ import (
 func checkProgress(w *world, f *facts) {
 	for _, r := range w.readers {
 		for _, e := range w.events {
-			duty, rule := w.duty(f, r, e), map[phase]string{healed: "stuck", repaired: "lost"}[w.phase]
-			if w.wasLost(r, e) {
-				rule = "lost"
-			}
+			duty, rule := w.duty(f, r, e), w.stuckOr("lost")
 			if duty == never || !w.checks(rule, duty == may, r.name, e.Mark) || len(f.effectsOf(r.name, e.Mark)) > 0 {
 				continue
 			}

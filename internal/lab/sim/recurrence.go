@@ -212,12 +212,12 @@ func endRecurrence(w *world) {
 		for deadline := time.Now().Add(restWithin); !w.lacksRelay(db); time.Sleep(5 * time.Second) {
 			const selectLate = `select coalesce(min(name), '') from mesh.recurring where not paused and (next_at > now() - interval '2 s') is not true`
 			check(db.pool.QueryRow(call(), selectLate).Scan(&late))
-			w.checks("stuck", false, "schedules of", db.name)
+			w.checks("occurrence", false, "schedules of", db.name)
 			if late == "" {
 				break
 			}
 			if time.Now().After(deadline) {
-				w.fail("stuck", "recurring", "schedule %s of %s does not go on", late, db.name)
+				w.fail("occurrence", "recurring", "schedule %s of %s does not go on", late, db.name)
 				break
 			}
 		}

@@ -4,35 +4,27 @@ package sim
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
-	"sync"
+	"strings"
 	"testing"
 )
 
-// The histories in testdata once broke a rule. The seeds keep the search itself working.
-func TestKeptHistoriesAndSeedsBreakNoRule(t *testing.T) {
+// The histories in testdata once violated a rule. They are known to keep all rules, so a lead fails them too.
+func TestSavedHistoriesViolateNoRule(t *testing.T) {
 	t.Parallel()
-	histories := map[string]History{}
-	for _, file := range must(filepath.Glob("testdata/*.txt")) {
-		histories[file] = must(Parse(string(must(os.ReadFile(file)))))
-	}
-	for _, seed := range []uint64{1, 2, 4} {
-		histories[fmt.Sprint("seed ", seed)] = Generate(seed)
-	}
-	players := make(chan *player, 2)
-	for range cap(players) {
-		players <- newPlayer(t)
-	}
-	var playing sync.WaitGroup
-	for name, h := range histories {
-		p := <-players
-		playing.Go(func() {
-			defer func() { players <- p }()
-			for _, v := range p.judge(h).Violations {
-				t.Errorf("%s: %s\n%s", name, v, h)
-			}
-		})
-	}
-	playing.Wait()
+	playEach(t, must(filepath.Glob("testdata/*.txt")), func(p *player, file string) {
+		if r := p.judge(readHistory(file)); len(r.Violations) > 0 {
+			t.Errorf("%s: %s\nsaved with its log as %s", file, r.Violations, r.save(strings.TrimSuffix(filepath.Base(file), ".txt")))
+		}
+	})
+}
+
+// These seeds keep the search itself working.
+func TestSeedsBreakNoRule(t *testing.T) {
+	t.Parallel()
+	playEach(t, []uint64{1, 2, 4}, func(p *player, seed uint64) {
+		if r := p.judge(Generate(seed)); verdictOf(r.Violations) > Lead {
+			t.Errorf("seed %d: %s\nsaved with its log as %s", seed, r.Violations, r.save(fmt.Sprint("seed-", seed)))
+		}
+	})
 }

@@ -6,9 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
-	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -20,8 +17,7 @@ import (
 
 // A search plays histories on all cores, and keeps count.
 type search struct {
-	t     *testing.T
-	found atomic.Bool  // what -until asks for
+	began time.Time
 	begun atomic.Int64 // histories
 
 	mu        sync.Mutex
@@ -29,31 +25,54 @@ type search struct {
 	histories int
 	lasted    time.Duration
 	met       map[[2]string]bool
-	seen      map[string]int // by rule and subject
+	verdicts  map[Verdict]int // of the histories
+	groups    []*group
 	tallies   map[string]Tally
+}
+
+// A group counts the violations of one rule by one subject.
+type group struct {
+	Violation // the first
+	count     int
+	file      string // the history of the first
+	repeats   string
 }
 
 // TestSearch is `make sim`.
 func TestSearch(t *testing.T) {
-	if *searchFor == 0 || *gate != "" {
+	if *searchFor == 0 {
 		return
 	}
 	began := time.Now()
-	s := &search{t: t, seed: cmp.Or(*firstSeed, uint64(began.Unix())*1000), met: map[[2]string]bool{}, seen: map[string]int{}, tallies: map[string]Tally{}}
+	s := &search{began: began, seed: cmp.Or(*firstSeed, uint64(began.Unix())*1000), met: map[[2]string]bool{}, verdicts: map[Verdict]int{}, tallies: map[string]Tally{}}
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		p := newPlayer(t)
 		workers.Go(func() {
-			for time.Since(began) < *searchFor && !s.found.Load() && s.begun.Add(1) <= int64(*maxHistories) {
-				s.try(p, began)
+			for time.Since(began) < *searchFor && s.begun.Add(1) <= int64(*maxHistories) {
+				s.try(p)
 			}
 		})
 	}
 	workers.Wait()
 	s.report(time.Since(began))
+	if err := s.err(); err != nil {
+		t.Error(err)
+	}
 }
 
-func (s *search) try(p *player, began time.Time) {
+// err says why the search fails. Leads fail no search.
+func (s *search) err() error {
+	switch {
+	case s.verdicts[Broken] > 0:
+		return fmt.Errorf("%d of %d histories are broken", s.verdicts[Broken], s.histories)
+	case s.verdicts[Unknown]*10 > s.histories:
+		return fmt.Errorf("the machine was too slow for %d of %d histories: run the search alone", s.verdicts[Unknown], s.histories)
+	}
+	return nil
+}
+
+func (s *search) try(p *player) {
 	s.mu.Lock()
 	seed := s.seed
 	s.seed++
@@ -62,13 +81,27 @@ func (s *search) try(p *player, began time.Time) {
 		wanted = append(wanted, strings.Split(missing[seed/2%uint64(len(missing))], "+")...)
 	}
 	s.mu.Unlock()
-	h := Generate(seed, wanted...)
-	s.count(seed, h, p.judge(h), p, began)
+	r := p.judge(Generate(seed, wanted...))
+	for _, g := range s.count(seed, r) {
+		switch {
+		case *shrinkRuns == 0:
+		case g.verdict() == Lead:
+			g.repeats = p.repeats(r.history, g.Violation)
+		case g.verdict() == Broken:
+			small := p.shrink(r, g.Violation)
+			g.file = small.save(fmt.Sprintf("%s-%d-shrunk", g.Rule, seed))
+			g.repeats = p.repeats(small.history, g.Violation)
+			fmt.Printf("\n%s\n# %s: %s\n%s\n", g.file, g.repeats, small.Violations, small.history)
+			return // its other violations mostly have the same cause
+		}
+	}
 }
 
-// count notes a result, and shrinks the first failure of its kind.
-func (s *search) count(seed uint64, h History, r Result, p *player, began time.Time) {
+// count notes a run, and saves it if it has violations. It returns the groups that the run has begun.
+func (s *search) count(seed uint64, r recording) (begun []*group) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.verdicts[verdictOf(r.Violations)]++
 	s.histories++
 	s.lasted += r.Lasted
 	for i, a := range r.Acted {
@@ -79,28 +112,20 @@ func (s *search) count(seed uint64, h History, r Result, p *player, began time.T
 	for rule, t := range r.Tallies {
 		s.tallies[rule] = Tally{s.tallies[rule].Checks + t.Checks, s.tallies[rule].Excused + t.Excused}
 	}
-	var fresh []Violation
 	for _, v := range r.Violations {
-		fmt.Printf("%s, seed %d: %.400s\n", time.Since(began).Round(time.Second), seed, v)
-		s.t.Fail()
-		if regexp.MustCompile("^(" + *untilRule + ")$").MatchString(v.Rule) {
-			s.found.Store(true)
-		}
-		s.save(h, v, seed)
-		s.seen[v.Rule+" "+v.Subject]++
-		if s.seen[v.Rule+" "+v.Subject] == 1 {
-			fresh = append(fresh, v)
+		fmt.Printf("%s, seed %d, %s: %.400s\n", time.Since(s.began).Round(time.Second), seed, v.verdict(), v)
+		file := r.save(fmt.Sprintf("%s-%d", v.Rule, seed))
+		if i := slices.IndexFunc(s.groups, func(g *group) bool { return g.sameRule(v) }); i >= 0 {
+			s.groups[i].count++
+		} else {
+			begun = append(begun, &group{Violation: v, count: 1, file: file})
 		}
 	}
-	s.mu.Unlock()
-
-	if len(fresh) > 0 && *shrinkRuns > 0 {
-		small, v := p.shrink(h, fresh[0])
-		fmt.Printf("\n%s\n# seed %d, %s: %s\n%s\n", s.save(small, v, seed), seed, p.repeats(small, v), v, small)
-	}
+	s.groups = append(s.groups, begun...)
+	return begun
 }
 
-// repeats says how often a history breaks a rule again.
+// repeats says how often a history violates a rule again.
 func (p *player) repeats(h History, v Violation) string {
 	const runs = 5
 	failures := 0
@@ -112,44 +137,23 @@ func (p *player) repeats(h History, v Violation) string {
 	return fmt.Sprintf("repeats in %d of %d runs", failures, runs)
 }
 
-// judge plays a history, and its twin if it has one.
-func (p *player) judge(h History) Result {
-	r, _ := p.play(h)
-	if twin := Twin(h); twin != nil && len(r.Violations) == 0 {
-		other, _ := p.play(twin)
-		r.Violations = other.Violations
-		r.Lasted += other.Lasted
-		r.Tallies["equivalence"] = Tally{Checks: 1}
-		if len(r.Violations) == 0 && !slices.Equal(r.Outcome, other.Outcome) {
-			r.Violations = []Violation{{"equivalence", "handlers", fmt.Sprintf("the effects are %q, but with other drivers, batches and processes %q", r.Outcome, other.Outcome)}}
+// shrink returns a run of a shorter history that violates the same rule. It gives each candidate one try if the violation
+// repeats at once, and otherwise three.
+func (p *player) shrink(r recording, v Violation) recording {
+	fails := func(h History) bool {
+		again := p.judge(h)
+		failed := slices.ContainsFunc(again.Violations, v.sameRule)
+		if failed {
+			r = again
 		}
+		return failed
+	}
+	if fails(r.history) {
+		Shrink(r.history, v, *shrinkRuns, fails)
+	} else {
+		Shrink(r.history, v, *shrinkRuns/3, func(h History) bool { return slices.ContainsFunc([]History{h, h, h}, fails) })
 	}
 	return r
-}
-
-// shrink gives each candidate one try if the failure repeats at once, and otherwise three.
-func (p *player) shrink(h History, v Violation) (History, Violation) {
-	fails := func(h History) bool {
-		found := p.judge(h).Violations
-		i := slices.IndexFunc(found, v.sameRule)
-		if i >= 0 {
-			v = found[i]
-		}
-		return i >= 0
-	}
-	if fails(h) {
-		h = Shrink(h, v, *shrinkRuns, fails)
-	} else {
-		h = Shrink(h, v, *shrinkRuns/3, func(h History) bool { return slices.ContainsFunc([]History{h, h, h}, fails) })
-	}
-	return h, v
-}
-
-func (s *search) save(h History, v Violation, seed uint64) string {
-	file := filepath.Join(cmp.Or(*failuresDir, os.TempDir()), fmt.Sprintf("%s-%d.txt", v.Rule, seed))
-	check(os.MkdirAll(filepath.Dir(file), 0o755))
-	check(os.WriteFile(file, fmt.Appendf(nil, "# %s\n%s", strings.ReplaceAll(v.String(), "\n", "\n# "), h), 0o644))
-	return file
 }
 
 // missing returns the pairs of features that can meet, and have not.
@@ -178,7 +182,9 @@ func (s *search) report(took time.Duration) {
 	for _, rule := range slices.Sorted(maps.Keys(s.tallies)) {
 		fmt.Printf("%-14s %8d %8d\n", rule, s.tallies[rule].Checks, s.tallies[rule].Excused)
 	}
-	for _, name := range slices.Sorted(maps.Keys(s.seen)) {
-		fmt.Printf("%5d × %s\n", s.seen[name], name)
+	slices.SortStableFunc(s.groups, func(a, b *group) int { return cmp.Or(byVerdict(a.Violation, b.Violation), cmp.Compare(a.Rule, b.Rule)) })
+	for _, g := range s.groups {
+		fmt.Printf("%-7s %3d × %s %s; the first %s\n              %s\n", g.verdict(), g.count, g.Rule, g.Subject, cmp.Or(g.repeats, "was not played again"), g.file)
 	}
+	fmt.Printf("%d passed, %d with leads, %d unknown, %d broken\n", s.verdicts[Passed], s.verdicts[Lead], s.verdicts[Unknown], s.verdicts[Broken])
 }

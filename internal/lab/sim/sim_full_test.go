@@ -3,13 +3,18 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime/pprof"
+	"slices"
+	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -25,11 +30,7 @@ func TestChild(t *testing.T) {
 		check(pprof.StartCPUProfile(must(os.Create(file))))
 	}
 	faketime.Run(t, Template, func(t *testing.T) {
-		var log io.Writer
-		if os.Getenv(logVariable) != "" {
-			log = os.Stdout
-		}
-		result := Play(t, must(Parse(os.Getenv(historyVariable))), log)
+		result := Play(t, must(Parse(os.Getenv(historyVariable))), os.Stdout)
 		check(os.WriteFile(os.Getenv(resultVariable), must(json.Marshal(result)), 0o600))
 		pprof.StopCPUProfile()
 		os.Exit(0) // stopping the world's processes would take as long as the history
@@ -41,44 +42,125 @@ type player struct {
 	t    *testing.T
 	host *faketime.Host
 	dir  string
+	env  []string // of each run
 }
 
 func newPlayer(t *testing.T) *player {
 	t.Cleanup(func() {
-		if t.Skipped() && (*searchFor != 0 || *historyFile != "") {
+		if t.Skipped() && isCommand() {
 			t.Error("no history has run") // otherwise `make sim` would print only "ok"
 		}
 	})
-	return &player{t, faketime.NewHost(t, Template), t.TempDir()}
+	return &player{t: t, host: faketime.NewHost(t, Template), dir: t.TempDir()}
 }
 
-// play returns the result and the output of a run. A run that dies has broken the rule "crash".
-func (p *player) play(h History, env ...string) (r Result, output string) {
+// playEach shares a list among two players.
+func playEach[T any](t *testing.T, list []T, play func(*player, T)) {
+	players := make(chan *player, min(len(list), 2))
+	for range cap(players) {
+		players <- newPlayer(t)
+	}
+	var playing sync.WaitGroup
+	for _, item := range list {
+		p := <-players
+		playing.Go(func() {
+			defer func() { players <- p }()
+			play(p, item)
+		})
+	}
+	playing.Wait()
+}
+
+// A recording is a history with the result and the log of one run.
+type recording struct {
+	Result
+	history History
+	log     string
+}
+
+func (p *player) play(h History) recording {
 	file := filepath.Join(p.dir, "result")
 	defer os.Remove(file)
 	ctx, cancel := context.WithTimeout(p.t.Context(), 5*time.Minute)
 	defer cancel()
-	out, err := p.host.Run(ctx, "TestChild", append(env, historyVariable+"=#\n"+h.String(), resultVariable+"="+file)...)
-	if data, missing := os.ReadFile(file); missing != nil || json.Unmarshal(data, &r) != nil {
-		r.Violations = []Violation{{"died", "simulator", fmt.Sprintf("%v: %.3000s", err, out)}}
+	out, err := p.host.Run(ctx, "TestChild", append(slices.Clone(p.env), historyVariable+"=#\n"+h.String(), resultVariable+"="+file)...)
+	r := recording{history: h, log: string(out)}
+	if data, missing := os.ReadFile(file); missing != nil || json.Unmarshal(data, &r.Result) != nil {
+		r.Violations = violationsOfUnfinished(r.log, err)
 	}
-	return r, string(out)
+	return r
 }
 
-// TestHistory is `make sim HISTORY=file`.
+var (
+	loggedViolation = regexp.MustCompile(`(?m)^\S+ ERR (?:BROKEN|LEAD) (\S+) (.*?): (.*)$`)
+	causeOfDeath    = regexp.MustCompile(`(?m)^(panic:|fatal error:|faketime:|--- FAIL).*\n?.*`)
+)
+
+// violationsOfUnfinished returns what a run without a result has logged, and why it has ended.
+func violationsOfUnfinished(log string, err error) (found []Violation) {
+	for _, m := range loggedViolation.FindAllStringSubmatch(log, -1) {
+		found = append(found, Violation{m[1], m[2], m[3]})
+	}
+	rule := died
+	if errors.Is(err, faketime.ErrTooSlow) {
+		rule = tooSlow
+	}
+	return append(found, Violation{rule, "simulator", fmt.Sprintf("%v: %s", err, causeOfDeath.FindString(log))})
+}
+
+// judge plays a history, and its twin if it has one.
+func (p *player) judge(h History) recording {
+	r, twin := p.play(h), Twin(h)
+	if twin == nil || verdictOf(r.Violations) > Lead {
+		return r
+	}
+	other := p.play(twin)
+	for _, v := range other.Violations {
+		if !slices.ContainsFunc(r.Violations, v.sameRule) {
+			r.Violations = append(r.Violations, v)
+		}
+	}
+	r.Lasted += other.Lasted
+	r.log += "> the same history with other drivers, batches and processes\n" + other.log
+	r.Tallies["equivalence"] = Tally{Checks: 1}
+	// The rules twice and repeated judge how often an event has its effect.
+	if verdictOf(r.Violations) <= Lead && !slices.Equal(slices.Compact(slices.Clone(r.Outcome)), slices.Compact(slices.Clone(other.Outcome))) {
+		text := fmt.Sprintf("the effects are %q, but with other drivers, batches and processes %q", r.Outcome, other.Outcome)
+		r.Violations = append(r.Violations, Violation{"equivalence", "handlers", text})
+	}
+	return r
+}
+
+// save writes name.txt, and returns its path. name.log has the log, since another run may not fail again.
+func (r recording) save(name string) string {
+	var text strings.Builder
+	for _, v := range r.Violations {
+		fmt.Fprintln(&text, "#", strings.ReplaceAll(v.String(), "\n", "\n# "))
+	}
+	text.WriteString(r.history.String())
+	path := must(filepath.Abs(filepath.Join(*failuresDir, name)))
+	check(os.MkdirAll(*failuresDir, 0o755))
+	check(os.WriteFile(path+".txt", []byte(text.String()), 0o644))
+	check(os.WriteFile(path+".log", []byte(r.log), 0o644))
+	return path + ".txt"
+}
+
+// TestHistory is `make sim HISTORY=file`. A lead fails it too.
 func TestHistory(t *testing.T) {
 	if *historyFile == "" {
 		return
 	}
-	h := must(Parse(string(must(os.ReadFile(*historyFile)))))
 	p := newPlayer(t)
-	if *shrinkFile {
-		small, v := p.shrink(h, p.judge(h).Violations[0])
-		t.Fatalf("\n# %s: %s\n%s", p.repeats(small, v), v, small)
+	r := p.judge(readHistory(*historyFile))
+	if *shrinkFile && len(r.Violations) > 0 {
+		v := slices.MaxFunc(r.Violations, byVerdict)
+		small := p.shrink(r, v)
+		t.Fatalf("\n# %s: %s\n%s", p.repeats(small.history, v), small.Violations, small.history)
 	}
-	r, output := p.play(h, logVariable+"=1")
-	fmt.Print(output)
+	fmt.Print(r.log)
 	for _, v := range r.Violations {
-		t.Errorf("%.300s", v)
+		t.Errorf("%s: %.300s", v.verdict(), v)
 	}
 }
+
+func byVerdict(a, b Violation) int { return cmp.Compare(a.verdict(), b.verdict()) }

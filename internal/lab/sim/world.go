@@ -75,14 +75,12 @@ func Template(ctx context.Context, url string) error {
 }
 
 func newWorld(t *testing.T, h History, log io.Writer) *world {
-	w := &world{t: t, history: h, features: h.used(), settings: settings{}, began: time.Now(), store: t.TempDir(), log: zerolog.Nop()}
+	w := &world{t: t, history: h, features: h.used(), settings: settings{}, began: time.Now(), store: t.TempDir()}
 	w.journal.offers = map[[2]string]int{}
 	w.journal.acted = map[string]bool{}
 	w.journal.excused = map[[2]string]bool{}
-	if log != nil {
-		w.log = zerolog.New(zerolog.ConsoleWriter{Out: zerolog.SyncWriter(log), NoColor: true, FormatTimestamp: func(any) string { return w.clock(time.Now()) },
-			FieldsExclude: []string{"instance", "stack", "schema"}}).Level(zerolog.InfoLevel).With().Timestamp().Logger()
-	}
+	w.log = zerolog.New(zerolog.ConsoleWriter{Out: zerolog.SyncWriter(log), NoColor: true, FormatTimestamp: func(any) string { return w.clock(time.Now()) },
+		FieldsExclude: []string{"instance", "stack", "schema"}}).Level(zerolog.InfoLevel).With().Timestamp().Logger()
 	for _, f := range features {
 		for name, values := range f.settings {
 			w.settings[name] = strings.Fields(values)[0]

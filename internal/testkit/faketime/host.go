@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -39,7 +40,11 @@ func NewHost(tb testing.TB, template func(ctx context.Context, url string) error
 	return h
 }
 
+// ErrTooSlow means that a test has not ended, and that the machine may be to blame.
+var ErrTooSlow = errors.New("faketime: the machine is too slow")
+
 // Run runs a top-level test that calls [Run], with further variables in its environment, and returns its output.
+// The error is [ErrTooSlow] if ctx ends first, or if the fake clock stops while the process gets little CPU time.
 func (h *Host) Run(ctx context.Context, test string, env ...string) (output []byte, err error) {
 	self, err := os.Executable()
 	if err != nil {
@@ -54,8 +59,17 @@ func (h *Host) Run(ctx context.Context, test string, env ...string) (output []by
 	cmd.SysProcAttr = child.Attributes(syscall.SIGKILL)
 	runtime.LockOSThread() // the child is killed when the thread that started it ends
 	defer runtime.UnlockOSThread()
+	began := time.Now()
 	output, err = cmd.CombinedOutput()
+	if err != nil && (ctx.Err() != nil || starved(cmd.ProcessState, time.Since(began))) {
+		err = ErrTooSlow
+	}
 	return output, errors.Join(err, os.RemoveAll(dir), h.dropCopies(context.WithoutCancel(ctx)))
+}
+
+// starved tells a slow machine from a busy loop, which stops the clock too.
+func starved(p *os.ProcessState, took time.Duration) bool {
+	return p.ExitCode() == exitStandstill && p.UserTime()+p.SystemTime() < took/4
 }
 
 func (h *Host) dropCopies(ctx context.Context) error {

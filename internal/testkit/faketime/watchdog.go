@@ -14,6 +14,9 @@ import (
 // patience is how many real seconds one fake second may take. It is generous, since all work takes no fake time.
 var patience = 60
 
+// exitStandstill is the exit code of a process whose clock has stopped without a deadlock.
+const exitStandstill = 3
+
 // A watchdog ends the process if the bubble's clock stops.
 type watchdog struct{ moved atomic.Bool }
 
@@ -34,10 +37,14 @@ func (w *watchdog) watch(test string) (stop func()) {
 		if still < 3 || !waitOnlyForMutexes() {
 			blocked = 0
 		}
-		if still >= patience || blocked >= 3 { // one look may meet a mutex that is just being handed on
+		deadlocked := blocked >= 3 // one look may meet a mutex that is just being handed on
+		if still >= patience || deadlocked {
 			fmt.Printf("faketime: the clock of %s has stood still for %d real seconds. It moves only when every goroutine waits "+
 				"for a timer, channel, Cond or WaitGroup of the test. These do not:\n\n%s\n", test, still, clockStoppers())
-			os.Exit(1)
+			if deadlocked {
+				os.Exit(1)
+			}
+			os.Exit(exitStandstill)
 		}
 	})
 }
