@@ -4,7 +4,7 @@ import "time"
 
 // kills ends processes without warning, at once or right after one of their requests.
 var kills = feature{
-	name: "kills", fault: true, needs: []string{"deploys"},
+	name: "kills", fault: true, often: true, needs: []string{"deploys"},
 	ops: []op{
 		{"kill {process}", 3, onProcess((*world).kill)},
 		{"kill-running {mark} times={1|2|2|3}", 1, killRunning},

@@ -19,7 +19,7 @@ import (
 // flows ships orders: it reserves stock, collects 100 cents, and waits for the parcel. With steps=all, the payment is
 // optional, the flow may sleep, the parcel may be lost, and an invoice follows the point of no return.
 var flows = feature{
-	name: "flows",
+	name: "flows", often: true,
 	words: map[string]string{
 		"subscription": "flow-ship depot payments", "consumer": "flow-ship depot payments", "order": "1 2 3",
 		"change":       "steps=all steps=plain field=converted field=amount field=mills",
@@ -31,7 +31,7 @@ var flows = feature{
 		"field":   "cents",
 		"steps":   "plain all",
 		"late":    "flag call",
-		"gateway": "no yes", // the flow first charges a card
+		"gateway": "no yes yes yes", // the flow first charges a card
 	},
 	ops: []op{
 		{"flow {new} order={order} script={||decline|later|later|fail|keep|free|nap|unbilled} card={|lost|lost|mute|slow|declined} lag={|||5s|90s} tx={tx} by={|canary}", 6, startFlow},

@@ -64,8 +64,12 @@ func (g *generator) drawFeatures(with []string) []string {
 		left[f.fault]--
 	}
 	calm := g.IntN(15) == 0 // so that some histories have a twin
+	candidates := filter(features, func(f *feature) bool { return f.often && g.IntN(4) == 0 })
 	for _, i := range g.Perm(len(features)) {
-		if f := features[i]; f != &basics && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) && fits(f.name) {
+		candidates = append(candidates, features[i])
+	}
+	for _, f := range candidates {
+		if !slices.Contains(names, f.name) && left[f.fault] > 0 && (!calm || isQuiet(f) && f != &topics) && fits(f.name) {
 			left[f.fault]--
 			names = append(names, f.name)
 		}

@@ -93,7 +93,7 @@ func checkPair(w *world, f *facts, r *reader, a, b *event) {
 	if r.orderedSince.IsZero() || a.written.Before(r.orderedSince) {
 		return
 	}
-	if !w.checks("order", r.unordered[a.Mark] || w.tookTurnsBefore(f, r, a, b) || a.consumer == "" && w.joinedApart(f, r, a, b), r.name, a.Mark, b.Mark) {
+	if !w.checks("order", r.unordered[a.Mark] || w.tookTurnsBefore(f, r, a, b) || a.consumer == "" && w.mayCatchUp(f, r, a, b), r.name, a.Mark, b.Mark) {
 		return
 	}
 	w.acted("ordering")

@@ -122,9 +122,7 @@ func (w *world) rest() *facts {
 		case w.isBroken(), holds && held:
 			return facts
 		case !holds && time.Now().After(deadline):
-			for _, v := range facts.unmet {
-				w.fail(v.Rule, v.Subject, "%s", v.Text)
-			}
+			w.failUnmet(facts)
 			return facts
 		case !holds:
 			w.log.Info().Msg("not yet: " + facts.unmet[0].String())

@@ -38,6 +38,7 @@ var recurrence = feature{
 		{"linger {20s|70s}", 2, func(_ *world, l line) bool { time.Sleep(duration(l.target())); return false }},
 	},
 	start: func(w *world) {
+		stateOf[recurrenceState](w).occurrences = map[*database][]occurrence{}
 		for _, db := range w.databases {
 			must(db.pool.Exec(call(), watchOccurrences))
 		}
@@ -57,7 +58,8 @@ var recurrence = feature{
 		return []mesh.Subscription{outbox.New(i.pools[w.databases[0]]).Recur(r)}
 	},
 	afterLine: func(w *world, l line) {
-		quiet := []string{"wait", "until", "idle", "linger", "write", "publish", "debounce", "await", "recur", "set-recurring", "remove-recurring", "schedule-op", "retime"}
+		quiet := []string{"wait", "until", "idle", "linger", "write", "publish", "debounce", "await", "recur", "set-recurring", "remove-recurring", "schedule-op", "retime",
+			"backup", "restore", "recover", "bring-back"}
 		w.adoptOccurrences(!featureOf(l).fault && !slices.Contains(quiet, l.verb()))
 	},
 	heal:   endRecurrence,
@@ -179,8 +181,8 @@ func changeRecurring(w *world, l line) bool {
 // that has done to them.
 func (w *world) adoptOccurrences(amidOperator bool) {
 	state, skew := stateOf[recurrenceState](w), w.settings.duration("skew")
-	if state.occurrences == nil {
-		state.occurrences = map[*database][]occurrence{}
+	if state.occurrences == nil { // the history has no schedules
+		return
 	}
 	for _, db := range w.databases {
 		rows, _ := db.pool.Query(call(), `select * from occurrence order by n offset $1`, len(state.occurrences[db]))

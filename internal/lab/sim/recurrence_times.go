@@ -141,6 +141,10 @@ func (w *world) checkSkip(a occurrence, skipped time.Time, f *facts) {
 	if a.Consumer == "" || !onlyStops && !w.onlyTroubled("relay") || w.history.has("schedule-op+run") || w.timesMarked(a.Payload.Mark) > 0 {
 		return
 	}
+	at := skipped.Add(-w.settings.duration("skew"))
+	if slices.ContainsFunc(w.repairsOf(a.Consumer), func(s span) bool { return s.overlaps(at, at) }) {
+		return // a repair makes a's row unsettled again
+	}
 	runs := filter(f.runs, func(r run) bool { return r.Mark == a.Payload.Mark && r.reader == a.Consumer })
 	if len(runs) == 1 && runs[0].succeeded && runs[0].ended.Add(w.settings.duration("skew")+time.Second).Before(skipped) {
 		w.fail("occurrence", a.Name, "%s was skipped, although %s had succeeded", w.clock(skipped), a.Payload.Mark)

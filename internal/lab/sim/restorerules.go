@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"jetmesh/admin/client"
@@ -35,12 +37,15 @@ func (w *world) lostInOrBefore(r *reader, e *event, such func(*loss) bool) bool 
 	})
 }
 
-func (w *world) wasLost(r *reader, e *event) bool {
-	return w.lostIn(r, e, func(*loss) bool { return true })
-}
-
+// mayStayLost reports whether no recovery can bring an effect back. If that is because the event was purged, one of the
+// reports must say so before the repair ends.
 func (w *world) mayStayLost(r *reader, e *event) bool {
-	return w.lostIn(r, e, func(l *loss) bool { return !l.provable })
+	expired := func(l *loss) bool {
+		return cmp.Or(l.reopened, time.Now()).Sub(e.committed) >= w.settings.duration("retention")
+	}
+	return w.lostIn(r, e, func(l *loss) bool { return !l.provable }) || w.lostInOrBefore(r, e, func(l *loss) bool {
+		return expired(l) && (!l.closed || slices.Contains(l.purged, r.name))
+	})
 }
 
 // waitsForRecover returns why a restore keeps an event from a reader, or "".
@@ -192,8 +197,19 @@ func (w *world) checkReport(report recovery.Report) {
 			l.outOfOrder = append(l.outOfOrder, r.name)
 		}
 	}
+	for _, l := range open {
+		for _, s := range filter(report.Subscribers, lacksPurged) {
+			l.purged = append(l.purged, s.Consumer)
+		}
+		if !l.awaitsRecover() && report.Reopened() {
+			l.reopened = cmp.Or(l.reopened, time.Now())
+		}
+	}
 	if !hasEnded(report) {
 		return
+	}
+	for _, l := range open {
+		l.closed = !l.awaitsRecover()
 	}
 	for _, l := range open {
 		for _, x := range l.effects {
@@ -203,7 +219,6 @@ func (w *world) checkReport(report recovery.Report) {
 				w.fail("disagree", "recover", "it calls the repair complete at %s, but %s still lacks %s", w.clock(time.Now()), x.reader.name, mark)
 			}
 		}
-		l.closed = !l.awaitsRecover()
 	}
 	if !slices.ContainsFunc(open, (*loss).awaitsRecover) {
 		for _, s := range stateOf[restoreState](w).repairs {
@@ -212,13 +227,20 @@ func (w *world) checkReport(report recovery.Report) {
 	}
 }
 
-// hasEnded reports whether a repair is complete, or lacks only the order, which nothing brings back.
+// hasEnded reports whether a repair is complete, or lacks only the order or purged events, which nothing brings back.
 func hasEnded(report recovery.Report) bool {
 	return !slices.ContainsFunc(report.Subscribers, func(s recovery.Subscriber) bool {
-		lacksOnlyOrder := s.State == recovery.Incomplete && s.OutOfOrder && len(s.NotRepaired) == 1
-		return s.State != recovery.Repaired && !lacksOnlyOrder
+		beyondRepair := len(filter(s.NotRepaired, namesPurge))
+		if s.OutOfOrder {
+			beyondRepair++
+		}
+		return s.State != recovery.Repaired && (s.State != recovery.Incomplete || len(s.NotRepaired) > beyondRepair)
 	})
 }
+
+func lacksPurged(s recovery.Subscriber) bool { return slices.ContainsFunc(s.NotRepaired, namesPurge) }
+
+func namesPurge(problem string) bool { return strings.Contains(problem, "purged events") }
 
 // watchRecovery checks a report while a repair is under way. Before recover it asks for none, so that the handlers must
 // notice the loss themselves.
@@ -270,7 +292,7 @@ func checkRecovered(w *world, f *facts) {
 	}
 }
 
-// checkLosses: recover has found each provable loss, and no report will now excuse an order.
+// checkLosses: recover has found each provable loss, and no report will now excuse an order or a purge.
 func checkLosses(w *world) {
 	for _, l := range w.losses() {
 		if w.checks("silent", !l.provable || l.tries > 1, "recover", l.at) && !l.needed {
@@ -278,7 +300,10 @@ func checkLosses(w *world) {
 		}
 		l.closed = true
 	}
-	checkOrder(w, w.gather())
+	f := w.gather()
+	checkOrder(w, f)
+	checkProgress(w, f)
+	w.failUnmet(f)
 	if report, err := w.inspect(w.restorable); err != nil {
 		w.fail("answer", "recover", "it cannot inspect %s: %v", w.restorable.name, err)
 	} else {

@@ -17,8 +17,8 @@ import (
 // it has no events, no relay and no admin server. The other handlers keep theirs, which loses nothing.
 var restores = feature{
 	name: "restores",
-	// These take away the rows or marks that a recovery needs, end a loss in another way, or take a reopened row for a new one.
-	excludes: []string{"retention", "erasure", "nats-wipes", "moves", "refills", "rebuilds", "resets", "recurrence"},
+	// These take away the rows or marks that a recovery needs, or end a loss in another way.
+	excludes: []string{"erasure", "nats-wipes", "moves", "refills", "rebuilds", "resets"},
 	words: map[string]string{
 		"steps-recover": "operator:state operator:read operator:sql relay:state relay:commit relay:sql relay:event handler:state handler:read handler:ack",
 	},
@@ -31,11 +31,13 @@ var restores = feature{
 	situations: []situation{
 		{name: "restored", lines: "{emit}; wait {10ms|3s}; backup; {emit}; {emit} in=beta; {emit}; wait {300ms|6s|6s}; restore by={|kill}; {emit}; ...; bring-back"},
 		{name: "unrecovered", lines: "backup; {emit}; {emit} in=beta; wait {6s|70s}; restore by={|kill}; {emit}; bring-back; wait {10ms|3s|65s}"},
+		{name: "outdated", needs: "retention", lines: "backup; {emit}; idle {55s|100s|130s}; {emit}; wait 6s; restore; ...; bring-back"},
 		{name: "backed-up", lines: "backup; {emit}; {emit}; wait 3s; ...; restore by={|kill}; {emit}; recover; bring-back"},
 	},
 	next: map[string]string{
-		"restored": "recover recover recover burst", "unrecovered": "recover", "backed-up": "retrying exhausted running lagging paused unrelayed flood",
-		"recover": "bring-back bring-back burst kill restart recover skip restore", "bring-back": "burst recover kill",
+		"restored": "recover recover recover burst", "unrecovered": "recover", "outdated": "recover",
+		"backed-up": "retrying exhausted running lagging paused unrelayed flood idle recurring scheduled",
+		"recover":   "bring-back bring-back burst kill restart recover skip restore", "bring-back": "burst recover kill",
 		"retrying": "backup restore", "exhausted": "backup restore", "running": "backup restore", "lagging": "backup restore",
 	},
 	start: func(w *world) {
@@ -56,6 +58,7 @@ var restores = feature{
 		if slices.ContainsFunc(w.losses(), (*loss).awaitsRecover) {
 			w.recoverLosses(0)
 		}
+		w.acceptPurged()
 	},
 	safety: func(w *world, f *facts) {
 		w.watchRecovery()
@@ -85,8 +88,10 @@ type loss struct {
 
 	tries      int       // of recover; one that fails may have approved the repair
 	recovered  time.Time // when recover first succeeded
+	reopened   time.Time // when a report first said that all relays have reopened their rows
 	needed     bool      // as that recover said
 	outOfOrder []string  // the readers for which a report has said so
+	purged     []string  // the readers for which a report has said that purged events stay lost
 	closed     bool      // a report was complete, or the run is over
 }
 
@@ -137,6 +142,7 @@ func restore(w *world, l line) bool {
 	time.Sleep(10 * time.Millisecond)
 	db.endSessions()
 
+	w.adoptOccurrences(false) // their effects may be lost too
 	before := w.observe()
 	db.putBack(state.backup)
 	after, loss := w.observe(), &loss{at: time.Now(), replaces: filter(state.losses, func(l *loss) bool { return !l.closed })}
@@ -241,6 +247,18 @@ func (w *world) recoverLosses(watch time.Duration) bool {
 	w.checkReport(started)
 	w.watchReopening(watch)
 	return found.Needed()
+}
+
+// acceptPurged does what `jetmesh recover --accept` does, once only purged events are missing.
+func (w *world) acceptPurged() {
+	purged := slices.ContainsFunc(w.losses(), func(l *loss) bool { return len(l.purged) > 0 })
+	if !purged || slices.ContainsFunc(w.losses(), func(l *loss) bool { return !l.closed }) {
+		return
+	}
+	_ = w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) error { // the next round tries again
+		_, err := recovery.Accept(ctx, op)
+		return err
+	})
 }
 
 // inspect reads a report on connections that know no faults.

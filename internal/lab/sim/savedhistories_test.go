@@ -16,6 +16,35 @@ func TestSeedGivesOneHistoryThatCanBeReadBack(t *testing.T) {
 	}
 }
 
+func TestHistoriesCoverTheRiskiestFeatures(t *testing.T) {
+	t.Parallel()
+	var histories []History
+	for seed := range uint64(2000) {
+		histories = append(histories, Generate(seed))
+	}
+	uses := func(wanted ...*feature) func(History) bool {
+		return func(h History) bool {
+			return len(filter(h.used(), func(f *feature) bool { return slices.Contains(wanted, f) })) == len(wanted)
+		}
+	}
+	for _, c := range []struct {
+		name  string
+		has   func(History) bool
+		least int
+	}{
+		{"kills", uses(&kills), 300},
+		{"the gateway", func(h History) bool { return h.has("gateway=yes") && h.has("flow") }, 300},
+		{"restores and retention", uses(&restores, &retention), 5},
+		{"restores and schedules", uses(&restores, &recurrence), 5},
+	} {
+		n := len(filter(histories, c.has))
+		t.Logf("%d of %d histories have %s", n, len(histories), c.name)
+		if n < c.least {
+			t.Errorf("want at least %d with %s", c.least, c.name)
+		}
+	}
+}
+
 func TestShrinkKeepsOnlyTheLinesThatMatter(t *testing.T) {
 	t.Parallel()
 	h := slices.Concat(Generate(7, "failures"), History{{"write", "m99", "agg=2", "script=fail"}}, Generate(8), History{{"skip", "m99"}})

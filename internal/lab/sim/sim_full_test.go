@@ -29,6 +29,7 @@ func TestChild(t *testing.T) {
 	if file := os.Getenv("JETMESH_SIM_PROFILE"); file != "" {
 		check(pprof.StartCPUProfile(must(os.Create(file))))
 	}
+	features = append(features, &sabotage)
 	faketime.Run(t, Template, func(t *testing.T) {
 		result := Play(t, must(Parse(os.Getenv(historyVariable))), os.Stdout)
 		check(os.WriteFile(os.Getenv(resultVariable), must(json.Marshal(result)), 0o600))

@@ -119,6 +119,23 @@ func (w *world) joinedApart(f *facts, r *reader, a, b *event) bool {
 	return len(first) != 1 || len(second) != 1 || !first[0].answered.Equal(second[0].answered)
 }
 
+// mayCatchUp reports whether a may arrive after b, as a past event of a type that the reader has added. Once the relay
+// knows of that type, it copies its past events before any newer event.
+func (w *world) mayCatchUp(f *facts, r *reader, a, b *event) bool {
+	if !w.joinedApart(f, r, a, b) {
+		return false
+	}
+	relay := "relay-" + a.outbox.name
+	holdups := w.vacancies(relay)
+	for _, s := range filter(w.troublesOf(relay, "admin"), func(s span) bool { return s.accident }) {
+		holdups = append(holdups, s.longer(aftermath))
+	}
+	return slices.ContainsFunc(w.registrations(f, r.consumer(), a.kind), func(joined registration) bool {
+		known, _ := uncovered(joined.answered, b.committed, holdups)
+		return !joined.ends && known <= patience
+	})
+}
+
 // gotHistoryApart reports whether a reader may have subscribed to the types of two published events at different times.
 func (w *world) gotHistoryApart(f *facts, r *reader) bool {
 	published := filter(w.events, func(e *event) bool { return e.consumer == "" })

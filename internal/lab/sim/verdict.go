@@ -72,6 +72,13 @@ func (w *world) fail(rule, subject, format string, args ...any) {
 	})
 }
 
+// failUnmet notes the rules of a mesh at rest that have had their time.
+func (w *world) failUnmet(f *facts) {
+	for _, v := range f.unmet {
+		w.fail(v.Rule, v.Subject, "%s", v.Text)
+	}
+}
+
 func (w *world) isBroken() (broken bool) {
 	w.journal.add(func(j *journal) { broken = verdictOf(j.violations) == Broken })
 	return broken
