@@ -158,6 +158,36 @@ func TestAnswerIsPartialUntilTheRelaysWereListed(t *testing.T) {
 	meshtest.Await(t, "a complete answer", func() bool { return reasonsOf(asPerson(t.Context()), s) == "shop: " })
 }
 
+func TestNewOutboxIsListedOnceBeforeItsSourceIDIsAnnounced(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	billing := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC)
+	pool := pgtest.Reopen(t, billing.Pool, func(*pgx.ConnConfig) {})
+	runAdmin(t, billing, pool, "billing")
+	shop.awaitOutbox("billing", adminIs(client.OutboxAdminRunning))
+	pool.Close() // so billing's admin server never learns the source id
+
+	startRelay := func(env *meshtest.Env) (listed client.OutboxInfo) {
+		env.Relay(outbox.RelayConfig{})
+		meshtest.Await(t, "shop to see the relay", func() bool {
+			shop.admin.Peers().SampleRelays(t.Context())
+			ids, _ := outbox.DefaultSchema.Sources(t.Context(), env.Pool)
+			listed, _ = shop.admin.Peers().Find(t.Context(), ids.Source)
+			return listed.Relay == client.OutboxRelayActive
+		})
+		return listed
+	}
+	if o := startRelay(billing); o.Name != "billing" || o.Admin != client.OutboxAdminRunning {
+		t.Errorf("got %+v, want billing with its admin server", o)
+	}
+	if got, want := reasonsOf(asPerson(t.Context()), shop), "billing: shop: "; got != want {
+		t.Errorf("got the answers %q, want %q", got, want)
+	}
+	if o := startRelay(meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), shop.env.NC)); o.Admin != client.OutboxAdminNone {
+		t.Errorf("another database's relay: got %+v, want an outbox without an admin server", o)
+	}
+}
+
 func TestOverviewNamesAnotherOutboxsSlowDatabase(t *testing.T) {
 	t.Parallel()
 	servers, _ := servedOutboxes(t, "shop", "billing")

@@ -28,6 +28,10 @@ func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer str
 	return err
 }
 
+func (private) RecordedOutbox(metadata map[string]string) (home, schema string) {
+	return relay.RecordedOutbox(metadata)
+}
+
 func (private) RepairsSubscribers(metadata map[string]string) bool {
 	return relay.RepairsSubscribers(metadata)
 }

@@ -24,6 +24,12 @@ type OutboxID struct {
 	location string
 }
 
+// Location returns the id that an outbox has until its first relay gives it a source id.
+func Location(home, schema string) string { return Digest(home, schema) }
+
+// Location returns the outbox's [Location].
+func (o OutboxID) Location() string { return o.location }
+
 // Current returns the id that new documents are marked with.
 func (o OutboxID) Current() string {
 	return cmp.Or(o.Source, o.location)
@@ -83,7 +89,7 @@ func (o *OwnOutbox) ReadFrom(ctx context.Context, db readcommitted.Querier) (id 
 	if id.Sources, err = o.schema.Sources(ctx, db); err != nil {
 		return id, err
 	}
-	id.location = Digest(home, string(o.schema))
+	id.location = Location(home, string(o.schema))
 	o.Last.Store(&id)
 	return id, nil
 }

@@ -26,6 +26,13 @@ type announcer struct {
 // ownEntry returns the server's outbox as the directory has it, or else as the server would announce it.
 func (p *Peers) ownEntry(entries map[string]entry) entry {
 	e := p.describe()
+	if id := p.cfg.Outbox.Last.Load(); id != nil && id.Source == "" && !id.Unadopted() {
+		for _, other := range entries {
+			if slices.Contains(other.Former, id.Location()) { // another server of this outbox has seen its source id first
+				return other
+			}
+		}
+	}
 	stored, found := entries[e.Source]
 	if found {
 		return stored
@@ -75,9 +82,8 @@ func (a *announcer) step(ctx context.Context, l *listener) error {
 	if id.Unadopted() { // a copy's rows still belong to its original, for which this server may have answered so far
 		return l.answerFor(ctx)
 	}
-	all := id.All()
-	// Callers may still know the outbox by its location, the last id, which it had until its first relay started.
-	if err := l.answerFor(ctx, all[0], all[len(all)-1]); err != nil {
+	// Callers may still know the outbox by its location, which it had until its first relay started.
+	if err := l.answerFor(ctx, id.Current(), id.Location()); err != nil {
 		return err
 	}
 	e := p.describe()

@@ -168,7 +168,7 @@ func (p *Peers) Open(ctx context.Context, o client.OutboxInfo, r Request) (*http
 	}
 	response, err := p.ask(ctx, o, requestHead{p.cfg.Mesh.Now(), caller, r})
 	if err == nil || errors.Is(err, errNoServer) {
-		p.directory.noteContact(o.Source, err == nil)
+		p.directory.noteContact(p.announcedAs(o.Source), err == nil)
 	}
 	if err != nil {
 		return nil, p.unanswered(o, err)
@@ -179,8 +179,9 @@ func (p *Peers) Open(ctx context.Context, o client.OutboxInfo, r Request) (*http
 
 func (p *Peers) ask(ctx context.Context, o client.OutboxInfo, head requestHead) (_ *http.Response, err error) {
 	k := p.key.Load()
+	id := p.announcedAs(o.Source)
 	switch {
-	case !p.directory.announced(o.Source):
+	case !p.directory.announced(id) && !p.directory.announced(o.Source): // it may have been announced this moment
 		return nil, errNoServer
 	case p.denied.Load():
 		return nil, nats.ErrPermissionViolation
@@ -189,7 +190,7 @@ func (p *Peers) ask(ctx context.Context, o client.OutboxInfo, head requestHead) 
 	case k == nil:
 		return nil, errNoKey
 	}
-	c := p.converse(k, p.findServer(ctx, o.Source))
+	c := p.converse(k, p.findServer(ctx, id))
 	defer func() {
 		if err != nil {
 			c.close()
@@ -257,7 +258,7 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 	a := Answer{Outbox: o, Reason: client.OutboxFailed, Detail: err.Error()}
 	switch {
 	case errors.Is(err, errNoServer):
-		a.Outbox.Admin = p.directory.adminState(o.Source)
+		a.Outbox.Admin = p.directory.adminState(p.announcedAs(o.Source))
 		a.Reason = client.OutboxNoAdmin
 		a.Detail = "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
 		switch a.Outbox.Admin {

@@ -39,7 +39,8 @@ type entry = outboxname.Entry
 // A Registration is the document that admin servers of 0.2 or newer renew once a minute.
 type Registration struct {
 	client.Outbox
-	Answers bool `json:"answers,omitempty"` // false in release 0.2, which answers no other admin server
+	Answers  bool   `json:"answers,omitempty"`  // false in release 0.2, which answers no other admin server
+	Location string `json:"location,omitempty"` // of the outbox; releases before 0.7 leave it out
 }
 
 // The directory is a server's copy of the announcements.
@@ -216,23 +217,48 @@ func (d *directory) adminState(source string) client.OutboxInfoAdmin {
 	return client.OutboxAdminNone
 }
 
+// announcedAs returns the id under which an outbox's admin server is announced, and answers. A first relay gives its
+// outbox a source id. Until the server has announced that id, it is known by the outbox's location.
+func (p *Peers) announcedAs(source string) string {
+	relay := p.relays.states()[source]
+	p.directory.mu.Lock()
+	defer p.directory.mu.Unlock()
+	docs := &p.directory.docs
+	location := cmp.Or(relay.location, docs.registrations[source].Location)
+	_, bySource := docs.entries[source]
+	_, byLocation := docs.entries[location]
+	if byLocation && !bySource {
+		return location
+	}
+	return source
+}
+
 // known returns the outboxes that the server knows of, sorted by name. It sends no request.
 func (p *Peers) known() []client.OutboxInfo {
 	p.directory.mu.Lock()
 	entries, registrations := p.directory.entries(), maps.Clone(p.directory.docs.registrations)
 	p.directory.mu.Unlock()
+	relays := p.relays.states() // before the own entry, whose id a sample renews
 	own := p.ownEntry(entries)
 	entries[own.Source] = own
+	addUnannounced := func(source, location string, e entry) {
+		if _, has := entries[source]; has {
+			return
+		}
+		if earlier, has := entries[location]; has && location != "" && location != own.Source { // see announcedAs
+			e = earlier
+			delete(entries, location)
+		}
+		e.Source = source
+		entries[source] = e
+	}
 	for source, r := range registrations {
-		if _, has := entries[source]; !has && time.Since(r.SeenAt) < RegistrationTTL {
-			entries[source] = entry{Source: source, Database: r.Name, ConsoleURL: r.ConsoleUrl}
+		if time.Since(r.SeenAt) < RegistrationTTL {
+			addUnannounced(source, r.Location, entry{Database: r.Name, ConsoleURL: r.ConsoleUrl})
 		}
 	}
-	relays := p.relays.states()
 	for source, relay := range relays {
-		if _, has := entries[source]; !has {
-			entries[source] = entry{Source: source, Database: relay.database}
-		}
+		addUnannounced(source, relay.location, entry{Database: relay.database})
 	}
 	for _, e := range slices.Collect(maps.Values(entries)) {
 		for _, former := range e.Former {
@@ -246,7 +272,7 @@ func (p *Peers) known() []client.OutboxInfo {
 		e, relay := entries[source], relays[source]
 		o := client.OutboxInfo{
 			Name: name, Source: source, Database: e.Database, Own: source == own.Source, Version: e.Version, ConsoleUrl: e.ConsoleURL,
-			Admin: p.directory.adminState(source), AdminSeenAt: e.At, Relay: cmp.Or(relay.state, client.OutboxRelayUnknown),
+			Admin: p.directory.adminState(p.announcedAs(source)), AdminSeenAt: e.At, Relay: cmp.Or(relay.state, client.OutboxRelayUnknown),
 		}
 		if seen := registrations[source].SeenAt; seen.After(e.At) {
 			o.AdminSeenAt = seen
@@ -287,12 +313,13 @@ func (p *Peers) List(ctx context.Context) ([]client.OutboxInfo, error) {
 	p.relays.hurry()
 	var wg sync.WaitGroup
 	for _, o := range p.known() {
+		id := p.announcedAs(o.Source)
 		p.directory.mu.Lock()
-		last := p.directory.contacts[o.Source]
+		last := p.directory.contacts[id]
 		p.directory.mu.Unlock()
 		// A ping that nobody receives costs next to nothing, so a server that is back shows at once.
-		if !o.Own && p.directory.announced(o.Source) && !p.denied.Load() && (!last.answered || time.Since(last.at) > contactLifetime) {
-			wg.Go(func() { p.ping(ctx, o.Source) })
+		if !o.Own && p.directory.announced(id) && !p.denied.Load() && (!last.answered || time.Since(last.at) > contactLifetime) {
+			wg.Go(func() { p.ping(ctx, id) })
 		}
 	}
 	wg.Wait()
@@ -322,8 +349,7 @@ func (p *Peers) Find(ctx context.Context, outbox string) (client.OutboxInfo, err
 	loaded := p.awaitDirectory(ctx)
 	var names []string
 	for _, o := range p.known() {
-		e, _ := p.directory.entry(o.Source)
-		if o.Name == outbox || outbox != "" && o.Source == outbox || slices.Contains(e.Former, outbox) {
+		if o.Name == outbox || outbox != "" && slices.Contains(p.SourcesOf(o.Source), outbox) {
 			return o, nil
 		}
 		names = append(names, o.Name)
@@ -338,7 +364,7 @@ func (p *Peers) Find(ctx context.Context, outbox string) (client.OutboxInfo, err
 // Forget removes an outbox's announcements. A running admin server announces it again, and it stays listed while its
 // durable exists.
 func (p *Peers) Forget(ctx context.Context, source string) error {
-	for _, name := range []string{entryKey + source, registrationKey + source} {
+	for _, name := range []string{entryKey + p.announcedAs(source), registrationKey + source} {
 		if err := p.remove(ctx, name); err != nil {
 			return err
 		}
@@ -362,6 +388,9 @@ func (p *Peers) remove(ctx context.Context, name string) error {
 
 // SourcesOf returns an outbox's current source id, and its former ones.
 func (p *Peers) SourcesOf(source string) []string {
+	if id := p.announcedAs(source); id != source {
+		return []string{source, id}
+	}
 	p.directory.mu.Lock()
 	defer p.directory.mu.Unlock()
 	return append([]string{source}, p.directory.docs.entries[source].Former...)

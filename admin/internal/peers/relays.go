@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/slowlock"
 )
 
@@ -37,6 +38,7 @@ type relayWatch struct {
 type relay struct {
 	state      client.OutboxInfoRelay
 	database   string    // from the relay's report on topics, if the outbox is not announced
+	location   string    // of its outbox; "" if the relay is from before 0.7
 	progress   uint64    // rises when the relay takes or acks outcomes
 	activeAt   time.Time // zero if unknown
 	quietSince time.Time // the first of the latest samples without a sign of the relay
@@ -125,6 +127,9 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 		}
 		r, seen := before[source]
 		r = r.after(info, seen, now, limit)
+		if home, schema := outboxaccess.Private.RecordedOutbox(info.Config.Metadata); schema != "" {
+			r.location = bucket.Location(home, schema)
+		}
 		if r.database == "" && !p.directory.announced(source) {
 			if report, err := subscribers.Open(p.cfg.Mesh.JetStream(), names).Report(ctx, source); err == nil {
 				r.database = report.Database()

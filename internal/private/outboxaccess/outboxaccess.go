@@ -20,6 +20,8 @@ var Private = sibling.Outbox.(interface {
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
 	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
 	RepairsSubscribers(metadata map[string]string) bool
+	// RecordedOutbox returns the database's home and the schema from that metadata. Relays before 0.7 record no schema.
+	RecordedOutbox(metadata map[string]string) (home, schema string)
 	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
 	// a trace id the one that the transaction's events share.
 	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)

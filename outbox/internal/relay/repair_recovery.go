@@ -30,6 +30,7 @@ type dbCheckpoint struct {
 	Home     string      `json:"home"`             // identity of the database; a copy has a different identity and its own WAL
 	Epoch    int64       `json:"epoch"`            // epoch of the relay's lease; every later lease has a higher one
 	Holder   string      `json:"holder,omitempty"` // of that lease; relays before 0.5 leave it out
+	Schema   string      `json:"schema,omitempty"` // relays before 0.7 leave it out
 	// Table is the oid of table outbox. Restoring a dump into the same database changes it, and neither the identity
 	// nor the WAL shows that. Relays before 0.5 leave it out.
 	Table uint32 `json:"table,omitempty"`
@@ -67,6 +68,13 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 	return m.Home, err == nil
 }
 
+// RecordedOutbox is like [RecordedHome], with the outbox's schema. Each is "" if the metadata lacks it.
+func RecordedOutbox(metadata map[string]string) (home, schema string) {
+	var m dbCheckpoint
+	_ = json.Unmarshal([]byte(metadata[checkpointKey]), &m)
+	return m.Home, m.Schema
+}
+
 // RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
 func RepairsSubscribers(metadata map[string]string) bool {
 	var m dbCheckpoint
@@ -98,7 +106,10 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	if err != nil {
 		return err
 	}
-	r.checkpoint = dbCheckpoint{Database: here, Home: r.lease.home, Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table, Stream: watcher.streamCreated, Repairs: true}
+	r.checkpoint = dbCheckpoint{
+		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
+		Stream: watcher.streamCreated, Repairs: true,
+	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
 		if err != nil {

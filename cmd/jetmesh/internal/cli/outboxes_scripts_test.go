@@ -33,21 +33,6 @@ func threeOutboxes(t *testing.T) (shop, billing, stock *operatedMesh) {
 	return shop, billing, stock
 }
 
-// twoRelayedOutboxes starts each relay before its admin server. A first relay gives the outbox a new id, and until the
-// admin server has announced that id, others take it for a third outbox.
-func twoRelayedOutboxes(t *testing.T) (billing, shop *operatedMesh) {
-	relayed := func(env *meshtest.Env) *meshtest.Env {
-		env.Relay(outbox.RelayConfig{})
-		meshtest.Await(t, "the outbox to have a source id", func() bool {
-			return must(outbox.DefaultSchema.Sources(t.Context(), env.Pool))(t).Source != ""
-		})
-		return env
-	}
-	billing = operatedOn(t, relayed(meshtest.New(t)), func(cfg *admin.Config) { cfg.OutboxName = "billing" })
-	second := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC)
-	return billing, operatedOn(t, relayed(second), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
-}
-
 func TestJSONNamesTheOutboxesThatItLeavesOut(t *testing.T) {
 	t.Parallel()
 	shop, _, _ := threeOutboxes(t)
@@ -118,13 +103,15 @@ func TestRecordIsNotCalledMissingWhileAnOutboxDoesNotAnswer(t *testing.T) {
 
 func TestTenantsReplayAccountsForEveryOutbox(t *testing.T) {
 	t.Parallel()
-	billing, shop := twoRelayedOutboxes(t)
+	billing := operated(t, func(cfg *admin.Config) { cfg.OutboxName = "billing" })
+	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), billing.NC), func(cfg *admin.Config) { cfg.Webhooks = reachesLoopback })
 	var replays []string // each has its own endpoint, because no process sends the replayed events
 	for range 3 {
 		id, _ := shop.createHook("--url http://127.0.0.1 --consumer orders --tenant acme")
 		replays = append(replays, "webhooks replay "+id+" --since 1h --yes")
 	}
 	for _, o := range []*operatedMesh{shop, billing} {
+		o.Relay(outbox.RelayConfig{})
 		e := meshtest.Event("orders")
 		e.Headers = map[string]string{"tenant": "acme"}
 		o.AwaitStatus(o.Write(e)[0].Row.ID, outbox.StatusDispatched)

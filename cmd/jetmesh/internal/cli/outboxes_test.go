@@ -3,7 +3,6 @@
 package cli
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -47,16 +46,6 @@ func TestTextCoversAllOutboxesAndJSONOne(t *testing.T) {
 	meshtest.Await(t, "two outboxes with relays", func() bool {
 		_, out, _ := runCommand(t, "relays")
 		return strings.Count(out, "\n") == 3 && !strings.Contains(out, "no a") && strings.Contains(out, "billing")
-	})
-	// An outbox gets its source id from its first relay, and is listed twice until its admin server has announced it.
-	var source string
-	if err := billing.Pool.QueryRow(t.Context(), `select source_id::text from mesh.meta`).Scan(&source); err != nil {
-		t.Fatal(err)
-	}
-	api := must(client.New(client.Config{URL: shop.url, Token: shop.token("*")}))(t)
-	meshtest.Await(t, "billing to be announced with its source id", func() bool {
-		list, err := api.ListOutboxes(t.Context())
-		return err == nil && slices.ContainsFunc(list.Items, func(o client.OutboxInfo) bool { return o.Name == "billing" && o.Source == source })
 	})
 	says("relays", 0, "shop", "billing")
 	type relaysOfOne struct {
