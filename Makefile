@@ -1,7 +1,7 @@
 # Development targets. Those with two hash signs are the everyday ones, which `make` lists.
 # They add no compiler flags, so all of them and plain `go` commands share one build cache.
 
-.PHONY: help dev demo build test test-on check check-rest console reference recipes pictures publish race unmarked newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres setup tools dist release-test release-changes dist-test
+.PHONY: help dev demo build test test-on check check-release test-report console reference recipes pictures publish race full newer-go soak soak-tests sim sim-gate saga-gate benchmarks peers life flood failover postgres test-postgres setup tools dist release-test dist-test
 .PHONY: lint lint-code lint-modules lint-tools lint-console
 
 help:
@@ -9,6 +9,7 @@ help:
 	@echo "docs/developers/development.md has the other targets."
 
 dev: postgres build ## run Postgres, NATS, the relay, the console and an example shop
+	@echo "Starting Postgres, NATS and the example shop."
 	bin/jetmesh dev
 
 demo: postgres build ## the same with a larger example, and failures to look at
@@ -16,7 +17,8 @@ demo: postgres build ## the same with a larger example, and failures to look at
 
 # The binary knows its commit, whatever GOFLAGS says.
 build: ## build bin/jetmesh
-	go build -buildvcs=auto -o bin/jetmesh ./cmd/jetmesh
+	@echo "Building bin/jetmesh. A first build downloads and compiles all dependencies, which takes minutes."
+	@go build -buildvcs=auto -o bin/jetmesh ./cmd/jetmesh
 
 console: # the bundle of the web console, from its source
 	scripts/console.sh
@@ -37,71 +39,85 @@ publish: # a release for others to import: make publish MODULE=github.com/acme/j
 	@bin/publish $(if $(FULL),-full) -module '$(MODULE)' -version '$(VERSION)' -to '$(TO)'
 
 # tools/dev and examples/recipes are modules of their own, so that users of jetmesh do not depend on chromedp or GORM. A workspace lets
-# one go command run on all three modules. Tests do not inherit GOWORK, because some of them run the go command in other modules.
+# one go command run on all three modules.
 WORKSPACE := GOWORK='$(CURDIR)/tools/dev/go.work'
-# setup has installed the programs that tests need, so a test that misses one fails instead of skipping.
-WORKSPACE_TEST := go test -exec 'env -u GOWORK JETMESH_TEST_NO_SKIP=1'
 ALL := ./... ./tools/dev/... ./examples/recipes/...
 
 LINTS := lint-code lint-modules lint-tools lint-console
 
 # GOGC trades memory for processor time.
-race unmarked $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
+race full $(LINTS) sim sim-gate saga-gate tools release-test: export GOGC ?= 400
 
-# GOTEST runs tests of both tiers. They often wait for servers, so four of a package run at once. Lint has vetted them. Their binaries
-# have no symbols, which saves a third of the linker's time. With -o, go keeps the binaries, and links one again only if its code has changed.
-GOTEST := $(WORKSPACE) scripts/scratch.sh $(WORKSPACE_TEST) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
+test-report:
+	@go -C tools/dev build -o ../../bin/testreport ./testreport
+
+part = -exec "'$(CURDIR)/scripts/run-tests.sh' $(1)"
+
+# gotest runs the part $(1) of the tests of both tiers; the target $(2) repeats a failure. The tests often wait for servers, so four of a
+# package run at once. Lint has vetted them. Their binaries have no symbols, which saves a third of the linker's time. With -o, go keeps
+# the binaries, and links one again only if its code has changed.
+gotest = $(WORKSPACE) scripts/scratch.sh bin/testreport -repeat 'make $(2)' \
+	go test -json $(call part,$(1)) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
+
+TESTED := -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
 
 # The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
-tested = $(or $(shell $(WORKSPACE) go list -tags full -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $(1)),$(error no tests in $(1)))
+tested = $(or $(shell $(WORKSPACE) go list -e -tags full $(TESTED) $(1)),$(error no tests in $(1)))
+
+# The packages of `make test`. The laboratory is no part of the product, so its tests are left to `make full`.
+QUICK := go list -e $(TESTED) ./... | grep -Fv "$$(go list -m)/internal/lab/"
 
 ifeq ($(PKG)$(RUN),)
-test: postgres ## run the quick tests; any other with PKG=./outbox/... RUN=Replay
-	go test $(strip $(FLAGS) ./...)
+test: test-postgres ## run the quick tests; any other with PKG=./outbox/... RUN=Replay
+	@echo "Building and running the quick tests. A first run compiles for minutes before its first result."
+	@$(MAKE) --no-print-directory test-report
+	@packages=$$($(QUICK)) && bin/testreport go test -json -vet=off $(FLAGS) $$packages
 else
-test: setup
-	$(GOTEST) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(RUN)') $(FLAGS) $(call tested,$(or $(PKG),$(ALL)))
+test: test-postgres test-report
+	@echo "Building and running the chosen tests."
+	@$(call gotest,all,test) -o .cache/tests/ -p 3 $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(call tested,$(or $(PKG),$(ALL)))
 endif
 
 test-on: # the quick tests on other servers: make test-on POSTGRES=/usr/lib/postgresql/13/bin NATS=2.12.6
 	@scripts/test-on.sh '$(POSTGRES)' '$(NATS)' $(FLAGS)
 
-check: test ## run the quick tests, lint and all other tests; needs Node 20
-	@$(MAKE) --no-print-directory check-rest
-
-# The race detector slows the tests' NATS servers. Beside the other tests, they would miss the product's timeouts.
-check-rest:
-	@$(MAKE) --no-print-directory -j 3 lint setup
-	@$(MAKE) --no-print-directory unmarked
-	@$(MAKE) --no-print-directory -j 2 race tools newer-go release-changes
+# The stages run one after the other. Beside another one, the tests' servers would miss the product's timeouts.
+check: ## run the quick tests, lint and all other tests; needs Node 20
+	@scripts/check.sh test setup lint full race tools
 
 # Tests in which goroutines share most are marked with //test:race.
-MARKED = ^($(shell scripts/marked.sh test:race | paste -s -d '|' -))$$
+MARKED = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:race .)))
 
 # The race detector needs a build of its own. Without inlining and debug information, that takes 60 % of the time.
-race: setup # the marked tests, with the race detector
-	@$(GOTEST) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' -run '$(MARKED)' $(FLAGS) ./outbox $(shell scripts/marked.sh -d test:race)
+race: test-postgres test-report # the marked tests, with the race detector; others with PKG and RUN
+	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(MARKED))
 
 # Packages start in this order, so that no long one is left to run alone.
 SLOWEST := ./cmd/jetmesh ./cmd/jetmesh/internal/cli ./cmd/jetmesh/scenarios/... ./outbox/scenarios/... ./outbox ./tools/dev/consoletest ./admin ./mesh ./internal/lab/drill ./internal/lab/sim ./outbox/internal/... ./saga/... ./webhook/... ./admin/...
 
-unmarked: setup # all other tests
-	@$(GOTEST) -o .cache/tests/ -p 3 -skip '$(MARKED)' $(FLAGS) $(call tested,$(SLOWEST) $(ALL))
+TEST_FILES := -f '{{range .TestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}{{range .XTestGoFiles}}{{printf "%s/%s\n" $$.Dir .}}{{end}}'
+
+# The packages that have only quick tests. No build tag hides one of their files.
+ONLY_QUICK = $(shell go list -e -f '{{if not .IgnoredGoFiles}}{{.ImportPath}}{{end}}' $$($(QUICK)))
+
+full: test-postgres test-report # the tests that neither `make test` nor `make race` runs
+	@mkdir -p .cache
+	@go list -e $(TEST_FILES) $$($(QUICK)) >.cache/quick-files
+	@$(call gotest,rest,test) -o .cache/tests/ -p 3 $(FLAGS) $(filter-out $(ONLY_QUICK),$(call tested,$(SLOWEST) $(ALL)))
 
 # A module of its own, so that what it is built of is no dependency of jetmesh.
 tools: # the tests of the program that builds releases, of the manifests, and of the program that writes the benchmarks
-	go -C tools test -vet=off -count 1 ./...
-	go -C $(PEERS) test -vet=off -count 1 ./...
+	@failed=0; for module in tools $(PEERS); do go -C $$module test -vet=off -count 1 ./... || failed=1; done; exit $$failed
 
 DURATION ?= 20m
 SEED ?= 1
 CLUSTER ?= 1
 
-soak: setup ## run the drill, which kills real processes: DURATION=20m SEED=1 CLUSTER=3
+soak: postgres ## run the drill, which kills real processes: DURATION=20m SEED=1 CLUSTER=3
 	go run ./internal/lab/drill/cmd -duration $(DURATION) -seed $(SEED) -cluster $(CLUSTER)
 
 soak-tests: setup # the tests that take long
-	$(WORKSPACE) $(WORKSPACE_TEST) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
+	$(WORKSPACE) go test $(call part,all) -tags full,soak -run Soak -timeout 1h -count 1 -v $(ALL)
 
 SIM := scripts/scratch.sh go -C internal/lab/sim test -tags full -vet=off -count 1 -timeout 0
 
@@ -112,7 +128,7 @@ sim: postgres ## run random histories on fake time: DURATION=10m WITH=flows,kill
 sim-gate: postgres # puts each old fault back, and demands that its history fails; some of them: RUN=pause
 	@$(SIM) -run TestGate -gate '$(or $(RUN),.)' $(FLAGS)
 
-saga-gate: setup # removes one element of the saga protocol at a time; the tests must find each out
+saga-gate: postgres # removes one element of the saga protocol at a time; the tests must find each out
 	go run ./internal/lab/sagagate
 
 RUNS ?= 5
@@ -156,13 +172,16 @@ lint-tools:
 	go -C tools vet ./...
 	cd tools && "$$(go -C dev tool -n staticcheck)" ./...
 
-lint-console: setup
+lint-console:
 	scripts/console.sh -check
 
 postgres:
 	@scripts/postgres.sh
 
-setup: postgres # what the tests run
+test-postgres:
+	@scripts/postgres.sh -tests
+
+setup: test-postgres # all programs that tests run
 	@scripts/pgbouncer.sh
 	@scripts/prometheus.sh
 	@scripts/chromium.sh
@@ -173,24 +192,20 @@ setup: postgres # what the tests run
 # A Go whose standard library has no known vulnerability that jetmesh reaches; make dist fails if that is no longer so.
 DIST_GO ?= go1.27.3
 
-dist: release-test # archives, packages and images of the committed state in dist/: make dist VERSION=v0.5.0
+dist: check-release # archives, packages and images of the committed state in dist/: make dist VERSION=v0.5.0
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -version "$(VERSION)" $(FLAGS)
 
-release-test: setup # builds this machine's archive, image and deb, installs and runs them
+release-test: postgres test-report # builds this machine's archive, image and deb, installs and runs them
 	rm -rf .cache/dist
 	GOTOOLCHAIN=$(DIST_GO) go -C tools run ./release -snapshot -version v0.0.1 -only archive,deb,image -platforms $(shell go env GOOS)/$(shell go env GOARCH) -out ../.cache/dist
-	JETMESH_TEST_DIST=$(CURDIR)/.cache/dist $(GOTEST) ./deploy
+	JETMESH_TEST_DIST=$(CURDIR)/.cache/dist $(call gotest,all,release-test) ./deploy
 
-# A release takes minutes to build, with a second toolchain. So check skips it if it has passed with the same inputs, either in this
-# clone or as recorded in tools/release.sum.
-release-changes:
-	@inputs=$$(scripts/release-inputs.sh $(DIST_GO)) && grep -qsx "$$inputs" tools/release.sum .cache/release.sum || \
-		{ $(MAKE) --no-print-directory release-test && echo "$$inputs" >.cache/release.sum && \
-		echo "To spare others the release's test, copy .cache/release.sum to tools/ and commit it."; }
+check-release: # what needs the Go that builds releases
+	@scripts/check.sh newer-go release-test
 
 # Shapes follow encoding/json, which differs between the oldest Go that users may have and the one that builds releases.
 newer-go:
 	GOTOOLCHAIN=$(DIST_GO) CGO_ENABLED=0 go test -tags full -vet=off -count 1 ./internal/jsonx/...
 
-dist-test: setup # the same with what is in dist/
-	JETMESH_TEST_DIST=$(CURDIR)/dist $(GOTEST) -v ./deploy
+dist-test: postgres test-report # the same with what is in dist/
+	JETMESH_TEST_DIST=$(CURDIR)/dist $(call gotest,all,dist-test) -v ./deploy

@@ -21,7 +21,7 @@ if [ ! -d "$packages" ]; then
 	(cd "$tmp" && npm ci --ignore-scripts --no-audit --no-fund --loglevel=error) >&2
 	mv "$tmp" "$packages" 2>/dev/null || [ -d "$packages" ] # of two that install at once the first wins
 fi
-ln -sfn "$packages/node_modules" node_modules
+[ "$(readlink node_modules)" = "$packages/node_modules" ] || ln -sfn "$packages/node_modules" node_modules # other tests may be reading it
 if [ "${1:-}" = -packages ]; then
 	exit 0
 fi

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Installs the Postgres drivers of the examples in Python and Node, and curl for the tutorial. Tests run them.
+# The argument python, curl or node asks for only one of them.
 set -eu
 cd "$(dirname "$0")/../examples/node"
 
@@ -18,13 +19,16 @@ need() {
 	$as_root env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 install -q -y --no-install-recommends "$2" >&2
 }
 
-if ! /usr/bin/python3 -c 'import psycopg' 2>/dev/null && ! python3 -c 'import psycopg' 2>/dev/null; then
+if [ "${1:-python}" = python ] && ! /usr/bin/python3 -c 'import psycopg' 2>/dev/null && ! python3 -c 'import psycopg' 2>/dev/null; then
 	need psycopg python3-psycopg "install Python 3.10 or later, then: pip install 'psycopg[binary]'"
 fi
-if ! command -v curl >/dev/null; then
+if [ "${1:-curl}" = curl ] && ! command -v curl >/dev/null; then
 	need curl curl "install it with your package manager"
 fi
 
+if [ "${1:-node}" != node ]; then
+	exit 0
+fi
 if ! command -v npm >/dev/null; then
 	echo "Node is not installed: install Node 20 or later with npm." >&2
 	exit 1

@@ -80,6 +80,7 @@ func runVerifier(t *testing.T, cases []verifyCase, file, source string, command 
 	if program == "java" {
 		program = "javac" // running a source file takes a JDK
 	}
+	tooltest.Install(t, "receivers.sh", program)
 	tooltest.Need(t, program, program, "--version")
 	file = filepath.Join(t.TempDir(), file)
 	if err := os.WriteFile(file, []byte(source), 0o600); err != nil {

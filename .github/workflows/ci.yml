@@ -55,11 +55,19 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
-      # Ubuntu denies user namespaces by default. Chromium's sandbox and the tests of the release need them.
+      # Ubuntu denies user namespaces by default. Chromium's sandbox needs them.
       - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make check
       - name: No tracked file has changed
         run: git diff --exit-code
+      - name: Keep the logs of the histories that failed
+        if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: histories-check
+          if-no-files-found: ignore
+          path: .cache/sim
+          include-hidden-files: true
 
   nightly:
     name: make ${{ matrix.target }}
@@ -70,6 +78,8 @@ jobs:
       fail-fast: false
       matrix:
         target:
+          - check-release
+          - sim-gate
           - sim DURATION=60m
           - soak DURATION=20m CLUSTER=1
           - soak DURATION=20m CLUSTER=3
@@ -81,11 +91,14 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: 20
+      # Ubuntu denies user namespaces by default. The tests of the release need them.
+      - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make ${{ matrix.target }} SEED="$GITHUB_RUN_NUMBER"
-      - name: Keep the histories that failed
-        if: failure() && startsWith(matrix.target, 'sim')
+      - name: Keep the histories that violated a rule, with their logs
+        if: always() && startsWith(matrix.target, 'sim')
         uses: actions/upload-artifact@v4
         with:
-          name: failed-histories
+          name: histories-${{ strategy.job-index }}
+          if-no-files-found: ignore
           path: .cache/sim
           include-hidden-files: true

@@ -22,18 +22,20 @@ import (
 	"jetmesh/webhook"
 )
 
-// The steps of docs/reference/languages.md. `make setup` installs the drivers.
+// The steps of docs/reference/languages.md.
 func TestExamplesInOtherLanguagesWriteAndHandleEvents(t *testing.T) {
 	t.Parallel()
-	python := "/usr/bin/python3" // Debian's packages are for this one
-	if exec.Command(python, "-c", "import psycopg").Run() != nil {
-		python = "python3"
-	}
 	t.Run("python", func(t *testing.T) {
+		tooltest.Install(t, "examples.sh", "python")
+		python := "/usr/bin/python3" // Debian's packages are for this one
+		if exec.Command(python, "-c", "import psycopg").Run() != nil {
+			python = "python3"
+		}
 		tooltest.Need(t, "Python with psycopg", python, "-c", "import psycopg")
 		testExampleShop(t, python, "../../examples/python/shop.py")
 	})
 	t.Run("node", func(t *testing.T) {
+		tooltest.Install(t, "examples.sh", "node")
 		tooltest.Need(t, "Node with the package pg", "node", "-e", "require.resolve('pg', {paths: ['../../examples/node']})")
 		testExampleShop(t, "node", "../../examples/node/shop.mjs")
 	})

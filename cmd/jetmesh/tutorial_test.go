@@ -32,6 +32,7 @@ var (
 // into one shell, and waits for the lines of each text block.
 func TestTutorial(t *testing.T) {
 	t.Parallel()
+	tooltest.Install(t, "examples.sh", "curl")
 	tooltest.Need(t, "bash and curl", "bash", "-c", "curl --version")
 	root, err := filepath.Abs("../..")
 	if err != nil {

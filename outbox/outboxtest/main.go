@@ -56,7 +56,8 @@ func newDatabase() (url string, drop func() error, err error) {
 	}
 	url, drop, err = pgtest.Clone(templateMigration)
 	if errors.Is(err, postgres.ErrNoBinaries) {
-		err = errors.New("no Postgres is installed: install the package postgresql, or set JETMESH_TEST_DATABASE_URL to a server whose user may create databases")
+		err = errors.New("no Postgres is installed: install the package postgresql (without root, from conda-forge), " +
+			"or set JETMESH_TEST_DATABASE_URL to a server whose user may create databases")
 	}
 	return url, drop, err
 }

@@ -13,7 +13,8 @@ import (
 
 // ErrNoBinaries means that no PostgreSQL server is installed where FindBinaries looks.
 var ErrNoBinaries = errors.New("postgres: no PostgreSQL server is installed on this machine: " +
-	"install the package postgresql (`apt-get install postgresql` or `brew install postgresql`), " +
+	"install the package postgresql (`apt-get install postgresql` or `brew install postgresql`; " +
+	"without root, `conda install -c conda-forge postgresql`), " +
 	"or set JETMESH_DATABASE_URL to a server you have")
 
 // installDirs are glob patterns of the folders where packages install the binaries without adding them to PATH.

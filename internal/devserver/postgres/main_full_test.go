@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // helper starts another owner; its first line on stdout is the postmaster's pid.
@@ -44,6 +46,7 @@ func helper(t *testing.T, dir string) (*exec.Cmd, func() string) {
 // tempDir is a folder that the server's user may enter, unlike testing's own.
 func tempDir(t *testing.T) string {
 	t.Helper()
+	tooltest.NeedPostgres(t, FindBinaries)
 	dir, err := os.MkdirTemp("", "jetmesh-postgres-")
 	if err != nil {
 		t.Fatal(err)

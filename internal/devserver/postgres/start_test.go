@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestFolderThatTheServersUserMayNotEnter(t *testing.T) {
@@ -17,6 +19,7 @@ func TestFolderThatTheServersUserMayNotEnter(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root runs the server as another user")
 	}
+	tooltest.NeedPostgres(t, FindBinaries)
 	closed := t.TempDir()
 	if err := os.Chmod(closed, 0o700); err != nil {
 		t.Fatal(err)

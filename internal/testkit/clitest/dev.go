@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // A Dev is `jetmesh dev` as a process of its own, killed when the test ends.
@@ -127,6 +128,7 @@ func Exported(text, variable string) string {
 // DataDir is a folder that the user of Postgres may enter, unlike testing's own.
 func DataDir(t *testing.T) string {
 	t.Helper()
+	tooltest.NeedPostgres(t, postgres.FindBinaries)
 	dir, err := os.MkdirTemp("", "jetmesh-dev-")
 	if err != nil {
 		t.Fatal(err)

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"jetmesh/internal/devserver/postgres"
-	"jetmesh/internal/testkit/tier"
 	"jetmesh/internal/testkit/tooltest"
 )
 
@@ -24,7 +23,7 @@ func Bouncer(tb testing.TB, database string, size int) string {
 // BouncerInMode is [Bouncer] with another pool_mode, such as "session".
 func BouncerInMode(tb testing.TB, database, mode string, size int) string {
 	tb.Helper()
-	tier.RequireFull(tb, "pgbouncer")
+	tooltest.Install(tb, "pgbouncer.sh")
 	u, err := url.Parse(database)
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/testkit/tier"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 // Server starts a server for this test alone, which the test may kill or restart. The server is stopped and removed
@@ -32,6 +33,7 @@ func Standby(tb testing.TB, of *postgres.Server) *postgres.Server {
 func start(tb testing.TB, server func(ctx context.Context, dir string) (*postgres.Server, error)) *postgres.Server {
 	tb.Helper()
 	tier.RequireFull(tb, "a Postgres server of its own")
+	tooltest.NeedPostgres(tb, postgres.FindBinaries)
 	dir, err := os.MkdirTemp("", "jetmesh-pgtest-")
 	if err != nil {
 		tb.Fatalf("pgtest: %v", err)

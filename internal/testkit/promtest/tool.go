@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"jetmesh/internal/testkit/tier"
 	"jetmesh/internal/testkit/tooltest"
 )
 
@@ -13,7 +12,7 @@ import (
 // is the module's folder.
 func Program(tb testing.TB, root, name string) string {
 	tb.Helper()
-	tier.RequireFull(tb, name)
+	tooltest.Install(tb, "prometheus.sh")
 	if path, err := exec.LookPath(name); err == nil {
 		return path
 	}

@@ -1,5 +1,5 @@
 // Package tooltest provides the programs that tests run. [Build] builds a Go program.
 //
 // [Need] skips a test whose program is not installed, so that `go test -tags full ./...` passes with only Go and
-// Postgres. The Makefile installs all such programs and sets JETMESH_TEST_NO_SKIP, so there the test fails instead.
+// Postgres. Under make, the test first gets its program from [Install], and fails if it is still missing.
 package tooltest

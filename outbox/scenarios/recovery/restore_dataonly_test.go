@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/retry"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
+	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/internal/fixture"
@@ -73,6 +74,7 @@ func (d *dumped) superviseRelay(ctx context.Context) error {
 // run runs one of Postgres' programs on the database.
 func (d *dumped) run(program string, args ...string) {
 	d.t.Helper()
+	tooltest.NeedPostgres(t, postgres.FindBinaries)
 	bin, err := postgres.FindBinaries()
 	if err != nil {
 		d.t.Fatal(err)

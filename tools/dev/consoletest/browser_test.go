@@ -88,8 +88,20 @@ var (
 	phone = screen{width: 390, height: 844}
 )
 
+// readAxe returns the script that checks a page's accessibility.
+func readAxe(t *testing.T) []byte {
+	t.Helper()
+	tooltest.Install(t, "console.sh", "-packages")
+	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
+	if err != nil {
+		tooltest.Missing(t, "axe-core", err)
+	}
+	return script
+}
+
 func newTab(t *testing.T, base string, s screen) *tab {
 	t.Helper()
+	tooltest.Install(t, "chromium.sh")
 	whole, err := browser.start()
 	if errors.Is(err, exec.ErrNotFound) {
 		tooltest.Missing(t, "Chromium", err)

@@ -3,7 +3,6 @@
 package consoletest
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -12,7 +11,6 @@ import (
 
 	"jetmesh/admin"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestLoginLeadsBackToTheAddress(t *testing.T) {
@@ -43,10 +41,7 @@ const axe = `axe.run().then((r) => r.violations.map((v) => v.id + ': ' + v.help 
 
 func TestEverybodyCanUseEachPage(t *testing.T) {
 	t.Parallel()
-	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		tooltest.Missing(t, "axe-core", err)
-	}
+	script := readAxe(t)
 	s := serve(t, meshtest.New(t))
 	for name, screen := range map[string]screen{"light": desk, "dark": {width: 1440, height: 1000, dark: true}, "phone": phone} {
 		t.Run(name, func(t *testing.T) {

@@ -21,7 +21,6 @@ import (
 	"jetmesh/admin/console"
 	"jetmesh/docs"
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestConsoleServesTheRunbookThatItLinksTo(t *testing.T) {
@@ -225,10 +224,7 @@ func TestManualWorksWithoutScripts(t *testing.T) {
 
 func TestEverybodyCanUseTheManual(t *testing.T) {
 	t.Parallel()
-	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		tooltest.Missing(t, "axe-core", err)
-	}
+	script := readAxe(t)
 	base := serve(t, meshtest.New(t)).base
 	for name, screen := range map[string]screen{"light": desk, "dark": {width: 1440, height: 1000, dark: true}, "phone": phone} {
 		t.Run(name, func(t *testing.T) {

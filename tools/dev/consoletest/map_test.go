@@ -3,22 +3,16 @@
 package consoletest
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/chromedp/cdproto/page"
 	"github.com/chromedp/chromedp"
-
-	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestMapLeadsFromServiceToTypeToFailures(t *testing.T) {
 	t.Parallel()
-	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		tooltest.Missing(t, "axe-core", err)
-	}
+	script := readAxe(t)
 	b := newTab(t, serveTopics(t).base, desk)
 	call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe
 	accessible := func() {

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -178,10 +176,7 @@ func TestEventsSayWhyTheyWaitAndWhereTheyRun(t *testing.T) {
 
 func TestStoppedServiceIsOneProblem(t *testing.T) {
 	t.Parallel()
-	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		tooltest.Missing(t, "axe-core", err)
-	}
+	script := readAxe(t)
 	s := newEveryState(t)
 	b := newTab(t, s.base, desk)
 	call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe

@@ -5,7 +5,6 @@ package consoletest
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -16,7 +15,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/webhook/endpoints"
@@ -49,10 +47,7 @@ func serveTopics(t *testing.T) *server {
 
 func TestPublishedEventShowsEachSubscriber(t *testing.T) {
 	t.Parallel()
-	script, err := os.ReadFile(consoleDir + "/node_modules/axe-core/axe.min.js")
-	if err != nil {
-		tooltest.Missing(t, "axe-core", err)
-	}
+	script := readAxe(t)
 	b := newTab(t, serveTopics(t).base, desk)
 	call(b, page.SetBypassCSP, page.SetBypassCSPParams{Enabled: true}) // for axe
 	accessible := func() {

@@ -60,6 +60,7 @@ func describedMesh(t *testing.T) *operatedMesh {
 func TestOfficialParserAcceptsExportedContracts(t *testing.T) {
 	t.Parallel()
 	const packages = "../../../../admin/console/node_modules"
+	tooltest.Install(t, "console.sh", "-packages")
 	tooltest.Need(t, "Node", "node", "--version")
 	if _, err := os.Stat(packages + "/@asyncapi/parser"); err != nil {
 		tooltest.Missing(t, "AsyncAPI's parser", err)
