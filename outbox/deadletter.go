@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/cloudevent"
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -210,11 +211,10 @@ func (o Operator) admitLostRow(ctx context.Context, letter *mesh.DeadLetter) (lo
 	return true, nil
 }
 
-// publishWithoutRow sends a replay that an owner with HoldOnFailure runs at once. It has its own message id, because the
-// owner may have returned an earlier message of this generation.
+// publishWithoutRow sends a replay that an owner with HoldOnFailure runs at once.
 func (o checkedOperator) publishWithoutRow(ctx context.Context, to *mesh.SubscriptionState, e mesh.Event, rec *mesh.Record) error {
 	e = replayOf(e, to, rec)
-	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)+"#lost")
+	msg := e.Message(o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), wire.ReplayWithoutRowID(e.ID, to.Name, e.Generation))
 	msg.Header.Set(sibling.HeaderAfter, sibling.AfterNothing)
 	_, errs := natsconn.Of(o.Mesh.JetStream()).PublishAll(ctx, msg)
 	return cmp.Or(errs...)

@@ -19,6 +19,7 @@ import (
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -263,9 +264,7 @@ func (o Operator) KeptSince(ctx context.Context, consumer string) (since time.Ti
 	return since, nil
 }
 
-// raiseGenerations prepares events for a refill of their owner. It raises each generation above the failure record's,
-// which would otherwise supply the outcome without running the handler, and above the row's, which would otherwise
-// ignore a failure. It leaves out events that an operator settled.
+// raiseGenerations prepares events for a refill of their owner. It leaves out events that an operator settled.
 func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Row) ([]Row, error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
@@ -277,16 +276,10 @@ func (o Operator) raiseGenerations(ctx context.Context, owner string, batch []Ro
 	}
 	kept := batch[:0]
 	for i, r := range batch {
-		rec := records[i].Record
-		switch {
-		case rec == nil:
-			r.Generation++
-		case rec.Closed() && !store.HandlerSucceeded(rec):
-			continue
-		default:
-			r.Generation = max(r.Generation, rec.Generation) + 1
+		if next, send := generation.ForOwnerRefill(r.Generation, records[i].Record); send {
+			r.Generation = next
+			kept = append(kept, r)
 		}
-		kept = append(kept, r)
 	}
 	return kept, nil
 }

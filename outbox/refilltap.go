@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/text/setting"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/inbox"
 	"jetmesh/outbox/internal/store"
 )
@@ -71,8 +72,7 @@ func (o Operator) DismissPassed(ctx context.Context, tap, consumer string, from,
 }
 
 // setTapGenerations sets each event's generation for a tap. It counts the events for which the tap's failure record
-// will supply the outcome, so that the handler does not run. With ForgetNotes, an event that succeeded after a failure
-// runs again, like one without a record.
+// will supply the outcome, so that the handler does not run.
 func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row, opts RefillOptions) (recorded int, err error) {
 	ids := make([]string, len(batch))
 	for i := range batch {
@@ -87,11 +87,12 @@ func (o Operator) setTapGenerations(ctx context.Context, tap string, batch []Row
 		return 0, err
 	}
 	for i, r := range records {
-		switch rec := r.Record; {
-		case rec == nil, batch[i].Purged():
-		case opts.ForgetNotes && store.HandlerSucceeded(rec):
-			batch[i].Generation = rec.Generation + 1
-		case opts.CountIgnored && (rec.Closed() || rec.Exhausted):
+		if batch[i].Purged() {
+			continue
+		}
+		next, final := generation.ForTapRefill(r.Record, opts.ForgetNotes)
+		batch[i].Generation = next
+		if final && opts.CountIgnored {
 			recorded++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
@@ -20,6 +21,7 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -36,9 +38,9 @@ func firstRecord(e *mesh.Event, subscription string, retryCount, maxRetries int,
 	}
 }
 
-// nextRecord is the record after an operation. Its generation exceeds both the record's and the row's.
+// nextRecord is the record after an operation.
 func nextRecord(op string, r mesh.Record, rowGeneration int, a Action, now time.Time) *mesh.Record {
-	r.Generation = max(r.Generation, rowGeneration) + 1
+	r.Generation = generation.ForDecision(rowGeneration, &r)
 	r.UpdatedAt = now
 	r.Starts = 0 // handler starts are counted per generation
 	r.DecidedBy = a.By
@@ -104,12 +106,12 @@ func replayOf(e mesh.Event, to *mesh.SubscriptionState, rec *mesh.Record) mesh.E
 func (o checkedOperator) sendTo(ctx context.Context, to *mesh.SubscriptionState, run string, done *Refilled, events ...mesh.Event) error {
 	msgs := make([]*nats.Msg, len(events))
 	for i, e := range events {
-		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), store.ReplayID(&e, to.Name)
+		subject, id := o.Mesh.Names.ReplaySubject(to.Name, e.Consumer, e.Type), wire.ReplayID(e.ID, to.Name, e.Generation)
 		if to.Queue != nil {
 			subject = hookstream.Of(o.Mesh.Names).QueueSubject(to.Name)
 		}
 		if run != "" {
-			id = e.ID + "#" + to.Name + "#" + run
+			id = wire.RefillID(e.ID, to.Name, run)
 		}
 		msgs[i] = e.Message(subject, id)
 	}

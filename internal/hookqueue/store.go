@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/kv"
@@ -56,13 +57,13 @@ func (s Store) Remove(ctx context.Context, name string) error {
 // ErrFull means that a queue, or the stream of all queues, has no room for an event.
 var ErrFull = errors.New("mesh: the queue of the webhook endpoint is full")
 
-// Enqueue stores a copy of an event in a queue, or returns [ErrFull]. The message id is <event>#<name><suffix>.
+// Enqueue stores a copy of an event in a queue, or returns [ErrFull]. For suffix, see [wire.QueuedID].
 func (s Store) Enqueue(ctx context.Context, name string, e mesh.Event, suffix string) error {
 	// These counters belong to the subscription that routed the event.
 	e.Generation = 0
 	e.Failures = 0
 	e.LastAttempt = 0
-	err := s.js.PublishWithRetry(ctx, e.Message(s.names.QueueSubject(name), e.ID+"#"+name+suffix))
+	err := s.js.PublishWithRetry(ctx, e.Message(s.names.QueueSubject(name), wire.QueuedID(e.ID, name, suffix)))
 	if natsconn.IsStreamFull(err) {
 		return fmt.Errorf("%w: %w", ErrFull, err)
 	}

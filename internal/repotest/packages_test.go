@@ -89,6 +89,7 @@ var packages = []string{
 	// The outbox
 	"outbox/internal/schema",
 	"outbox/internal/store",
+	"outbox/internal/generation",
 	"outbox/internal/readmodel",
 	"outbox/internal/inbox",
 	"outbox/internal/topiclog",

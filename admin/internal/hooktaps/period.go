@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/mesh"
@@ -151,9 +152,7 @@ func refillQueue(ctx context.Context, o outbox.Operator, queue string, gap hookq
 			return err
 		default:
 			row.Source = gap.Source
-			// NATS may remember the id of a message that it refused, and drop the retry as a duplicate. So the id
-			// changes with each refusal.
-			if err := hookqueue.Of(o.Mesh).Enqueue(ctx, queue, row.Event, fmt.Sprintf("#gap%d", gap.Refusals)); err != nil {
+			if err := hookqueue.Of(o.Mesh).Enqueue(ctx, queue, row.Event, wire.GapSuffix(gap.Refusals)); err != nil {
 				return err
 			}
 			done.Published++

@@ -2,15 +2,14 @@ package consume
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
 	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
 
@@ -75,9 +74,7 @@ func (d *delivery) yieldToRepair(ctx context.Context) bool {
 	return true
 }
 
-// isRefill tells a refill from a replay by its message id. No row sends a refill again.
+// isRefill reports whether the message is a refill's, which no row would send again.
 func (d *delivery) isRefill() bool {
-	replayID := fmt.Sprintf("%s#%s#%d", d.event.ID, d.r.sub.Name, d.event.Generation)
-	id := d.msg.Headers().Get(nats.MsgIdHdr)
-	return strings.HasPrefix(id, d.event.ID+"#") && !d.event.Republished && id != replayID
+	return wire.IsRefillByID(&d.event, d.msg.Headers().Get(nats.MsgIdHdr), d.r.sub.Name)
 }

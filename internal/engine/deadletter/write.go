@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/cloudevent"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -34,8 +35,7 @@ const (
 // Bury publishes the dead letter of an exhausted event. It is idempotent: its message id
 // names event, subscription and generation.
 func (st *Store) Bury(ctx context.Context, e *event.Event, r *meshtype.Record, streamSeq uint64) error {
-	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type),
-		fmt.Sprintf("%s#%s#%d", e.ID, r.Subscription, r.Generation))
+	msg := e.Message(st.bus.Names.DeadSubject(r.Subscription, e.Consumer, e.Type), wire.DeadLetterID(e.ID, r.Subscription, r.Generation))
 	set := func(key, value string) { msg.Header[key] = []string{value} }
 	set(hdrDeadSubscription, r.Subscription)
 	set(hdrDeadCode, r.ErrorCode)

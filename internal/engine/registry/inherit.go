@@ -2,7 +2,6 @@ package registry
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
@@ -112,7 +112,7 @@ func (reg *Registry) passOn(ctx context.Context, former, heir *meshtype.Checkpoi
 		}
 	}
 	return eachReplay(ctx, stream, reg.bus.Names.ReplaySubject(former.Subscription, consumer, ">"), next, math.MaxUint64, func(_ *jetstream.RawStreamMsg, e event.Event) error {
-		id := fmt.Sprintf("%s#%s#%d", e.ID, heir.Subscription, e.Generation)
+		id := wire.ReplayID(e.ID, heir.Subscription, e.Generation)
 		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(heir.Subscription, consumer, e.Type), id))
 	})
 }

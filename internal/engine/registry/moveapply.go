@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/mesh/event"
@@ -122,7 +123,7 @@ func (reg *Registry) redirectReplays(ctx context.Context, from, to, consumer str
 		if h.Has(msg.Sequence, msg.Time) {
 			return nil
 		}
-		id := fmt.Sprintf("%s#%s#%d#%d", e.ID, to, e.Generation, msg.Sequence)
+		id := wire.CopiedReplayID(e.ID, to, e.Generation, msg.Sequence)
 		if err := reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, consumer, e.Type), id)); err != nil {
 			return err
 		}

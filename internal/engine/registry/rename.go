@@ -136,9 +136,9 @@ func (reg *Registry) MoveReplays(ctx context.Context, subscription string, from,
 
 func (reg *Registry) copyReplays(ctx context.Context, stream jetstream.Stream, next, below uint64, from, to string) error {
 	return eachReplay(ctx, stream, reg.bus.Names.ReplayFilter(from), next, below, func(msg *jetstream.RawStreamMsg, e event.Event) error {
-		id := fmt.Sprintf("%s#%s#%d", e.ID, to, e.Generation)
-		if from == to { // the original's message id may still be in the dedupe window
-			id += fmt.Sprintf("#%d", msg.Sequence)
+		id := wire.ReplayID(e.ID, to, e.Generation)
+		if from == to {
+			id = wire.CopiedReplayID(e.ID, to, e.Generation, msg.Sequence)
 		}
 		return reg.bus.JS.PublishWithRetry(ctx, e.Message(reg.bus.Names.ReplaySubject(to, e.Consumer, e.Type), id))
 	})

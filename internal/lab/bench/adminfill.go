@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/wire"
 	"jetmesh/mesh"
 	"jetmesh/saga/command"
 )
@@ -125,7 +126,7 @@ func (b *bench) failureRecord(e *failedEvent) (*nats.Msg, error) {
 }
 
 func (b *bench) deadLetter(e *failedEvent) *nats.Msg {
-	msg := e.Message(b.mesh.Names.DeadSubject(consumer, e.Consumer, e.Type), e.ID+"#"+consumer+"#0")
+	msg := e.Message(b.mesh.Names.DeadSubject(consumer, e.Consumer, e.Type), wire.DeadLetterID(e.ID, consumer, 0))
 	for name, value := range map[string]string{"mesh-subscription": consumer, "mesh-error-code": mesh.CodeError, "mesh-error-message": "the%20ledger%20is%20down",
 		"mesh-died-at": e.At.UTC().Format(time.RFC3339Nano), "mesh-retry-count": fmt.Sprint(failedAttemptCount)} {
 		msg.Header[name] = []string{value}

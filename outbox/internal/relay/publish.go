@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/engine/traffic"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -118,13 +119,10 @@ func (p *publisher) publish(ctx context.Context, it *item) error {
 		it.msgID = it.event.MsgID()
 	}
 	if it.event.Republished {
-		// Use a new message id, or the stream would drop the message as a duplicate.
-		it.msgID += fmt.Sprintf("~%d", it.streamSeq)
+		it.msgID = wire.ResentID(it.msgID, it.streamSeq)
 	}
 	if it.after != "" && it.tracked == store.TrackRedeliver {
-		// The stream may have been recreated, so that sequences repeat. The id could then equal that of the message
-		// that the handler's process returned as held.
-		it.msgID += "r"
+		it.msgID = wire.RedeliveredInOrderID(it.msgID)
 	}
 	return p.send(ctx, it)
 }
@@ -136,7 +134,7 @@ func (it *item) isReplay() bool {
 }
 
 func (p *publisher) replayID(it *item) string {
-	return store.ReplayID(&it.event, p.ownerOf(it))
+	return wire.ReplayID(it.event.ID, p.ownerOf(it), it.event.Generation)
 }
 
 // ownerOf returns the subscription that owns the item's consumer. While a move replaces the owner's durable, it returns

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/internal/tenant"
 	"jetmesh/mesh"
@@ -45,7 +46,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 		return nil
 	}
 	// A fallback message id, unique to this row. It is deterministic, so a repeat after a crash is deduplicated.
-	own := fmt.Sprintf("%s~%d", it.event.ID, it.streamSeq)
+	own := wire.ResentID(it.event.ID, it.streamSeq)
 	raw, err := streamread.Head(ctx, p.stream, it.streamSeq)
 	if errors.Is(err, jetstream.ErrMsgNotFound) {
 		// The dedupe window still has the id, but the message is gone.
@@ -86,7 +87,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	case sameEvent && it.streamSeq == it.lostSeq && other.LastAttempt < it.event.LastAttempt:
 		// In a recreated stream, the previous message got the sequence of the one that it replaced. So it has this id too.
 		p.s.stats.duplicateOwn.Add(1)
-		return again(fmt.Sprintf("%s~%d", own, it.event.LastAttempt))
+		return again(wire.ResentAfterAttemptID(it.event.ID, it.streamSeq, it.event.LastAttempt))
 	case sameEvent:
 		p.s.stats.duplicateOwn.Add(1)
 		again, err := p.recovery.recheckDuplicate(ctx, it)
@@ -118,7 +119,7 @@ func (p *publisher) verifyOne(ctx context.Context, it *item) error {
 	default:
 		// A different action uses the same key: add consumer and type to the message id.
 		p.s.stats.duplicateOther.Add(1)
-		msgID := fmt.Sprintf("%s|%s|%s", it.event.MsgID(), it.event.Consumer, it.event.Type)
+		msgID := wire.SharedKeyID(&it.event)
 		if it.msgID == msgID {
 			msgID = own
 		}

@@ -19,19 +19,16 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
 )
 
 // A suspectRow is an unsettled row that was published before the database lost transactions.
 type suspectRow struct {
+	generation.Suspect
 	seq          int64
 	id, consumer string
-	generation   int
-	status       string
-	exhausted    bool
 	streamSeq    int64
-	succeeded    bool // a success for the row is about to be applied
-	succeededIn  int  // generation of that success; above the row's if the database lost a handover
 }
 
 // replayConcurrency bounds the failure records that a recovery writes at once.
@@ -138,8 +135,8 @@ func setSucceeded(rows []suspectRow, ids []string, generations []int) {
 		latest[id] = max(latest[id], generations[i])
 	}
 	for i := range rows {
-		rows[i].succeeded = true
-		rows[i].succeededIn = latest[rows[i].id]
+		rows[i].Succeeded = true
+		rows[i].SucceededIn = latest[rows[i].id]
 	}
 }
 
@@ -193,7 +190,7 @@ func (m *dbCheckpoint) unsureJSON() string {
 
 func (r *recovery) querySuspects(ctx context.Context, query string, args ...any) ([]suspectRow, error) {
 	scan := func(row pgx.CollectableRow) (d suspectRow, err error) {
-		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.generation, &d.status, &d.exhausted, &d.streamSeq)
+		return d, row.Scan(&d.seq, &d.id, &d.consumer, &d.Generation, &d.Status, &d.Exhausted, &d.streamSeq)
 	}
 	var rows []suspectRow
 	batch := readcommitted.NewBatch()
@@ -238,17 +235,21 @@ func (r *recovery) deliverAgain(ctx context.Context, rows []suspectRow) (again i
 			return again, err
 		}
 		for i, d := range rows {
-			as, err := r.redeliveryGeneration(ctx, d, records[i].Record, replays[i])
-			if err != nil {
-				return again, err
-			}
-			if replays[i] != nil {
+			as, action := generation.ForRedelivery(d.Suspect, records[i].Record)
+			switch {
+			case replays[i] != nil:
+				if err := r.followRecord(ctx, replays[i]); err != nil {
+					return again, err
+				}
 				again++
-			}
-			if as >= 0 {
+			case action == generation.FollowRecord:
+				if err := r.followRecord(ctx, records[i].Record); err != nil {
+					return again, err
+				}
+			case action == generation.Redeliver:
 				ids = append(ids, d.id)
 				streamSeqs = append(streamSeqs, d.streamSeq)
-				generations = append(generations, d.generation)
+				generations = append(generations, d.Generation)
 				next = append(next, as)
 			}
 		}
@@ -298,7 +299,7 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 			continue
 		}
 		// Reset the retry budget: the earlier retries led to the success that was lost.
-		next := r.host.ReplayRecord(*known.Record, rows[i].generation, "the database lost the handler's committed transaction")
+		next := r.host.ReplayRecord(*known.Record, rows[i].Generation, "the database lost the handler's committed transaction")
 		writing.Go(func() error {
 			err := meshaccess.Engine(r.m).Ledger.Decide(ctx, next, known.Revision)
 			if errors.Is(err, mesh.ErrConflict) {
@@ -309,32 +310,6 @@ func (r *recovery) replaySucceeded(ctx context.Context, rows []suspectRow, recor
 		})
 	}
 	return replays, writing.Wait()
-}
-
-// redeliveryGeneration uses the failure record to choose the generation in which an event is delivered again. It
-// returns -1 if the caller must not redeliver the event, either because no delivery is needed or because the event is
-// being replayed. If the record is ahead of the row, it also updates the row. A redelivery in the same generation does
-// not run the handler: the handler's process reports the recorded result.
-func (r *recovery) redeliveryGeneration(ctx context.Context, d suspectRow, rec, replay *mesh.Record) (int, error) {
-	switch {
-	case replay != nil:
-		return -1, r.followRecord(ctx, replay)
-	case rec == nil && d.exhausted && !d.succeeded:
-		return -1, nil
-	case rec == nil:
-		return max(d.generation, d.succeededIn) + 1, nil
-	case store.HandlerSucceeded(rec): // the record changed before it could be replayed
-		return -1, nil
-	case rec.Status == mesh.RecordStarted, rec.Generation == d.generation && d.succeeded:
-		// A run has started with an unknown result, or its success may be lost.
-		return max(d.generation, rec.Generation) + 1, nil
-	case rec.Generation > d.generation:
-		return -1, r.followRecord(ctx, rec)
-	case d.status == store.StatusFailed:
-		return -1, nil
-	default:
-		return d.generation, nil
-	}
 }
 
 // followRecord updates a row to match its failure record. If the row stays locked for 3 s, it leaves the row to
@@ -355,6 +330,7 @@ func (r *recovery) recheckDuplicate(ctx context.Context, it *item) (again bool, 
 	if it.streamSeq > r.checkpoint.Unsure[e.Consumer] {
 		return false, nil
 	}
-	n, err := r.deliverAgain(ctx, []suspectRow{{seq: it.seq, id: e.ID, consumer: e.Consumer, generation: e.Generation, status: store.StatusPending, streamSeq: int64(it.streamSeq)}})
+	pending := generation.Suspect{Generation: e.Generation, Status: store.StatusPending}
+	n, err := r.deliverAgain(ctx, []suspectRow{{Suspect: pending, seq: it.seq, id: e.ID, consumer: e.Consumer, streamSeq: int64(it.streamSeq)}})
 	return n > 0, err
 }

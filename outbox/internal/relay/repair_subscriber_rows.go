@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/generation"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -162,10 +163,11 @@ func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered
 	var generations, next []int
 	var transactional []bool
 	for i, row := range rows {
-		if generation, again := row.nextGeneration(records[i].Record, ordered); again {
+		lost := generation.Lost{Generation: row.Generation, Status: row.Status, Transactional: row.Transactional, Ordered: ordered}
+		if raised, reopen := generation.ForReopening(lost, records[i].Record); reopen {
 			seqs = append(seqs, row.Seq)
 			generations = append(generations, row.Generation)
-			next = append(next, generation)
+			next = append(next, raised)
 			transactional = append(transactional, row.Transactional)
 		}
 	}
@@ -180,23 +182,6 @@ func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered
 		}
 	}
 	return reopened, err
-}
-
-// nextGeneration returns a generation above that of the failure record, which would otherwise supply the outcome. An
-// exhausted event and an operator's decision stay.
-func (row lostRow) nextGeneration(rec *mesh.Record, ordered bool) (generation int, again bool) {
-	settled := row.Status == "dispatched"
-	switch {
-	case row.Status == store.StatusPending:
-		return 0, false
-	case rec == nil || rec.Generation < row.Generation:
-		return row.Generation + 1, settled || ordered
-	case store.HandlerSucceeded(rec):
-		return rec.Generation + 1, row.Transactional || ordered
-	case rec.Closed(), rec.Exhausted, rec.Generation > row.Generation && rec.Status == mesh.RecordReplaying:
-		return 0, false
-	}
-	return rec.Generation + 1, settled || ordered
 }
 
 // mayBePurged reports whether the consumer may have had rows in the period that are past their retention.

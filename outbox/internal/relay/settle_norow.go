@@ -95,7 +95,7 @@ func (s *settler) copyMessage(ctx context.Context, stream jetstream.Stream, o *w
 	if owner := s.publisher.routes.subscription(e.Consumer); owner != "" {
 		subject = s.m.Names.ReplaySubject(owner, e.Consumer, e.Type)
 	}
-	msg := e.Message(subject, fmt.Sprintf("%s#norow#%d", e.ID, o.StreamSeq))
+	msg := e.Message(subject, wire.RetryWithoutRowID(e.ID, o.StreamSeq))
 	msg.Header.Set(sibling.HeaderNoRow, "1")
 	return natsconn.Of(s.m.JetStream()).PublishWithRetry(ctx, msg)
 }

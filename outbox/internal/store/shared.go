@@ -1,10 +1,6 @@
 package store
 
-import (
-	"fmt"
-
-	"jetmesh/mesh"
-)
+import "jetmesh/mesh"
 
 // CommandsConsumer is the consumer of compensation commands that were written in a transaction. Its handler, the
 // bridge, stores each command in a JetStream bucket, and the row becomes dispatched. Losing the bucket would then lose
@@ -23,12 +19,6 @@ const MaxReadBytes = 8 << 20
 
 // MaxDecisionBatch bounds the events in one statement or NATS message of a bulk decision.
 const MaxDecisionBatch = 250
-
-// ReplayID is the message id of a replay. An operator and the relay may both publish a generation: the stream keeps one
-// message.
-func ReplayID(e *mesh.Event, subscription string) string {
-	return fmt.Sprintf("%s#%s#%d", e.ID, subscription, e.Generation)
-}
 
 // HandlerSucceeded reports whether a failure record was closed by a successful attempt, not by an operator.
 func HandlerSucceeded(rec *mesh.Record) bool {

@@ -1,0 +1,20 @@
+// Package generation chooses the generation in which an event is sent again. It does no I/O.
+//
+// An event's outbox row, its failure record and each of its messages have a generation. The handler's process compares
+// the message's with the record's:
+//
+//   - Lower: the message is obsolete, and is dropped.
+//   - Equal: the record applies. If it holds a final result, the process reports that and does not run the handler.
+//   - Higher: the handler runs.
+//
+// The five rules differ in what they may overrule, and in where the new generation is stored:
+//
+//	rule            after                               skipped event   exhausted event   stored in
+//	ForDecision     a replay, skip or mark              overruled       overruled         record and row
+//	ForOwnerRefill  a refill of an owner                stays           runs again        the message only
+//	ForTapRefill    a refill of a tap                   stays           stays             the message only
+//	ForReopening    a restore of a subscriber's data    stays           stays             row
+//	ForRedelivery   a loss in the outbox's database     stays           stays             row
+//
+// Changes that look at only the row or only the record, such as a handover, need no rule: they add one.
+package generation
