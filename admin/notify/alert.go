@@ -3,9 +3,10 @@ package notify
 import (
 	"cmp"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
+
+	"jetmesh/internal/text/quantity"
 )
 
 // States of an [Alert].
@@ -69,7 +70,7 @@ func (c Cause) hasURL() bool { return strings.HasPrefix(c.Link, "http") }
 
 func (a *Alert) closingText() string {
 	if a.MoreCauses > 0 {
-		return "And " + pluralize(a.MoreCauses, "more cause") + ": see jetmesh overview.\n\n" + a.Advice
+		return "And " + quantity.Grouped(a.MoreCauses, "more cause") + ": see jetmesh overview.\n\n" + a.Advice
 	}
 	return a.Advice
 }
@@ -93,15 +94,3 @@ func (n *Notifier) alertOf(about *Notification, r *Rule) *Alert {
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2 Jan 2006 15:04 UTC") }
-
-// pluralize formats a count with its noun: "1 event", "5,000 events".
-func pluralize(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	digits := strconv.Itoa(n)
-	for at := len(digits) - 3; at > 0; at -= 3 {
-		digits = digits[:at] + "," + digits[at:]
-	}
-	return digits + " " + noun + "s"
-}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 	"jetmesh/saga"
 )
@@ -230,7 +231,7 @@ func (s *survey) findSagas(ctx context.Context, f *findings) error {
 		var name string
 		var c Cause
 		_, err = pgx.ForEachRow(rows, []any{&name, &c.Count, &c.Since, &c.Sample}, func() error {
-			c.Text = pluralize(c.Count, "dead saga")
+			c.Text = quantity.Grouped(c.Count, "dead saga")
 			c.Sample = shortLine(c.Sample)
 			c.Since = c.Since.UTC()
 			c.Link = s.link(url.Values{"outcome": {saga.OutcomeDead}, "name": {name}}, "sagas")
@@ -269,7 +270,7 @@ func (s *survey) findFlows(ctx context.Context, f *findings) error {
 		f.Problems = append(f.Problems, problem{
 			Source: SourceSagaDead, Key: key, Name: flowPrefix + name, Type: name, Advice: advice + "\njetmesh " + g.Command(),
 			Cause: Cause{
-				Text: pluralize(g.Count, g.Condition+" flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
+				Text: quantity.Grouped(g.Count, g.Condition+" flow"), Count: g.Count, Since: g.Since().UTC(), Sample: sample,
 				Link: s.link(url.Values{"state": {g.Condition}, "name": {name}}, "flows"),
 			},
 		})
@@ -289,7 +290,7 @@ func (s *survey) findWaiting(ctx context.Context, f *findings) error {
 			Source: SourceSubscriptionUnserved, Key: w.Consumer, Name: w.Consumer, Consumers: []string{w.Consumer}, Early: w.Oldest < subhealth.UnservedAfter,
 			Advice: "start the service of this subscriber. If its name is a mistake, skip the events.\njetmesh events ls --status pending --subscriber " + w.Consumer,
 			Cause: Cause{
-				Text: pluralize(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
+				Text: quantity.Grouped(int(w.Rows), "event") + " for a consumer that no subscription owns", Count: int(w.Rows), Since: s.now.Add(-w.Oldest),
 				Link: s.link(url.Values{"status": {outbox.StatusPending}, "consumer": {w.Consumer}}, "events"),
 			},
 		})

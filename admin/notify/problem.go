@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/quantity"
 )
 
 // A problem is one cause of failures that a survey found. Problems with the same source and key form one incident: a
@@ -78,7 +79,7 @@ func (a *Alert) describe(name string, problems []*problem, reported map[string]b
 		return
 	}
 	prefix := map[string]string{AlertWorse: "Worse: ", AlertWaiting: "Still open: "}[a.State]
-	a.Title = prefix + fmt.Sprintf(w.openTitle, shown, pluralize(a.Count, w.unit))
+	a.Title = prefix + fmt.Sprintf(w.openTitle, shown, quantity.Grouped(a.Count, w.unit))
 
 	slices.SortFunc(problems, func(p, q *problem) int { return cmp.Or(q.Count-p.Count, strings.Compare(p.Name, q.Name)) })
 	var fresh, known []*problem

@@ -8,6 +8,7 @@ import (
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
@@ -41,7 +42,7 @@ func (s *survey) findRelay(ctx context.Context, f *findings) error {
 	default:
 		return nil
 	}
-	p.Text += ": " + pluralize(p.Count, "event") + " waiting in Postgres."
+	p.Text += ": " + quantity.Grouped(p.Count, "event") + " waiting in Postgres."
 	p.Advice += "\njetmesh doctor"
 	p.Early = early()
 	f.Problems = append(f.Problems, p)

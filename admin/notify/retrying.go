@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/sibling"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/saga"
 )
 
@@ -30,7 +31,7 @@ func (s *survey) failingCommandProblems() (problems []problem) {
 			Key: retriesPrefix + c.Consumer, Name: retriesPrefix + c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
 			Advice: "fix the cause. The commands are retried until RetryFor ends, and need no replay.\njetmesh commands ls --status failed --subscriber " + c.Consumer,
 			Cause: Cause{
-				Text: pluralize(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
+				Text: quantity.Grouped(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),
 				Link:   s.link(url.Values{"status": {"failed"}, "consumer": {c.Consumer}, "commandType": {c.Type}}, "commands"),
 			},
@@ -58,7 +59,7 @@ func (s *survey) findRetryingSagas(ctx context.Context, f *findings) error {
 	var name string
 	var c Cause
 	_, err = pgx.ForEachRow(rows, []any{&name, &c.Count, &c.Since, &c.Sample}, func() error {
-		c.Text = pluralize(c.Count, "saga") + " not undone yet"
+		c.Text = quantity.Grouped(c.Count, "saga") + " not undone yet"
 		c.Sample = shortLine(c.Sample)
 		c.Since = c.Since.UTC()
 		c.Link = s.link(url.Values{"outcome": {saga.OutcomeAborting}, "name": {name}}, "sagas")

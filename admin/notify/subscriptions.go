@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -61,7 +62,7 @@ func (s *survey) subscriptionProblems(context.Context) (found surveyResult, err 
 		since := s.conditions.since(condition, s.now)
 		p := problem{
 			Key: sub.Name, Name: sub.Name, Consumers: sub.Consumers, Early: s.now.Sub(since) < subhealth.UnservedAfter, Advice: c.Remedy + ".",
-			Cause: Cause{Text: pluralize(h.Waiting, "event") + " in the stream", Count: h.Waiting, Since: since, Link: s.link(nil, "subscriptions", sub.Name)},
+			Cause: Cause{Text: quantity.Grouped(h.Waiting, "event") + " in the stream", Count: h.Waiting, Since: since, Link: s.link(nil, "subscriptions", sub.Name)},
 		}
 		if subhealth.IsWebhooks(sub) {
 			if !c.Outage {

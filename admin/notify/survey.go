@@ -17,6 +17,7 @@ import (
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/retry"
 	"jetmesh/internal/text/consoleurl"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/webhook"
@@ -171,7 +172,7 @@ func (s *survey) eventProblems(ctx context.Context) (surveyResult, error) {
 func failedEventsProblem(consumer, eventType, fingerprint string, exhausted int, since time.Time) problem {
 	return problem{
 		Source: SourceDispatchFailed, Key: consumer, Name: consumer, ID: cmp.Or(fingerprint, eventType), Consumers: []string{consumer}, Type: eventType,
-		Early: exhausted == 0, Cause: Cause{Text: pluralize(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},
+		Early: exhausted == 0, Cause: Cause{Text: quantity.Grouped(exhausted, "event") + " of type " + eventType, Count: exhausted, Since: since.UTC()},
 	}
 }
 
@@ -196,7 +197,7 @@ func (s *survey) commandProblems(context.Context) (found surveyResult, err error
 			Key: c.Consumer, Name: c.Consumer, ID: c.Type, Consumers: []string{c.Consumer}, Type: c.Type,
 			Advice: "fix the cause, then replay or skip the commands.\njetmesh commands replay --status failed --subscriber " + c.Consumer,
 			Cause: Cause{
-				Text: pluralize(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
+				Text: quantity.Grouped(g.Total, "command") + " of type " + c.Type, Count: g.Total, Since: g.Since.UTC(),
 				Sample: sampleOf(c.AggregateType, c.AggregateID, cmp.Or(s.hide("", c.ErrorMessage), c.ErrorCode)),
 				Link:   s.link(url.Values{"status": {"failed"}, "consumer": {c.Consumer}, "commandType": {c.Type}}, "commands"),
 			},

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
-	"jetmesh/admin/internal/render"
 	"jetmesh/internal/text/clip"
+	"jetmesh/internal/text/quantity"
 )
 
 // A namedRecord has the fields that can identify a record of any kind to a person.
@@ -33,7 +33,7 @@ func TargetName(response []byte) string {
 	switch {
 	case r.Total != nil && r.Kind != "":
 		_, nouns, _ := strings.Cut(r.Kind, "-")
-		name = render.Count(*r.Total, strings.TrimSuffix(strings.ReplaceAll(nouns, "-", " "), "s"))
+		name = quantity.Of(*r.Total, strings.TrimSuffix(strings.ReplaceAll(nouns, "-", " "), "s"))
 		if r.Selection != "" {
 			name += " (" + r.Selection + ")"
 		}

@@ -9,10 +9,10 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
-	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -102,7 +102,7 @@ func (s *Handlers) noteScheduled(ctx context.Context, u *unreached) error {
 	q.Statuses, q.States, q.Running = nil, []string{eventstate.Scheduled}, nil
 	n, err := s.countScheduled(ctx, q, func(string) bool { return true })
 	if n > 0 {
-		u.notes = append(u.notes, "This leaves "+render.Count(n, "matching event")+" scheduled. "+fmt.Sprintf(how, "the same filters"))
+		u.notes = append(u.notes, "This leaves "+quantity.Of(n, "matching event")+" scheduled. "+fmt.Sprintf(how, "the same filters"))
 	}
 	if err != nil || len(q.Consumers) == 0 {
 		return err
@@ -119,7 +119,7 @@ func (s *Handlers) noteScheduled(ctx context.Context, u *unreached) error {
 		publishes += n
 	}
 	if publishes > 0 {
-		u.notes = append(u.notes, "This leaves "+render.Count(publishes, "matching event")+" scheduled for publication to all subscribers. "+
+		u.notes = append(u.notes, "This leaves "+quantity.Of(publishes, "matching event")+" scheduled for publication to all subscribers. "+
 			fmt.Sprintf(how, "a filter on their type in place of the subscriber"))
 	}
 	return nil
@@ -165,9 +165,9 @@ func describeUncopied(u published.Uncopied) (events int, sentence string) {
 	case len(u.Capped) > 0 && events == 0:
 		sentence = "This may leave out published events"
 	case len(u.Capped) > 0:
-		sentence = "This leaves out at least " + render.Count(events, "published event")
+		sentence = "This leaves out at least " + quantity.Of(events, "published event")
 	case events > 0:
-		sentence = "This leaves out " + render.Count(events, "published event")
+		sentence = "This leaves out " + quantity.Of(events, "published event")
 	default:
 		return 0, ""
 	}
@@ -191,7 +191,7 @@ func (u *unreached) noteRunning() []string {
 	if n == 0 {
 		return nil
 	}
-	return []string{"This does not stop the handlers that are running on " + render.Count(n, "event") +
+	return []string{"This does not stop the handlers that are running on " + quantity.Of(n, "event") +
 		". Each keeps its slot until it returns, and in an ordered subscriber also its aggregate. If one hangs, restart its process."}
 }
 

@@ -9,11 +9,11 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/ops"
-	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/overdue"
 	"jetmesh/internal/recurring"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -80,7 +80,7 @@ func heldCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 		first := &held[0]
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(held) > 1 {
-			subject = fmt.Sprintf("%s/%s and %s%s are", first.AggregateType, first.AggregateID, atLeast, render.Count(len(held)-1, "other aggregate"))
+			subject = fmt.Sprintf("%s/%s and %s%s are", first.AggregateType, first.AggregateID, atLeast, quantity.Of(len(held)-1, "other aggregate"))
 		}
 		c := client.Cause{
 			Kind: "events", Code: client.EventsWaiting, ErrorCode: aggregateHeld, NeedsPerson: true, Text: fmt.Sprintf("%s held in %s.", subject, consumer),
@@ -110,7 +110,7 @@ func lostRowCauses(letters []mesh.DeadLetter) (causes []client.Cause) {
 		causes = append(causes, client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: "rows_lost", NeedsPerson: true, Subscription: name,
 			Since: lost[len(lost)-1].DiedAt.UTC(), Command: "dead ls --subscription " + name,
-			Text:   fmt.Sprintf("%s has %s%s without a row, as after a restore.", name, atLeast, render.Count(len(lost), "dead letter")),
+			Text:   fmt.Sprintf("%s has %s%s without a row, as after a restore.", name, atLeast, quantity.Of(len(lost), "dead letter")),
 			Remedy: "Fix the cause and run jetmesh dead replay, or run jetmesh dead discard. With HoldOnFailure, the events that they held are lost.",
 		})
 	}
@@ -163,7 +163,7 @@ func sagaCauses(o *client.Overview, snap *snapshot.Snapshot) {
 			more = "More than "
 		}
 		oldest := &snap.DeadSagas.Items[n-1]
-		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + render.Count(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
+		o.Causes = append(o.Causes, client.Cause{Kind: "saga", Code: client.SagasDead, Text: more + quantity.Of(n, "saga") + " could not be undone.", NeedsPerson: true, Count: n, Exhausted: n, Since: oldest.UpdatedAt,
 			SagaId: oldest.ID, Error: cmp.Or(oldest.UndoError, oldest.Cause), Command: "sagas ls --outcome dead"})
 	}
 }

@@ -7,13 +7,13 @@ import (
 	"time"
 
 	"jetmesh/admin/client"
-	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/diagnose/health"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/saga"
 )
 
@@ -59,7 +59,7 @@ func missingRelay(snap *snapshot.Snapshot) []client.Cause {
 	}
 	text := "No active relay: new events will wait."
 	if r.Pending > 0 {
-		text = fmt.Sprintf("No active relay: %s waiting.", render.Count(r.Pending, "event"))
+		text = fmt.Sprintf("No active relay: %s waiting.", quantity.Of(r.Pending, "event"))
 	}
 	return []client.Cause{{Kind: "relay", Code: client.RelayMissing, Text: text, NeedsPerson: true, Count: r.Pending, Since: since.UTC(),
 		Remedy: "Run `jetmesh serve`, or a service with a relay.", Command: "relays"}}
@@ -76,7 +76,7 @@ func slowRelay(snap *snapshot.Snapshot) []client.Cause {
 	}
 	return []client.Cause{{
 		Kind: "relay", Code: client.EventsWaiting, ErrorCode: "relay_behind", Source: snap.Relay.Source, NeedsPerson: snap.OldestUnsent > subhealth.RelayStuckAfter,
-		Text: fmt.Sprintf("The relay is behind: %s waiting.", render.Count(snap.Relay.Pending, "event")), Count: snap.Relay.Pending,
+		Text: fmt.Sprintf("The relay is behind: %s waiting.", quantity.Of(snap.Relay.Pending, "event")), Count: snap.Relay.Pending,
 		Since: snap.At.Add(-snap.OldestUnsent), Command: "doctor",
 	}}
 }
@@ -89,7 +89,7 @@ func waitingConsumers(snap *snapshot.Snapshot) (causes []client.Cause) {
 		if inTurn[w.Consumer] {
 			continue
 		}
-		waiting := render.Count(int(w.Rows), "event")
+		waiting := quantity.Of(int(w.Rows), "event")
 		c := client.Cause{
 			Kind: "events", Code: client.EventsWaiting, Text: fmt.Sprintf("The subscriber %s is not taking events, or is behind: %s waiting.", w.Consumer, waiting), Count: int(w.Rows),
 			Since: snap.At.Add(-w.Oldest), Consumer: w.Consumer, Subscription: owners[w.Consumer], Command: "events ls --status pending --consumer " + w.Consumer,

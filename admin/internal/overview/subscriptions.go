@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -43,11 +44,11 @@ func subscriptionCauses(o *client.Overview, snap *snapshot.Snapshot, facts *subh
 		}
 	}
 	if unsent.n > 0 {
-		unsent.Text = fmt.Sprintf("No process is sending webhooks: %s waiting.", render.Count(unsent.Count, "event"))
+		unsent.Text = fmt.Sprintf("No process is sending webhooks: %s waiting.", quantity.Of(unsent.Count, "event"))
 		o.Causes = append(o.Causes, unsent.Cause)
 	}
 	if unknown.n > 1 {
-		unknown.Text = fmt.Sprintf("%s The same holds for %s.", unknown.Text, render.Count(unknown.n-1, "other subscription"))
+		unknown.Text = fmt.Sprintf("%s The same holds for %s.", unknown.Text, quantity.Of(unknown.n-1, "other subscription"))
 		unknown.Command = "subs ls --health"
 	}
 	if unknown.n > 0 {
@@ -109,9 +110,9 @@ func conditionCause(name string, h *subhealth.Health, from subhealth.Condition) 
 	case from.State == subhealth.NoProcess:
 		c.Code = client.SubscriptionUnattended
 		c.ErrorCode = ""
-		c.Text = fmt.Sprintf("No process is running %s: %s waiting.", name, render.Count(h.Waiting, "event"))
+		c.Text = fmt.Sprintf("No process is running %s: %s waiting.", name, quantity.Of(h.Waiting, "event"))
 	case h.Waiting > 0 && from.State != subhealth.Behind:
-		c.Text += fmt.Sprintf(" %s waiting.", render.Count(h.Waiting, "event"))
+		c.Text += fmt.Sprintf(" %s waiting.", quantity.Of(h.Waiting, "event"))
 	}
 	return c
 }
@@ -135,7 +136,7 @@ func idleSubscriptions(snap *snapshot.Snapshot, facts *subhealth.Facts) (names [
 func idleVerdict(idle []string, states *client.EventCounts) string {
 	names, them := idle[0], "it"
 	if len(idle) > 1 {
-		names += " or " + render.Count(len(idle)-1, "other subscription")
+		names += " or " + quantity.Of(len(idle)-1, "other subscription")
 		them = "them"
 	}
 	if states != nil && states.Waiting+states.WithoutCopy > 0 {
@@ -167,7 +168,7 @@ func blockedCauses(snap *snapshot.Snapshot) (causes []client.Cause) {
 		first := &keys[0]
 		subject := fmt.Sprintf("%s/%s is", first.AggregateType, first.AggregateID)
 		if len(keys) > 1 {
-			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, render.Count(len(keys)-1, "other aggregate"))
+			subject = fmt.Sprintf("%s/%s and %s are", first.AggregateType, first.AggregateID, quantity.Of(len(keys)-1, "other aggregate"))
 		}
 		causes = append(causes, client.Cause{
 			Kind: "subscription", Code: client.EventsWaiting, ErrorCode: aggregateBlocked, Text: fmt.Sprintf("%s blocked in %s.", subject, name),

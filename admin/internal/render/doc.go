@@ -1,3 +1,3 @@
 // Package render converts values that several operations share to the form in which the API shows them: attempts,
-// failure records, payloads, times and counts.
+// failure records, payloads and times.
 package render

@@ -7,14 +7,6 @@ import (
 	"strings"
 )
 
-// Count returns a number with its noun, such as "1 event" or "2 events".
-func Count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // OrZero returns *p, or the zero value if p is nil.
 func OrZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 

@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -190,10 +191,10 @@ func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
 		why.Text = "It is next in the queue of " + r.Consumer + "."
 	default:
 		why.Ahead = ahead
-		why.Text = fmt.Sprintf("It is queued at %s, behind about %s.", r.Consumer, render.Count(ahead, "waiting event"))
+		why.Text = fmt.Sprintf("It is queued at %s, behind about %s.", r.Consumer, quantity.Of(ahead, "waiting event"))
 	}
 	if running > 0 {
-		why.Text += fmt.Sprintf(" Handlers are running on %s.", render.Count(running, "event"))
+		why.Text += fmt.Sprintf(" Handlers are running on %s.", quantity.Of(running, "event"))
 	}
 	if o.limit != "" && x.mayView {
 		why.Limit = o.limit
@@ -227,9 +228,9 @@ func (s *Snapshot) limitOf(subscription string) string {
 	case full:
 		return fmt.Sprintf("all %d handlers are busy", slots)
 	case latest.LimitRate > 0:
-		return fmt.Sprintf("its limit is %s in %s", render.Count(latest.LimitRate, "start"), cmp.Or(latest.LimitPer, time.Second))
+		return fmt.Sprintf("its limit is %s in %s", quantity.Of(latest.LimitRate, "start"), cmp.Or(latest.LimitPer, time.Second))
 	case latest.LimitConcurrency > 0:
-		return fmt.Sprintf("its limit is %s at once", render.Count(latest.LimitConcurrency, "handler"))
+		return fmt.Sprintf("its limit is %s at once", quantity.Of(latest.LimitConcurrency, "handler"))
 	}
 	return ""
 }

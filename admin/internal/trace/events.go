@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/natsx/streamread"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -133,7 +134,7 @@ func (t *tracer) event(ctx context.Context, r *outbox.Row) error {
 		chain := t.chain(rec.Subscription)
 		it := traceItem{Kind: "record", Subscription: rec.Subscription, Status: rec.Status,
 			Details: map[string]any{"generation": rec.Generation, "retryCount": rec.RetryCount, "exhausted": rec.Exhausted},
-			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), render.Count(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
+			Summary: fmt.Sprintf("%s%s after %s%s", stateOfStatus(rec.Status, rec.Exhausted), generationSuffix(rec.Generation), quantity.Of(rec.RetryCount, "failed attempt"), errorSuffix(rec.ErrorCode, rec.ErrorMessage))}
 		if rec.Status == mesh.RecordFailed && !rec.NextRetryAt.IsZero() {
 			it.Details["nextRetryAt"] = rec.NextRetryAt.UTC()
 			if chain == "" {

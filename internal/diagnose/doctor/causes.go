@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/pg/pgrights"
+	"jetmesh/internal/text/quantity"
 )
 
 // A harm is a set of things that an error does to the rest of the mesh.
@@ -156,7 +157,7 @@ var checkLostDocuments = check{"admin.backup", func(ctx context.Context, e *exam
 	}
 	if n > 0 {
 		return []Finding{ok("NATS has lost %s, or their latest changes: they do nothing, or work as they did earlier",
-			counted(n, "token, notification rule or webhook endpoint", "tokens, notification rules or webhook endpoints")).
+			quantity.Phrase(n, "token, notification rule or webhook endpoint", "tokens, notification rules or webhook endpoints")).
 			level(Warning, "run `jetmesh topology restore`").fact("lost", n).stopsWork()}, nil
 	}
 	return nil, nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"jetmesh/internal/private/meshaccess"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -26,7 +27,7 @@ var checkDeadLetters = check{"dead_letters", func(ctx context.Context, e *examin
 	f := ok("%d, the oldest for %s", letters, formatAge(old))
 	if events, known := e.countDeadEvents(ctx, letters); known {
 		if events < letters {
-			f = ok("%s, the oldest for %s; with those of failed replays, %d dead letters", counted(events, "event", "events"), formatAge(old), letters)
+			f = ok("%s, the oldest for %s; with those of failed replays, %d dead letters", quantity.Of(events, "event"), formatAge(old), letters)
 		}
 		f = f.fact("events", events)
 	}

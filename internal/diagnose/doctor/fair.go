@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -55,10 +56,10 @@ func fairFinding(s *mesh.SubscriptionState, all []mesh.SubscriptionState, facts 
 		return ok("%d events are in the stream, in plain order", d.Pending).fact("events", d.Pending).
 			level(Warning, "upgrade relays from before 0.5; events that were sent before FairBy was set keep their order"), true
 	case q != nil && d.FairBy != "" && len(q.Tenants) == 1 && q.Tenants[0].Tenant == "":
-		return ok("none of the %s has the header %s, so they wait in plain order", counted(q.Events, "waiting event", "waiting events"), d.FairBy).fact("events", q.Events).
+		return ok("none of the %s has the header %s, so they wait in plain order", quantity.Of(q.Events, "waiting event"), d.FairBy).fact("events", q.Events).
 			level(Warning, "correct FairBy, or give the events that header").advises(advice.FairHeader), true
 	case q != nil && d.FairBy != "":
-		return ok("%s tenant's turn", counted(q.Events, "event waits for its", "events wait for their")).fact("events", q.Events), true
+		return ok("%s tenant's turn", quantity.Phrase(q.Events, "event waits for its", "events wait for their")).fact("events", q.Events), true
 	}
 	return Finding{}, false
 }

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
+	"jetmesh/internal/text/quantity"
 )
 
 // checkFlows reports dead, stalled, overdue and flagged flows by definition. An outbox without flows has no finding.
@@ -37,7 +38,7 @@ var checkFlows = check{"flows", func(ctx context.Context, e *examination) ([]Fin
 		f := Finding{Level: OK}.fact("count", o.Flows)
 		f.found = func(flag string) string {
 			return fmt.Sprintf("%s open in a failover %s ago; the steps were checked: see `jetmesh sagas flows --state %s --name %s%s`",
-				counted(o.Flows, "flow was", "flows were"), formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition, flag)
+				quantity.Phrase(o.Flows, "flow was", "flows were"), formatAge(time.Since(o.LastAt)), flowstore.InFailover, o.Definition, flag)
 		}
 		f.Check = "flows.failover"
 		f.Subject = o.Definition

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/wire"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -55,7 +56,7 @@ var checkHeldEvents = check{"outbox.held", func(ctx context.Context, e *examinat
 			verb = "is"
 		}
 		f := ok("%s%s of %s %s held, the oldest for %s: %s/%s behind event %s",
-			atLeast, counted(events, "event", "events"), counted(aggregates, "aggregate", "aggregates"), verb, formatAge(first.Oldest), first.AggregateType, first.AggregateID, first.Head).
+			atLeast, quantity.Of(events, "event"), quantity.Of(aggregates, "aggregate"), verb, formatAge(first.Oldest), first.AggregateType, first.AggregateID, first.Head).
 			level(Warning, "fix the cause, then replay or skip the exhausted events of %s: the held events follow in order", first.Consumer).
 			fact("events", events).fact("aggregates", aggregates).fact("eventId", first.Head).fact("oldestAgeSeconds", seconds(first.Oldest))
 		f.Subject = first.Consumer
@@ -68,7 +69,7 @@ func scanReturned(row pgx.CollectableRow) (Finding, error) {
 	var consumer string
 	var events int64
 	err := row.Scan(&consumer, &events)
-	f := ok("%s subscription sets HoldOnFailure, and a relay before 0.3 sent them", counted(events, "event waits because its", "events wait because their")).
+	f := ok("%s subscription sets HoldOnFailure, and a relay before 0.3 sent them", quantity.Phrase(events, "event waits because its", "events wait because their")).
 		level(Error, "upgrade the active relay: the events then follow in order").fact("events", events)
 	f.Subject = consumer
 	return f, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 )
 
@@ -23,7 +24,7 @@ var checkJobs = check{"jobs.stalled", func(ctx context.Context, e *examination) 
 		findings = append(findings, f)
 	}
 	if more := len(jobs) - maxListedJobs; more > 0 {
-		findings = append(findings, ok("and %s", counted(more, "more job", "more jobs")).level(Warning, "`jetmesh jobs ls` lists all"))
+		findings = append(findings, ok("and %s", quantity.Of(more, "more job")).level(Warning, "`jetmesh jobs ls` lists all"))
 	}
 	return findings, err
 }}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/private/outboxaccess"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
@@ -163,7 +164,7 @@ var checkWaitingConsumers = check{"outbox.waiting", func(ctx context.Context, e 
 	}
 	var findings []Finding
 	for _, c := range list {
-		f := ok("%s waiting, the oldest for %s: the subscriber does not run, or it lags", counted(c.Rows, "event is", "events are"), formatAge(c.Oldest)).
+		f := ok("%s waiting, the oldest for %s: the subscriber does not run, or it lags", quantity.Phrase(c.Rows, "event is", "events are"), formatAge(c.Oldest)).
 			level(Warning, "start the service of subscriber %s; if it no longer exists, skip the events", c.Consumer).
 			fact("rows", c.Rows).fact("oldestAgeSeconds", seconds(c.Oldest))
 		f.Subject = c.Consumer
@@ -196,7 +197,7 @@ var checkTable = check{"outbox.table", func(ctx context.Context, e *examination)
 	if vacuumed != nil {
 		when = fmt.Sprintf("vacuumed %s ago", formatAge(now.Sub(*vacuumed)))
 	}
-	f := ok("%s, %s of it indexes; about %s, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), counted(live, "row", "rows"), dead, when).
+	f := ok("%s, %s of it indexes; about %s, %d dead, %s. Postgres does not report free disk space", formatBytes(total), formatBytes(indexes), quantity.Of(live, "row"), dead, when).
 		fact("bytes", total).fact("indexBytes", indexes).fact("liveRows", live).fact("deadRows", dead)
 	if dead > maxDeadRows && float64(dead) > maxDeadFraction*float64(live) {
 		f = f.level(Warning, "autovacuum is not keeping up, or is held back: see postgres.oldest_transaction, then `vacuum %s.outbox`", strings.ToLower(string(e.Schema)))

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/text/quantity"
 )
 
 // maxReplicaLag is the lag, in operations, at which a replica counts as catching up. Under load a healthy replica lags
@@ -69,7 +70,7 @@ func replicaFindings(infos []*jetstream.StreamInfo) (findings []Finding) {
 		}
 	}
 	if replicated > 0 && len(findings) == 0 {
-		findings = append(findings, ok("%s replicated, and every replica follows its leader", counted(replicated, "stream is", "streams are")))
+		findings = append(findings, ok("%s replicated, and every replica follows its leader", quantity.Phrase(replicated, "stream is", "streams are")))
 	}
 	for i := range findings {
 		findings[i].Check = "streams.replicas"

@@ -221,14 +221,6 @@ func errorFinding(name string, err error) Finding {
 	return f
 }
 
-// counted formats a number with the words that agree with it, such as "1 event is" or "2 events are".
-func counted[N int | int64 | uint64](n N, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return fmt.Sprintf("%d %s", n, many)
-}
-
 // formatAge formats a duration for people to read.
 func formatAge(d time.Duration) string {
 	d = max(d, 0)

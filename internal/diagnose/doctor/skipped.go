@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"jetmesh/internal/text/quantity"
 )
 
 // handledSkipsSQL finds, among the latest 5,000 skipped rows, those whose handler began after the skip and succeeded.
@@ -37,7 +39,7 @@ func scanHandledSkips(row pgx.CollectableRow) (Finding, error) {
 	var consumer, id string
 	var events int64
 	err := row.Scan(&consumer, &events, &id)
-	f := ok("%s handled all the same, such as %s", counted(events, "skipped or replaced event was", "skipped or replaced events were"), id).
+	f := ok("%s handled all the same, such as %s", quantity.Phrase(events, "skipped or replaced event was", "skipped or replaced events were"), id).
 		warn(func(flag string) string {
 			return fmt.Sprintf("undo their effects in %s: `jetmesh events show %s%s` lists the success. This warning ends a day after it", consumer, id, flag)
 		}).

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 )
 
@@ -50,7 +51,7 @@ func (e *examination) nameStarvedRelay(ctx context.Context, findings []Finding) 
 			findings[i].Advice += "; if its process still runs, the relay is starved of database connections: upgrade that program to 0.4 or newer"
 		} else if i == silent || f.Check == checkLease.name {
 			f.Found = fmt.Sprintf("the relay %s is probably starved of database connections: it does no work, and its process also runs handlers; %s a connection",
-				e.lease.Holder, counted(running, "transactional handler holds", "transactional handlers hold"))
+				e.lease.Holder, quantity.Phrase(running, "transactional handler holds", "transactional handlers hold"))
 			findings[i] = f.fact("starved", true).level(Error,
 				"upgrade that program to 0.4 or newer, so that its relay has connections of its own; or raise pool_max_conns, and a pooler's pool size, above the handlers' Concurrency")
 		}

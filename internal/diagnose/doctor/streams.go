@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -78,7 +79,7 @@ var checkStreamSpace = check{"streams.state", func(ctx context.Context, e *exami
 // streamSpaceFinding reports how full a stream is, and how to free space in it.
 func streamSpaceFinding(info *jetstream.StreamInfo, names mesh.Names) Finding {
 	name, used, limit := info.Config.Name, int64(info.State.Bytes), info.Config.MaxBytes
-	f := ok("%s, %s", counted(info.State.Msgs, "message", "messages"), formatBytes(used)).
+	f := ok("%s, %s", quantity.Of(info.State.Msgs, "message"), formatBytes(used)).
 		fact("messages", info.State.Msgs).fact("bytes", used).fact("maxBytes", limit).fact("replicas", info.Config.Replicas)
 	f.Subject = name
 	if limit <= 0 {

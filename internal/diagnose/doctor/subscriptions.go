@@ -13,6 +13,7 @@ import (
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
@@ -198,7 +199,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 			silent++
 		}
 		if waits := r.Pending + uint64(r.AckPending); !read[source] && waits > 0 {
-			f := ok("%s unread: no relay of this outbox is running", counted(waits, "outcome is", "outcomes are")).fact("waiting", waits)
+			f := ok("%s unread: no relay of this outbox is running", quantity.Phrase(waits, "outcome is", "outcomes are")).fact("waiting", waits)
 			f.Check = "outboxes.unread"
 			f.Subject = source
 			f = f.level(Warning, "%s", e.unreadAdvice(source))
@@ -208,7 +209,7 @@ var checkOutboxes = check{"outboxes", func(ctx context.Context, e *examination) 
 	if others+silent > 0 {
 		e.outboxFlag = " --outbox " + own
 	}
-	f := ok("this outbox is %s; relays of %s use this mesh", own, counted(others, "other outbox", "other outboxes")).fact("source", own).fact("others", others).fact("silent", silent).fact("known", known)
+	f := ok("this outbox is %s; relays of %s use this mesh", own, quantity.Phrase(others, "other outbox", "other outboxes")).fact("source", own).fact("others", others).fact("silent", silent).fact("known", known)
 	if !known {
 		f.Found = fmt.Sprintf("this outbox, %s, has had no relay on this mesh", own)
 		f = f.level(Warning, "check that %s name the same mesh", setting.Name("the database, the NATS connection and Prefix", "--database-url, --nats-url and --prefix"))

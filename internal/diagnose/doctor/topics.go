@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
@@ -84,7 +85,7 @@ var checkSubscribers = check{"topics.subscribers", func(ctx context.Context, e *
 		findings = append(findings, f)
 	}
 	if more > 0 {
-		findings = append(findings, ok("and %s of subscribers", counted(more, "more problem", "more problems")).level(Warning, "`jetmesh topics ls` lists all subscribers"))
+		findings = append(findings, ok("and %s of subscribers", quantity.Of(more, "more problem")).level(Warning, "`jetmesh topics ls` lists all subscribers"))
 	}
 	return findings, err
 }}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -49,7 +50,7 @@ var checkUnownedEvents = check{"outbox.unowned", func(ctx context.Context, e *ex
 		return nil, err
 	}
 	for _, u := range list {
-		count, oldest := counted(u.Events, "event", "events"), time.Duration(u.Oldest*float64(time.Second))
+		count, oldest := quantity.Of(u.Events, "event"), time.Duration(u.Oldest*float64(time.Second))
 		if u.More {
 			count = "at least " + count
 		}

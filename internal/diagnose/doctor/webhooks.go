@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/natsx/hookstream"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/internal/text/setting"
 	"jetmesh/webhook/endpoints"
 )
@@ -48,7 +49,7 @@ func (e *examination) webhookFindings(ctx context.Context, facts *subhealth.Fact
 
 func truncateEndpoints(findings []Finding) []Finding {
 	if more := len(findings) - maxListedEndpoints; more > 0 {
-		return append(findings[:maxListedEndpoints], ok("and %s", counted(more, "more endpoint", "more endpoints")).level(Warning, "`jetmesh webhooks ls` lists all"))
+		return append(findings[:maxListedEndpoints], ok("and %s", quantity.Of(more, "more endpoint")).level(Warning, "`jetmesh webhooks ls` lists all"))
 	}
 	return findings
 }
@@ -62,7 +63,7 @@ func calmQueues(facts *subhealth.Facts) Finding {
 	if events == 0 {
 		return ok("no endpoint is disabled or failing, and the queues are empty")
 	}
-	return ok("no endpoint is disabled or failing; %s waiting in %s", counted(events, "event is", "events are"), counted(queues, "queue", "queues")).fact("waiting", events)
+	return ok("no endpoint is disabled or failing; %s waiting in %s", quantity.Phrase(events, "event is", "events are"), quantity.Of(queues, "queue")).fact("waiting", events)
 }
 
 // queueFindings reports the queues that have no process, or are full, late or paused.
@@ -73,7 +74,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 	}
 	stream := hookstream.Of(e.m.Names).Queues()
 	if has, err := hookstream.Usable(ctx, e.m.JetStream(), stream); err == nil && !has { // after an error, the facts are unread
-		return []Finding{ok("%s the stream %s, which is missing or denied", counted(len(queues), "endpoint needs", "endpoints need"), stream).
+		return []Finding{ok("%s the stream %s, which is missing or denied", quantity.Phrase(len(queues), "endpoint needs", "endpoints need"), stream).
 			level(Error, "give the NATS users the permissions from `jetmesh topology permissions`, then run `jetmesh topology apply --webhook-queues`")}
 	}
 	var unserved Finding
@@ -82,7 +83,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		id, _ := endpoints.IDOf(name)
 		if c, found := h.Find(subhealth.NoProcess); found && unserved.Level != Error {
 			unserved = conditionFinding(webhooksCheck, "", c)
-			unserved.Found = "no process is delivering to " + counted(len(queues), "endpoint", "endpoints")
+			unserved.Found = "no process is delivering to " + quantity.Of(len(queues), "endpoint")
 		}
 		var f Finding
 		if c, found := h.Find(subhealth.Behind, subhealth.Paused); found && c.Endpoint == "" {
@@ -91,7 +92,7 @@ func (e *examination) queueFindings(ctx context.Context, facts *subhealth.Facts)
 		if len(q.Gaps) > 0 {
 			g := q.Gaps[0]
 			f = ok("%s waiting, the oldest for %s; its queue was full, and events since %s wait in outbox %s",
-				counted(q.Waiting, "event is", "events are"), formatAge(facts.Now.Sub(q.OldestAt())), g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
+				quantity.Phrase(q.Waiting, "event is", "events are"), formatAge(facts.Now.Sub(q.OldestAt())), g.Since.UTC().Format(time.RFC3339), e.outboxName(ctx, g.Source)).fact("since", g.Since).
 				level(Warning, "fix the endpoint before the relay's %s purges the events; an admin server on that outbox refills the queue", setting.Name("Retention", "--retention"))
 			f.Subject = id
 		}

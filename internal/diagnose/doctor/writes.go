@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"jetmesh/internal/text/quantity"
 )
 
 // codePurgeFailed is the JetStream error code with which a purge reports an error in the stream's store.
@@ -43,7 +45,7 @@ var checkStreamWrites = check{"streams.writes", func(ctx context.Context, e *exa
 		}
 	}
 	if len(findings) == 0 && asked > 0 {
-		findings = append(findings, ok("no write error in %s", counted(asked, "stream", "streams")))
+		findings = append(findings, ok("no write error in %s", quantity.Of(asked, "stream")))
 	}
 	return findings, nil
 }}

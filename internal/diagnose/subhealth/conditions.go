@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/diagnose/topicwatch"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -179,7 +180,7 @@ func (s *subject) timeouts() {
 
 func (s *subject) exhaustion() {
 	if n := s.failures.Exhausted; n > 0 {
-		s.add(Condition{State: Failing, Level: Attention, Evidence: "has " + count(n, "exhausted event"), Remedy: "fix the cause, then replay or skip the events"})
+		s.add(Condition{State: Failing, Level: Attention, Evidence: "has " + quantity.Of(n, "exhausted event"), Remedy: "fix the cause, then replay or skip the events"})
 	}
 }
 
@@ -213,7 +214,7 @@ func (s *subject) retries() {
 	if s.failures.Retrying == 0 {
 		return
 	}
-	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + count(s.failures.Retrying, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
+	c := Condition{State: Retrying, Level: Notice, Evidence: "has " + quantity.Of(s.failures.Retrying, "retrying event"), Remedy: "`jetmesh overview` shows the errors"}
 	if d := s.sub.Durable; d != nil && d.Ordered {
 		c.State = Blocked
 		c.Evidence += "; later events of the same aggregate wait"
@@ -281,7 +282,7 @@ func (s *subject) backlog() {
 	}
 	c := Condition{
 		State: Behind, Level: attentionIf(waited >= stuckAfter), Since: since,
-		Evidence: fmt.Sprintf("is behind: %s waiting, the oldest for %s", count(s.waiting, "event"), minutes(waited)),
+		Evidence: fmt.Sprintf("is behind: %s waiting, the oldest for %s", quantity.Of(s.waiting, "event"), minutes(waited)),
 		Remedy:   "find out why the handler is slow, raise its Concurrency or Limit, or run more processes",
 	}
 	if id, isEndpoint := endpoints.IDOf(s.sub.Name); isEndpoint {
@@ -314,7 +315,7 @@ func (s *subject) pace() {
 		if waited := s.Now.Sub(q.OldestAt); waited >= cmp.Or(s.BehindAfter, behindAfter) {
 			s.add(Condition{
 				State: Behind, Level: attentionIf(waited >= stuckAfter && !s.waitsOnPurpose()), Since: q.OldestAt,
-				Evidence: fmt.Sprintf("is behind: %s waiting for %s, whose FairBy sets its pace", count(q.Events, "event"), owner.Subscription),
+				Evidence: fmt.Sprintf("is behind: %s waiting for %s, whose FairBy sets its pace", quantity.Of(q.Events, "event"), owner.Subscription),
 				Remedy:   fmt.Sprintf("see `jetmesh subs show %s`", owner.Subscription),
 			})
 		}
@@ -332,21 +333,14 @@ func (s *subject) doubt() {
 	}
 }
 
-func count(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 func minutes(d time.Duration) string {
 	switch {
 	case d < time.Minute:
 		return "less than a minute"
 	case d < 2*time.Hour:
-		return count(int(d.Minutes()), "minute")
+		return quantity.Of(int(d.Minutes()), "minute")
 	case d < 48*time.Hour:
-		return count(int(d.Hours()), "hour")
+		return quantity.Of(int(d.Hours()), "hour")
 	}
-	return count(int(d.Hours()/24), "day")
+	return quantity.Of(int(d.Hours()/24), "day")
 }

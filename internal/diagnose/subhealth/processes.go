@@ -10,6 +10,7 @@ import (
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/saga/command"
 	"jetmesh/webhook/endpoints"
 )
@@ -130,7 +131,7 @@ func (s *subject) hungHandlers() {
 			running := max(s.Now.Sub(h.Since), 0).Round(time.Millisecond)
 			s.add(Condition{
 				State: Hung, Level: Attention, Since: h.Since,
-				Evidence: fmt.Sprintf("hangs in process %s: %s past the Timeout, the oldest on event %s", p.Instance, count(h.Handlers, "handler"), h.EventID),
+				Evidence: fmt.Sprintf("hangs in process %s: %s past the Timeout, the oldest on event %s", p.Instance, quantity.Of(h.Handlers, "handler"), h.EventID),
 				Remedy:   fmt.Sprintf("restart process %s, and make the handler return when its context ends", p.Instance),
 				Facts:    map[string]any{"instance": p.Instance, "handlers": h.Handlers, "eventId": h.EventID, "oldestAgeSeconds": running.Seconds()},
 			})

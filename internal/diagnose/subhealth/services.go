@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/version"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -103,11 +104,11 @@ func (s StoppedService) Evidence() string {
 	const maxNamed = 3
 	names := slices.Clone(s.Subscriptions)
 	if len(names) > maxNamed {
-		names = append(names[:maxNamed-1], count(len(names)-maxNamed+1, "other subscriber"))
+		names = append(names[:maxNamed-1], quantity.Of(len(names)-maxNamed+1, "other subscriber"))
 	}
 	list := names[len(names)-1]
 	if len(names) > 1 {
 		list = strings.Join(names[:len(names)-1], ", ") + " and " + list
 	}
-	return fmt.Sprintf("is not running: %s waiting for %s", count(s.Waiting, "event"), list)
+	return fmt.Sprintf("is not running: %s waiting for %s", quantity.Of(s.Waiting, "event"), list)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
@@ -105,7 +106,7 @@ func (l Log) Stall(m *Mesh, patience time.Duration) (p Problem, stalled bool) {
 		p.Text = "at least "
 		fallthrough
 	default:
-		p.Text += formatCount(p.Events, "published event") + " waiting"
+		p.Text += quantity.Of(p.Events, "published event") + " waiting"
 	}
 	switch {
 	case !active:

@@ -14,6 +14,7 @@ import (
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/obs/advice"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -178,7 +179,7 @@ func (s subscriber) stopped() Problem {
 		return joinFirstFew(s.outboxes(func(p subscribers.Progress) bool { return p.Stopped == why }))
 	}
 	p := Problem{Events: s.lag()}
-	behind := "; " + formatCount(p.Events, "published event") + " not copied"
+	behind := "; " + quantity.Of(p.Events, "published event") + " not copied"
 	if names := stoppedIn(subscribers.StoppedExhausted); names != "" {
 		p.Reason = Exhausted
 		p.Stuck = true
@@ -213,7 +214,7 @@ func (s subscriber) abandoned() Problem {
 	days := int64(s.now.Sub(idle.Since) / (24 * time.Hour))
 	return Problem{
 		Reason: Abandoned, Since: idle.Since, Events: s.lag(),
-		Text:   fmt.Sprintf("no process has run it for %s; it subscribes to %s", formatCount(days, "day"), joinFirstFew(s.Active())),
+		Text:   fmt.Sprintf("no process has run it for %s; it subscribes to %s", quantity.Of(days, "day"), joinFirstFew(s.Active())),
 		Advice: "start its service; if that is gone, run " + s.unsubscribeCommand(s.Active()[0]) + ", and the same for each type",
 	}
 }
@@ -237,7 +238,7 @@ func (s subscriber) holdsLog() (p Problem) {
 	if len(types) > 0 {
 		p.Reason = HoldsLog
 		p.Text = fmt.Sprintf("it holds the log of %s past its retention: %s not copied, the oldest from %s",
-			joinFirstFew(slices.Compact(types)), formatCount(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
+			joinFirstFew(slices.Compact(types)), quantity.Of(p.Events, "event"), p.Since.UTC().Format(time.DateOnly))
 		p.Advice = "let it catch up, or give up those events with " + s.unsubscribeCommand(types[0])
 	}
 	return p

@@ -39,13 +39,6 @@ type Problem struct {
 	Stuck    bool      // the subscriber does not get what it should until a person acts
 }
 
-func formatCount(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
-}
-
 // joinFirstFew joins the first three items and counts the rest.
 func joinFirstFew(items []string) string {
 	if len(items) <= 4 {

@@ -14,6 +14,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/doctor"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/quantity"
 )
 
 const (
@@ -88,9 +89,9 @@ func checkOtherOutboxes(ctx context.Context, s *settings.Settings, own doctor.Re
 	why := "give --admin-url and a token to check them"
 	if s.Origins[settings.AdminURLFlag] != "" || s.Admin.Token != "" || s.Admin.TokenFile != "" {
 		findings, others, err := otherFindings(ctx, s, source)
-		counted := operate.Count(others, "other outbox", "other outboxes")
+		counted := quantity.GroupedPhrase(others, "other outbox", "other outboxes")
 		if source == "" { // unknown, so this outbox may be among them
-			counted = operate.Count(others, "outbox", "outboxes") + " of the mesh"
+			counted = quantity.GroupedPhrase(others, "outbox", "outboxes") + " of the mesh"
 		}
 		switch {
 		case err != nil:
@@ -106,9 +107,9 @@ func checkOtherOutboxes(ctx context.Context, s *settings.Settings, own doctor.Re
 	if running+silent == 0 {
 		return nil
 	}
-	text := operate.Count(running+silent, "other outbox was", "other outboxes were") + " not checked: " + why + "."
+	text := quantity.GroupedPhrase(running+silent, "other outbox was", "other outboxes were") + " not checked: " + why + "."
 	if silent > 0 {
-		text += " " + operate.Count(silent, "has", "have") + " no running relay."
+		text += " " + quantity.GroupedPhrase(silent, "has", "have") + " no running relay."
 	}
 	return &othersReport{Text: text}
 }

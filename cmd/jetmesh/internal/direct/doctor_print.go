@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/diagnose/doctor"
+	"jetmesh/internal/text/quantity"
 )
 
 // printReport prints doctor's findings, and those that checkOthers returns for the other outboxes.
@@ -64,7 +65,7 @@ func showReport(w io.Writer, own []doctor.Finding, others *othersReport, all boo
 		s.problems(theirs)
 	}
 	passed := ofLevel(own, doctor.OK)
-	count := operate.Count(len(passed), "check", "checks")
+	count := quantity.Grouped(len(passed), "check")
 	if !all {
 		s.paragraph(count + " passed. --all lists them.")
 		return s.err
@@ -81,11 +82,11 @@ func verdictOf(findings []doctor.Finding) (operate.Tone, string) {
 	errors, warnings := len(ofLevel(findings, doctor.Error)), len(ofLevel(findings, doctor.Warning))
 	switch {
 	case errors > 0 && warnings > 0:
-		return operate.Red, "Doctor found " + operate.Count(errors, "error", "errors") + " and " + operate.Count(warnings, "warning", "warnings") + "."
+		return operate.Red, "Doctor found " + quantity.Grouped(errors, "error") + " and " + quantity.Grouped(warnings, "warning") + "."
 	case errors > 0:
-		return operate.Red, "Doctor found " + operate.Count(errors, "error", "errors") + "."
+		return operate.Red, "Doctor found " + quantity.Grouped(errors, "error") + "."
 	case warnings > 0:
-		return operate.Amber, "Doctor found " + operate.Count(warnings, "warning", "warnings") + "."
+		return operate.Amber, "Doctor found " + quantity.Grouped(warnings, "warning") + "."
 	}
 	return operate.Plain, "All checks passed."
 }
@@ -127,7 +128,7 @@ func (s *reportScreen) plain(text string) string {
 		parts := natsCounts.FindStringSubmatch(counts)
 		undelivered, _ := strconv.Atoi(parts[1])
 		unacked, _ := strconv.Atoi(parts[2])
-		return operate.Count(undelivered+unacked, "event", "events") + " in NATS"
+		return quantity.Grouped(undelivered+unacked, "event") + " in NATS"
 	})
 	return operate.Reword(s.w, strings.Join(strings.Fields(text), " "))
 }

@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -61,7 +62,7 @@ but the admin server's, and a token with the permission outbox:aggregate:erase.`
 					return operate.Conflict("nothing was erased: " + err.Error())
 				case errors.Is(err, admin.ErrUnfinished):
 					return operate.Conflict(fmt.Sprintf("nothing was erased: %s not handled yet, waiting for %s. --dry-run lists the ids. Wait, replay exhausted ones, or skip them with --skip-unfinished",
-						operate.Count(len(report.Unfinished), "event or command is", "events or commands are"), firstFew(report.WaitingFor)))
+						quantity.GroupedPhrase(len(report.Unfinished), "event or command is", "events or commands are"), firstFew(report.WaitingFor)))
 				case report.Places == nil:
 					return err
 				case err != nil:

@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/recovery"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/outbox"
 )
 
@@ -286,7 +287,7 @@ func (c *recoverCall) giveUp(ctx context.Context) error {
 		return settings.PrintJSON(c.cmd.OutOrStdout(), map[string]int{"accepted": losses, "declinedReplays": replays})
 	}
 	_, err := fmt.Fprintf(c.cmd.OutOrStdout(), "accepted the losses of %s, and declined %s\n",
-		operate.Count(losses, "subscriber", "subscribers"), operate.Count(replays, "webhook replay", "webhook replays"))
+		quantity.Grouped(losses, "subscriber"), quantity.Grouped(replays, "webhook replay"))
 	return err
 }
 

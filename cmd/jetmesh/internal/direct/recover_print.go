@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/recovery"
+	"jetmesh/internal/text/quantity"
 )
 
 // maxPrintedVanished bounds the vanished events in the text. The JSON has more.
@@ -24,10 +25,10 @@ func (c *recoverCall) printPlan(w io.Writer) {
 		say(w, "This database is a copy. It will take the place of its original.")
 	}
 	if streams := c.result.Store.MissingStreams; len(streams) > 0 {
-		say(w, "NATS lacks %s, which will be created.", operate.Count(len(streams), "stream", "streams"))
+		say(w, "NATS lacks %s, which will be created.", quantity.Grouped(len(streams), "stream"))
 	}
 	if n := c.result.Store.Entries; n > 0 {
-		say(w, "NATS lacks %s, which will be restored from this database.", operate.Count(n, "token, rule or endpoint", "tokens, rules and endpoints"))
+		say(w, "NATS lacks %s, which will be restored from this database.", quantity.GroupedPhrase(n, "token, rule or endpoint", "tokens, rules and endpoints"))
 	}
 	if !c.report.Needed() {
 		return
@@ -66,7 +67,7 @@ func progressOf(r recovery.Report) string {
 	if len(relays) > 0 {
 		return operate.Printable("waiting for the relay of " + strings.Join(slices.Compact(slices.Sorted(slices.Values(relays))), ", "))
 	}
-	return fmt.Sprintf("%s of %s handled", operate.Number(handled), operate.Count(all, "event", "events"))
+	return fmt.Sprintf("%s of %s handled", quantity.Number(handled), quantity.Grouped(all, "event"))
 }
 
 func (c *recoverCall) printResult(w io.Writer) {
@@ -78,13 +79,13 @@ func (c *recoverCall) printResult(w io.Writer) {
 		say(w, "This database has taken the place of its original.")
 	}
 	if n := len(r.CreatedStreams); n > 0 {
-		say(w, "Created %s. The relays send the unsettled events again.", operate.Count(n, "stream", "streams"))
+		say(w, "Created %s. The relays send the unsettled events again.", quantity.Grouped(n, "stream"))
 	}
 	if len(r.CreatedStreams) > 0 && r.Store.Restored+r.Store.Entries == 0 {
 		say(w, "This database has no copy of tokens, rules or endpoints. If the mesh had some, run this command on an admin server's database too.")
 	}
 	if n := r.Store.Restored; n > 0 {
-		say(w, "Restored %s.", operate.Count(n, "token, rule or endpoint", "tokens, rules and endpoints"))
+		say(w, "Restored %s.", quantity.GroupedPhrase(n, "token, rule or endpoint", "tokens, rules and endpoints"))
 	}
 	c.printFindings(w)
 	c.printNextSteps(w)
@@ -141,7 +142,7 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	v := c.result.Vanished
 	if v.Count > 0 {
 		say(w, "This database has lost events that it had sent. NATS has %s of them, and nothing from before %s.",
-			operate.Count(v.Count, "message", "messages"), operate.Time(v.SearchedSince))
+			quantity.Grouped(v.Count, "message"), operate.Time(v.SearchedSince))
 		gone := slices.DeleteFunc(slices.Clone(v.Events), func(e recovery.VanishedEvent) bool { return e.WrittenAgain })
 		t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
 		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
@@ -150,14 +151,14 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		_ = t.Flush()
 	}
 	if v.Count > maxPrintedVanished {
-		say(w, "These are the latest. With -o json, it lists up to %s. Save that list before NATS trims the messages.", operate.Number(recovery.MaxListed))
+		say(w, "These are the latest. With -o json, it lists up to %s. Save that list before NATS trims the messages.", quantity.Number(recovery.MaxListed))
 	}
 	if v.Count > 0 && (c.report.Needed() || c.report.Repairing()) {
 		say(w, "Those that its handlers wrote come back with the repair. Deal with the others after that.")
 	}
 	if v.WrittenAgain > 0 {
 		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them.",
-			operate.Count(v.WrittenAgain, "lost message", "lost messages"))
+			quantity.Grouped(v.WrittenAgain, "lost message"))
 	}
 	if c.result.MoreMayHaveVanished {
 		say(w, "The events that this database sent after its backup have vanished. Those that NATS has lost too cannot be listed: look for their effects at the subscribers.")

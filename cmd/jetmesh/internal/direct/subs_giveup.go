@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/topics"
@@ -74,7 +75,7 @@ Without --before it also unsubscribes it from published types, in the whole mesh
 				_ = operate.Say(cmd.OutOrStdout(), "%d events skipped, %d of them only in Postgres; %d scheduled events cancelled",
 					done.Published+done.Unpublished, done.Unpublished, done.Cancelled)
 				if done.Unsubscribed > 0 {
-					fmt.Fprintf(cmd.OutOrStdout(), "%s is unsubscribed from %s\n", u.Consumer, operate.Count(int(done.Unsubscribed), "type", "types"))
+					fmt.Fprintf(cmd.OutOrStdout(), "%s is unsubscribed from %s\n", u.Consumer, quantity.Grouped(int(done.Unsubscribed), "type"))
 				}
 				return err
 			})

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 )
 
 // Health returns the cell for a verdict. A pipe gets one word. h is nil if the admin server is from before 0.4.
@@ -41,11 +42,11 @@ func HealthWithAge(h *client.SubscriptionHealth) DualText {
 func Failing(exhausted, retrying int) DualText {
 	switch {
 	case exhausted > 0 && retrying > 0:
-		return DualText{Terminal: Number(exhausted) + " exhausted, " + Number(retrying) + " retrying", Tone: Red}
+		return DualText{Terminal: quantity.Number(exhausted) + " exhausted, " + quantity.Number(retrying) + " retrying", Tone: Red}
 	case exhausted > 0:
-		return DualText{Terminal: Number(exhausted) + " exhausted", Tone: Red}
+		return DualText{Terminal: quantity.Number(exhausted) + " exhausted", Tone: Red}
 	case retrying > 0:
-		return DualText{Terminal: Number(retrying) + " retrying", Tone: Amber}
+		return DualText{Terminal: quantity.Number(retrying) + " retrying", Tone: Amber}
 	}
 	return DualText{}
 }

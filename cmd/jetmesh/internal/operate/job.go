@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/text/quantity"
 )
 
 // A JobReport describes a job in words.
@@ -93,15 +94,15 @@ func (r JobReport) Counts() string {
 	if r.Erasure != nil && r.Erasure.DryRun {
 		verb = "searched"
 	}
-	text := Number(r.Replayed) + " " + verb + ", " + Number(r.RefusedCount) + " refused"
+	text := quantity.Number(r.Replayed) + " " + verb + ", " + quantity.Number(r.RefusedCount) + " refused"
 	if r.Undercounted {
 		text = "at least " + text
 	}
 	if n := FailedAgain(r.Job); n > 0 {
-		text += ", " + Number(n) + " failed again"
+		text += ", " + quantity.Number(n) + " failed again"
 	}
 	if r.Pending > 0 {
-		text += ", " + Number(r.Pending) + " " + r.pendingWord()
+		text += ", " + quantity.Number(r.Pending) + " " + r.pendingWord()
 	}
 	if r.AlreadyHandled > 0 {
 		text += "; " + r.Needless()
@@ -122,7 +123,7 @@ func (r JobReport) Needless() string {
 	if r.AlreadyHandled == 0 {
 		return ""
 	}
-	return Count(r.AlreadyHandled, "event was", "events were") + " already handled and needed no replay"
+	return quantity.GroupedPhrase(r.AlreadyHandled, "event was", "events were") + " already handled and needed no replay"
 }
 
 // Err returns the error for a finished job that was cancelled or had refusals, and nil otherwise. Its exit code is the
@@ -134,13 +135,13 @@ func (r JobReport) Err() error {
 		}
 		return " were "
 	}
-	done := Number(r.Replayed) + " of " + Number(r.Total) + were(r.Replayed) + r.Verb()
+	done := quantity.Number(r.Replayed) + " of " + quantity.Number(r.Total) + were(r.Replayed) + r.Verb()
 	var rest []string
 	if r.AlreadyHandled > 0 {
-		rest = append(rest, Number(r.AlreadyHandled)+" needed no replay")
+		rest = append(rest, quantity.Number(r.AlreadyHandled)+" needed no replay")
 	}
 	if r.RefusedCount > 0 {
-		rest = append(rest, Number(r.RefusedCount)+were(r.RefusedCount)+"refused")
+		rest = append(rest, quantity.Number(r.RefusedCount)+were(r.RefusedCount)+"refused")
 	}
 	var err *Error
 	switch {

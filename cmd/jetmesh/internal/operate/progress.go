@@ -8,6 +8,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/text/quantity"
 )
 
 // Progress displays a job's progress. Call End once, after the last Show.
@@ -35,7 +36,7 @@ func (l *lineProgress) Show(job client.Job) {
 	}
 	if tenth := 10 * job.Done / job.Total; tenth > l.tenth {
 		l.tenth = tenth
-		fmt.Fprintf(l.w, "job %s: %s of %s (%d %%)\n", Printable(job.Id), Number(job.Done), Number(job.Total), 100*job.Done/job.Total)
+		fmt.Fprintf(l.w, "job %s: %s of %s (%d %%)\n", Printable(job.Id), quantity.Number(job.Done), quantity.Number(job.Total), 100*job.Done/job.Total)
 	}
 }
 

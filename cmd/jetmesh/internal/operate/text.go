@@ -92,23 +92,6 @@ func Clip(text string, limit int) string {
 	return string([]rune(text)[:limit-1]) + "…"
 }
 
-// Count formats a number with its noun: "1,234 events".
-func Count(n int, one, many string) string {
-	if n == 1 {
-		return "1 " + one
-	}
-	return Number(n) + " " + many
-}
-
-// Number formats n with thousands separators, such as 1,234.
-func Number(n int) string {
-	digits := strconv.Itoa(n)
-	for i := len(digits) - 3; i > 0 && digits[i-1] != '-'; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
-}
-
 // Time formats t as RFC 3339 in UTC, or as "-" if it is zero.
 func Time(t time.Time) string {
 	if t.IsZero() {

@@ -75,15 +75,7 @@ func TestTableShowsNothingRaw(t *testing.T) {
 	}
 }
 
-func TestNumbersAreGrouped(t *testing.T) {
-	for n, want := range map[int]string{0: "0", 7: "7", 999: "999", 1234: "1,234", 100000: "100,000", 1234567: "1,234,567", -1234: "-1,234", -123: "-123"} {
-		if got := Number(n); got != want {
-			t.Errorf("%d is %q, want %q", n, got, want)
-		}
-	}
-	if got := Count(1, "event", "events") + Count(2, "event", "events"); got != "1 event2 events" {
-		t.Errorf("want '1 event' and '2 events', got %v", got)
-	}
+func TestClipCountsCharacters(t *testing.T) {
 	if got := Clip("äöüß", 3); got != "äö…" {
 		t.Errorf("want äö…, got %v", got)
 	}

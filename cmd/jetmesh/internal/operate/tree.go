@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/text/quantity"
 )
 
 // maxIndents bounds the indentation of a long chain. Deeper steps show their depth as a number.
@@ -122,9 +123,9 @@ func stepNote(n *client.TraceNode) string {
 	case !n.NotBefore.IsZero():
 		return "due at " + Time(n.NotBefore)
 	case n.ErrorCode != "":
-		return fmt.Sprintf("%s (%s): %s", cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode), Count(n.Failures, "failed attempt", "failed attempts"), n.RecordId)
+		return fmt.Sprintf("%s (%s): %s", cmp.Or(errorgroup.Gist(n.Error), n.ErrorCode), quantity.Grouped(n.Failures, "failed attempt"), n.RecordId)
 	case n.Failures > 0:
-		return "after " + Count(n.Failures, "failed attempt", "failed attempts")
+		return "after " + quantity.Grouped(n.Failures, "failed attempt")
 	}
 	return ""
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // newAudit returns `jetmesh audit`. Without a subcommand it acts like `audit ls`.
@@ -51,7 +52,7 @@ func newAuditList(s *settings.Settings, use string) *cobra.Command {
 				operate.Cut("REASON", 12).Optional(1), operate.Cut("CODE", 20).Optional(2), operate.Cut("FROM", 15).Optional(3)},
 			row: func(e client.AuditEntry) []any {
 				if e.Count > 1 { // one entry counts many refused unauthenticated requests, and has no reason
-					e.Reason = operate.Number(e.Count) + " requests"
+					e.Reason = quantity.Number(e.Count) + " requests"
 				}
 				if e.DryRun {
 					e.Code = cmp.Or(e.Code, "preview")

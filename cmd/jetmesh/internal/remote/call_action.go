@@ -16,6 +16,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/text/input"
+	"jetmesh/internal/text/quantity"
 )
 
 // maxIDs is the most ids that the API accepts in one batch.
@@ -81,7 +82,7 @@ func (k resource) ids(cmd *cobra.Command, args []string) ([]string, error) {
 		}
 	}
 	if len(ids) > maxIDs {
-		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", operate.Number(maxIDs)))
+		return nil, settings.NewUsageError(fmt.Errorf("%s ids at most in one call", quantity.Number(maxIDs)))
 	}
 	for _, id := range ids {
 		// "." and ".." would change the request's path.
@@ -204,7 +205,7 @@ func (c *adminCall) forEach(noun string, ids []string, key string, do func(id st
 	case len(failed) == 0:
 		return nil
 	case len(failed) < len(ids):
-		return operate.Partial(fmt.Sprintf("%d of %s were done", len(ids)-len(failed), operate.Count(len(ids), noun, noun+"s")))
+		return operate.Partial(fmt.Sprintf("%d of %s were done", len(ids)-len(failed), quantity.Grouped(len(ids), noun)))
 	}
 	exit := failed[0].Exit
 	for _, e := range failed {
@@ -212,12 +213,12 @@ func (c *adminCall) forEach(noun string, ids []string, key string, do func(id st
 			exit = operate.ExitFailed
 		}
 	}
-	return operate.Failed(fmt.Sprintf("none of %s was done", operate.Count(len(ids), noun, noun+"s")), exit)
+	return operate.Failed(fmt.Sprintf("none of %s was done", quantity.Grouped(len(ids), noun)), exit)
 }
 
 // stoppedError returns the error for an action that stopped before it had tried all records.
 func (c *adminCall) stoppedError(noun string, all, at, done int, why *operate.Error) error {
-	detail := fmt.Sprintf("%d of %s were done, the last %d were not tried", done, operate.Count(all, noun, noun+"s"), all-at-1)
+	detail := fmt.Sprintf("%d of %s were done, the last %d were not tried", done, quantity.Grouped(all, noun), all-at-1)
 	switch {
 	case why.Exit == operate.ExitInterrupted:
 		return operate.Interrupted(detail)

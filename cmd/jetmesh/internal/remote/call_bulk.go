@@ -18,6 +18,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // maxDirectReplays is the most ids that are replayed one by one. More ids start a job on the admin server.
@@ -193,14 +194,14 @@ func (c *adminCall) printPreview(k resource, v verb, preview operate.Answer[clie
 	if c.json {
 		return operate.PrintJSON(c.out, preview.Body)
 	}
-	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", operate.Count(preview.Value.Count, k.noun, k.noun+"s"), v.participle, operate.Number(refusedCount(preview.Value)))
+	fmt.Fprintf(c.out, "%s would be %s, %s refused\n", quantity.Grouped(preview.Value.Count, k.noun), v.participle, quantity.Number(refusedCount(preview.Value)))
 	printOvertaken(c.out, k, preview.Value.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(&preview.Value)
 }
 
 func (c *adminCall) printPreviewRefusals(p *client.BatchPreview) error {
 	if p.Examined < p.Total {
-		c.printHint("Only the oldest %s were checked: more may be refused.", operate.Number(p.Examined))
+		c.printHint("Only the oldest %s were checked: more may be refused.", quantity.Number(p.Examined))
 	}
 	return c.printRefused(p.Refused)
 }
@@ -233,7 +234,7 @@ func allRefused(k resource, v verb, n int) error {
 	if n == 0 {
 		return nil
 	}
-	return operate.Failed(fmt.Sprintf("none of %s can be %s", operate.Count(n, k.noun, k.noun+"s"), v.participle), operate.ExitConflict)
+	return operate.Failed(fmt.Sprintf("none of %s can be %s", quantity.Grouped(n, k.noun), v.participle), operate.ExitConflict)
 }
 
 func (c *adminCall) printRefused(refused []client.Refusal) error {
@@ -248,9 +249,9 @@ func (c *adminCall) printRefused(refused []client.Refusal) error {
 }
 
 func batchQuestion(k resource, v verb, preview client.BatchPreview) string {
-	text := strings.ToUpper(v.infinitive[:1]) + v.infinitive[1:] + " " + operate.Count(preview.Count, k.noun, k.noun+"s")
+	text := strings.ToUpper(v.infinitive[:1]) + v.infinitive[1:] + " " + quantity.Grouped(preview.Count, k.noun)
 	if n := refusedCount(preview); n > 0 {
-		text += fmt.Sprintf(" (%s more will be refused)", operate.Number(n))
+		text += fmt.Sprintf(" (%s more will be refused)", quantity.Number(n))
 	}
 	return text + "?"
 }

@@ -7,6 +7,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/retry"
+	"jetmesh/internal/text/quantity"
 )
 
 const (
@@ -39,7 +40,7 @@ func (c *adminCall) awaitCopies(b *batch, bulk bulkFlags) (*missingCopies, error
 		}
 		if time.Since(reportedAt) >= copyReportInterval {
 			reportedAt = time.Now()
-			c.printHint("The relay is copying published events for the subscriber: %s to go.", operate.Number(p.WithoutCopy))
+			c.printHint("The relay is copying published events for the subscriber: %s to go.", quantity.Number(p.WithoutCopy))
 		}
 		if retry.Sleep(c.ctx, copyPollInterval) != nil {
 			return nil, operate.Interrupted("interrupted, nothing was changed")

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // hintAtLeftOut names the outboxes that a bulk action has not covered.
@@ -151,7 +152,7 @@ func (c *adminCall) printPart(k resource, v verb, p *outboxPart) error {
 		say(p.Error)
 		return nil
 	}
-	say(fmt.Sprintf("%s to %s, %s refused", operate.Count(p.Preview.Count, k.noun, k.noun+"s"), v.infinitive, operate.Number(refusedCount(*p.Preview))))
+	say(fmt.Sprintf("%s to %s, %s refused", quantity.Grouped(p.Preview.Count, k.noun), v.infinitive, quantity.Number(refusedCount(*p.Preview))))
 	printOvertaken(c.out, k, p.Preview.Overtaken, overtakenFlagHint)
 	return c.printPreviewRefusals(p.Preview)
 }

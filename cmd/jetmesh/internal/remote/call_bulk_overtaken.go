@@ -8,6 +8,7 @@ import (
 
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 const (
@@ -25,7 +26,7 @@ func printOvertaken(w io.Writer, k resource, n int, hint string) {
 	if n == 0 {
 		return
 	}
-	text := operate.Count(n, k.noun+" was", k.noun+"s were") +
+	text := quantity.GroupedPhrase(n, k.noun+" was", k.noun+"s were") +
 		" overtaken: an ordered subscriber has handled a later event of the same aggregate, so a replay may overwrite newer state."
 	fmt.Fprintln(w, operate.Wrap(text+hint, 0, operate.Width(w)))
 }

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 const maxPageSize = 200
@@ -143,13 +144,13 @@ func (l listing[Row]) run(c *adminCall, p paging) error {
 		case next == "":
 			return nil
 		case !p.all && c.terminal() && rows < p.limit:
-			c.printHint("%s shown. There may be more: use --all.", operate.Count(rows, "record", "records"))
+			c.printHint("%s shown. There may be more: use --all.", quantity.Grouped(rows, "record"))
 			return nil
 		case !p.all && c.terminal(): // a cursor may fill several lines
-			c.printHint("%s shown. For more, raise --limit, or use --all.", operate.Count(rows, "record", "records"))
+			c.printHint("%s shown. For more, raise --limit, or use --all.", quantity.Grouped(rows, "record"))
 			return nil
 		case !p.all:
-			c.printHint("%s shown. For more, use --cursor %s, or --all.", operate.Count(rows, "record", "records"), operate.Printable(next))
+			c.printHint("%s shown. For more, use --cursor %s, or --all.", quantity.Grouped(rows, "record"), operate.Printable(next))
 			return nil
 		case next == p.cursor:
 			return operate.Failed("the server's list of "+l.plural+" does not advance", operate.ExitFailed)

@@ -9,6 +9,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/quantity"
 )
 
 var commandStates = []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying, eventstate.Exhausted, eventstate.Skipped, eventstate.Handled}
@@ -83,7 +84,7 @@ func (f *recordFilter) findCommands(c *adminCall) (ids []string, err error) {
 		}
 		switch {
 		case len(ids) > maxIDs:
-			return nil, settings.NewUsageError(fmt.Errorf("--status %s selects more than %s commands: narrow the filter, or give only waiting, failing or skipped", f.status, operate.Number(maxIDs)))
+			return nil, settings.NewUsageError(fmt.Errorf("--status %s selects more than %s commands: narrow the filter, or give only waiting, failing or skipped", f.status, quantity.Number(maxIDs)))
 		case page.NextCursor == "":
 			return ids, nil
 		case page.NextCursor == p.cursor:

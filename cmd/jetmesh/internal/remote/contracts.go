@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/jsonx/shape"
 	"jetmesh/internal/text/input"
+	"jetmesh/internal/text/quantity"
 )
 
 func newContracts(s *settings.Settings) *cobra.Command {
@@ -90,9 +91,9 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 			}
 			line("  ", f.Detail)
 			if f.Events > 0 {
-				events, place := operate.Count(f.Events, "waiting event", "waiting events"), "in NATS"
+				events, place := quantity.Grouped(f.Events, "waiting event"), "in NATS"
 				if f.Handled {
-					events = operate.Count(f.Events, "handled event", "handled events")
+					events = quantity.Grouped(f.Events, "handled event")
 				}
 				if f.Outbox != "" {
 					place = "of outbox " + f.Outbox
@@ -110,9 +111,9 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 	section("Warnings:", check.Warnings)
 	section("Broken already by the base:", check.Existing)
 	section("History, which matters only to a replay or a rebuild:", check.History)
-	summary := fmt.Sprintf("Compared %s with %s, and tried %s on %s.", operate.Count(check.Writers, "writer", "writers"),
-		operate.Count(check.Readers, "reader", "readers"), operate.Count(check.ChangedReaders, "changed reader", "changed readers"),
-		operate.Count(check.Payloads, "stored payload", "stored payloads"))
+	summary := fmt.Sprintf("Compared %s with %s, and tried %s on %s.", quantity.Grouped(check.Writers, "writer"),
+		quantity.Grouped(check.Readers, "reader"), quantity.Grouped(check.ChangedReaders, "changed reader"),
+		quantity.Grouped(check.Payloads, "stored payload"))
 	switch {
 	case check.Verdict != client.ContractSafe:
 	case len(check.Warnings) > 0:
@@ -124,8 +125,8 @@ func printContractCheck(c *adminCall, check *client.ContractCheck) {
 	}
 	line("", summary)
 	if check.ChangedReaders > 0 {
-		line("", fmt.Sprintf("Their evidence: %s, %s, and a sample of %s.", operate.Count(check.KnownWriters, "known writer", "known writers"),
-			operate.Count(check.Waiting, "waiting payload", "waiting payloads"), operate.Count(check.Payloads-check.Waiting, "handled one", "handled ones")))
+		line("", fmt.Sprintf("Their evidence: %s, %s, and a sample of %s.", quantity.Grouped(check.KnownWriters, "known writer"),
+			quantity.Grouped(check.Waiting, "waiting payload"), quantity.Grouped(check.Payloads-check.Waiting, "handled one")))
 	}
 	for _, what := range check.LeftOut {
 		line("", "Left out: "+what+".")
@@ -151,8 +152,8 @@ stored event, and its own next check sees the types that it drops.`,
 			return c.PushContracts(ctx, file.Service, client.ContractPush{File: data})
 		}
 		return printOne(c, push, func(*operate.Table, operate.Answer[client.ContractService]) {
-			fmt.Fprintf(c.out, "Pushed %s and %s of service %s.\n", operate.Count(len(file.Writers), "writer", "writers"),
-				operate.Count(len(file.Readers), "reader", "readers"), operate.Printable(file.Service))
+			fmt.Fprintf(c.out, "Pushed %s and %s of service %s.\n", quantity.Grouped(len(file.Writers), "writer"),
+				quantity.Grouped(len(file.Readers), "reader"), operate.Printable(file.Service))
 		})
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/text/quantity"
 )
 
 // briefReasons has the words for a column, by the code of a client.WaitReason.
@@ -22,7 +23,7 @@ func whyCell(e *client.Event) string {
 	case e.State == client.EventScheduled:
 		return "due " + operate.Age(e.NotBefore)
 	case e.WaitReason.Ahead > 0:
-		return "about " + operate.Number(e.WaitReason.Ahead) + " ahead"
+		return "about " + quantity.Number(e.WaitReason.Ahead) + " ahead"
 	}
 	return cmp.Or(briefReasons[e.WaitReason.Code], e.WaitReason.Code)
 }
@@ -71,7 +72,7 @@ func (p *progressNotes) print(c *adminCall) (err error) {
 	lines := []string{""}
 	for _, n := range p.notes {
 		e := &n.oldest
-		lead := fmt.Sprintf("%s %s at %s", operate.Number(n.events), e.State, e.Consumer)
+		lead := fmt.Sprintf("%s %s at %s", quantity.Number(n.events), e.State, e.Consumer)
 		if n.mixed {
 			lead += ", such as " + e.Id
 		}

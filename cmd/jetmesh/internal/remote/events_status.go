@@ -15,6 +15,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -238,7 +239,7 @@ func (f *eventFilter) hintAtTaps(c *adminCall) {
 
 func (c *adminCall) suggestStatus(lead string, leftOut client.EventCounts, words []string) {
 	if n := leftOut.Waiting; n > 0 {
-		c.printHint("%s %s. To select all that wait:\n    %s", operate.Printable(lead), operate.Count(n, "waiting event", "waiting events"),
+		c.printHint("%s %s. To select all that wait:\n    %s", operate.Printable(lead), quantity.Grouped(n, "waiting event"),
 			operate.Printable(c.commandWithStatus(strings.Join(words, ","))))
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // errorFilter holds the flags that select events and dead letters by their error.
@@ -59,7 +60,7 @@ func showVariants(t *operate.Table, groups []client.FailureGroup) {
 		row := func(v client.FailureVariant) {
 			events := operate.Failing(v.Exhausted, v.Retryable)
 			if g.Status != "failed" {
-				events = operate.DualText{Terminal: operate.Number(v.Total) + " " + string(g.Status)}
+				events = operate.DualText{Terminal: quantity.Number(v.Total) + " " + string(g.Status)}
 			}
 			if g.VariantCount < 2 {
 				v.Key = "" // the group is enough to select its events

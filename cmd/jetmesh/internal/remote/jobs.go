@@ -9,13 +9,14 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 func newJobs(s *settings.Settings) *cobra.Command {
 	get := (*client.Client).GetJob
 	describe := func(_ *operate.Table, answer any) string {
 		job := answer.(client.Job)
-		return fmt.Sprintf("is %s, %s of %s done", job.State, operate.Number(job.Done), operate.Number(job.Total))
+		return fmt.Sprintf("is %s, %s of %s done", job.State, quantity.Number(job.Done), quantity.Number(job.Total))
 	}
 	cancel := action{name: "cancel", short: "Cancel jobs after their current step; finished work is not undone",
 		do: func(ctx context.Context, c *client.Client, id string, a *actionFlags) (any, error) {
@@ -85,13 +86,13 @@ func showJob(t *operate.Table, a operate.Answer[client.Job]) {
 	if result := j.Outcome(); result != string(j.State) {
 		t.Field("result", result)
 	}
-	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", operate.Number(j.Done), operate.Number(j.Total), operate.Number(j.Replayed), j.Verb(), operate.Number(j.RefusedCount)))
+	t.Field("done", fmt.Sprintf("%s of %s: %s %s, %s refused", quantity.Number(j.Done), quantity.Number(j.Total), quantity.Number(j.Replayed), j.Verb(), quantity.Number(j.RefusedCount)))
 	t.Field("left out", j.Needless())
 	if n := operate.FailedAgain(j.Job); n > 0 {
-		t.Field("failed again", fmt.Sprintf("%s, of which %s still failing and not replayed since", operate.Number(n), operate.Number(j.FailedAgain)))
+		t.Field("failed again", fmt.Sprintf("%s, of which %s still failing and not replayed since", quantity.Number(n), quantity.Number(j.FailedAgain)))
 	}
 	if j.Pending > 0 {
-		t.Field("pending", operate.Number(j.Pending))
+		t.Field("pending", quantity.Number(j.Pending))
 	}
 	t.Field("filter", j.Selection)
 	if j.PerSecond > 0 {

@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 )
 
 func newMap(s *settings.Settings) *cobra.Command {
@@ -168,7 +169,7 @@ func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {
 	}
 	switch {
 	case byService && unhandled+idle > 0:
-		hint("%s and %s: see `jetmesh map --flagged`.", operate.Count(unhandled, "unhandled type", "unhandled types"), operate.Count(idle, "idle handler", "idle handlers"))
+		hint("%s and %s: see `jetmesh map --flagged`.", quantity.Grouped(unhandled, "unhandled type"), quantity.Grouped(idle, "idle handler"))
 	case !byService && len(m.Types) == 0:
 		hint("No type matches.")
 	}
@@ -186,7 +187,7 @@ func printMapHints(c *adminCall, m *client.MeshMap, byService bool) {
 func fewServices(names []string) operate.DualText {
 	text := operate.DualText{Terminal: strings.Join(names, ", "), Piped: strings.Join(names, ",")}
 	if len(names) > 1 && len(text.Terminal) > 22 {
-		text.Terminal = operate.Count(len(names), "service", "services")
+		text.Terminal = quantity.Grouped(len(names), "service")
 	}
 	return text
 }

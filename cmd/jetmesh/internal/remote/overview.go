@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 // These limits keep the overview to a screen or two, whatever the size of the mesh.
@@ -112,7 +113,7 @@ func overviewText(o *client.Overview, all, terminal bool) string {
 	})
 	for i, outbox := range others {
 		if i == maxOutboxesShown && !all {
-			fmt.Fprintf(&b, "\n--all lists the consoles of %s.\n", operate.Count(len(others)-i, "more outbox", "more outboxes"))
+			fmt.Fprintf(&b, "\n--all lists the consoles of %s.\n", quantity.GroupedPhrase(len(others)-i, "more outbox", "more outboxes"))
 			break
 		}
 		fmt.Fprintf(&b, "\nOutbox %s has its own console: %s\n", operate.Printable(outbox.Name), operate.Printable(outbox.ConsoleUrl))
@@ -174,10 +175,10 @@ func omittedCauses(o *client.Overview, shown []client.Cause) (text string) {
 		if kind == "saga" && slices.ContainsFunc(o.Causes, func(c client.Cause) bool { return c.FlowId != "" }) {
 			command = "doctor" // sagas ls lists no flows
 		}
-		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, operate.Count(total[kind], noun, noun+"s"), operate.Number(urgent[kind]), command)
+		text += fmt.Sprintf("\n%s %s, %s needing attention.\n    jetmesh %s\n", mark, quantity.Grouped(total[kind], noun), quantity.Number(urgent[kind]), command)
 	}
 	if len(shown) < len(o.Causes) {
-		text += fmt.Sprintf("\n--all lists %s.\n", operate.Count(len(o.Causes), "problem", "problems"))
+		text += fmt.Sprintf("\n--all lists %s.\n", quantity.Grouped(len(o.Causes), "problem"))
 	}
 	return text
 }

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 func newRelays(s *settings.Settings) *cobra.Command {
@@ -48,7 +49,7 @@ func (c *adminCall) showRelays(t *operate.Table, list *client.RelayList) {
 		t.Row(append(append([]any{source}, cells...), name)[:columns]...)
 	}
 	for _, r := range list.Items {
-		state, pending := "works", operate.Number(r.Pending)
+		state, pending := "works", quantity.Number(r.Pending)
 		switch {
 		case r.LeaseHolder == "":
 			state = "no active relay"

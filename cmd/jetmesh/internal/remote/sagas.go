@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 var sagaResource = resource{noun: "saga", command: "sagas", id: "ID"}
@@ -114,7 +115,7 @@ func showSaga(t *operate.Table, d client.SagaDetail, etag string) {
 			text += ", no response"
 		}
 		if s.Attempts > 0 {
-			text += fmt.Sprintf(", %s tried %s", t.Text(operate.DualText{Terminal: "undo", Piped: "compensation"}), operate.Count(s.Attempts, "time", "times"))
+			text += fmt.Sprintf(", %s tried %s", t.Text(operate.DualText{Terminal: "undo", Piped: "compensation"}), quantity.Grouped(s.Attempts, "time"))
 		}
 		text += fmt.Sprintf(", started %s, updated %s", operate.PreciseTime(s.CreatedAt), operate.PreciseTime(s.UpdatedAt))
 		if s.Error != "" {
@@ -160,5 +161,5 @@ func describeSagaOrFlow(t *operate.Table, answer any) string {
 			open++
 		}
 	}
-	return fmt.Sprintf("is %s, %s to undo", t.Text(sagaCell(d.Outcome)), operate.Count(open, "step", "steps"))
+	return fmt.Sprintf("is %s, %s to undo", t.Text(sagaCell(d.Outcome)), quantity.Grouped(open, "step"))
 }

@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 var flowResource = resource{noun: "flow", command: "sagas", id: "ID"}
@@ -151,7 +152,7 @@ func showFlow(t *operate.Table, d client.FlowDetail, etag string) {
 		t.Field("history", operate.PreciseTime(e.At)+"  "+e.Summary)
 	}
 	if d.Omitted > 0 {
-		t.Field("omitted", operate.Count(d.Omitted, "entry", "entries")+" of the history")
+		t.Field("omitted", quantity.GroupedPhrase(d.Omitted, "entry", "entries")+" of the history")
 	}
 	actions := strings.ReplaceAll(strings.Join(d.Actions, ", "), "skip", "skip-undo")
 	t.Field("actions", operate.DualText{Terminal: strings.ReplaceAll(actions, "retry", "replay"), Piped: actions})

@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 )
 
@@ -35,7 +36,7 @@ func (p recordContent) show(t *operate.Table) {
 		t.Field("payload", string(p.payload))
 	case p.base64 != "":
 		if raw, err := base64.StdEncoding.DecodeString(p.base64); err == nil {
-			t.Field("payload", fmt.Sprintf("%s, %q", operate.Count(len(raw), "byte", "bytes"), raw))
+			t.Field("payload", fmt.Sprintf("%s, %q", quantity.Grouped(len(raw), "byte"), raw))
 			t.Field("not decoded", "jetmesh decodes only JSON in UTF-8; -o json has the bytes in payloadBase64")
 		}
 	}

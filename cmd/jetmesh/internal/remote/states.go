@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/quantity"
 )
 
 // stateWord translates the API's statuses, and its older words, to the states of docs/reference/concepts.md.
@@ -54,9 +55,9 @@ func statesOf(states *client.EventCounts, counts *client.Counts) *client.EventCo
 // countOf formats one of the counts, with a + if there may be more.
 func countOf(c *client.EventCounts, name string, n int) string {
 	if slices.Contains(c.AtLeast, name) {
-		return operate.Number(n) + "+"
+		return quantity.Number(n) + "+"
 	}
-	return operate.Number(n)
+	return quantity.Number(n)
 }
 
 // statesText lists the counts of the states that have not ended well.

@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/eventstate"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/mesh"
 	"jetmesh/webhook/endpoints"
 )
@@ -120,7 +121,7 @@ func countByVersion(processes []client.ServiceProcess) string {
 	}
 	var parts []string
 	for _, version := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, operate.Count(counts[version], "process", "processes")+" with "+version)
+		parts = append(parts, quantity.GroupedPhrase(counts[version], "process", "processes")+" with "+version)
 	}
 	return strings.Join(parts, "; ")
 }

@@ -9,6 +9,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -105,7 +106,7 @@ func foldOtherAggregates(nodes []client.TraceNode, id string, notes map[string]s
 			kept = append(kept, n)
 		case folds && notes[standIn] == "":
 			notes[standIn] = "--tree shows them"
-			name := operate.Number(others[n.Parent]) + " events of other aggregates"
+			name := quantity.Number(others[n.Parent]) + " events of other aggregates"
 			kept = append(kept, client.TraceNode{Id: standIn, Parent: n.Parent, Depth: n.Depth, Kind: client.TraceNodeEvent, Name: name, TraceId: n.TraceId})
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/obs/errorgroup"
+	"jetmesh/internal/text/quantity"
 	"jetmesh/webhook/endpoints"
 )
 
@@ -134,7 +135,7 @@ func (f findings) whatIsOpen() verdict {
 		}
 		more := ""
 		if len(steps) > 1 {
-			more = " and " + operate.Count(len(steps)-1, "other step", "other steps")
+			more = " and " + quantity.Grouped(len(steps)-1, "other step")
 		}
 		return verdict{open.verb + " " + handlerName(&steps[0]) + more + errorOf(steps), open.tone}
 	}

@@ -14,6 +14,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 var endpointResource = resource{noun: "endpoint", command: "webhooks", id: "ID"}
@@ -77,7 +78,7 @@ func newWebhooksList(s *settings.Settings) *cobra.Command {
 				counts := cmp.Or(e.Counts, &client.Counts{Waiting: e.Waiting})
 				name := operate.DualText{Terminal: cmp.Or(e.Name, e.Id), Piped: e.Name}
 				t.Row(e.Id, name, yesNo(e.Enabled), hostCell(&e), strings.Join(e.Consumers, " "), typesCell(&e), e.FailingSince, endpointState(&e),
-					operate.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying))
+					quantity.Number(counts.Waiting), operate.Failing(counts.Exhausted, counts.Retrying))
 			}
 		})
 	})
@@ -123,7 +124,7 @@ func showWebhook(t *operate.Table, a operate.Answer[client.WebhookEndpoint]) {
 	t.Field("paused until", e.PausedUntil)
 	t.Field("may lack events since", e.LostSince)
 	t.Field("out of order since", e.UnorderedSince)
-	switch waiting := operate.Count(e.Waiting, "event", "events"); {
+	switch waiting := quantity.Grouped(e.Waiting, "event"); {
 	case e.Queued:
 		t.Field("waiting", waiting)
 	case e.Waiting > 0: // a server before 0.5 does not count them

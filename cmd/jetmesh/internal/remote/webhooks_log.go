@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/text/quantity"
 )
 
 func formatMillis(ms float32) string {
@@ -86,10 +87,10 @@ func newWebhooksStats(s *settings.Settings) *cobra.Command {
 	cmd := newShow(s, endpointResource, "Show the success rate and latency of an endpoint's latest requests", (*client.Client).GetWebhookStats,
 		func(t *operate.Table, a operate.Answer[client.WebhookStats]) {
 			st := a.Value
-			t.Field("attempts", operate.Number(st.Attempts))
+			t.Field("attempts", quantity.Number(st.Attempts))
 			if st.Attempts > 0 {
 				t.Field("since", st.Since)
-				t.Field("succeeded", fmt.Sprintf("%s (%.1f%%)", operate.Number(st.Succeeded), 100*st.SuccessRate))
+				t.Field("succeeded", fmt.Sprintf("%s (%.1f%%)", quantity.Number(st.Succeeded), 100*st.SuccessRate))
 				t.Field("latency", fmt.Sprintf("median %s, p95 %s, p99 %s", formatMillis(st.P50Ms), formatMillis(st.P95Ms), formatMillis(st.P99Ms)))
 			}
 		})

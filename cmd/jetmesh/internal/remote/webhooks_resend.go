@@ -13,6 +13,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/text/quantity"
 )
 
 // endpointRange holds the flags of a job over an endpoint's events in a time range.
@@ -140,6 +141,6 @@ func (c *adminCall) hintAtMissingCopies(n int, warning string) {
 	if warning != "" {
 		c.printHint("%s", operate.Wrap(operate.Printable(warning), 2, operate.Width(c.errs)))
 	} else if n > 0 {
-		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", operate.Count(n, "published event", "published events"))
+		c.printHint("Left out: %s without a copy for endpoints.\nNo endpoint took the type then, or the copy was purged.", quantity.Grouped(n, "published event"))
 	}
 }
