@@ -128,6 +128,7 @@ var packages = []string{
 	"admin/api",
 	"admin/internal/rawjson",
 	"admin/client",
+	"internal/diagnose/subview",
 	"admin/console",
 	"admin/internal/problem",
 	"admin/internal/render",

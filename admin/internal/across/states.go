@@ -7,7 +7,7 @@ import (
 	"jetmesh/admin/internal/handler"
 	"jetmesh/admin/internal/ops"
 	"jetmesh/admin/internal/peers"
-	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 )
 
@@ -110,7 +110,7 @@ func sumStates[T any](all parts[T], statesOf func(*T) *client.EventCounts) *clie
 		if p.body != nil {
 			states = statesOf(p.body)
 		}
-		snapshot.AddStates(sum, states)
+		subview.AddStates(sum, states)
 	}
 	return sum
 }

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/text/quantity"
@@ -53,7 +54,7 @@ func (s *Handlers) findUnreached(ctx context.Context, kind client.JobKind, f *cl
 		return u, nil
 	}
 	u.snap = s.Snapshots.Recent(ctx)
-	for _, id := range u.snap.RunningIDs() {
+	for _, id := range subview.RunningIDs(u.snap.Runs) {
 		u.running[id] = false
 	}
 	if !selectsWaiting(f) {

@@ -12,6 +12,7 @@ import (
 	"jetmesh/admin/internal/peers"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -93,7 +94,7 @@ func trafficOf(a peers.Answer) outboxTraffic {
 
 // typesOfStoppedTaps reads the types that taps have ever handled, if a tap has no process to name its handlers.
 func (s *Handlers) typesOfStoppedTaps(ctx context.Context, snap *snapshot.Snapshot) (map[string]taptypes.Types, error) {
-	running := snapshot.ProcessesBySubscription(snap.Processes)
+	running := subview.ProcessesBySubscription(snap.Processes)
 	stopped := func(sub mesh.SubscriptionState) bool {
 		return sub.Kind == mesh.KindTap && sub.Durable != nil && running[sub.Name] == nil
 	}

@@ -10,6 +10,7 @@ import (
 	"jetmesh/admin/internal/redact"
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
@@ -45,7 +46,7 @@ func (r eventReader) query(f *client.EventFilter) (outbox.Query, error) {
 		Variants: f.Variant, ErrorText: f.ErrorText, Unsearched: access.UnsearchableConsumer(r.ctx), Hidden: r.HiddenFromSearch(r.ctx),
 	}
 	if len(q.States) > 0 {
-		q.Running = r.snap().RunningIDs()
+		q.Running = subview.RunningIDs(r.snap().Runs)
 	}
 	return q, r.checkTenantFilter(r.ctx, f.Tenant)
 }
@@ -108,7 +109,7 @@ func (s *Handlers) CountEvents(ctx context.Context, in handler.In[client.CountEv
 	if err != nil {
 		return handler.Out{}, err
 	}
-	q.Running = r.snap().RunningIDs()
+	q.Running = subview.RunningIDs(r.snap().Runs)
 	counts, err := s.Schema.CountStates(ctx, s.DB, q)
 	if err != nil {
 		return handler.Out{}, err

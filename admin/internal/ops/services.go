@@ -11,7 +11,7 @@ import (
 	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
-	"jetmesh/internal/natsx/roster"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 )
 
@@ -39,10 +39,8 @@ func (s *Handlers) ListServices(ctx context.Context, _ handler.In[handler.None, 
 			service.Consumers = append(service.Consumers, sub.Consumers...)
 		}
 	}
-	for i := range snap.Processes {
-		if p := &snap.Processes[i]; facts.Now.Sub(p.SeenAt) <= roster.GoneAfter {
-			all.addProcess(p, serviceOf)
-		}
+	for name, processes := range subview.ProcessesByService(snap.Processes, serviceOf, facts.Now) {
+		all.named(name).Processes = processes
 	}
 	for _, service := range all {
 		var names []string
@@ -76,27 +74,15 @@ func (all services) named(name string) *client.Service {
 	return all[name]
 }
 
-// addProcess puts a process from before 0.6, which names no service, beside its first subscription.
-func (all services) addProcess(p *roster.Process, serviceOf map[string]string) {
-	name := p.Service
-	if name == "" && len(p.Subscriptions) > 0 {
-		name = serviceOf[p.Subscriptions[0].Name]
-	}
-	service := all.named(name)
-	service.Processes = append(service.Processes, client.ServiceProcess{
-		Instance: p.Instance, StartedAt: p.StartedAt, SeenAt: p.SeenAt, Version: p.Version, Build: p.Build, Stopping: p.Stopping,
-	})
-}
-
 // SumStates sets a service's counts to the sums over its owners, and over its taps.
 func SumStates(service *client.Service) {
 	service.States = &client.EventCounts{Listed: true}
 	service.TapStates = &client.EventCounts{}
 	for _, sub := range service.Subscriptions {
 		if sub.Kind == mesh.KindOwner {
-			snapshot.AddStates(service.States, sub.States)
+			subview.AddStates(service.States, sub.States)
 		} else {
-			snapshot.AddStates(service.TapStates, sub.States)
+			subview.AddStates(service.TapStates, sub.States)
 		}
 	}
 }

@@ -3,20 +3,22 @@ package ops
 import (
 	"cmp"
 	"context"
-	"slices"
-	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/handler"
-	"jetmesh/admin/internal/render"
 	"jetmesh/admin/internal/snapshot"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 )
+
+// maxBlockedInList bounds the blocked aggregates of each subscription in a list.
+const maxBlockedInList = 100
 
 // ListSubscriptions returns all subscriptions with their counts.
 func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.None, handler.None]) (handler.Out, error) {
@@ -28,16 +30,16 @@ func (s *Handlers) ListSubscriptions(ctx context.Context, _ handler.In[handler.N
 	if err != nil {
 		return handler.Out{}, err
 	}
-	parked, runs := s.Failures.Parked(), snapshot.ProcessesBySubscription(processes)
+	parked, runs := s.Failures.Parked(), subview.ProcessesBySubscription(processes)
 	t, facts := s.currentFacts(ctx, processes)
 	answer := client.SubscriptionList{Items: []client.Subscription{}}
 	for i := range list {
 		if list[i].Floor != nil && list[i].Floor.RenamedTo != "" {
 			continue // a renamed subscription is listed under its new name
 		}
-		sub := withProcesses(subscriptionOf(&list[i], parked), runs)
+		sub := subview.WithProcesses(subview.Of(&list[i], parked), runs)
 		sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
-		sub.BlockedKeys = blockedKeys(t.Blocked[sub.Name], maxBlockedInList)
+		sub.BlockedKeys = subview.BlockedKeys(t.Blocked[sub.Name], maxBlockedInList)
 		addActivity(&sub, &list[i], t, facts)
 		answer.Items = append(answer.Items, sub)
 	}
@@ -62,12 +64,21 @@ func (s *Handlers) GetSubscription(ctx context.Context, r handler.In[handler.Non
 	if err != nil {
 		return handler.Out{}, err
 	}
-	sub := withProcesses(subscriptionOf(&state, s.Failures.Parked()), snapshot.ProcessesBySubscription(processes))
+	sub := subview.WithProcesses(subview.Of(&state, s.Failures.Parked()), subview.ProcessesBySubscription(processes))
 	if state.Queue != nil {
 		sub.Lag = s.QueueBacklog(ctx, r.Name)[r.Name]
 	}
 	t, facts := s.currentFacts(ctx, processes)
-	if err := s.addDetails(ctx, &sub, &state, processes, t); err != nil {
+	blocked := t.Blocked[sub.Name]
+	if state.Durable != nil && state.Durable.Ordered {
+		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
+			return handler.Out{}, err
+		}
+	}
+	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
+	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
+	from := subview.Sources{Mesh: s.Mesh, DB: s.DB, Schema: s.Schema}
+	if err := from.AddDetails(ctx, &sub, &state, blocked, processes); err != nil {
 		return handler.Out{}, err
 	}
 	if state.Kind == mesh.KindOwner {
@@ -115,7 +126,7 @@ func (s *Handlers) PauseSubscription(ctx context.Context, r handler.In[client.Pa
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
+	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
 }
 
 // ResumeSubscription ends a subscription's pause.
@@ -124,55 +135,18 @@ func (s *Handlers) ResumeSubscription(ctx context.Context, r handler.In[client.R
 	if err != nil {
 		return handler.Out{}, err
 	}
-	return handler.Out{Body: subscriptionOf(&state, s.Failures.Parked())}, nil
+	return handler.Out{Body: subview.Of(&state, s.Failures.Parked())}, nil
 }
 
-// withProcesses adds the details that a subscription's processes report.
-func withProcesses(to client.Subscription, runs map[string][]client.Subscription) client.Subscription {
-	for _, p := range runs[to.Name] {
-		to.Processes++
-		to.Title = cmp.Or(to.Title, p.Title)
-		to.EventTypes = append(to.EventTypes, p.EventTypes...)
-		to.Versions = append(to.Versions, p.Versions...)
+// currentFacts counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
+func (s *Handlers) currentFacts(ctx context.Context, processes []roster.Process) (*snapshot.Tally, *subhealth.Facts) {
+	var snap snapshot.Snapshot
+	if s.Snapshots != nil {
+		snap = s.Snapshots.Latest(ctx)
 	}
-	slices.Sort(to.EventTypes)
-	slices.Sort(to.Versions)
-	to.EventTypes = slices.Compact(to.EventTypes)
-	to.Versions = slices.Compact(to.Versions)
-	return to
-}
-
-func subscriptionOf(s *mesh.SubscriptionState, parked map[string]int) client.Subscription {
-	to := client.Subscription{Name: s.Name, Kind: client.SubscriptionKind(s.Kind), Consumers: s.Consumers}
-	if to.Consumers == nil {
-		to.Consumers = []string{}
-	}
-	if s.Floor != nil {
-		to.Floor = int64(s.Floor.Seq)
-	}
-	if q := s.Queue; q != nil {
-		to.Exists = true
-		to.Paused = q.PausedUntil.After(time.Now())
-		if to.Paused {
-			to.PausedUntil = q.PausedUntil
-		}
-	}
-	if d := s.Durable; d != nil {
-		to.Exists = true
-		to.Lag = int(d.Undelivered())
-		to.AckPending = d.AckPending
-		to.Floor = int64(d.AckFloor)
-		to.Paused = d.Paused
-		to.PausedUntil = render.UTC(d.PausedUntil)
-		to.PausedBy = snapshot.PausedBy(s)
-		to.HoldOnFailure = d.HoldOnFailure
-		to.FairBy = d.FairBy
-		if d.FairQueue != nil {
-			for _, t := range d.FairQueue.Tenants {
-				to.Tenants = append(to.Tenants, client.TenantEvents{Tenant: t.Tenant, Events: t.Events})
-			}
-		}
-		to.Parked = min(parked[s.Name], d.AckPending)
-	}
-	return to
+	t := snap.Tally(s.Failures)
+	facts := snap.HealthFacts(ctx, t)
+	facts.Now = s.Mesh.Now()
+	facts.SetProcesses(processes)
+	return t, facts
 }

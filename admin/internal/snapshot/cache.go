@@ -294,14 +294,3 @@ func (c *Cache) readNATS(ctx context.Context, snap *Snapshot) error {
 		},
 	)
 }
-
-// ProcessesBySubscription returns, by subscription name, one entry for each process that runs the subscription.
-func ProcessesBySubscription(processes []roster.Process) map[string][]client.Subscription {
-	by := map[string][]client.Subscription{}
-	for _, p := range processes {
-		for _, sub := range p.Subscriptions {
-			by[sub.Name] = append(by[sub.Name], client.Subscription{Title: sub.Title, EventTypes: sub.Types, Versions: []string{p.Version}})
-		}
-	}
-	return by
-}

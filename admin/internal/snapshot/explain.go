@@ -13,6 +13,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/eventstate"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/text/quantity"
@@ -68,7 +69,7 @@ func (s *Snapshot) Explainer(ctx context.Context, failures *mesh.View) *Explaine
 func (x *Explainer) Explain(r *outbox.Row) (state client.EventState, running client.RunningHandler, why client.WaitReason) {
 	run, isRunning := x.runs[r.ID]
 	if isRunning {
-		running = handlerOf(run)
+		running = subview.HandlerOf(run)
 	}
 	state = client.EventState(eventstate.Of(r.Status, r.NextRetryAt != nil, isRunning))
 	if state != client.EventWaiting || x.snap.At.IsZero() {
@@ -144,7 +145,7 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 	case stopped:
 		why = client.WaitReason{Code: paused, Text: "The subscriber " + consumer + " is paused"}
 		if x.mayView && o.Durable.Paused {
-			why.By = PausedBy(o.SubscriptionState)
+			why.By = subview.PausedBy(o.SubscriptionState)
 			why.Until = o.Durable.PausedUntil.UTC()
 			if why.By != "" {
 				why.Text += " by " + why.By
@@ -162,20 +163,12 @@ func (x *Explainer) stop(consumer string, o *owner) (why client.WaitReason, stop
 	return why, stopped
 }
 
-// PausedBy returns who has paused a subscription, or "".
-func PausedBy(sub *mesh.SubscriptionState) string {
-	if sub.Durable == nil || !sub.Durable.Paused || sub.Floor == nil {
-		return ""
-	}
-	return sub.Floor.PausedBy
-}
-
 func (x *Explainer) place(r *outbox.Row, o *owner) client.WaitReason {
 	why := client.WaitReason{Code: queued}
 	var waiting outbox.StateCount
 	running := 0
 	if rows := x.snap.rows; rows != nil {
-		for _, c := range rows.byConsumer[r.Consumer] {
+		for _, c := range rows.ByConsumer[r.Consumer] {
 			switch c.State {
 			case eventstate.Waiting:
 				waiting = c

@@ -11,6 +11,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/owedreplay"
 	"jetmesh/webhook"
@@ -169,13 +170,8 @@ func (s *Snapshot) EndpointState(e *client.WebhookEndpoint) subhealth.Endpoint {
 // maxConditions bounds the conditions in a response. Each process of a subscription may add some.
 const maxConditions = 10
 
-// ToAPI converts a verdict.
+// ToAPI converts a verdict, with its worst conditions.
 func ToAPI(h subhealth.Health) *client.SubscriptionHealth {
-	to := &client.SubscriptionHealth{State: h.State, Level: h.Level, Waiting: h.Waiting, Retrying: h.Retrying, Exhausted: h.Exhausted, OldestAt: h.OldestAt}
-	var conditions []client.HealthCondition
-	for _, c := range h.Conditions[:min(len(h.Conditions), maxConditions)] {
-		conditions = append(conditions, client.HealthCondition{State: c.State, Level: c.Level, Evidence: c.Evidence, Remedy: c.Remedy, Since: c.Since.UTC()})
-		to.Conditions = &conditions
-	}
-	return to
+	h.Conditions = h.Conditions[:min(len(h.Conditions), maxConditions)]
+	return subview.Health(h)
 }

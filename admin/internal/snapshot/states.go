@@ -3,7 +3,6 @@ package snapshot
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -11,35 +10,22 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/eventstate"
-	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/outbox/published"
 )
 
-// withoutCopy names the count of published events that have no copy yet.
-const withoutCopy = "withoutCopy"
-
-// openStates are the states that a snapshot counts. The others need scans of large tables.
-var openStates = []string{eventstate.Waiting, eventstate.Running, eventstate.Retrying, eventstate.Exhausted, eventstate.Skipped}
-
-// rowStates counts this outbox's events by state.
+// rowStates has this outbox's events by state.
 type rowStates struct {
-	byConsumer map[string][]outbox.StateCount
-	capped     map[string][]string // as in [outbox.StateCounts], and also for withoutCopy
-	uncopied   map[string]int      // by consumer
-	running    []outbox.Row        // up to a page of them, and the skipped events whose handlers still run
+	subview.RowCounts
+	running []outbox.Row // up to a page of them, and the skipped events whose handlers still run
 }
 
 func newRowStates(counts outbox.StateCounts, uncopied published.Uncopied) *rowStates {
-	r := &rowStates{byConsumer: map[string][]outbox.StateCount{}, capped: map[string][]string{withoutCopy: uncopied.Capped}, uncopied: uncopied.ByConsumer}
-	maps.Copy(r.capped, counts.Capped)
-	for _, c := range counts.Counts {
-		r.byConsumer[c.Consumer] = append(r.byConsumer[c.Consumer], c)
-	}
-	return r
+	return &rowStates{RowCounts: subview.NewRowCounts(counts, uncopied)}
 }
 
 // restPerCount is the pause after a count, as a multiple of its duration. A count of a large backlog reads 100,000 wide rows
@@ -65,7 +51,7 @@ func (c *Cache) readRowStates(ctx context.Context, snap *Snapshot) (_ *rowStates
 	var counts outbox.StateCounts
 	var uncopied published.Uncopied
 	var running outbox.Page
-	q := outbox.Query{States: openStates, Running: snap.RunningIDs()}
+	q := subview.CountQuery(snap.Runs)
 	if snap.unsettled || len(snap.Failures) > 0 {
 		if counts, err = c.deps.Schema.CountStates(ctx, c.deps.DB, q); err != nil {
 			return nil, err
@@ -97,7 +83,7 @@ func (c *Cache) readSkippedRuns(ctx context.Context, ids []string, listed []outb
 	ids = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 		return uuid.Validate(id) != nil || slices.ContainsFunc(listed, func(r outbox.Row) bool { return r.ID == id })
 	})
-	for _, id := range ids[:min(len(ids), maxListedRuns)] {
+	for _, id := range ids[:min(len(ids), subview.MaxListedRuns)] {
 		row, _, err := c.deps.Schema.Get(ctx, c.deps.DB, id)
 		if err != nil && !errors.Is(err, outbox.ErrNotFound) { // the event may be another outbox's
 			return nil, err
@@ -116,16 +102,6 @@ func (s *Snapshot) runningRows() []outbox.Row {
 		return nil
 	}
 	return s.rows.running
-}
-
-// RunningIDs returns the events on which an owner's handler runs.
-func (s *Snapshot) RunningIDs() (ids []string) {
-	for _, run := range s.Runs {
-		if !run.Tap {
-			ids = append(ids, run.EventID)
-		}
-	}
-	return ids
 }
 
 // Subscribers returns the subscriptions to topics, as NATS had them up to [topicsInterval] ago.
@@ -158,65 +134,14 @@ func (s *Snapshot) totalOf(r *rowStates) *client.EventCounts {
 	if r == nil {
 		return nil
 	}
-	consumers := slices.AppendSeq(slices.Collect(maps.Keys(r.byConsumer)), maps.Keys(r.uncopied))
-	for _, capped := range r.capped {
-		consumers = append(consumers, capped...)
-	}
-	slices.Sort(consumers)
-	return s.sumOf(r, slices.Compact(consumers))
+	return s.sumOf(r, r.Consumers())
 }
 
 func (s *Snapshot) sumOf(r *rowStates, consumers []string) *client.EventCounts {
 	if r == nil {
 		return nil
 	}
-	sum := &client.EventCounts{Listed: true}
-	byState := map[string]*int{
-		eventstate.Scheduled: &sum.Scheduled, eventstate.Waiting: &sum.Waiting, eventstate.Running: &sum.Running, eventstate.Retrying: &sum.Retrying,
-		eventstate.Exhausted: &sum.Exhausted, eventstate.Skipped: &sum.Skipped, eventstate.Handled: &sum.Handled,
-	}
-	for _, consumer := range consumers {
-		for _, c := range r.byConsumer[consumer] {
-			*byState[c.State] += c.Events
-		}
-		sum.WithoutCopy += r.uncopied[consumer]
-	}
-	for state, capped := range r.capped {
-		if slices.ContainsFunc(capped, func(consumer string) bool { return consumer == "" || slices.Contains(consumers, consumer) }) {
-			markAtLeast(sum, state)
-		}
-	}
-	s.markUnreportedRuns(sum)
-	return sum
-}
-
-func (s *Snapshot) markUnreportedRuns(c *client.EventCounts) {
-	if c.Running > 0 && slices.ContainsFunc(s.Processes, func(p roster.Process) bool { return len(p.Running) >= roster.MaxRuns }) {
-		markAtLeast(c, eventstate.Running)
-	}
-}
-
-func markAtLeast(c *client.EventCounts, names ...string) {
-	c.AtLeast = slices.Concat(c.AtLeast, names)
-	slices.Sort(c.AtLeast)
-	c.AtLeast = slices.Compact(c.AtLeast)
-}
-
-// AddStates adds counts to a sum. nil stands for counts that are unknown, which leave the sum too low.
-func AddStates(sum, c *client.EventCounts) {
-	if c == nil {
-		markAtLeast(sum, slices.Concat(eventstate.All, []string{withoutCopy})...)
-		return
-	}
-	sum.Scheduled += c.Scheduled
-	sum.Waiting += c.Waiting
-	sum.Running += c.Running
-	sum.Retrying += c.Retrying
-	sum.Exhausted += c.Exhausted
-	sum.Skipped += c.Skipped
-	sum.Handled += c.Handled
-	sum.WithoutCopy += c.WithoutCopy
-	markAtLeast(sum, c.AtLeast...)
+	return r.States(consumers, s.Processes)
 }
 
 // States returns the counts of a subscription: an owner's from the rows of this outbox, and a tap's from its messages,
@@ -240,22 +165,7 @@ func (t *Tally) StatesInSnapshot(sub *mesh.SubscriptionState) *client.EventCount
 }
 
 func (t *Tally) statesOfTap(name string, c client.Counts) *client.EventCounts {
-	states := &client.EventCounts{Waiting: c.Waiting, Retrying: c.Retrying, Exhausted: c.Exhausted, Skipped: c.Skipped}
-	for _, run := range t.snap.Runs {
-		if run.Subscription != name {
-			continue
-		}
-		from := &states.Waiting
-		if run.Attempt > 1 || run.PastTimeout {
-			from = &states.Retrying
-		}
-		if *from > 0 { // otherwise the event was settled or exhausted since the report
-			*from--
-			states.Running++
-		}
-	}
-	t.snap.markUnreportedRuns(states)
-	return states
+	return subview.StatesInNATS(name, c, t.snap.Runs, t.snap.Processes)
 }
 
 // TapStates sums up the counts of all taps and webhook queues.
@@ -268,7 +178,7 @@ func (t *Tally) TapStates() *client.EventCounts {
 	}
 	sum := &client.EventCounts{}
 	for name, b := range backlogs {
-		AddStates(sum, t.statesOfTap(name, t.Counts(name, b.Undelivered, b.Unacked)))
+		subview.AddStates(sum, t.statesOfTap(name, t.Counts(name, b.Undelivered, b.Unacked)))
 	}
 	return sum
 }
@@ -296,23 +206,7 @@ func (t *Tally) StoppedServices(health map[string]subhealth.Health, otherOutboxe
 	return stopped
 }
 
-// maxListedRuns bounds the running handlers that a response lists for a subscription or a service.
-const maxListedRuns = 20
-
 // RunningHandlers lists the longest runs of some subscriptions.
 func (t *Tally) RunningHandlers(subscriptions ...string) []client.RunningHandler {
-	list := []client.RunningHandler{}
-	for _, run := range t.snap.Runs {
-		if len(list) < maxListedRuns && slices.Contains(subscriptions, run.Subscription) {
-			list = append(list, handlerOf(run))
-		}
-	}
-	return list
-}
-
-func handlerOf(run roster.Run) client.RunningHandler {
-	return client.RunningHandler{
-		EventId: run.EventID, EventType: run.EventType, Subscription: run.Subscription, Instance: run.Instance, Since: run.Since,
-		Attempt: run.Attempt, PastTimeout: run.PastTimeout,
-	}
+	return subview.RunningHandlers(t.snap.Runs, subscriptions...)
 }

@@ -12,7 +12,7 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/render"
-	"jetmesh/admin/internal/snapshot"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/natsx/hookstream"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -131,7 +131,7 @@ func (t *tracer) stalledTaps(ctx context.Context, rows []outbox.Row) (taps []sta
 		return nil, nil
 	}
 	snap := t.s.Snapshots.Peek()
-	runs, durables := snapshot.ProcessesBySubscription(snap.Processes), map[string]*mesh.Durable{}
+	runs, durables := subview.ProcessesBySubscription(snap.Processes), map[string]*mesh.Durable{}
 	for i := range snap.Subscriptions {
 		d := snap.Subscriptions[i].Durable
 		if d == nil || d.Kind != mesh.KindTap {

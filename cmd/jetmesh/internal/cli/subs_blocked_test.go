@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,5 +31,32 @@ func TestSubsShowNamesBlockedAggregates(t *testing.T) {
 	for _, flag := range []string{"", " --nats-url " + server.URL()} {
 		o.await("account/7: 2 behind event "+head, "subs show ledger"+flag)
 		o.expect(exitOK, `"account/7"`, "", "subs show ledger -o json"+flag)
+	}
+}
+
+func TestSubsShowNamesHeldAggregates(t *testing.T) {
+	t.Parallel()
+	server, nc := natstest.Start(t)
+	o := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
+	setVariable(t, "JETMESH_DATABASE_URL", o.Pool.Config().ConnString())
+	o.Relay(outbox.RelayConfig{})
+	ledger := mesh.Handle(mesh.RawRoute("ledger", mesh.AnyType), func(context.Context, mesh.Delivery[[]byte]) error {
+		return errors.New("closed")
+	})
+	ledger.Ordered = true
+	ledger.HoldOnFailure = true
+	o.Handle(ledger)
+	e := meshtest.Event("ledger")
+	e.AggregateType = "account"
+	e.AggregateID = "7"
+	e.MaxRetries = mesh.NoRetries
+	head := o.Write(e, e, e)[0].Row.ID
+	direct := " --nats-url " + server.URL()
+	for _, flag := range []string{"", direct} {
+		o.await("held        account/7: 2 behind event "+head, "subs show ledger"+flag)
+		o.expect(exitOK, `"held":`, "", "subs show ledger -o json"+flag)
+	}
+	if out := o.expect(exitOK, head, "", "subs show ledger -o json"+direct); strings.Contains(out, "blockedKeys") {
+		t.Errorf("a script would take the held aggregate for a retrying one:\n%s", out)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/remote"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
@@ -48,7 +49,8 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 		terminal := !asJSON && operate.Width(out) > 0
 		view := &serviceView{facts: facts}
 		if terminal {
-			view = readServiceView(ctx, s, m, facts, list)
+			view.readProcesses(ctx, m, list)
+			view.rows = countRows(ctx, s, m, view.runs)
 		}
 		all, current := []subscriptionWithHealth{}, []client.Subscription{}
 		for _, sub := range facts.Queues.After(list) {
@@ -62,7 +64,7 @@ func newSubsList(s *settings.Settings) *cobra.Command {
 		}
 		switch {
 		case terminal:
-			return cmp.Or(remote.ShowSubscribers(out, current, view.processes, remote.EndpointNamesFromNATS(ctx, m).Label), view.hintAtEstimates(cmd))
+			return cmp.Or(remote.ShowSubscribers(out, current, view.byService, remote.EndpointNamesFromNATS(ctx, m).Label), view.hintAtEstimates(cmd))
 		case *onlyHealth:
 			return remote.PrintHealth(out, current, asJSON)
 		case asJSON:
@@ -148,8 +150,14 @@ func stateOf(s mesh.SubscriptionState) string {
 	}
 }
 
-// maxBlockedShown limits the blocked aggregates that `subs show` lists. The admin API has the same limit.
-const maxBlockedShown = 1000
+// subscriptionWithDetails is the JSON of `subs show`.
+type subscriptionWithDetails struct {
+	subscriptionWithHealth
+	BlockedKeys       []string                  `json:"blockedKeys,omitempty"` // without the held aggregates, as scripts expect
+	BlockedAggregates []client.BlockedAggregate `json:"blockedAggregates,omitempty"`
+	Hung              []client.HungHandlers     `json:"hung,omitempty"`
+	PassedOver        []client.PassedOverType   `json:"passedOver,omitempty"`
+}
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
 	cmd := &cobra.Command{Use: "show NAME", Short: "Show one subscriber in full", Args: settings.CheckArgs(cobra.ExactArgs(1)), ValidArgsFunction: remote.CompleteSubscriptions(s)}
@@ -169,37 +177,43 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 				return err
 			}
 		}
-		var keys []string
-		for i := range min(len(blocked), maxBlockedShown) {
-			keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
-		}
 		related := []mesh.SubscriptionState{sub}
 		if subhealth.IsWebhooks(&sub) || sub.Kind == mesh.KindTap { // it depends on routers, other endpoints or a fair owner
 			if related, err = m.Subscriptions(ctx); err != nil {
 				return err
 			}
 		}
-		facts := readHealth(ctx, s, cmd, m, related)
-		health := *operate.APIHealth(facts.Of(&sub))
-		if s.Admin.Output == "json" {
-			return settings.PrintJSON(out, struct {
-				subscriptionWithHealth
-				BlockedKeys []string `json:"blockedKeys,omitempty"`
-			}{subscriptionWithHealth{sub, health}, keys})
+		view := &serviceView{facts: readHealth(ctx, s, cmd, m, related)}
+		view.readProcesses(ctx, m, related)
+		asJSON := s.Admin.Output == "json"
+		terminal := !asJSON && operate.Width(out) > 0
+		if terminal {
+			view.rows = countRows(ctx, s, m, view.runs)
+		}
+		described := view.describe(&sub)
+		from := subview.Sources{Mesh: m, DB: optionalPool(ctx, s), Schema: outbox.Schema(s.Schema)}
+		if from.DB != nil {
+			defer from.DB.Close()
+		}
+		if err := from.AddDetails(ctx, &described, &sub, blocked, view.processes); err != nil {
+			return err
+		}
+		if asJSON {
+			return settings.PrintJSON(out, subscriptionWithDetails{
+				subscriptionWithHealth{sub, *described.Health}, subview.BlockedKeys(blocked, subview.MaxBlocked),
+				described.BlockedAggregates, described.Hung, described.PassedOver,
+			})
 		}
 		t := operate.NewTable(out)
 		t.Label = names.Label
-		view := &serviceView{}
-		if operate.Width(out) > 0 {
-			view = readServiceView(ctx, s, m, facts, related)
-			remote.ShowSubscriber(t, out, new(view.describe(&sub)), stateOf(sub), view.processes)
-			showPosition(t, sub)
-		} else {
-			printSubscription(t, out, sub, &health)
+		if !terminal {
+			printSubscription(t, out, sub, described.Health)
+			remote.ShowDetails(t, out, &described)
+			return t.Flush()
 		}
-		for i, key := range keys {
-			t.Field("blocked", remote.BlockedText(key, blocked[i].Head.EventID, blocked[i].Followers))
-		}
+		remote.ShowSubscriber(t, out, &described, stateOf(sub), view.byService)
+		showPosition(t, sub)
+		remote.ShowDetails(t, out, &described)
 		return cmp.Or(t.Flush(), view.hintAtEstimates(cmd))
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/diagnose/subview"
 	"jetmesh/mesh"
 	"jetmesh/outbox/topics"
 	"jetmesh/webhook/endpoints"
@@ -134,7 +135,7 @@ func printSubscribers(w io.Writer, list topics.Listing, health subhealth.Subscri
 				start = "oldest"
 			}
 			verdict, waiting := health.Of(s, &t, list.Outboxes)
-			table.Row(t.Type, s.Consumer, start, s.Lag, waiting, subscriberState(s), operate.HealthWithAge(operate.APIHealth(verdict)))
+			table.Row(t.Type, s.Consumer, start, s.Lag, waiting, subscriberState(s), operate.HealthWithAge(subview.Health(verdict)))
 		}
 	}
 	return table.Flush()

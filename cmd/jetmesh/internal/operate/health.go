@@ -51,17 +51,6 @@ func Failing(exhausted, retrying int) DualText {
 	return DualText{}
 }
 
-// APIHealth converts a verdict that a command has made itself.
-func APIHealth(h subhealth.Health) *client.SubscriptionHealth {
-	to := &client.SubscriptionHealth{State: h.State, Level: h.Level, Waiting: h.Waiting, Retrying: h.Retrying, Exhausted: h.Exhausted, OldestAt: h.OldestAt}
-	var conditions []client.HealthCondition
-	for _, c := range h.Conditions {
-		conditions = append(conditions, client.HealthCondition{State: c.State, Level: c.Level, Evidence: c.Evidence, Remedy: c.Remedy, Since: c.Since.UTC()})
-		to.Conditions = &conditions
-	}
-	return to
-}
-
 // Conditions returns a line for each condition of a verdict, with its remedy, worded for w. h may be nil.
 func Conditions(w io.Writer, h *client.SubscriptionHealth) (lines []string) {
 	if h == nil || h.Conditions == nil {

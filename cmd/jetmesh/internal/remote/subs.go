@@ -211,27 +211,32 @@ func showSubscription(c *adminCall, args []string) error {
 		if sub.Counts != nil {
 			t.Field("events", operate.DualText{Piped: countsText(sub.Counts)})
 		}
-		for i, key := range sub.BlockedKeys {
-			state := "blocked"
-			if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys
-				key = BlockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
-				if sub.BlockedAggregates[i].Held {
-					state = "held"
-				}
-			}
-			t.Field(state, key)
-		}
-		for _, h := range sub.Hung {
-			t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
-		}
-		for _, p := range sub.PassedOver {
-			why := "no handler"
-			if p.NeedsRefill {
-				why = "has a handler now; jetmesh doctor prints the " + operate.Word(c.out, "command to resend them", "refill")
-			}
-			t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
-		}
+		ShowDetails(t, c.out, &sub)
 	})
+}
+
+// ShowDetails ends `subs show` with the blocked and held aggregates, hung handlers and passed-over event types.
+func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
+	for i, key := range sub.BlockedKeys {
+		state := "blocked"
+		if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys
+			key = blockedText(key, sub.BlockedAggregates[i].EventId, sub.BlockedAggregates[i].Blocked)
+			if sub.BlockedAggregates[i].Held {
+				state = "held"
+			}
+		}
+		t.Field(state, key)
+	}
+	for _, h := range sub.Hung {
+		t.Field("hung handlers", fmt.Sprintf("%d in process %s since %s; restart it", h.Handlers, h.Instance, operate.Time(h.Since)))
+	}
+	for _, p := range sub.PassedOver {
+		why := "no handler"
+		if p.NeedsRefill {
+			why = "has a handler now; jetmesh doctor prints the " + operate.Word(w, "command to resend them", "refill")
+		}
+		t.Field("passed over", fmt.Sprintf("%s of %s: %s", p.EventType, p.Consumer, why))
+	}
 }
 
 // HoldText describes HoldOnFailure in `subs show`.
@@ -250,8 +255,8 @@ func TenantText(tenant string, events int) string {
 	return fmt.Sprintf("%s: %d waiting", cmp.Or(tenant, "(none)"), events)
 }
 
-// BlockedText describes a blocked aggregate: the event that blocks it, and how many events wait behind that one.
-func BlockedText(aggregate, eventID string, followers int) string {
+// blockedText describes a blocked aggregate: the event that blocks it, and how many events wait behind that one.
+func blockedText(aggregate, eventID string, followers int) string {
 	if followers <= 0 {
 		return fmt.Sprintf("%s by event %s", aggregate, eventID)
 	}

@@ -1,4 +1,4 @@
-package ops
+package subview
 
 import (
 	"cmp"
@@ -6,28 +6,28 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgxpool"
+
 	"jetmesh/admin/client"
-	"jetmesh/admin/internal/snapshot"
-	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 )
 
-// addDetails adds a subscription's counts, blocked aggregates, hung handlers and passed-over event types.
-func (s *Handlers) addDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, processes []roster.Process, t *snapshot.Tally) (err error) {
-	blocked := t.Blocked[sub.Name]
-	if state.Durable != nil && state.Durable.Ordered {
-		if blocked, err = s.Mesh.Blocked(ctx, sub.Name); err != nil {
-			return err
-		}
-	}
-	t.Blocked = map[string][]mesh.BlockedKey{sub.Name: blocked}
-	sub.BlockedKeys = blockedKeys(blocked, maxBlockedInDetail)
+// Sources are the servers that have a subscription's details.
+type Sources struct {
+	Mesh   *mesh.Mesh
+	DB     *pgxpool.Pool // may be nil, which leaves out the held aggregates
+	Schema outbox.Schema
+}
+
+// AddDetails adds blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
+func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
+	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
-	sub.Counts = new(t.Counts(sub.Name, sub.Lag, sub.AckPending))
 	s.addHeld(ctx, sub)
 	for _, p := range processes {
 		for _, h := range p.Hung {
@@ -47,13 +47,13 @@ const heldAggregatesTimeout = 2 * time.Second
 
 // addHeld adds to the blocked aggregates those whose events wait in this outbox behind an exhausted event. It leaves
 // them out while Postgres is down, so that the subscription can still be seen and paused.
-func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
+func (s Sources) addHeld(ctx context.Context, sub *client.Subscription) {
 	if !sub.HoldOnFailure || s.DB == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, heldAggregatesTimeout)
 	defer cancel()
-	held, _ := s.Schema.HeldAggregates(ctx, s.DB, maxBlockedInDetail-len(sub.BlockedKeys), sub.Consumers...)
+	held, _ := s.Schema.HeldAggregates(ctx, s.DB, MaxBlocked-len(sub.BlockedKeys), sub.Consumers...)
 	for _, h := range held {
 		switch i := slices.IndexFunc(sub.BlockedAggregates, func(b client.BlockedAggregate) bool { return b.EventId == h.Head }); {
 		case h.Head == "": // no event holds the aggregate any more, so it is about to be released
@@ -69,7 +69,7 @@ func (s *Handlers) addHeld(ctx context.Context, sub *client.Subscription) {
 	}
 }
 
-func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
+func (s Sources) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionState, processes []roster.Process) (list []client.PassedOverType, err error) {
 	var types taptypes.Types
 	if _, _, err := kv.Open(s.Mesh.JetStream(), s.Mesh.Names.FloorsBucket()).Load(ctx, floors.Types.Key(tap.Name), &types); err != nil {
 		return nil, err
@@ -86,13 +86,11 @@ func (s *Handlers) passedOverTypes(ctx context.Context, tap *mesh.SubscriptionSt
 	return slices.Compact(list), nil // remove duplicates: an event type occurs once for each outbox
 }
 
-// These constants limit the blocked aggregates that a response lists for one subscription.
-const (
-	maxBlockedInList   = 100
-	maxBlockedInDetail = 1000
-)
+// MaxBlocked bounds the blocked and held aggregates in the details.
+const MaxBlocked = 1000
 
-func blockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
+// BlockedKeys names up to limit aggregates as type/id.
+func BlockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
 	for i := range min(len(blocked), limit) {
 		keys = append(keys, blocked[i].AggregateType+"/"+blocked[i].AggregateID)
 	}
@@ -100,22 +98,9 @@ func blockedKeys(blocked []mesh.BlockedKey, limit int) (keys []string) {
 }
 
 func blockedAggregates(blocked []mesh.BlockedKey) (list []client.BlockedAggregate) {
-	for i := range min(len(blocked), maxBlockedInDetail) {
+	for i := range min(len(blocked), MaxBlocked) {
 		b := &blocked[i]
 		list = append(list, client.BlockedAggregate{AggregateType: b.AggregateType, AggregateId: b.AggregateID, EventId: b.Head.EventID, Since: b.Since.UTC(), Blocked: max(b.Followers, 0)})
 	}
 	return list
-}
-
-// currentFacts counts the events in the latest snapshot. It may wait for a refresh; see [snapshot.Cache.Latest].
-func (s *Handlers) currentFacts(ctx context.Context, processes []roster.Process) (*snapshot.Tally, *subhealth.Facts) {
-	var snap snapshot.Snapshot
-	if s.Snapshots != nil {
-		snap = s.Snapshots.Latest(ctx)
-	}
-	t := snap.Tally(s.Failures)
-	facts := snap.HealthFacts(ctx, t)
-	facts.Now = s.Mesh.Now()
-	facts.SetProcesses(processes)
-	return t, facts
 }
