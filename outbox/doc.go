@@ -46,9 +46,21 @@
 // records that only after 200 ms to 5 s, so most rows go straight from pending to dispatched. A row stays failed
 // while a retry runs.
 //
+// The console, the command line and the admin API show seven states, which follow from these statuses:
+//
+//	state       status
+//	scheduled   no row yet: the event waits for its NotBefore in another table
+//	waiting     pending or dispatching
+//	running     as waiting or retrying, while a process reports a handler at work on the event
+//	retrying    failed, with next_retry_at
+//	exhausted   failed, without next_retry_at
+//	skipped     skipped
+//	handled     dispatched
+//
 // An [Operator] also moves rows: a replay takes a failed or skipped row back to pending, and an unsettled row can be
-// marked skipped, failed or dispatched. A row leaves dispatched in only three cases: its compensation command was lost,
-// it failed after [Operator.Refill] sent it to its owner again, or it was unowned and its consumer got an owner.
+// marked skipped, failed or dispatched. A row leaves dispatched in only four cases: its compensation command was lost,
+// it failed after [Operator.Refill] sent it to its owner again, it was unowned and its consumer got an owner, or its
+// subscriber's database was restored. internal/eventstate/changes.go lists every allowed change, and who makes it.
 //
 // The row, not the stream, guarantees delivery: if NATS loses a message or its outcome, the relay sends the event
 // again. Events wait in the table while their consumer has no subscription or its owner lags; see [RelayConfig].MaxLag.

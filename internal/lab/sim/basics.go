@@ -44,6 +44,7 @@ var basics = feature{
 		w.addReader(&reader{name: "orders", once: true, owes: w.ownerOf("orders")})
 		w.addReader(&reader{name: "mail", owes: w.ownerOf("mail")})
 	},
+	booted: logTransitions,
 	subscriptions: func(_ *world, i *instance) []mesh.Subscription {
 		subs := i.handlers("mail", "mail", false)
 		if i.settings["owner"] == "absent" {
@@ -69,6 +70,7 @@ var basics = feature{
 		checkAttempts(w, f)
 		checkOrder(w, f)
 		checkPunctuality(w, f)
+		checkTransitions(w)
 	},
 	atRest: func(w *world, f *facts) {
 		checkProgress(w, f)
