@@ -201,7 +201,7 @@ func (n *counter) handled(ctx context.Context) error {
 	if len(n.wanted(eventstate.Handled)) == 0 {
 		return nil
 	}
-	missing, err := n.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: n.tx}, indexKind, indexCreated)
+	missing, err := n.schema.migrator().MissingIndexes(ctx, anydriver.PgxQuerier{DB: n.tx}, indexKind, indexCreated)
 	if err != nil {
 		return err
 	}

@@ -2,27 +2,22 @@ package outbox
 
 import (
 	"encoding/hex"
-	"fmt"
-	"strconv"
 	"strings"
 	"time"
+
+	"jetmesh/outbox/internal/store"
 )
 
 // Write and Get run in the caller's transaction, and must not change its settings. In the text protocols, datestyle and
 // bytea_output decide how times and bytes are formatted, and drivers parse only the defaults. So these statements
 // select both as hex.
 
-// hexTimes returns a select list that encodes timestamptz expressions for [withHexTimes].
-func hexTimes(expressions ...string) string {
-	return "encode(timestamptz_send(" + strings.Join(expressions, "), 'hex'), encode(timestamptz_send(") + "), 'hex')"
-}
-
 // hexColumns is rowColumns with times and payload in hex, for [scanHexColumns].
 var hexColumns = func() string {
 	pairs := []string{"o.payload", "encode(o.payload, 'hex')"}
 	for _, column := range []string{"coalesce(o.occurred_at, o.created_at)", "o.next_retry_at", "o.locked_at", "o.started_at",
 		"o.created_at", "o.updated_at", "o.published_at", "o.settled_at"} {
-		pairs = append(pairs, column, hexTimes(column))
+		pairs = append(pairs, column, store.HexTimes(column))
 	}
 	return strings.NewReplacer(pairs...).Replace(rowColumns)
 }()
@@ -39,7 +34,7 @@ func scanHexColumns(scan scanner) (Row, error) {
 	return r, err
 }
 
-// withHexTimes is a scanner for a row whose times were all selected by [hexTimes].
+// withHexTimes is a scanner for a row whose times were all selected by [store.HexTimes].
 func withHexTimes(scan scanner) scanner {
 	return func(dest ...any) error {
 		for i, d := range dest {
@@ -54,10 +49,8 @@ func withHexTimes(scan scanner) scanner {
 	}
 }
 
-// hexTime scans the hex of Postgres' binary timestamp: microseconds since the year 2000. For null it does not call set.
+// hexTime scans a column of [store.HexTimes]. For null it does not call set.
 type hexTime struct{ set func(time.Time) }
-
-const year2000 = 946_684_800 // 2000-01-01 in Unix seconds
 
 func (h *hexTime) Scan(src any) error {
 	var text string
@@ -69,18 +62,9 @@ func (h *hexTime) Scan(src any) error {
 	case []byte:
 		text = string(src)
 	}
-	t, err := parseHexTime(text)
+	t, err := store.ParseHexTime(text)
 	if err == nil {
 		h.set(t)
 	}
 	return err
-}
-
-func parseHexTime(text string) (time.Time, error) {
-	bits, err := strconv.ParseUint(text, 16, 64)
-	if err != nil {
-		return time.Time{}, fmt.Errorf("decode a time: %w", err)
-	}
-	micros := int64(bits)
-	return time.Unix(year2000+micros/1e6, micros%1e6*1e3), nil
 }

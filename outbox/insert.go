@@ -205,7 +205,7 @@ func (s Schema) insert(ctx context.Context, d driver, in *writeInput, notify boo
 		if err := scan(&id, &seq, &at, &in.relayAsleep); err != nil {
 			return err
 		}
-		created, err := parseHexTime(at)
+		created, err := store.ParseHexTime(at)
 		if err != nil {
 			return err
 		}

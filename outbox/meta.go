@@ -16,6 +16,7 @@ import (
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/migration"
 	"jetmesh/outbox/internal/relay"
 	"jetmesh/outbox/internal/store"
 )
@@ -32,7 +33,7 @@ func (s Schema) metaEmpty(remedy string) error {
 func (s Schema) checkMeta(ctx context.Context, conn *pgx.Conn) error {
 	var empty bool
 	look := func(pgx.Tx) (err error) {
-		empty, err = s.isMetaEmpty(ctx, unprepared(conn))
+		empty, err = s.isMetaEmpty(ctx, migration.Unprepared(conn))
 		return err
 	}
 	var err error
@@ -98,7 +99,7 @@ func (s Schema) RestoreMeta(ctx context.Context, conn *pgx.Conn, source string) 
 	if err := store.CheckUUID("source", source); err != nil && source != "" {
 		return err
 	}
-	return s.restoreMeta(ctx, unprepared(conn), source)
+	return s.restoreMeta(ctx, migration.Unprepared(conn), source)
 }
 
 func (s Schema) restoreMeta(ctx context.Context, conn anydriver.Conn, source string) error {

@@ -19,7 +19,7 @@ func init() { sibling.Outbox = private{} }
 // RelayEngine is for the tests' package fixture.
 func (private) RelayEngine(r *Relay) *relay.Relay { return r.engine }
 
-func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrationSource() }
+func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return s.migrator().Source() }
 
 func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
 

@@ -118,7 +118,7 @@ func (s Schema) Get(ctx context.Context, db Querier, id string) (Row, []Attempt,
 		return Row{}, nil, fmt.Errorf("outbox: read event %s: %w", id, err)
 	}
 	attempts, err := store.QueryAll(ctx, db, scanAttempt, s.SQL(`
-		select generation, attempt, instance, `+hexTimes("started_at")+`, duration_ms, error_code, error_message
+		select generation, attempt, instance, `+store.HexTimes("started_at")+`, duration_ms, error_code, error_message
 		from {{schema}}.outbox_attempt where event_id = $1 order by generation, attempt`), id)
 	if err != nil {
 		return Row{}, nil, fmt.Errorf("outbox: read attempts of event %s: %w", id, err)

@@ -170,7 +170,7 @@ func (q search) indexScans(ctx context.Context) (list []indexScan, err error) {
 	}
 	byTracked := within
 	if n := len(f.Types); n > 0 && n <= maxIndexValues { // only the type index finds a rare type in a large backlog
-		missing, err := q.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexTrackedType)
+		missing, err := q.schema.migrator().MissingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexTrackedType)
 		if err != nil {
 			return nil, err
 		}

@@ -29,7 +29,7 @@ func (q search) byTime() bool {
 // reads matches, unless the query filters by status, state, tenant or the time of the write. ok is false if the indexes are not built yet, or
 // more than maxKinds combinations match.
 func (q search) latest(ctx context.Context) (items []Row, next pagePosition, ok bool, err error) {
-	if missing, err := q.schema.missingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexKind, indexCreated); err != nil || len(missing) > 0 {
+	if missing, err := q.schema.migrator().MissingIndexes(ctx, anydriver.PgxQuerier{DB: q.tx}, indexKind, indexCreated); err != nil || len(missing) > 0 {
 		return nil, next, false, err
 	}
 	f := q.query

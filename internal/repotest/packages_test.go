@@ -91,6 +91,7 @@ var packages = []string{
 	"outbox/internal/schema",
 	"outbox/internal/store",
 	"outbox/internal/generation",
+	"outbox/internal/migration",
 	"outbox/internal/readmodel",
 	"outbox/internal/inbox",
 	"outbox/internal/topiclog",

@@ -1,4 +1,4 @@
-package outbox
+package migration
 
 import (
 	"context"
@@ -13,29 +13,29 @@ import (
 	"jetmesh/internal/pg/pooler"
 )
 
-// A migrationConn is the connection of a migration. It may lead through a pooler, so settings and locks end with their
-// transaction, unless keepsSession has reported true.
-type migrationConn struct {
+// A connection may lead through a pooler, which gives each transaction another session. So a setting or a lock may
+// outlast its transaction only if keepsSession has reported true.
+type connection struct {
 	anydriver.Conn
 	keepsSession func(context.Context) (bool, error)
 }
 
-func pgxMigrationConn(conn *pgx.Conn) migrationConn {
-	return migrationConn{unprepared(conn), func(ctx context.Context) (bool, error) {
+func pgxConnection(conn *pgx.Conn) connection {
+	return connection{Unprepared(conn), func(ctx context.Context) (bool, error) {
 		return pooler.KeepsSession(ctx, conn)
 	}}
 }
 
-// sqlMigrationConn is for drivers other than pgx. They hide the process id that shows a pooler, so only a second
-// connection can tell.
-func sqlMigrationConn(db *sql.DB, conn *sql.Conn) migrationConn {
+// sqlConnection is for drivers other than pgx. They hide the process id of the handshake, by which pgx detects a pooler.
+// So it opens a second connection, and checks that the two never share a Postgres process.
+func sqlConnection(db *sql.DB, conn *sql.Conn) connection {
 	backend := func(conn *sql.Conn) pooler.Backend {
 		return func(ctx context.Context) (pid uint32, err error) {
 			err = conn.QueryRowContext(ctx, pooler.BackendSQL).Scan(&pid)
 			return pid, err
 		}
 	}
-	return migrationConn{anydriver.SQL{DB: conn}, func(ctx context.Context) (bool, error) {
+	return connection{anydriver.SQL{DB: conn}, func(ctx context.Context) (bool, error) {
 		if db.Stats().MaxOpenConnections == 1 {
 			return false, nil
 		}
@@ -50,8 +50,8 @@ func sqlMigrationConn(db *sql.DB, conn *sql.Conn) migrationConn {
 	}}
 }
 
-// unprepared returns conn in a form that leaves no prepared statement in the session, whatever mode conn has.
-func unprepared(conn *pgx.Conn) anydriver.Conn {
+// Unprepared returns conn in a form that leaves no prepared statement in the session, whatever mode conn has.
+func Unprepared(conn *pgx.Conn) anydriver.Conn {
 	if conn.Config().DefaultQueryExecMode == pgx.QueryExecModeSimpleProtocol {
 		return anydriver.Pgx{DB: conn}
 	}
@@ -68,8 +68,8 @@ func (c execMode) Exec(ctx context.Context, sql string, args ...any) (pgconn.Com
 	return c.conn.Exec(ctx, sql, append([]any{pgx.QueryExecModeExec}, args...)...)
 }
 
-// migrationSettings disable timeouts, because waiting for another migration or building an index takes minutes. A
-// statement that could block writers follows one from package tablelock.
+// migrationSettings disable timeouts, because waiting for another migration or building an index takes minutes. Before
+// a statement that could block writers, package tablelock takes its locks with a short timeout.
 const migrationSettings = `{"statement_timeout": "0", "lock_timeout": "0", "transaction_timeout": "0", "idle_session_timeout": "0",
 	"idle_in_transaction_session_timeout": "0", "default_transaction_isolation": "read committed", "standard_conforming_strings": "on"}`
 
@@ -78,7 +78,7 @@ const beginMigration = `begin isolation level read committed;
 select set_config(key, value, true) from json_each_text('` + migrationSettings + `') where current_setting(key, true) is not null`
 
 // inTransaction runs do in a transaction with migrationSettings.
-func (conn migrationConn) inTransaction(ctx context.Context, do func() error) error {
+func (conn connection) inTransaction(ctx context.Context, do func() error) error {
 	_, err := conn.Exec(ctx, beginMigration)
 	if err != nil {
 		err = fmt.Errorf("outbox: begin a migration's transaction: %w", err)
@@ -98,7 +98,7 @@ with former as materialized (select key, value, current_setting(key, true) as wa
 select json_object_agg(key, was)::text, count(set_config(key, value, false)) from former where was is not null`
 
 // inSession runs do with migrationSettings, then restores the session's settings.
-func (conn migrationConn) inSession(ctx context.Context, do func() error) error {
+func (conn connection) inSession(ctx context.Context, do func() error) error {
 	var former string
 	if err := anydriver.QueryRow(ctx, conn, swapSettings, []any{migrationSettings}, &former, new(int)); err != nil {
 		return fmt.Errorf("outbox: set up the session for migrations: %w", err)

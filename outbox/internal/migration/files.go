@@ -1,8 +1,7 @@
-package outbox
+package migration
 
 import (
 	"crypto/sha256"
-	"embed"
 	"encoding/hex"
 	"fmt"
 	"io/fs"
@@ -10,58 +9,42 @@ import (
 	"strings"
 	"time"
 
-	"jetmesh/internal/obs/version"
 	"jetmesh/internal/pg/migrationfile"
 )
 
-//go:embed migrations/*.sql
-var embedded embed.FS
-
-// migrationFiles holds the folder migrations. Tests replace it to add migrations.
-var migrationFiles fs.FS = embedded
-
-func init() {
-	ups, err := fs.Glob(embedded, "migrations/*.up.sql")
-	if err != nil {
-		panic(err) // Glob fails only for a malformed pattern
-	}
-	version.Schema = len(ups)
-}
-
-// firstReleaseVersion is the newest migration that first-release programs know. They refuse a schema whose table
+// firstReleaseVersion is the newest migration that programs of release 0.1 know. They refuse a schema whose table
 // schema_version lists a later one. So later migrations are additions, recorded in table schema_addition, and those
 // programs keep working. An addition must:
 //   - change nothing that programs since its OldestProgram read or write: it only adds tables, indexes, and columns
 //     with defaults;
-//   - be repeatable ("if not exists", "or replace"): a first-release program that reverts migrations deletes the
+//   - be repeatable ("if not exists", "or replace"): a program of release 0.1 that reverts migrations deletes the
 //     additions' records, but not their objects;
 //   - not prevent dropping the tables of migrations 1 to 3: no view or foreign key may refer to them;
 //   - not require a new grant for services;
 //   - name each table that it locks as {{schema}}.name, so that package tablelock finds it;
 //   - have the whole body of each function that it changes. Migration 38 shows how to keep an operator's settings.
 //
-// A released migration never changes. The files in internal/schema show the result of all migrations.
+// A released migration never changes. The files of package schema show the result of all migrations.
 const firstReleaseVersion = 3
 
 // oldestProgramPrefix, followed by a version, is the first line of an addition that older programs cannot work with.
 const oldestProgramPrefix = "-- oldest program:"
 
-// A Migration is one version of the schema.
+// A Migration is an outbox.Migration, which documents the fields, with the text of its two files.
 type Migration struct {
-	Version   int
-	Name      string
-	Checksum  string    // SHA-256 of the up file, hexadecimal
-	AppliedAt time.Time // zero if the migration is not applied
-	// OldestProgram is the lowest schema version that a program must know to use a schema with this migration. Older
-	// programs refuse the schema.
-	OldestProgram int
-	Newer         bool // a newer program applied the migration, and this program does not know it
-	up, down      string
+	Version        int
+	Name, Checksum string
+	AppliedAt      time.Time
+	OldestProgram  int
+	Newer          bool
+	up, down       string
 }
 
-// migrations reads the files NNNN_name.up.sql and NNNN_name.down.sql.
-func migrations() ([]Migration, error) {
-	ups, err := fs.Glob(migrationFiles, "migrations/*.up.sql")
+func (m Migration) pending() bool { return m.AppliedAt.IsZero() }
+
+// readFiles reads the files NNNN_name.up.sql and NNNN_name.down.sql.
+func (mg Migrator) readFiles() ([]Migration, error) {
+	ups, err := fs.Glob(mg.Files, "migrations/*.up.sql")
 	if err != nil {
 		return nil, fmt.Errorf("outbox: list migrations: %w", err)
 	}
@@ -73,11 +56,11 @@ func migrations() ([]Migration, error) {
 		if err != nil || version != i+1 {
 			return nil, fmt.Errorf("outbox: migration file %s is out of sequence", path)
 		}
-		up, err := fs.ReadFile(migrationFiles, path)
+		up, err := fs.ReadFile(mg.Files, path)
 		if err != nil {
 			return nil, fmt.Errorf("outbox: read migration %s: %w", path, err)
 		}
-		down, err := fs.ReadFile(migrationFiles, strings.Replace(path, ".up.", ".down.", 1))
+		down, err := fs.ReadFile(mg.Files, strings.Replace(path, ".up.", ".down.", 1))
 		if err != nil {
 			return nil, fmt.Errorf("outbox: read migration %s: %w", path, err)
 		}
@@ -95,26 +78,18 @@ func migrations() ([]Migration, error) {
 	return all, nil
 }
 
-// lateIndexesSince is the schema version from which programs build all lateIndexes. A new index raises it.
-const lateIndexesSince = 13
-
-// migrationSource returns the SQL from which `jetmesh migrate sql` writes files
-// for goose and golang-migrate.
-func (s Schema) migrationSource() (migrationfile.Source, error) {
-	if err := s.Check(); err != nil {
+// Source returns the SQL from which `jetmesh migrate sql` writes files for goose and golang-migrate.
+func (mg Migrator) Source() (migrationfile.Source, error) {
+	if err := mg.Schema.Check(); err != nil {
 		return migrationfile.Source{}, err
 	}
-	all, err := migrations()
-	source := migrationfile.Source{Schema: string(s), Setup: s.SQL(createMigrationTables)}
+	all, err := mg.readFiles()
+	source := migrationfile.Source{Schema: string(mg.Schema), Setup: mg.Schema.SQL(createMigrationTables), Indexes: mg.Indexes}
 	for _, m := range all {
 		source.Migrations = append(source.Migrations, migrationfile.Migration{
 			Version: m.Version, Name: m.Name,
-			Up: s.SQL(m.up + "\n" + m.insertRecordSQL()), Down: s.SQL(m.down + "\n" + m.deleteRecordSQL() + ";"),
+			Up: mg.Schema.SQL(m.up + "\n" + m.insertRecordSQL()), Down: mg.Schema.SQL(m.down + "\n" + m.deleteRecordSQL() + ";"),
 		})
-	}
-	for _, i := range lateIndexes {
-		on := s.SQL("{{schema}}.outbox " + i.columns)
-		source.Indexes = append(source.Indexes, migrationfile.Index{Name: i.name, On: on, Since: lateIndexesSince})
 	}
 	return source, err
 }

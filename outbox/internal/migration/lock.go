@@ -1,4 +1,4 @@
-package outbox
+package migration
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 	"jetmesh/internal/retry"
 )
 
-// An advisoryLock is the SQL expression of an advisory lock's key. Programs before 0.4 take the same keys for their session, which
-// excludes a transaction's lock too.
+// An advisoryLock is the SQL expression of an advisory lock's key. Programs before 0.4 lock the same keys for a whole
+// session. Session locks and transaction locks conflict, so old and new programs take turns too.
 type advisoryLock string
 
 // migrationLock returns the lock that a schema's migrations take.
@@ -43,10 +43,10 @@ func (l advisoryLock) take(ctx context.Context, conn anydriver.Conn) error {
 	w := lockWait{lock: l}
 	for patience := firstLockReport; ; patience = lockReportInterval {
 		if _, err := conn.Exec(ctx, fmt.Sprintf(queueForLock, patience.Milliseconds(), l)); err != nil {
-			return w.failed(err)
+			return w.explain(err)
 		}
 		if ours, err := l.try(ctx, conn, "pg_try_advisory_xact_lock"); ours || err != nil {
-			return w.failed(err)
+			return w.explain(err)
 		}
 		w.report(ctx, conn)
 	}
@@ -61,7 +61,7 @@ func (l advisoryLock) poll(ctx context.Context, conn anydriver.Conn, attempt fun
 			return err
 		}
 		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return w.failed(err)
+			return w.explain(err)
 		}
 		if time.Now().After(reportAt) {
 			w.report(ctx, conn)
@@ -76,7 +76,7 @@ func (l advisoryLock) try(ctx context.Context, conn anydriver.Conn, function str
 	return ours, err
 }
 
-// A lockWait remembers who held the lock last.
+// A lockWait is one wait for a lock. It remembers the latest holder, for the error message.
 type lockWait struct {
 	lock   advisoryLock
 	holder string
@@ -100,8 +100,8 @@ func (w *lockWait) report(ctx context.Context, conn anydriver.Conn) {
 		Msg("waiting for the lock of another migration")
 }
 
-// failed names the holder in the error of a wait. It returns nil for nil.
-func (w *lockWait) failed(err error) error {
+// explain adds the lock's holder to the error that ended the wait. It returns nil if err is nil.
+func (w *lockWait) explain(err error) error {
 	switch {
 	case err == nil:
 		return nil
@@ -115,7 +115,7 @@ const busyTableRemedy = "let that transaction end; if the table always has trans
 
 // untilTablesAreFree runs do in a transaction, and repeats that while it finds a table in use. Between two tries it
 // holds no lock and no snapshot.
-func (conn migrationConn) untilTablesAreFree(ctx context.Context, do func() error) error {
+func (conn connection) untilTablesAreFree(ctx context.Context, do func() error) error {
 	reportAt := time.Now().Add(firstLockReport)
 	var busy error
 	for pause := tablelock.FirstPause; ; pause = retry.Next(pause, tablelock.FirstPause, tablelock.LongestPause) {

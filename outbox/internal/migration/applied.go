@@ -1,16 +1,12 @@
-package outbox
+package migration
 
 import (
 	"context"
 	"fmt"
 
 	"jetmesh/internal/pg/anydriver"
+	"jetmesh/outbox/internal/store"
 )
-
-// A SchemaError says how the schema in the database differs from the program's.
-type SchemaError struct{ Reason string }
-
-func (e *SchemaError) Error() string { return "outbox: " + e.Reason }
 
 // createMigrationTables creates the schema and the two tables that record its migrations. schema_addition gets the
 // owner and the readers of schema_version, so that doctor, /readyz and relays need no new grant.
@@ -63,7 +59,7 @@ func (m Migration) insertRecordSQL() string {
 	}
 	addition := fmt.Sprintf("insert into {{schema}}.schema_addition (version, name, checksum, oldest_program) values (%d, '%s', '%s', %d);\n", m.Version, m.Name, m.Checksum, m.OldestProgram)
 	if m.OldestProgram > firstReleaseVersion {
-		// First-release programs read only schema_version, so a row there makes them refuse this schema.
+		// Programs of release 0.1 read only schema_version, so a row there makes them refuse this schema.
 		return addition + version
 	}
 	return addition
@@ -82,11 +78,11 @@ const (
 )
 
 // applied reads the applied migrations. Table schema_addition is missing until a program that knows it has migrated.
-func (s Schema) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
+func (mg Migrator) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
 	var versions, additions bool
-	err := anydriver.QueryRow(ctx, conn, `select to_regclass($1) is not null, to_regclass($2) is not null`, []any{string(s) + ".schema_version", string(s) + ".schema_addition"}, &versions, &additions)
+	err := anydriver.QueryRow(ctx, conn, `select to_regclass($1) is not null, to_regclass($2) is not null`, []any{string(mg.Schema) + ".schema_version", string(mg.Schema) + ".schema_addition"}, &versions, &additions)
 	if err != nil {
-		return nil, fmt.Errorf("outbox: look for schema %s: %w", string(s), err)
+		return nil, fmt.Errorf("outbox: look for schema %s: %w", string(mg.Schema), err)
 	}
 	if !versions {
 		return nil, nil
@@ -96,10 +92,15 @@ func (s Schema) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, 
 		query = additionsQuery
 	}
 	var list []Migration
-	query = `select version, name, checksum, ` + hexTimes("applied_at") + `, oldest_program from (` + query + `) m order by version`
-	err = conn.Query(ctx, s.SQL(query), nil, func(scan scanner) error {
+	query = `select version, name, checksum, ` + store.HexTimes("applied_at") + `, oldest_program from (` + query + `) m order by version`
+	err = conn.Query(ctx, mg.Schema.SQL(query), nil, func(scan anydriver.Scanner) error {
 		var m Migration
-		err := withHexTimes(scan)(&m.Version, &m.Name, &m.Checksum, &m.AppliedAt, &m.OldestProgram)
+		var appliedAt string
+		err := scan(&m.Version, &m.Name, &m.Checksum, &appliedAt, &m.OldestProgram)
+		if err != nil {
+			return err
+		}
+		m.AppliedAt, err = store.ParseHexTime(appliedAt)
 		list = append(list, m)
 		return err
 	})
@@ -109,13 +110,13 @@ func (s Schema) applied(ctx context.Context, conn anydriver.Conn) ([]Migration, 
 	return list, nil
 }
 
-// status merges the program's migrations with the applied ones. It returns a [SchemaError] if they do not match.
-func (s Schema) status(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
-	all, err := migrations()
+// status merges the program's migrations with the applied ones. It returns a SchemaError if they do not match.
+func (mg Migrator) status(ctx context.Context, conn anydriver.Conn) ([]Migration, error) {
+	all, err := mg.readFiles()
 	if err != nil {
 		return nil, err
 	}
-	applied, err := s.applied(ctx, conn)
+	applied, err := mg.applied(ctx, conn)
 	if err != nil {
 		return nil, err
 	}
@@ -127,15 +128,15 @@ func (s Schema) status(ctx context.Context, conn anydriver.Conn) ([]Migration, e
 			m.Newer = true
 			all = append(all, m)
 		case m.Version != all[i].Version || m.Checksum != all[i].Checksum:
-			return nil, &SchemaError{fmt.Sprintf("migration %d (%s) of schema %s differs from this program's: its checksum is %.12s, not %.12s", m.Version, m.Name, string(s), m.Checksum, all[i].Checksum)}
+			return nil, mg.SchemaError(fmt.Sprintf("migration %d (%s) of schema %s differs from this program's: its checksum is %.12s, not %.12s", m.Version, m.Name, string(mg.Schema), m.Checksum, all[i].Checksum))
 		default:
 			all[i].AppliedAt = m.AppliedAt
 		}
 	}
 	if oldest > known {
-		return nil, &SchemaError{fmt.Sprintf("schema %s is at version %d, newer than this program knows (%d): upgrade to a program that knows version %d or newer", string(s), all[len(all)-1].Version, known, oldest)}
+		return nil, mg.SchemaError(fmt.Sprintf("schema %s is at version %d, newer than this program knows (%d): upgrade to a program that knows version %d or newer", string(mg.Schema), all[len(all)-1].Version, known, oldest))
 	}
-	if err := s.checkNotRenamed(ctx, conn); err != nil {
+	if err := mg.checkNotRenamed(ctx, conn); err != nil {
 		return nil, err
 	}
 	return all, nil
@@ -147,13 +148,13 @@ select coalesce((select substring(p.prosrc from '(\w+)"?\.meta') from pg_proc p 
 	where n.nspname = $1::text and p.proname = 'fence' limit 1), $1::text)`
 
 // checkNotRenamed returns an error if the schema was renamed. Its functions then use the tables of the former name.
-func (s Schema) checkNotRenamed(ctx context.Context, conn anydriver.Conn) error {
+func (mg Migrator) checkNotRenamed(ctx context.Context, conn anydriver.Conn) error {
 	var migrated string
-	if err := anydriver.QueryRow(ctx, conn, selectMigratedName, []any{string(s)}, &migrated); err != nil {
-		return fmt.Errorf("outbox: read the functions of schema %s: %w", string(s), err)
+	if err := anydriver.QueryRow(ctx, conn, selectMigratedName, []any{string(mg.Schema)}, &migrated); err != nil {
+		return fmt.Errorf("outbox: read the functions of schema %s: %w", string(mg.Schema), err)
 	}
-	if migrated != string(s) {
-		return &SchemaError{fmt.Sprintf("schema %s was migrated as %s, and its functions still use that name: run `alter schema %[1]q rename to %[2]q`", string(s), migrated)}
+	if migrated != string(mg.Schema) {
+		return mg.SchemaError(fmt.Sprintf("schema %s was migrated as %s, and its functions still use that name: run `alter schema %[1]q rename to %[2]q`", string(mg.Schema), migrated))
 	}
 	return nil
 }
