@@ -25,7 +25,7 @@ var logAreas = []struct{ title, prefixes string }{
 	{"Relay", "outbox internal/upkeep"},
 	{"Handlers", "mesh internal/engine internal/obs outbox/internal/inbox outbox/service"},
 	{"Topics", "outbox/internal/topiclog internal/engine/consume/registrar internal/engine/consume/readmodel"},
-	{"Scheduled events", "outbox/recur outbox/internal/relay/maintain_recur outbox/internal/relay/maintain_sched"},
+	{"Scheduled events", "outbox/recur outbox/internal/recurrer outbox/internal/relay/maintain_sched"},
 	{"Commands", "saga/command"},
 	{"Sagas", "saga"},
 	{"Flows", "saga/flow"},

@@ -98,6 +98,7 @@ var packages = []string{
 	"outbox/internal/progress",
 	"outbox/internal/hold",
 	"outbox/internal/failover",
+	"outbox/internal/recurrer",
 	"outbox/internal/relay",
 	"outbox",
 	"internal/private/outboxaccess",

@@ -23,8 +23,8 @@ import (
 //
 // The loop sleeps until the next event is due. The probe wakes it for an event that was scheduled meanwhile.
 func (s *session) scheduleLoop(ctx context.Context) error {
-	s.recurrer.scheduling.Store(true)
-	defer s.recurrer.scheduling.Store(false)
+	s.recurrer.InSession.Store(true)
+	defer s.recurrer.InSession.Store(false)
 	var nextRequeue, nextRecur time.Time
 	for ctx.Err() == nil {
 		var pause time.Duration
@@ -36,7 +36,7 @@ func (s *session) scheduleLoop(ctx context.Context) error {
 		}
 		m, err := s.moveDue(ctx, requeue, only)
 		if m.recurring && time.Now().After(nextRecur) {
-			if n, err := s.recurrer.makeEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
+			if n, err := s.recurrer.MakeEvents(ctx, s.sourceID, s.applied); err != nil && ctx.Err() == nil {
 				s.logFault(zerolog.WarnLevel, err).Msg("recurring events cannot be made, trying again")
 				nextRecur = time.Now().Add(2 * time.Second)
 			} else if n > 0 {

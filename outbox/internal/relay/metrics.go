@@ -14,7 +14,6 @@ import (
 type meters struct {
 	publishErrors, epoch, handedOver, held                                         atomic.Int64
 	duplicateOwn, duplicateFormer, duplicateForeign, duplicateOther, duplicateGone atomic.Int64
-	recurred, recurMissed, recurSkipped                                            atomic.Int64
 	succeeded, failed, exhausted                                                   atomic.Int64
 }
 
@@ -109,9 +108,9 @@ func (r *Relay) meters() (list []meter) {
 	count(desc("jetmesh_outbox_handed_over_total", "Events that only taps had received, and that went to an owner which started later."), &st.handedOver)
 	count(desc("jetmesh_outbox_stranded_total", "Events stranded by a reset of the outbox's sequence, which the relay found and sends."), &st.stranded)
 	occurrences := desc("jetmesh_outbox_recurring_total", "Occurrences of recurring events, by result: made, missed (in an outage), skipped (the previous event was unsettled).", "result")
-	count(occurrences, &st.recurred, "made")
-	count(occurrences, &st.recurMissed, "missed")
-	count(occurrences, &st.recurSkipped, "skipped")
+	count(occurrences, &r.recurrer.Made, "made")
+	count(occurrences, &r.recurrer.Missed, "missed")
+	count(occurrences, &r.recurrer.Skipped, "skipped")
 	count(desc("jetmesh_outbox_purged_rows_total", "Rows deleted past their retention."), &st.purged)
 	return list
 }

@@ -22,6 +22,7 @@ import (
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox/internal/failover"
+	"jetmesh/outbox/internal/recurrer"
 	"jetmesh/outbox/internal/store"
 	"jetmesh/outbox/internal/topiclog"
 )
@@ -75,7 +76,7 @@ type Relay struct {
 	awaitsAdoption bool
 
 	health   health
-	recurrer recurrer
+	recurrer recurrer.Recurrer
 }
 
 type relayStats struct {
@@ -91,8 +92,8 @@ func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg C
 	log := cfg.Logger.With().Str("schema", string(cfg.Schema)).Logger()
 	r := &Relay{appPool: db, newHost: newHost, m: m, cfg: cfg, log: log, tuning: meshaccess.Engine(m).Bus.Tuning}
 	r.health.grace = cfg.Grace
-	r.recurrer = recurrer{schema: cfg.Schema, instance: m.Instance(), timeout: r.tuning.SettleTimeout, log: log, meters: &r.stats.meters,
-		retention: cfg.Retention, topicRetention: cfg.TopicRetention}
+	r.recurrer = recurrer.Recurrer{Schema: cfg.Schema, Instance: m.Instance(), Timeout: r.tuning.SettleTimeout, Log: log,
+		Retention: cfg.Retention, TopicRetention: cfg.TopicRetention}
 	r.usePool(db)
 	return r
 }
@@ -100,7 +101,7 @@ func New(db *pgxpool.Pool, m *mesh.Mesh, newHost func(*pgxpool.Pool) Host, cfg C
 func (r *Relay) usePool(db *pgxpool.Pool) {
 	r.host = r.newHost(db)
 	r.db = readcommitted.DB{Pool: db}
-	r.recurrer.db = r.db
+	r.recurrer.DB = r.db
 }
 
 // Stats converts to outbox.RelayStats, which documents the fields.
@@ -148,7 +149,7 @@ func (r *Relay) Run(ctx context.Context) error {
 	r.usePool(own)
 	defer r.usePool(r.appPool)
 	defer r.health.reportFailures(r.m, r.db, r.cfg.Schema)()
-	defer r.recurrer.runBetweenSessions(ctx)()
+	defer r.recurrer.RunBetweenSessions(ctx)()
 	r.sawOriginal = false
 	for b := retry.Start(100*time.Millisecond, 2*time.Second); ctx.Err() == nil; b.Wait(ctx) {
 		err := r.session(ctx)
@@ -195,7 +196,7 @@ func (r *Relay) validate(ctx context.Context) error {
 	if err := r.host.ValidateSchema(ctx, conn.Conn()); err != nil {
 		return err
 	}
-	r.recurrer.schemaValid.Store(true)
+	r.recurrer.SchemaValid.Store(true)
 	err = r.m.EnsureTopology(ctx)
 	if bus.Unreachable(err) { // a stream whose creation timed out may also be reported as missing
 		return err

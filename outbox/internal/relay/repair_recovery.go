@@ -195,7 +195,7 @@ func (r *recovery) recoverEvents(ctx context.Context, sent sentMessages, only []
 	// Recreate the lost events of recurring schedules first, so that their outcomes find a row.
 	for due := 1; due > 0; {
 		// 42501 is insufficient_privilege. A relay without the grant has never created such an event, so none was lost.
-		if due, err = r.recurrer.makeEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege {
+		if due, err = r.recurrer.MakeEvents(ctx, r.sourceID, r.applied); err != nil && anydriver.SQLState(err) != pgerrcode.InsufficientPrivilege {
 			return 0, err
 		}
 	}

@@ -18,27 +18,21 @@ type appliedOutcomes struct {
 	until atomic.Pointer[time.Time]
 }
 
-// cover reports whether every outcome that NATS had at a time is applied. A nil receiver knows of none.
-func (a *appliedOutcomes) cover(at time.Time) bool {
-	if a == nil {
-		return false
-	}
+// Cover reports whether every outcome that NATS had at a time is applied.
+func (a *appliedOutcomes) Cover(at time.Time) bool {
 	until := a.until.Load()
 	return until != nil && !until.Before(at)
 }
 
-// ask has appliedLoop find out about the present time.
-func (a *appliedOutcomes) ask(now time.Time) {
-	if a == nil {
-		return
-	}
+// Ask makes appliedLoop wait for the outcomes that NATS has now. It does not block.
+func (a *appliedOutcomes) Ask(now time.Time) {
 	select {
 	case a.asked <- now:
 	default:
 	}
 }
 
-// appliedLoop answers [appliedOutcomes.ask].
+// appliedLoop answers [appliedOutcomes.Ask].
 func (s *session) appliedLoop(ctx context.Context) error {
 	if retry.Sleep(ctx, handlersReturn) != nil {
 		return nil

@@ -1,4 +1,4 @@
-package relay
+package recurrer
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 // would wait until the clock reaches their next time again.
 //
 // A clock that has only been set back must not count: its schedules would repeat times that have had their events. The
-// watch tells the two apart by this process's monotonic clock. Unlike [dbClock], it also works without the lease, since
+// watch tells the two apart by this process's monotonic clock. It must work without the relay's lease, because
 // a jump forward ends the lease.
 type clockWatch struct {
 	mu            sync.Mutex
@@ -46,10 +46,12 @@ func (w *clockWatch) recordRewind(ahead time.Duration) {
 	w.highest = ahead
 }
 
-// rewindSchedules makes the schedules that were planned in the future go on from now. A time that has had its event
-// gets no second one, because the id is the same. So a schedule that makes an event for every missed time has nothing
-// to go on with. Nor may a schedule go on if its early event can be purged before its time: $1 and $2 are the retentions
-// of rows and of topics.
+// rewindSchedules restarts from now the schedules that were planned while the clock was ahead. A time that got its event
+// early gets no second one, because the event's id is the same. Two kinds of schedule are left alone:
+//   - A schedule that makes an event for every missed time has already made all events up to its next time.
+//   - A schedule whose early event may be purged before its time would make that event twice.
+//
+// $1 and $2 are the retentions of rows and of topics.
 const rewindSchedules = `
 update {{schema}}.recurring r set since = now() + ahead, next_at = null, check_at = now(), former_timings = '[]', ` + recurring.ForgetEarlyEvent + `
 where check_at is not null and missed <> '` + recurring.MissedAll + `' and ` + recurring.PlannedAhead + `
@@ -58,15 +60,15 @@ where check_at is not null and missed <> '` + recurring.MissedAll + `' and ` + r
 
 // followClock rewinds the schedules once a clock that was ahead has come back. It asks the database only at the start,
 // and while the clock is ahead.
-func (r *recurrer) followClock(ctx context.Context) error {
+func (r *Recurrer) followClock(ctx context.Context) error {
 	started, highest := r.clock.state()
 	if started && highest <= recurring.Grace {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	var now time.Time
-	if err := r.db.QueryRow(ctx, `select now()`).Scan(&now); err != nil {
+	if err := r.DB.QueryRow(ctx, `select now()`).Scan(&now); err != nil {
 		return fmt.Errorf("read the database's clock: %w", err)
 	}
 	ahead := r.clock.observe(now)
@@ -74,11 +76,11 @@ func (r *recurrer) followClock(ctx context.Context) error {
 	if !cameBack {
 		return nil
 	}
-	tag, err := r.db.Exec(ctx, r.schema.SQL(rewindSchedules), r.retention, r.topicRetention)
+	tag, err := r.DB.Exec(ctx, r.Schema.SQL(rewindSchedules), r.Retention, r.TopicRetention)
 	if err != nil {
 		return fmt.Errorf("rewind recurring events: %w", err)
 	}
 	r.clock.recordRewind(ahead)
-	r.log.Warn().Dur("by", highest-ahead).Int64("schedules", tag.RowsAffected()).Msg("the Postgres clock was ahead: recurring events go on from now")
+	r.Log.Warn().Dur("by", highest-ahead).Int64("schedules", tag.RowsAffected()).Msg("the Postgres clock was ahead: recurring events go on from now")
 	return nil
 }

@@ -1,4 +1,4 @@
-package relay
+package recurrer
 
 import (
 	"cmp"
@@ -22,22 +22,40 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A recurrer makes the events of recurring schedules. It needs only Postgres, so it also works between sessions.
-type recurrer struct {
-	db       readcommitted.DB
-	schema   store.Schema
-	instance string // the relay's name as a holder of the lease
-	timeout  time.Duration
-	log      zerolog.Logger
-	meters   *meters
-	clock    clockWatch
+// A Recurrer makes the recurring events of one outbox.
+type Recurrer struct {
+	DB       readcommitted.DB
+	Schema   store.Schema
+	Instance string        // the relay's name as a holder of the lease
+	Timeout  time.Duration // of one transaction
+	Log      zerolog.Logger
 
-	retention, topicRetention time.Duration
+	Retention, TopicRetention time.Duration // of outbox rows, and of topics that set none
 
-	schemaValid atomic.Bool // a session has checked the schema's version
-	scheduling  atomic.Bool // a session's scheduleLoop is running
-	mu          sync.Mutex  // held while events are made, so that a recovery overlooks none
+	// The relay sets these for [Recurrer.RunBetweenSessions].
+	SchemaValid atomic.Bool // a session has checked the schema's version
+	InSession   atomic.Bool // a session's loop is calling MakeEvents
+
+	Made, Missed, Skipped atomic.Int64 // occurrences, for the relay's metrics
+
+	clock clockWatch
+	mu    sync.Mutex // held by MakeEvents, so that a recovery's call skips no schedule that another call has locked
 }
+
+// AppliedOutcomes tells whether the rows are up to date. An event that looks unsettled may have been handled, with its
+// outcome still in NATS. Times are by the database's clock.
+type AppliedOutcomes interface {
+	// Cover reports whether the rows show every outcome that NATS had at a time.
+	Cover(at time.Time) bool
+	// Ask starts a check in the background. Once the check has passed, Cover(now) is true.
+	Ask(now time.Time)
+}
+
+// noSession is the AppliedOutcomes between sessions, when the relay applies no outcomes.
+type noSession struct{}
+
+func (noSession) Cover(time.Time) bool { return false }
+func (noSession) Ask(time.Time)        {}
 
 // selectDueSchedules locks the schedules that are due. It passes over those that another transaction is changing.
 const selectDueSchedules = `
@@ -45,8 +63,9 @@ select name, cron, zone, (extract(epoch from every) * 1000)::bigint, missed, sin
 	coalesce(last_event_id::text, ''), skipped > 0, former_timings
 from {{schema}}.recurring where check_at <= now() order by check_at limit 200 for update skip locked`
 
-// advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2. After
-// missed times it moves since, which then shows if the clock was ahead, even if no event was made.
+// advanceSchedules advances the schedules in $1 to their next times, and inserts an event for each occurrence in $2. If a
+// schedule has missed times, its column since becomes the current time. Should the clock be ahead, rewindSchedules later
+// finds the schedule by that column, even if it made no event.
 const advanceSchedules = `
 with occurrences as (select * from json_to_recordset($2::json) o (name text, id uuid, at timestamptz, missed bigint, zone text)),
 changed as (
@@ -63,10 +82,10 @@ select`
 // A dueSchedule is a row of selectDueSchedules. Its exported fields are encoded as JSON for $1 of advanceSchedules.
 type dueSchedule struct {
 	timing        recurring.Timing
-	missed        string
+	missed        string // the policy for missed times
 	since, now    time.Time
-	first         *time.Time
-	inTest        bool
+	first         *time.Time // column next_at: the first time that has no event yet
+	inTest        bool       // a test has advanced the schedule's clock
 	skipUnsettled bool
 	previousID    string
 	wasSkipping   bool
@@ -86,18 +105,18 @@ type dueSchedule struct {
 
 // plan returns the occurrences for which the schedule creates events now. It also sets the exported fields of d, which
 // advanceSchedules stores.
-func (d *dueSchedule) plan(source string, previous progress.Event, applied *appliedOutcomes) (events []recurring.Event) {
+func (d *dueSchedule) plan(source string, previous progress.Event, applied AppliedOutcomes) (events []recurring.Event) {
 	times, err := d.timing.Parse()
 	if err != nil {
-		d.Problem = store.CleanText(problemText(err))
+		d.Problem = store.CleanText(strings.TrimPrefix(err.Error(), "mesh: "))
 		return nil
 	}
 	times, first := times.Continue(d.former, d.since, d.first)
 	d.first = &first
 	unsettled := previous.Unsettled()
 	isDue := !first.IsZero() && !first.After(d.now)
-	if isDue && d.skipUnsettled && unsettled && !d.inTest && !applied.cover(first) {
-		applied.ask(d.now)
+	if isDue && d.skipUnsettled && unsettled && !d.inTest && !applied.Cover(first) {
+		applied.Ask(d.now)
 		d.Undecided = true
 		d.Next = first
 		return nil
@@ -129,16 +148,16 @@ func (d *dueSchedule) plan(source string, previous progress.Event, applied *appl
 	return events
 }
 
-// makeEvents creates the events of the schedules that are due, and returns the number of schedules that it
+// MakeEvents creates the events of the schedules that are due, and returns the number of schedules that it
 // processed. It locks the schedules' rows until it commits, so it need not check the lease.
-func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appliedOutcomes) (int, error) {
+func (r *Recurrer) MakeEvents(ctx context.Context, source string, applied AppliedOutcomes) (int, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	var schedules []*dueSchedule
 	events := []recurring.Event{}
-	err := pgx.BeginTxFunc(ctx, r.db.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
+	err := pgx.BeginTxFunc(ctx, r.DB.Pool, readcommitted.Options, func(tx pgx.Tx) (err error) {
 		// The idle timeout releases the row locks if this relay freezes, so that the next relay can process the
 		// schedules.
 		if _, err := tx.Exec(ctx, progress.UseIndexes+`, set_config('lock_timeout', '1s', true), set_config('idle_in_transaction_session_timeout', '10s', true)`); err != nil {
@@ -155,14 +174,14 @@ func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appli
 				previousIDs = append(previousIDs, d.previousID)
 			}
 			return d, err
-		}, r.schema.SQL(selectDueSchedules))
+		}, r.Schema.SQL(selectDueSchedules))
 		if err != nil || len(schedules) == 0 {
 			return err
 		}
 		if first := schedules[0]; !first.inTest {
 			r.clock.observe(first.now)
 		}
-		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.schema, previousIDs)
+		previous, err := progress.Read(ctx, anydriver.PgxQuerier{DB: tx}, r.Schema, previousIDs)
 		if err != nil {
 			return err
 		}
@@ -178,13 +197,13 @@ func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appli
 		}
 		changes, _ := json.Marshal(schedules) // their times are within the years that JSON allows
 		made, _ := json.Marshal(events)
-		_, err = tx.Exec(ctx, r.schema.SQL(advanceSchedules), string(changes), string(made))
+		_, err = tx.Exec(ctx, r.Schema.SQL(advanceSchedules), string(changes), string(made))
 		return err
 	})
 	if err != nil {
 		return 0, fmt.Errorf("make recurring events: %w", err)
 	}
-	r.meters.recurred.Add(int64(len(events)))
+	r.Made.Add(int64(len(events)))
 	for _, d := range schedules {
 		r.reportSchedule(d)
 	}
@@ -192,17 +211,17 @@ func (r *recurrer) makeEvents(ctx context.Context, source string, applied *appli
 }
 
 // reportSchedule counts and logs the times that got no event, and what is wrong with the schedule.
-func (r *recurrer) reportSchedule(d *dueSchedule) {
-	r.meters.recurMissed.Add(int64(d.missedTimes))
-	r.meters.recurSkipped.Add(int64(d.Skipped))
+func (r *Recurrer) reportSchedule(d *dueSchedule) {
+	r.Missed.Add(int64(d.missedTimes))
+	r.Skipped.Add(int64(d.Skipped))
 	if d.missedTimes > 0 {
-		r.log.Warn().Str("name", d.Name).Int("times", d.missedTimes).Time("since", *d.first).Str("missed", d.missed).Msg("a recurring event has missed some of its times")
+		r.Log.Warn().Str("name", d.Name).Int("times", d.missedTimes).Time("since", *d.first).Str("missed", d.missed).Msg("a recurring event has missed some of its times")
 	}
 	if d.Skipped > 0 && !d.wasSkipping {
-		r.log.Info().Str("name", d.Name).Str("event_id", cmp.Or(d.LastID, d.previousID)).Msg("a recurring event skips its times while its latest event is unsettled")
+		r.Log.Info().Str("name", d.Name).Str("event_id", cmp.Or(d.LastID, d.previousID)).Msg("a recurring event skips its times while its latest event is unsettled")
 	}
 	if d.Problem != "" {
-		r.log.Warn().Str("name", d.Name).Str("problem", d.Problem).Msg("a recurring event is wrong, and makes no events")
+		r.Log.Warn().Str("name", d.Name).Str("problem", d.Problem).Msg("a recurring event is wrong, and makes no events")
 	}
 }
 
@@ -213,15 +232,15 @@ select source_id::text from {{schema}}.meta
 where home = {{schema}}.home() and (lease_until > now() and lease_holder <> all($1)) is not true
 	and (select min(check_at) from {{schema}}.recurring) <= now()`
 
-// runBetweenSessions makes recurring events while no scheduleLoop does, until stop is called. A session needs NATS,
-// also to end promptly, and the schedules do not. It follows the database's clock at all times.
-func (r *recurrer) runBetweenSessions(ctx context.Context) (stop func()) {
+// RunBetweenSessions makes recurring events while InSession is false, until stop is called. Without NATS, no session can
+// start, and the last one may be slow to end. The same goroutine watches the database's clock, also during sessions.
+func (r *Recurrer) RunBetweenSessions(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for range retry.Every(ctx, time.Second) {
 			if err := errors.Join(r.followClock(ctx), r.makeUnattended(ctx)); err != nil && ctx.Err() == nil {
-				r.log.Debug().Err(err).Msg("cannot make recurring events between sessions") // the sessions report Postgres's errors
+				r.Log.Debug().Err(err).Msg("cannot make recurring events between sessions") // the sessions report Postgres's errors
 			}
 		}
 	})
@@ -231,24 +250,23 @@ func (r *recurrer) runBetweenSessions(ctx context.Context) (stop func()) {
 	}
 }
 
-func (r *recurrer) makeUnattended(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+// makeUnattended makes the events that are due while neither a session nor another relay does.
+func (r *Recurrer) makeUnattended(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	holders := []string{r.instance, r.instance + store.HolderStarting}
-	for r.schemaValid.Load() && !r.scheduling.Load() {
+	holders := []string{r.Instance, r.Instance + store.HolderStarting}
+	for r.SchemaValid.Load() && !r.InSession.Load() {
 		var source string
-		err := r.db.QueryRow(ctx, r.schema.SQL(selectUnattended), holders).Scan(&source)
+		err := r.DB.QueryRow(ctx, r.Schema.SQL(selectUnattended), holders).Scan(&source)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if n, err := r.makeEvents(ctx, source, nil); err != nil || n == 0 {
+		if n, err := r.MakeEvents(ctx, source, noSession{}); err != nil || n == 0 {
 			return err
 		}
 	}
 	return nil
 }
-
-func problemText(err error) string { return strings.TrimPrefix(err.Error(), "mesh: ") }
