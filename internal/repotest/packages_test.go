@@ -99,6 +99,7 @@ var packages = []string{
 	"outbox/internal/hold",
 	"outbox/internal/failover",
 	"outbox/internal/recurrer",
+	"outbox/internal/reopen",
 	"outbox/internal/relay",
 	"outbox",
 	"internal/private/outboxaccess",

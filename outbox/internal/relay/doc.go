@@ -5,20 +5,36 @@
 //
 // A [Relay] runs one session at a time. A session takes the lease, starts its loops, and ends at the first failure. The
 // next session rebuilds its state from the table. The loops call one another and share the session, so they are one
-// package. A file's prefix names its loop:
+// package. Except for read, a loop's name begins the error with which it ends the session.
 //
-//	session_   the lease, wake-ups by NOTIFY or polls, the probe, clock jumps, the wait for an adoption
-//	read_      finds rows: after the cursor, in gaps, ahead of a backlog, waiting for a consumer, replayed
-//	route_     tracks the durables and their publish credit; hands unowned events to a new owner
-//	fair_      serves the tenants of a fair consumer in turn
-//	publish_   the publish pipeline: acks, atomic batches, order, held events, retries, duplicates
-//	settle_    writes to the rows: outcomes, dispatching marks, the relay_low watermark
-//	repair_    republishes after NATS, Postgres or a subscriber's database lost data, or the sequence was reset
-//	maintain_  trims the stream, purges old data, finishes operators' decisions, moves scheduled events, runs topiclog
-//	metrics_   Prometheus collectors
+//	read          read.go                  finds the rows to send, and gives them to the publisher
+//	lease         session_lease.go         renews the lease
+//	listen        session_probe.go         wakes other loops when there is new work, by NOTIFY or by polling
+//	lapses        session_waker.go         makes the reader poll after a late renewal, when writers sent no NOTIFY
+//	limits        session_payload.go       ends the session when the largest allowed message changes
+//	permissions   session.go               ends the session when NATS denies a publish that the relay needs
+//	routes        route_watcher.go         tracks the durables, and how many events each may be sent
+//	handover      route_handover.go        gives a new owner the events that only taps have received
+//	fairness      fair_report.go           stores the state of the tenants' queues in NATS
+//	settle        settle_loop.go           applies outcomes, marks rows as dispatching, and advances relay_low
+//	applied       settle_applied.go        tells package recurrer up to what time all outcomes are applied
+//	reclaim       repair_reclaim.go        finds the rows whose message or outcome NATS has lost
+//	commands      repair_commands.go       sends compensation commands again after their bucket was lost
+//	stranded      repair_stranded.go       finds the rows that the reader missed after a reset of the sequence
+//	memory        repair_recovery.go       stores the WAL position in NATS, so that the next session notices a restore
+//	repair        repair_subscriber.go     runs package reopen for a subscriber whose database was restored
+//	topics        maintain_topics.go       runs package topiclog, which copies published events for their subscribers
+//	schedule      maintain_schedule.go     moves due events into the outbox, and runs package recurrer
+//	decisions     maintain_decisions.go    finishes operators' decisions that have not reached their rows
+//	dead letters  maintain_deadletters.go  removes the dead letters of settled events
+//	trim          maintain_trim.go         trims the events stream
+//	purge         maintain_purge.go        deletes data that is past its retention
+//
+// The publisher, in the files publish*.go, sends the reader's rows. It handles acks, atomic batches, order, held events,
+// retries and duplicates. The files fair*.go serve the tenants of a fair consumer in turn.
 //
 // Two parts outlive the sessions, and know nothing of the Relay. Type health decides readiness and reports lasting
-// failures. Type recurrer makes recurring events, also while NATS is away.
+// failures. Package recurrer makes recurring events, also while NATS is away.
 //
 // # Finding rows
 //

@@ -13,10 +13,11 @@ import (
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/internal/retry"
+	"jetmesh/outbox/internal/reopen"
 )
 
-// A subscriberRepair does this outbox's part when an operator repairs a subscriber's restored database. Package marks
-// describes the protocol. Until its report is stored, the consumer gets no events, and a new session begins again.
+// A subscriberRepair connects package reopen to the session. A consumer under repair gets no events until its rows are
+// reopened and the report is stored. If the session ends before that, the next one reopens the rows again.
 type subscriberRepair struct {
 	*session
 	*readProgress
@@ -29,13 +30,7 @@ const (
 	repairStepInterval = 250 * time.Millisecond // while a repair is under way
 )
 
-// A repairPart is this outbox's part of one loss.
-type repairPart struct {
-	loss   *marks.Loss
-	report *marks.Reopened // nil until the rows are reopened
-}
-
-// repairedConsumers is the routes' knowledge of repairs.
+// repairedConsumers tells the routes which consumers are under repair.
 type repairedConsumers struct {
 	stopped map[string]bool        // their rows are not reopened yet
 	fences  map[string]marks.Fence // their ordered owner skips the messages up to here
@@ -47,7 +42,7 @@ func (s *session) marks() marks.Store {
 
 // loadRepairs reads the parts that this outbox was asked for, and tells the routes. A session must call it before it
 // publishes.
-func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []repairPart, err error) {
+func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []reopen.Part, err error) {
 	all, err := s.marks().Change(ctx, func(*marks.Losses) {}) // drops old reports
 	if err != nil {
 		return nil, err
@@ -60,7 +55,7 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []repairPar
 			if part == nil {
 				continue
 			}
-			parts = append(parts, repairPart{l, part.Reopened})
+			parts = append(parts, reopen.Part{Loss: l, Report: part.Reopened})
 			if part.Reopened == nil {
 				repaired.stopped[l.Consumer] = true
 			} else {
@@ -74,7 +69,7 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []repairPar
 	return parts, nil
 }
 
-// setRepaired reports whether a consumer gets events again.
+// setRepaired replaces the consumers under repair. It reports whether a stopped consumer gets events again.
 func (t *routes) setRepaired(now repairedConsumers) (resumed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +91,12 @@ func (t *routes) isFenced(consumer string, seq uint64, stored time.Time) bool {
 	return t.repaired.fences[consumer].Covers(seq, stored)
 }
 
+// repairLoop carries out the repairs that operators have approved, and reports their progress.
 func (r *subscriberRepair) repairLoop(ctx context.Context) error {
+	repairer := reopen.Repairer{
+		DB: r.db, Schema: r.cfg.Schema, Mesh: r.m, Marks: r.marks(), Sources: r.sourceIDs(), Retention: r.cfg.Retention, Log: r.log,
+		AwaitStandstill: r.awaitStandstill, CheckActive: r.mayPublish, Begin: r.lease.fenced, Commit: r.lease.commit,
+	}
 	for pause := repairStepInterval; retry.Sleep(ctx, pause) == nil; {
 		began := time.Now()
 		parts, err := r.loadRepairs(ctx, r.routes)
@@ -104,72 +104,23 @@ func (r *subscriberRepair) repairLoop(ctx context.Context) error {
 			r.log.Debug().Err(err).Msg("cannot read the repairs of restored databases")
 		}
 		pause = repairPollInterval
-		parts = slices.DeleteFunc(parts, func(p repairPart) bool { return p.report != nil && p.report.Waiting+p.report.Exhausted == 0 })
+		parts = slices.DeleteFunc(parts, func(p reopen.Part) bool { return p.Report != nil && p.Report.Waiting+p.Report.Exhausted == 0 })
 		if len(parts) == 0 {
 			r.health.tasks.Note("repair", nil)
 			continue
 		}
-		err = r.step(ctx, parts)
+		err = repairer.Step(ctx, parts)
 		r.health.tasks.Note("repair", err)
 		switch {
 		case err != nil && ctx.Err() == nil:
 			r.logFault(zerolog.WarnLevel, err).Msg("cannot send events again to a restored subscriber, retrying")
-		case slices.ContainsFunc(parts, func(p repairPart) bool { return p.report == nil }):
+		case slices.ContainsFunc(parts, func(p reopen.Part) bool { return p.Report == nil }):
 			pause = 0
-		case slices.ContainsFunc(parts, func(p repairPart) bool { return p.report.Waiting > 0 }):
+		case slices.ContainsFunc(parts, func(p reopen.Part) bool { return p.Report.Waiting > 0 }):
 			pause = max(repairStepInterval, 10*time.Since(began))
 		}
 	}
 	return nil
-}
-
-// step reopens the rows of new parts, or else counts the rows that still wait. It stores the reports.
-func (r *subscriberRepair) step(ctx context.Context, parts []repairPart) error {
-	var stopped []string
-	for _, p := range parts {
-		if p.report == nil {
-			stopped = append(stopped, p.loss.Consumer)
-		}
-	}
-	reports := map[*marks.Loss]*marks.Reopened{}
-	fence, err := r.awaitStandstill(ctx, stopped)
-	for _, p := range parts {
-		switch {
-		case err != nil:
-			return err
-		case reports[p.loss] != nil: // a former source id has the same rows
-		case p.report == nil:
-			reports[p.loss], err = r.reopen(ctx, p.loss, fence)
-		case len(stopped) == 0:
-			reports[p.loss], err = r.recount(ctx, p.loss.Consumer, *p.report)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return r.storeReports(ctx, reports)
-}
-
-// storeReports leaves out the losses that another has replaced meanwhile.
-func (r *subscriberRepair) storeReports(ctx context.Context, reports map[*marks.Loss]*marks.Reopened) error {
-	if err := r.mayPublish(); err != nil { // the next relay may have reported already
-		return err
-	}
-	_, err := r.marks().Change(ctx, func(all *marks.Losses) {
-		for loss, report := range reports {
-			l := all.Find(loss.Key())
-			if l == nil || !l.ApprovedAt.Equal(loss.ApprovedAt) {
-				continue
-			}
-			for _, source := range r.sourceIDs() {
-				if part := l.Asked(source); part != nil {
-					part.Reopened = report
-					report = &marks.Reopened{At: report.At, Fence: report.Fence} // count the rows once
-				}
-			}
-		}
-	})
-	return err
 }
 
 // awaitStandstill waits until the rows of the stopped consumers show every publish and every stored outcome. It returns
@@ -217,27 +168,4 @@ func (p *publisher) inFlightSeqs() []int64 {
 		seqs = append(seqs, row.seq)
 	}
 	return seqs
-}
-
-// countReopened counts the unsettled rows of consumer $1 from seq $2 to $3 that have been sent again: those that wait,
-// and those that were exhausted in the last $4 seconds.
-const countReopened = `
-select count(*) filter (where not exhausted), count(*) filter (where exhausted and o.updated_at > now() - $4::float8 * interval '1 s')
-from unnest(array['pending', 'dispatching', 'failed', 'replay', 'retry', 'republish', 'redeliver', 'held']) t (status), lateral (
-	select o.*, o.tracked_status = 'failed' and o.next_retry_at is null as exhausted from {{schema}}.outbox o
-	where o.tracked_status = t.status and (o.consumer, o.seq) >= ($1::text, $2) and (o.consumer, o.seq) <= ($1::text, $3)
-	order by o.consumer, o.seq offset 0) o
-where o.generation > 0`
-
-func (r *subscriberRepair) recount(ctx context.Context, consumer string, report marks.Reopened) (*marks.Reopened, error) {
-	batch := readcommitted.NewBatch()
-	batch.Queue(forceIndexScans)
-	batch.Queue(r.cfg.Schema.SQL(countReopened), consumer, report.First, report.Last, r.m.Now().Sub(report.At).Seconds()).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&report.Waiting, &report.Exhausted) })
-	if err := r.db.Send(ctx, batch); err != nil {
-		return nil, fmt.Errorf("count the reopened events of %s: %w", consumer, err)
-	}
-	report.Waiting = min(report.Waiting, report.Events)
-	report.Exhausted = min(report.Exhausted, report.Events-report.Waiting)
-	return &report, nil
 }

@@ -1,4 +1,4 @@
-package relay
+package reopen
 
 import (
 	"cmp"
@@ -27,27 +27,31 @@ const (
 	reopenMargin = time.Minute
 )
 
-// A lostRow is a row whose effect a restored database may lack, or that an ordered owner must get after those.
+// A lostRow is a candidate for reopening. Either the restored database may lack its effect, or it is in flight, and an
+// ordered owner must get it after the lost events.
 type lostRow struct {
 	Seq           int64
 	ID            string
 	Generation    int
 	Status        string // pending if an earlier session has reopened it
-	Transactional bool
-	Copy          bool
+	Transactional bool   // its handler notes the event in the inbox
+	Copy          bool   // it is a subscriber's copy of a published event
 }
 
-// wasReopened reports whether an earlier session, or the repair that l interrupts, has sent the row on its way again.
+// wasReopened reports whether the row is already being sent again, and so counts in the report. An earlier session may
+// have reopened it, or an earlier repair that was still running when the database was restored again.
 func (row lostRow) wasReopened(l *marks.Loss) bool {
 	return row.Status == store.StatusPending || l.Interrupts && row.Generation > 0 && row.Status != "dispatched"
 }
 
-// inStream is the SQL condition that the owner has a message of row o to answer.
+// inStream is the SQL condition that row o has a message in the stream, which its owner has yet to ack.
 const inStream = `(o.status = 'dispatching' and coalesce(o.tracked_status, 'dispatching') = 'dispatching' or o.tracked_status = 'failed' and o.next_retry_at is not null)`
 
-// selectLostRows scans $3 rows of consumer $1 after seq $2, since no index covers settled_at. $4 is marks.Reader.Types.
-// The period began $5 seconds ago, and ended $6 seconds ago, at $7. An outcome may have been applied after its end. A row
-// without an attempt was settled by an operator.
+// selectLostRows finds the lost rows among the next $3 rows of consumer $1 after seq $2. It scans by seq, because no index
+// covers settled_at. $4 is marks.Reader.Types. The lost period began $5 seconds ago, and ended $6 seconds ago, at time $7.
+//
+// A row that was settled after the period counts if its handler started before the end, since outcomes can be applied late.
+// A row without an attempt does not count: an operator has settled it, so it had no effect.
 const selectLostRows = `
 select coalesce(max(o.seq), 0), count(*) = $3::int, coalesce(json_agg(json_build_object('Seq', o.seq, 'ID', o.id, 'Generation', o.generation,
 		'Status', o.status, 'Transactional', transactional, 'Copy', not ` + store.IsWritten + `) order by o.seq)
@@ -58,12 +62,12 @@ from (select * from {{schema}}.outbox o where (o.consumer, o.seq) > ($1::text, $
 	lateral (select coalesce($4::text::jsonb ->> o.event_type, $4::text::jsonb ->> '` + mesh.AnyType + `', 'false')::bool as transactional) t`
 
 // reopen makes the rows of a loss pending again. It is safe to repeat while the consumer gets no events.
-func (r *subscriberRepair) reopen(ctx context.Context, l *marks.Loss, fence marks.Fence) (*marks.Reopened, error) {
-	owner, found, err := meshaccess.Engine(r.m).Registry.Owner(ctx, l.Consumer)
+func (r *Repairer) reopen(ctx context.Context, l *marks.Loss, fence marks.Fence) (*marks.Reopened, error) {
+	owner, found, err := meshaccess.Engine(r.Mesh).Registry.Owner(ctx, l.Consumer)
 	if err != nil {
 		return nil, err
 	}
-	report := &marks.Reopened{At: r.m.Now().UTC()}
+	report := &marks.Reopened{At: r.Mesh.Now().UTC()}
 	if found && owner.Ordered {
 		report.Fence = fence
 	}
@@ -94,28 +98,30 @@ func (r *subscriberRepair) reopen(ctx context.Context, l *marks.Loss, fence mark
 		}
 	}
 	report.Waiting = report.Events
-	r.log.Info().Str("consumer", l.Consumer).Int("events", report.Events).Msg("sending events again to a subscriber whose database was restored")
+	r.Log.Info().Str("consumer", l.Consumer).Int("events", report.Events).Msg("sending events again to a subscriber whose database was restored")
 	report.Purged, err = r.mayBePurged(ctx, l)
 	return report, err
 }
 
-func (r *subscriberRepair) findLost(ctx context.Context, l *marks.Loss, after int64) (rows []lostRow, last int64, more bool, err error) {
+// findLost scans one batch of rows after a seq. If more is true, the next batch begins after last.
+func (r *Repairer) findLost(ctx context.Context, l *marks.Loss, after int64) (rows []lostRow, last int64, more bool, err error) {
 	types, err := json.Marshal(l.Types)
 	if err != nil {
 		return nil, 0, false, err
 	}
-	now, since, until := r.m.Now(), l.Since.Add(-reopenMargin), l.NoticedAt.Add(reopenMargin)
+	now := r.Mesh.Now()
+	since, until := l.Since.Add(-reopenMargin), l.NoticedAt.Add(reopenMargin)
 	batch := readcommitted.NewBatch()
-	batch.Queue(forceIndexScans)
-	batch.Queue(r.cfg.Schema.SQL(selectLostRows), l.Consumer, after, reopenBatch, string(types), now.Sub(since).Seconds(), now.Sub(until).Seconds(), until).
+	batch.Queue(readcommitted.InIndexOrder)
+	batch.Queue(r.Schema.SQL(selectLostRows), l.Consumer, after, reopenBatch, string(types), now.Sub(since).Seconds(), now.Sub(until).Seconds(), until).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&last, &more, &rows) })
-	err = r.db.Send(ctx, batch)
+	err = r.DB.Send(ctx, batch)
 	return rows, last, more, err
 }
 
 // withoutSuperseded leaves out the handled copies that a rebuild has replaced. Without a copy it runs no statement, so that
 // only users of topics need grants on their tables.
-func (r *subscriberRepair) withoutSuperseded(ctx context.Context, rows []lostRow) ([]lostRow, error) {
+func (r *Repairer) withoutSuperseded(ctx context.Context, rows []lostRow) ([]lostRow, error) {
 	var copies, superseded []int64
 	for _, row := range rows {
 		if row.Copy && row.Status == "dispatched" {
@@ -126,12 +132,14 @@ func (r *subscriberRepair) withoutSuperseded(ctx context.Context, rows []lostRow
 		return rows, nil
 	}
 	const query = `select array(select o.seq from {{schema}}.outbox o where o.seq = any($1) and ` + topiclog.Superseded + `)`
-	err := r.db.QueryRow(ctx, r.cfg.Schema.SQL(query), copies).Scan(&superseded)
+	err := r.DB.QueryRow(ctx, r.Schema.SQL(query), copies).Scan(&superseded)
 	return slices.DeleteFunc(rows, func(row lostRow) bool { return slices.Contains(superseded, row.Seq) }), err
 }
 
-// The lock does not wait, since the settler locks rows in another order. A row that has succeeded since it was read is
-// reopened only if the inbox can drop it. A handled event gets its attempts anew.
+// lockLostRows does not wait, because the relay's settle loop locks rows in another order, and the two could deadlock.
+//
+// A row may have succeeded since it was read. reopenLostRows then reopens it only if its handler is transactional, so
+// that the inbox prevents a second effect. A handled row's counts of attempts and retries start again at zero.
 const (
 	lockLostRows   = `select count(*) from (select from {{schema}}.outbox where seq = any($1) for update nowait) locked`
 	reopenLostRows = `
@@ -147,7 +155,7 @@ select array(select seq from reopened order by seq)`
 )
 
 // reopenRows returns the seqs of the rows that it has made pending, in order.
-func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered bool, rows []lostRow) ([]int64, error) {
+func (r *Repairer) reopenRows(ctx context.Context, owner string, ordered bool, rows []lostRow) ([]int64, error) {
 	if len(rows) == 0 {
 		return nil, nil
 	}
@@ -155,7 +163,7 @@ func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered
 	for i, row := range rows {
 		ids[i] = row.ID
 	}
-	records, err := meshaccess.Engine(r.m).Ledger.Records(ctx, owner, ids)
+	records, err := meshaccess.Engine(r.Mesh).Ledger.Records(ctx, owner, ids)
 	if err != nil {
 		return nil, err
 	}
@@ -172,31 +180,31 @@ func (r *subscriberRepair) reopenRows(ctx context.Context, owner string, ordered
 		}
 	}
 	for try := 1; len(seqs) > 0; try++ {
-		batch := r.lease.fenced(3 * time.Second)
-		batch.Queue(forceIndexScans)
-		batch.Queue(r.cfg.Schema.SQL(lockLostRows), seqs)
-		batch.Queue(r.cfg.Schema.SQL(reopenLostRows), seqs, generations, next, transactional).QueryRow(func(row pgx.Row) error { return row.Scan(&reopened) })
-		err = r.lease.commit(ctx, batch)
-		if !isLockTimeout(err) || try == 5 || retry.Sleep(ctx, 100*time.Millisecond) != nil {
+		batch := r.Begin(3 * time.Second)
+		batch.Queue(readcommitted.InIndexOrder)
+		batch.Queue(r.Schema.SQL(lockLostRows), seqs)
+		batch.Queue(r.Schema.SQL(reopenLostRows), seqs, generations, next, transactional).QueryRow(func(row pgx.Row) error { return row.Scan(&reopened) })
+		err = r.Commit(ctx, batch)
+		if store.SQLState(err) != pgerrcode.LockNotAvailable || try == 5 || retry.Sleep(ctx, 100*time.Millisecond) != nil {
 			break
 		}
 	}
 	return reopened, err
 }
 
-// mayBePurged reports whether the consumer may have had rows in the period that are past their retention.
-func (r *subscriberRepair) mayBePurged(ctx context.Context, l *marks.Loss) (purged bool, err error) {
-	age := r.m.Now().Sub(l.Since)
-	if age < r.cfg.Retention {
+// mayBePurged reports whether the relay may have purged rows of the lost period. The repair cannot send those again.
+func (r *Repairer) mayBePurged(ctx context.Context, l *marks.Loss) (purged bool, err error) {
+	age := r.Mesh.Now().Sub(l.Since)
+	if age < r.Retention {
 		return false, nil
 	}
 	const (
 		written = `select coalesce((purged_written ->> $1::text)::timestamptz > now() - $2::float8 * interval '1 s', false) from {{schema}}.meta`
 		copied  = `select exists (select from {{schema}}.topic_subscriber where consumer = $1 and place > 0)`
 	)
-	err = r.db.QueryRow(ctx, r.cfg.Schema.SQL(written), l.Consumer, age.Seconds()).Scan(&purged)
+	err = r.DB.QueryRow(ctx, r.Schema.SQL(written), l.Consumer, age.Seconds()).Scan(&purged)
 	if err == nil && !purged {
-		err = r.db.QueryRow(ctx, r.cfg.Schema.SQL(copied), l.Consumer).Scan(&purged)
+		err = r.DB.QueryRow(ctx, r.Schema.SQL(copied), l.Consumer).Scan(&purged)
 	}
 	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // a relay without the grant has made no copy
 		return false, fmt.Errorf("look for purged events of %s: %w", l.Consumer, err)
