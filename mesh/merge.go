@@ -11,6 +11,7 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/limiter"
 	"jetmesh/internal/engine/sibling"
 )
 
@@ -180,7 +181,7 @@ func (s *merged) complete() error {
 	require(s.MaxRetries >= NoRetries && s.MaxRetries <= 1000, "maxRetries", "between 0 and 1000 or NoRetries", s.MaxRetries)
 	require(s.RetryFor >= 0 && s.RetryFor <= bounds.MaxWait, "retryFor", "positive, at most 1000h", s.RetryFor)
 	require(s.Concurrency >= 1 && s.Concurrency <= maxConcurrency, "concurrency", "between 1 and 10,000", s.Concurrency)
-	require(consume.ValidLimit(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
+	require(limiter.Valid(s.Limit), "limit", "free of negative values, with Per at most 1000h and set only with Rate", fmt.Sprintf("%+v", s.Limit))
 	require(s.Timeout > 0 && s.Timeout <= bounds.MaxWait, "timeout", "positive, at most 1000h", s.Timeout)
 	require(s.AckWait >= time.Second && s.AckWait <= bounds.MaxWait, "ackWait", "between 1s and 1000h", s.AckWait)
 	require(s.AwaitHandler > 0 && s.AwaitHandler <= bounds.MaxWait, "awaitHandler", "positive, at most 1000h", s.AwaitHandler)

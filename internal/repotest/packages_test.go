@@ -77,6 +77,7 @@ var packages = []string{
 	"internal/engine/deadletter",
 	"internal/engine/view",
 	"internal/engine/recall",
+	"internal/engine/limiter",
 	"internal/engine/consume",
 	"internal/engine",
 	"mesh",

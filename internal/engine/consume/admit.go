@@ -425,7 +425,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 	if _, handled := d.r.sub.Handler(&d.event); !handled {
 		return true
 	}
-	d.permit = d.r.limiter.acquire(ctx, d.startedAt)
+	d.permit = d.r.limiter.Acquire(ctx, d.r.stopping, d.startedAt)
 	if d.permit == nil {
 		d.putBack(ctx)
 		return false
@@ -440,7 +440,7 @@ func (d *delivery) awaitLimit(ctx context.Context) bool {
 // releasePermit ends the delivery's share of the [meshtype.Limit], if it has one.
 func (d *delivery) releasePermit() {
 	if d.permit != nil {
-		d.r.limiter.release(d.permit)
+		d.r.limiter.Release(d.permit)
 		d.permit = nil
 	}
 }
@@ -466,7 +466,7 @@ func (d *delivery) connect(handlers context.Context) bool {
 	}
 	slow := w.end()
 	if slow && d.permit != nil && w.seat == nil { // after an outage, each process has a handler that is about to start
-		d.r.limiter.startAgain(ctx, d.permit, time.Since(w.began))
+		d.r.limiter.StartAgain(ctx, d.permit, time.Since(w.began))
 	}
 	got := ctx.Err() == nil
 	if slow && got {

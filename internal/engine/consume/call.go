@@ -52,7 +52,7 @@ func (d *delivery) call(handlers context.Context) {
 		return
 	}
 	if d.permit != nil {
-		d.r.limiter.use(d.permit)
+		d.r.limiter.Use(d.permit)
 	}
 	if d.r.sub.Batches == nil {
 		d.noteStart()

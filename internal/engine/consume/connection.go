@@ -91,7 +91,7 @@ func (w *connectionWait) check() {
 		w.d.hurryIfFollowed(w.seat)
 	} else {
 		if !w.slow && w.d.permit != nil {
-			w.d.r.limiter.suspendRate(w.d.permit)
+			w.d.r.limiter.SuspendRate(w.d.permit)
 		}
 		w.slow = true
 	}
@@ -137,7 +137,7 @@ func (w *connectionWait) missedDecision(ctx context.Context) bool {
 // AwaitRate implements [sibling.Recall]. Only a repeated run can have waited for an earlier one's note.
 func (w *connectionWait) AwaitRate(ctx context.Context) {
 	if d := w.d; d.permit != nil && d.mayHaveRun() {
-		d.r.limiter.startAgain(ctx, d.permit, time.Since(d.startedAt))
+		d.r.limiter.StartAgain(ctx, d.permit, time.Since(d.startedAt))
 	}
 }
 

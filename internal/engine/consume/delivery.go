@@ -11,6 +11,7 @@ import (
 
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/invoke"
+	"jetmesh/internal/engine/limiter"
 	"jetmesh/mesh/event"
 	"jetmesh/mesh/meshtype"
 )
@@ -35,7 +36,7 @@ type delivery struct {
 	failure       *invoke.Failure // the handler's result; nil for success
 	ordered       *orderedMsg     // the buffered message behind msg; ordered subscriptions only
 	lane          *aggregateQueue // the queue of the event's aggregate; ordered subscriptions only
-	permit        *permit         // set while the delivery holds a share of the subscription's Limit
+	permit        *limiter.Permit // set while the delivery holds a share of the subscription's Limit
 	note          string          // the text that the handler gave to mesh.Delivery.Note
 	span          trace.Span      // the handler's span; nil without tracing
 

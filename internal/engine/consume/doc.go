@@ -44,7 +44,7 @@
 //	outcomes heartbeat                   the writer of outcomes, acks and naks; keeping messages alive
 //	recall                               lost deliveries and acks, see package recall
 //	order*                               ordered subscriptions
-//	limit* pausegate connection*         the waits before a handler starts
+//	pausegate connection*                the waits before a handler starts; see also package limiter
 //	batch                                handlers that take several events, see package gather
 //	fair                                 FairBy: the durable's setting, and a shorter prefetch
 //	passover unhandled                   events that get no handler here

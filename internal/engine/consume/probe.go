@@ -1,6 +1,8 @@
 package consume
 
-import "jetmesh/internal/engine/bounds"
+import (
+	"jetmesh/internal/engine/bounds"
+)
 
 // A Probe lets the end-to-end tests of package mesh wait for states of a pool that NATS does not show.
 type Probe struct{ Pool *Pool }
@@ -46,11 +48,7 @@ func (p Probe) AssumeNoPause() {
 
 // AwaitingLimit counts the first subscription's deliveries that wait for its Limit.
 func (p Probe) AwaitingLimit() int {
-	return readFirstRunner(p, func(r *runner) int {
-		r.limiter.mu.Lock()
-		defer r.limiter.mu.Unlock()
-		return len(r.limiter.waiting)
-	})
+	return readFirstRunner(p, func(r *runner) int { return r.limiter.Waiting() })
 }
 
 // KnowsDecision reports whether the process has read an operator's decision about an event.

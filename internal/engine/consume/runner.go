@@ -15,6 +15,7 @@ import (
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/limiter"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/wire"
@@ -45,7 +46,7 @@ type runner struct {
 	failedIDs  failedIDs
 	lateChecks *rate.Limiter    // see maybeSentBefore
 	order      *order           // nil unless the subscription is ordered
-	limiter    *limiter         // nil unless the subscription has a Limit
+	limiter    *limiter.Limiter // nil unless the subscription has a Limit
 	gatherer   *gather.Gatherer // nil unless a handler takes batches
 	gate       *pauseGate
 	events     streamread.Handle
@@ -102,7 +103,10 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.warnOfSharedConnection()
 	r.warnOfMissingUnits()
 	if sub.Limit != (meshtype.Limit{}) {
-		r.limiter = newLimiter(r)
+		r.limiter = limiter.New(limiter.Config{
+			Subscription: sub.Name, Limit: sub.Limit, AckWait: sub.AckWait, Ordered: sub.Ordered,
+			Bus: r.bus, Bucket: r.registry.Checkpoints.Bucket, LogFault: r.logFault,
+		})
 	}
 	if sub.Batches != nil {
 		r.gatherer = r.newGatherer()
@@ -138,7 +142,7 @@ func (r *runner) run(ctx context.Context) {
 		watch.Go(func() { r.order.runUnderLease(watching, handlers) })
 	}
 	if r.limiter != nil {
-		watch.Go(func() { r.limiter.run(watching) })
+		watch.Go(func() { r.limiter.Run(watching) })
 	}
 	defer watch.Wait()
 	defer stopWatching()

@@ -1,4 +1,4 @@
-package consume
+package limiter
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 // One process asks ten times as often as the others.
 func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 	t.Parallel()
-	var state limitState
+	var state sharedState
 	var last time.Time
 	served := make([]int, 3)
 	for ms := range 10_000 {
@@ -20,7 +20,7 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 			if p > 0 && ms%10 != p {
 				continue
 			}
-			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, limitParticipant{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
+			n, first, _ := state.reserve(meshtype.Limit{Rate: 100}, participant{ID: fmt.Sprint(p), Waiting: 16, Seen: time.UnixMilli(int64(ms))}, time.Minute)
 			if n == 0 {
 				continue
 			}
@@ -38,10 +38,10 @@ func TestLimitSpacesStartsAndServesProcessesInTurn(t *testing.T) {
 
 func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 	t.Parallel()
-	var state limitState
+	var state sharedState
 	limit, now := meshtype.Limit{Rate: 1, Per: time.Hour}, time.Now()
 	reserve := func(at time.Time) (int, time.Time) {
-		n, first, _ := state.reserve(limit, limitParticipant{ID: "a", Waiting: 1, Seen: at}, time.Minute)
+		n, first, _ := state.reserve(limit, participant{ID: "a", Waiting: 1, Seen: at}, time.Minute)
 		return n, first
 	}
 	_, first := reserve(now)
@@ -59,14 +59,14 @@ func TestUnusedStartIsRefundedUnlessALaterOneIsReserved(t *testing.T) {
 func TestSlotsAreNotReusedAboveTheLimitOrWhileOthersWait(t *testing.T) {
 	t.Parallel()
 	now := time.Now()
-	me := limitParticipant{ID: "a", Running: 2, Waiting: 3, Seen: now}
-	for other, want := range map[limitParticipant]bool{
+	me := participant{ID: "a", Running: 2, Waiting: 3, Seen: now}
+	for other, want := range map[participant]bool{
 		{Running: 1, Seen: now}:                   true,
 		{Running: 2, Seen: now}:                   false,
 		{Waiting: 1, Seen: now}:                   false,
 		{Waiting: 1, Seen: now.Add(-time.Minute)}: true,
 	} {
-		state := limitState{Queue: []limitParticipant{me, other}}
+		state := sharedState{Queue: []participant{me, other}}
 		if got := state.uncontested(meshtype.Limit{Concurrency: 3}, me); got != want {
 			t.Errorf("beside %+v: %t", other, got)
 		}

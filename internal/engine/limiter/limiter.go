@@ -1,4 +1,4 @@
-package consume
+package limiter
 
 import (
 	"cmp"
@@ -8,8 +8,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
 	"jetmesh/internal/natsx/natsconn"
@@ -17,8 +19,8 @@ import (
 	"jetmesh/mesh/meshtype"
 )
 
-// ValidLimit reports whether the values of a Limit are within their bounds.
-func ValidLimit(l meshtype.Limit) bool {
+// Valid reports whether the values of a Limit are within their bounds.
+func Valid(l meshtype.Limit) bool {
 	return l.Concurrency >= 0 && l.Rate >= 0 && l.Per >= 0 && l.Per <= bounds.MaxWait && (l.Per == 0 || l.Rate > 0)
 }
 
@@ -31,9 +33,9 @@ func startInterval(l meshtype.Limit) time.Duration {
 }
 
 const (
-	limitReserveAhead  = 100 * time.Millisecond // how far ahead a process reserves handler starts under a rate
-	limitRenewInterval = time.Second            // longest time between writes while events run or wait
-	limitRecoveryTime  = 5 * time.Second        // time for other processes to renew their slots after an outage
+	reserveAhead  = 100 * time.Millisecond // how far ahead a process reserves handler starts under a rate
+	renewInterval = time.Second            // longest time between writes while events run or wait
+	recoveryTime  = 5 * time.Second        // time for other processes to renew their slots after an outage
 
 	// A process keeps its concurrency slots for this many round trips to NATS before it offers them to other processes.
 	// This keeps the time spent on passing slots small compared with the time spent using them.
@@ -42,14 +44,14 @@ const (
 	maxSlotHoldTime    = 5 * time.Second
 )
 
-// limitState is the document in NATS through which a subscription's processes share its Limit. They update it by
+// sharedState is the document in NATS through which a subscription's processes share its Limit. They update it by
 // compare-and-set. All its times use the server's clock.
-type limitState struct {
-	Queue     []limitParticipant `json:"queue"` // processes in line for slots; a served process goes to the end
-	LastStart time.Time          `json:"lastStart,omitzero"`
+type sharedState struct {
+	Queue     []participant `json:"queue"` // processes in line for slots; a served process goes to the end
+	LastStart time.Time     `json:"lastStart,omitzero"`
 }
 
-type limitParticipant struct {
+type participant struct {
 	ID      string    `json:"id"`
 	Running int       `json:"running"`
 	Waiting int       `json:"waiting"`
@@ -57,10 +59,10 @@ type limitParticipant struct {
 }
 
 // present reports whether a process has written recently enough to keep its place in the queue.
-func (u limitParticipant) present(now time.Time) bool { return now.Sub(u.Seen) < 2*limitRenewInterval }
+func (u participant) present(now time.Time) bool { return now.Sub(u.Seen) < 2*renewInterval }
 
 // refund gives back a reserved handler start that was not used, unless a later start is already reserved.
-func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
+func (s *sharedState) refund(l meshtype.Limit, start time.Time) bool {
 	if l.Rate == 0 || start.IsZero() || !s.LastStart.Equal(start) {
 		return false
 	}
@@ -70,7 +72,7 @@ func (s *limitState) refund(l meshtype.Limit, start time.Time) bool {
 
 // uncontested reports whether a process may keep using its slots: no other process waits, and the limit is not
 // exceeded.
-func (s *limitState) uncontested(l meshtype.Limit, me limitParticipant) bool {
+func (s *sharedState) uncontested(l meshtype.Limit, me participant) bool {
 	running := 0
 	for _, u := range s.Queue {
 		running += u.Running
@@ -83,11 +85,11 @@ func (s *limitState) uncontested(l meshtype.Limit, me limitParticipant) bool {
 
 // reserve records a process's demand and grants it n handler starts, the earliest at time first. It reports in changed
 // whether the state must be stored.
-func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.Duration) (n int, first time.Time, changed bool) {
+func (s *sharedState) reserve(l meshtype.Limit, me participant, lease time.Duration) (n int, first time.Time, changed bool) {
 	now := me.Seen
 	interval := startInterval(l)
-	before := limitParticipant{Seen: now}
-	place := slices.IndexFunc(s.Queue, func(u limitParticipant) bool { return u.ID == me.ID })
+	before := participant{Seen: now}
+	place := slices.IndexFunc(s.Queue, func(u participant) bool { return u.ID == me.ID })
 	if place >= 0 {
 		before = s.Queue[place]
 		s.Queue = slices.Delete(s.Queue, place, place+1)
@@ -114,7 +116,7 @@ func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.D
 		if next := s.LastStart.Add(interval); next.After(now) {
 			first = next
 		}
-		n = min(n, int((limitReserveAhead-first.Sub(now)+interval)/interval)-ahead)
+		n = min(n, int((reserveAhead-first.Sub(now)+interval)/interval)-ahead)
 	}
 	n = max(n, 0)
 	if n > 0 {
@@ -126,14 +128,25 @@ func (s *limitState) reserve(l meshtype.Limit, me limitParticipant, lease time.D
 	if me.Running+me.Waiting > 0 {
 		s.Queue = slices.Insert(s.Queue, place, me)
 	}
-	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(limitRenewInterval, lease/4)
+	return n, first, n > 0 || me.Running != before.Running || me.Waiting != before.Waiting || now.Sub(before.Seen).Abs() > min(renewInterval, lease/4)
 }
 
-// A limiter enforces a subscription's [meshtype.Limit] in one runner. It reserves concurrency slots and handler start
-// times in the [limitState] that all processes share.
-type limiter struct {
-	r  *runner
-	id string
+// Config describes one subscription in one process.
+type Config struct {
+	Subscription string
+	Limit        meshtype.Limit
+	AckWait      time.Duration // also how long a silent process keeps its slots
+	Ordered      bool          // only this process gets events, so none is given up for another process
+	Bus          *bus.Bus
+	Bucket       *kv.Bucket                 // holds the shared state
+	LogFault     func(error) *zerolog.Event // starts the log entry for a failed request
+}
+
+// A Limiter enforces a subscription's [meshtype.Limit] in one process. It reserves concurrency slots and handler start
+// times in the [sharedState].
+type Limiter struct {
+	cfg Config
+	id  string
 	permits
 
 	failed      bool      // the latest request to NATS failed
@@ -149,17 +162,18 @@ type reservation struct {
 	uncontested bool
 }
 
-func newLimiter(r *runner) *limiter {
-	l := &limiter{r: r, id: uuid.NewString()}
-	l.wake = make(chan struct{}, 1)
-	l.linger = time.AfterFunc(bounds.MaxWait, func() { trySend(l.wake, struct{}{}) })
+// New returns a limiter, which grants permits while [Limiter.Run] runs.
+func New(cfg Config) *Limiter {
+	l := &Limiter{cfg: cfg, id: uuid.NewString()}
+	l.wake = retry.NewSignal()
+	l.linger = time.AfterFunc(bounds.MaxWait, l.wake.Send)
 	l.linger.Stop()
 	return l
 }
 
-// run reserves slots and starts until ctx ends. It polls while events wait, because a handler's NATS user may not watch
-// the bucket. An idle runner sends no requests.
-func (l *limiter) run(ctx context.Context) {
+// Run reserves slots and starts until ctx ends. It polls while events wait, because a handler's NATS user may not watch
+// the bucket. An idle limiter sends no requests.
+func (l *Limiter) Run(ctx context.Context) {
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
@@ -184,15 +198,15 @@ func (l *limiter) run(ctx context.Context) {
 		}
 		switch {
 		case err != nil && !errors.Is(err, meshtype.ErrConflict) && ctx.Err() == nil:
-			l.r.logFault(err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
-			again = time.After(min(limitRenewInterval, l.r.sub.AckWait/4))
+			l.cfg.LogFault(err).Msg("cannot check the subscription's limit: handlers wait until the check succeeds")
+			again = time.After(min(renewInterval, l.cfg.AckWait/4))
 		case err == nil && got.n > 0:
 			served = time.Now()
 			again = time.After(0)
 		case err != nil || me.Waiting > 0:
-			again = time.After(min(5*time.Millisecond+time.Since(served)/8, limitReserveAhead))
+			again = time.After(min(5*time.Millisecond+time.Since(served)/8, reserveAhead))
 		case me.Running > 0:
-			again = time.After(min(limitRenewInterval, l.r.sub.AckWait/4))
+			again = time.After(min(renewInterval, l.cfg.AckWait/4))
 		default:
 			again = nil
 		}
@@ -201,16 +215,16 @@ func (l *limiter) run(ctx context.Context) {
 
 // reserve stores this process's demand in NATS and returns the starts that it was granted. It writes totals rather than
 // increments, so it is safe to repeat after a write whose outcome is unknown.
-func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.Time) (reservation, error) {
+func (l *Limiter) reserve(ctx context.Context, me participant, unused time.Time) (reservation, error) {
 	ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
 	defer cancel()
 	got := reservation{asked: time.Now()}
-	limit := l.r.sub.Limit
-	lease := l.r.sub.AckWait
-	_, err := kv.Change(ctx, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) (changed bool) {
-		me.Seen = l.r.bus.Now()
+	limit := l.cfg.Limit
+	lease := l.cfg.AckWait
+	_, err := kv.Change(ctx, l.cfg.Bucket, floors.Limit.Key(l.cfg.Subscription), func(s *sharedState, _ bool) (changed bool) {
+		me.Seen = l.cfg.Bus.Now()
 		if !l.justRecovered() {
-			s.Queue = slices.DeleteFunc(s.Queue, func(u limitParticipant) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
+			s.Queue = slices.DeleteFunc(s.Queue, func(u participant) bool { return me.Seen.Sub(u.Seen).Abs() > lease })
 		}
 		refunded := s.refund(limit, unused)
 		got.n, got.first, changed = s.reserve(limit, me, lease)
@@ -221,19 +235,20 @@ func (l *limiter) reserve(ctx context.Context, me limitParticipant, unused time.
 	return got, err
 }
 
-// startAgain waits for the next free start, if a handler has missed its own by much. The handler holds a slot and a
-// transaction, so it goes ahead of the queue, and starts anyway if NATS does not answer.
-func (l *limiter) startAgain(ctx context.Context, p *permit, late time.Duration) {
-	interval := startInterval(l.r.sub.Limit)
-	if interval == 0 || ctx.Err() != nil || late < max(limitReserveAhead, interval/5) {
+// StartAgain keeps a delayed handler within the rate. If the handler is well past its reserved start time, StartAgain
+// reserves the next free time and waits for it. The handler already holds a slot and a transaction, so it goes ahead of
+// the queue. If NATS does not answer, the handler starts anyway.
+func (l *Limiter) StartAgain(ctx context.Context, p *Permit, late time.Duration) {
+	interval := startInterval(l.cfg.Limit)
+	if interval == 0 || ctx.Err() != nil || late < max(reserveAhead, interval/5) {
 		return
 	}
-	asking, cancel := context.WithTimeout(ctx, limitRenewInterval)
+	asking, cancel := context.WithTimeout(ctx, renewInterval)
 	defer cancel()
 	var wait time.Duration
-	_, err := kv.Change(asking, l.r.registry.Checkpoints.Bucket, floors.Limit.Key(l.r.sub.Name), func(s *limitState, _ bool) bool {
-		now := l.r.bus.Now()
-		s.refund(l.r.sub.Limit, p.start)
+	_, err := kv.Change(asking, l.cfg.Bucket, floors.Limit.Key(l.cfg.Subscription), func(s *sharedState, _ bool) bool {
+		now := l.cfg.Bus.Now()
+		s.refund(l.cfg.Limit, p.start)
 		wait = max(s.LastStart.Add(interval).Sub(now), 0)
 		s.LastStart = now.Add(wait)
 		return true
@@ -245,30 +260,33 @@ func (l *limiter) startAgain(ctx context.Context, p *permit, late time.Duration)
 
 // justRecovered reports whether a NATS outage has only just ended; call it after a response. No process could renew its
 // slots during the outage, so a silent process may still be running handlers.
-func (l *limiter) justRecovered() bool {
-	if reconnects := l.r.bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
+func (l *Limiter) justRecovered() bool {
+	if reconnects := l.cfg.Bus.Conn.Stats().Reconnects; l.failed || reconnects != l.reconnects {
 		l.reconnects = reconnects
 		l.recoveredAt = time.Now()
 	}
-	return time.Since(l.recoveredAt) < limitRecoveryTime
+	return time.Since(l.recoveredAt) < recoveryTime
 }
 
 // start grants the reserved permits, each at its reserved time. It grants none once the reservation may be about to
 // expire. It also begins or extends this process's turn, during which slots are reused without a request to NATS. A
 // Limit with a rate has no turns, because every start needs its own reservation.
-func (l *limiter) start(got reservation) {
-	interval := startInterval(l.r.sub.Limit)
-	expires := got.asked.Add(l.r.sub.AckWait / 2)
+func (l *Limiter) start(got reservation) {
+	interval := startInterval(l.cfg.Limit)
+	expires := got.asked.Add(l.cfg.AckWait / 2)
 	if interval == 0 && (got.n > 0 || got.uncontested) {
 		turn := min(max(slotHoldRoundTrips*time.Since(got.asked), minSlotHoldTime), maxSlotHoldTime)
 		l.mu.Lock()
-		l.turn = minTime(time.Now().Add(turn), expires)
+		l.turn = time.Now().Add(turn)
+		if l.turn.After(expires) {
+			l.turn = expires
+		}
 		l.reuseLocked()
 		l.mu.Unlock()
 	}
 	for i := range got.n {
 		at := got.first.Add(time.Duration(i) * interval)
-		time.Sleep(min(at.Sub(l.r.bus.Now()), limitReserveAhead))
+		time.Sleep(min(at.Sub(l.cfg.Bus.Now()), reserveAhead))
 		l.mu.Lock()
 		if len(l.waiting) > 0 && time.Now().Before(expires) {
 			l.slots++

@@ -1,37 +1,39 @@
-package consume
+package limiter
 
 import (
 	"context"
 	"slices"
 	"sync"
 	"time"
+
+	"jetmesh/internal/retry"
 )
 
 // idleSlotKeepTime is how long a process keeps a slot that no delivery waits for, in case the next message is about to
 // arrive.
 const idleSlotKeepTime = 5 * time.Millisecond
 
-// secondOfferAfter is how long a process without permits keeps an event that it has just put back and got again. NATS
-// may prefer its request at each first offer, but makes the second to another process.
+// secondOfferAfter replaces AckWait as the wait for a permit just after this process has given an event up. NATS may
+// offer that event to the same process first, and to another one only after a second nak.
 const secondOfferAfter = 500 * time.Millisecond
 
-// A permit lets one handler start under a [meshtype.Limit].
-type permit struct {
+// A Permit lets one handler start under a [meshtype.Limit].
+type Permit struct {
 	since   time.Time // when the delivery's message arrived
 	granted chan struct{}
 	start   time.Time // the reserved start time of the handler, by the server's clock
 	used    bool      // the permit's handler has started
-	late    bool      // the handler missed its start time; see [limiter.suspendRate]
+	late    bool      // the handler missed its start time; see [Limiter.SuspendRate]
 }
 
-// permits hands out the concurrency slots and start times that a [limiter] has reserved to the runner's deliveries. For
+// permits hands out the concurrency slots and start times that a [Limiter] has reserved to this process's deliveries. For
 // a short period, called the process's turn, a slot passes from one handler to the next without a request to NATS.
 type permits struct {
-	wake   chan struct{} // tells the limiter that the demand has changed
-	linger *time.Timer   // signals wake after idleSlotKeepTime
+	wake   retry.Signal // tells the limiter that the demand has changed
+	linger *time.Timer  // signals wake after idleSlotKeepTime
 
 	mu      sync.Mutex
-	waiting []*permit // permits not yet granted, oldest first
+	waiting []*Permit // permits not yet granted, oldest first
 	running int       // permits granted and not released
 	slots   int       // slots in use or spare; the shared state counts at least as many
 	turn    time.Time // until this time the process may reuse its slots without asking NATS
@@ -39,12 +41,13 @@ type permits struct {
 	gaveUp  time.Time // when a delivery last waited for AckWait in vain
 	freed   time.Time // when the last permit was released
 	unused  time.Time // the latest reserved start that no handler used
-	late    int       // permits whose handler missed its start time; see [limiter.suspendRate]
+	late    int       // permits whose handler missed its start time; see [Limiter.SuspendRate]
 }
 
-// acquire waits for a permit. It returns nil if ctx ends, the runner stops, or the event should go to another process.
-func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
-	p := &permit{since: since, granted: make(chan struct{})}
+// Acquire waits for a permit. since is when the message arrived, and older messages go first. It returns nil if ctx ends,
+// stopping is closed, or the event should go to another process.
+func (l *Limiter) Acquire(ctx context.Context, stopping <-chan struct{}, since time.Time) *Permit {
+	p := &Permit{since: since, granted: make(chan struct{})}
 	l.mu.Lock()
 	place := len(l.waiting)
 	for place > 0 && l.waiting[place-1].since.After(since) {
@@ -53,11 +56,11 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	l.waiting = slices.Insert(l.waiting, place, p)
 	l.reuseLocked()
 	if len(l.waiting) == 1 { // Only the first waiter wakes the limiter, which then keeps polling.
-		trySend(l.wake, struct{}{})
+		l.wake.Send()
 	}
 	l.mu.Unlock()
 
-	if l.await(ctx, p) {
+	if l.await(ctx, stopping, p) {
 		return p
 	}
 	l.mu.Lock()
@@ -67,33 +70,33 @@ func (l *limiter) acquire(ctx context.Context, since time.Time) *permit {
 	}
 	l.mu.Unlock()
 	if i < 0 {
-		l.release(p)
+		l.Release(p)
 	}
 	return nil
 }
 
 // await waits until p is granted. It gives up if the process gets no permit for AckWait, because a process far from
 // NATS may lose every compare-and-set.
-func (l *limiter) await(ctx context.Context, p *permit) bool {
+func (l *Limiter) await(ctx context.Context, stopping <-chan struct{}, p *Permit) bool {
 	l.mu.Lock()
-	patience := l.r.sub.AckWait
+	patience := l.cfg.AckWait
 	if time.Since(l.gaveUp) < secondOfferAfter {
 		patience = secondOfferAfter
 	}
 	l.mu.Unlock()
-	for starved := false; !starved; patience = l.r.sub.AckWait {
+	for starved := false; !starved; patience = l.cfg.AckWait {
 		select {
 		case <-p.granted:
 			return true
 		case <-ctx.Done():
 			return false
-		case <-l.r.stopping:
+		case <-stopping:
 			return false
 		case <-time.After(patience):
 		}
 		l.mu.Lock()
-		starved = l.r.order == nil && time.Since(l.served) > l.r.sub.AckWait
-		if starved && patience == l.r.sub.AckWait {
+		starved = !l.cfg.Ordered && time.Since(l.served) > l.cfg.AckWait
+		if starved && patience == l.cfg.AckWait {
 			l.gaveUp = time.Now()
 		}
 		l.mu.Unlock()
@@ -101,8 +104,8 @@ func (l *limiter) await(ctx context.Context, p *permit) bool {
 	return false
 }
 
-// release frees a permit's slot. If the handler never started, it also marks the reserved start time for a refund.
-func (l *limiter) release(p *permit) {
+// Release frees a permit's slot. If the handler never started, it also marks the reserved start time for a refund.
+func (l *Limiter) Release(p *Permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.running = l.running - 1
@@ -112,73 +115,84 @@ func (l *limiter) release(p *permit) {
 	}
 	if !p.used && p.late {
 		l.late--
-		trySend(l.wake, struct{}{})
+		l.wake.Send()
 	}
 	l.reuseLocked()
 	switch {
 	case !l.inTurnLocked():
-		trySend(l.wake, struct{}{})
+		l.wake.Send()
 	case l.running < l.slots:
 		l.linger.Reset(idleSlotKeepTime)
 	}
 }
 
-func (l *limiter) inTurnLocked() bool { return time.Now().Before(l.turn) && l.r.bus.Conn.IsConnected() }
+func (l *Limiter) inTurnLocked() bool {
+	return time.Now().Before(l.turn) && l.cfg.Bus.Conn.IsConnected()
+}
 
 // reuseLocked gives spare slots to waiting deliveries.
-func (l *limiter) reuseLocked() {
+func (l *Limiter) reuseLocked() {
 	for len(l.waiting) > 0 && l.running < l.slots && l.inTurnLocked() {
 		l.grantLocked(time.Time{})
 	}
 }
 
-func (l *limiter) grantLocked(start time.Time) {
-	p := popFront(&l.waiting)
+func (l *Limiter) grantLocked(start time.Time) {
+	p := l.waiting[0]
+	l.waiting[0] = nil
+	l.waiting = l.waiting[1:]
 	p.start = start
 	l.running++
 	l.served = time.Now()
 	close(p.granted)
 }
 
-// suspendRate stops reserving handler starts while a permit's handler waits for a database connection. Otherwise the
+// SuspendRate stops reserving handler starts while a permit's handler waits for a database connection. Otherwise the
 // waiting handlers would all start at once and exceed the rate.
-func (l *limiter) suspendRate(p *permit) {
+func (l *Limiter) SuspendRate(p *Permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p.late = true
 	l.late++
 }
 
-// use records that a permit's handler starts. After a late start the rate resumes one interval later.
-func (l *limiter) use(p *permit) {
+// Use records that a permit's handler starts. After a late start the rate resumes one interval later.
+func (l *Limiter) Use(p *Permit) {
 	p.used = true
 	if !p.late {
 		return
 	}
-	time.AfterFunc(startInterval(l.r.sub.Limit), func() {
+	time.AfterFunc(startInterval(l.cfg.Limit), func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.late--
-		trySend(l.wake, struct{}{})
+		l.wake.Send()
 	})
 }
 
 // demand returns this process's entry for the shared state, and the unused start time to refund. It first gives up the
 // spare slots if the process's turn is over or they have been idle for idleSlotKeepTime.
-func (l *limiter) demand() (me limitParticipant, unused time.Time) {
+func (l *Limiter) demand() (me participant, unused time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.inTurnLocked() || time.Since(l.freed) >= idleSlotKeepTime {
 		l.slots = l.running
 	}
-	me = limitParticipant{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
-	if limit := l.r.sub.Limit.Concurrency; limit > 0 {
+	me = participant{ID: l.id, Running: l.slots, Waiting: len(l.waiting)}
+	if limit := l.cfg.Limit.Concurrency; limit > 0 {
 		me.Waiting = min(me.Waiting, limit) // cap the count: a stable value saves writes of the shared state
 	}
-	if l.late > 0 && l.r.sub.Limit.Rate > 0 {
+	if l.late > 0 && l.cfg.Limit.Rate > 0 {
 		me.Waiting = 0
 	}
 	unused = l.unused
 	l.unused = time.Time{}
 	return me, unused
+}
+
+// Waiting counts the deliveries that wait for a permit.
+func (l *Limiter) Waiting() int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.waiting)
 }
