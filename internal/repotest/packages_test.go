@@ -78,6 +78,7 @@ var packages = []string{
 	"internal/engine/view",
 	"internal/engine/recall",
 	"internal/engine/limiter",
+	"internal/engine/markkeeper",
 	"internal/engine/consume",
 	"internal/engine",
 	"mesh",

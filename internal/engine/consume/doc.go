@@ -48,7 +48,7 @@
 //	batch                                handlers that take several events, see package gather
 //	fair                                 FairBy: the durable's setting, and a shorter prefetch
 //	passover unhandled                   events that get no handler here
-//	marks repairs                        noticing a restored database, and keeping the order of its repair
+//	repairs                              keeping order while a restored database is repaired; see also package markkeeper
 //	queue                                attempts at the events of webhook queues
 //	meters collector* span               metrics and traces
 //	process shapes registrar             what a process tells the mesh about itself

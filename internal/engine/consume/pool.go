@@ -15,9 +15,9 @@ import (
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/deadletter"
 	"jetmesh/internal/engine/ledger"
+	"jetmesh/internal/engine/markkeeper"
 	"jetmesh/internal/engine/recall"
 	"jetmesh/internal/engine/registry"
-	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/topology"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/retry"
@@ -49,9 +49,8 @@ type Pool struct {
 
 	boundDurables sync.Map // by subscription name: the creation time of the durable that it has bound last
 
-	keepers   map[sibling.Database]*markKeeper
-	movedAway sync.Map // has the workKey, without a source, of each consumer that another subscription owns now
-	repairs   atomic.Pointer[repairs]
+	keepers *markkeeper.Keepers // nil until Run
+	repairs atomic.Pointer[repairs]
 
 	mu      sync.Mutex
 	runners []*runner // nil until Run has created them
@@ -128,7 +127,7 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	var unstarted atomic.Int64
 	unstarted.Store(int64(len(runners)) + 1) // one for the pool itself, which may have no runner
 	allStarted := make(chan struct{})
-	stopMarks := pool.keepMarks(ctx, allStarted)
+	stopMarks := pool.keepers.Start(ctx, allStarted)
 	oneStarted := func() {
 		if unstarted.Add(-1) == 0 {
 			close(allStarted)

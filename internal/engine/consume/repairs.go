@@ -8,10 +8,29 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"jetmesh/internal/engine/markkeeper"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/retry"
 )
+
+func (pool *Pool) marks() marks.Store {
+	return marks.In(pool.registry.Checkpoints.Bucket, pool.bus.Now)
+}
+
+func (pool *Pool) newMarkKeepers(subs []*Subscription) *markkeeper.Keepers {
+	var handlers []markkeeper.Handler
+	for _, s := range subs {
+		for route := range s.Routes {
+			handlers = append(handlers, markkeeper.Handler{
+				Subscription: s.Name, Consumer: route.Consumer, EventType: route.EventType, Tap: s.Tap, DB: s.Databases[route],
+			})
+		}
+	}
+	return markkeeper.New(pool.bus, pool.marks(), handlers)
+}
+
+const repairPollInterval = 2 * time.Second
 
 // repairs has the repairs that operators have approved, by consumer.
 type repairs map[string]*marks.Loss
@@ -40,7 +59,7 @@ func (pool *Pool) followRepairs(ctx context.Context, subs []*Subscription, runni
 		return err
 	}
 	running.Go(func() {
-		for range retry.Every(ctx, raiseInterval) {
+		for range retry.Every(ctx, repairPollInterval) {
 			if err := read(); err != nil && ctx.Err() == nil {
 				pool.bus.Log.Debug().Err(err).Msg("cannot read the repairs of restored databases")
 			}

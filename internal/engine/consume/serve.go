@@ -126,7 +126,7 @@ func (pool *Pool) awaitRunnable(ctx context.Context, declared *Subscription, mov
 		if !pool.retryUntilDone(ctx, "look up subscription "+declared.Name, func() (err error) { sub, err = pool.serverSettings(ctx, declared); return err }) {
 			return nil
 		}
-		pool.noteConsumers(sub)
+		pool.keepers.NoteConsumers(sub.Name, sub.Consumers())
 		again := seen == sub.assigned.ID
 		seen = sub.assigned.ID
 		switch command := sub.assigned.Command; {

@@ -40,7 +40,7 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 	case called:
 		reachFaultPoint("handled")
 		if d.failure == nil {
-			d.noteWork()
+			d.r.pool.keepers.NoteSuccess(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
 		}
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
 			state = d.r.slots.leaveSlot(handlers)
