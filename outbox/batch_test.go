@@ -20,7 +20,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 //test:race

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 const waitingPayloads = `select coalesce(string_agg(convert_from(payload, 'UTF8'), ' ' order by payload), '')

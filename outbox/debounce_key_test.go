@@ -9,7 +9,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestDefaultDebounceKeyHasTheAggregatesType(t *testing.T) {

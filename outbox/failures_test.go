@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Rows are grouped by Postgres, records by Go.

@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestVariantsKeepStatusCodesInPostgresAndInGo(t *testing.T) {

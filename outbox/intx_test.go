@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Callers go away at random moments around COMMIT, whose answer takes 5 ms.

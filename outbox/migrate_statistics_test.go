@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestMigrationDropsSamplesOfContent(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // migrators run a migration on a new connection to a plain URL.

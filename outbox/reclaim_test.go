@@ -5,7 +5,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestPurgedMessagesComeBackFromTheRows(t *testing.T) {

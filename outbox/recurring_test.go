@@ -18,8 +18,8 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
 	"jetmesh/outbox/internal/relay"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // ticks returns a handler's route, and what it has received.

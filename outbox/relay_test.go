@@ -8,7 +8,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestRollbackPublishesNothing(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 var manyRemoved = regexp.MustCompile(`Rows Removed by Filter: \d\d`)

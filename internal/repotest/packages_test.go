@@ -190,7 +190,7 @@ var packages = []string{
 	"internal/testkit/exampletest",
 	"internal/testkit/meshtest",
 	"internal/testkit/clitest",
-	"outbox/internal/fixture",
+	"outbox/internal/testkit/fixture",
 	"mesh/contracttest",
 	"outbox/outboxtest",
 	"internal/testkit/flowshop",

@@ -22,7 +22,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // fill leaves no room in the events stream, also when messages are trimmed from it; the returned

@@ -18,7 +18,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A clusterChain is an outbox, its relay and a handler on a cluster of three servers, with everything

@@ -7,7 +7,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Very many events of some consumers, taken or not, keep those of others waiting for no more than a batch, and are not touched before.

@@ -22,7 +22,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // takeOver is what another relay does, until the lease is given back.

@@ -13,7 +13,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // writeUntil commits an event every few milliseconds until ctx ends, every tenth transaction rolls back, and

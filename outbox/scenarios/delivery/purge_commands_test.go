@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestPurgeKeepsTheRowOfACommandUntilItHasEnded(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A failed event's row, record and dead letter live equally long.

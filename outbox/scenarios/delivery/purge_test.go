@@ -22,8 +22,8 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
 	"jetmesh/outbox/internal/relay"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // agedRows commits rows of a status, written and settled so long ago, each with a failed attempt.

@@ -15,7 +15,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // statements remembers each statement about the outbox, with the settings of its latest batch.

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestHandlersRelayAndListsObeyMaxRequestBatch(t *testing.T) {

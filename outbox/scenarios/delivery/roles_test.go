@@ -21,7 +21,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Relay, handlers and an operator do everything there is to do, each as its own user of nats.conf, and the server denies nothing.

@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Rows of an owner that lags wait in the table, and disturb nobody.

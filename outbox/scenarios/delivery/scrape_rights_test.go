@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestScrapeAsHandlerCausesNoPermissionError(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestStreamKeepsTheEventsOfAnOrderedTapWithinItsLimits(t *testing.T) {

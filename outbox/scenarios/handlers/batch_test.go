@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestBatchThatTimesOutCostsOnlyTheSlowEventAnAttempt(t *testing.T) {

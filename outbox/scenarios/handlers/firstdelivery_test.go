@@ -11,7 +11,7 @@ import (
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // noteAndInsert gives the first event of b its effect, unless it has a note.

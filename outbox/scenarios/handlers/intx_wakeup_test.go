@@ -12,7 +12,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestInTxWakesTheRelayOfEachSchemaThatItWroteTo(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func limitedTo(limit mesh.Limit, handle func()) mesh.Subscription {

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"jetmesh/internal/testkit/meshtest"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestMain(m *testing.M) { fixture.Main(m) }

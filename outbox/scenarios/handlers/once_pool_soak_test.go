@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 func TestSoakEventLeavesAProcessWhosePoolStaysExhausted(t *testing.T) {

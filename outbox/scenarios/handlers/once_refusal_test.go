@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A refusingProxy stands in for Postgres for its first few connections, and refuses them with an unusual code.

@@ -17,7 +17,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 type sqlHandler = func(context.Context, *sql.Tx, mesh.Delivery[[]byte]) error

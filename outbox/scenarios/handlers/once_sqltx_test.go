@@ -16,8 +16,8 @@ import (
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
 	"jetmesh/outbox/internal/inbox"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // FirstDelivery would find the note of OnceSQL, and the handler would succeed without its effect.

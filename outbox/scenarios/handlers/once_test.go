@@ -25,7 +25,7 @@ import (
 	"jetmesh/internal/testkit/tier"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // The key of an event is often the id of the event that caused it, also where both are of one type.

@@ -9,7 +9,7 @@ import (
 
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Replays whose rows cannot be marked do not stand before the others, of which one look reads only so many.

@@ -16,7 +16,7 @@ import (
 	"jetmesh/internal/upkeep"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A long list is read by a consumer, which a handler may not create on the bucket of checkpoints.

@@ -21,7 +21,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A standby that is promoted has the events, and not what came of them: nothing may be taken for done on the word of NATS alone.

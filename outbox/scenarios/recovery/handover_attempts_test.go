@@ -14,7 +14,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // The event has failed twice when NATS loses its store, and the tap comes back before the owner. A process that fails

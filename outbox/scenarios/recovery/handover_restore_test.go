@@ -13,7 +13,7 @@ import (
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // The backup has the rows as unowned. NATS remembers that their owner succeeded with them afterwards.

@@ -21,7 +21,7 @@ import (
 	"jetmesh/internal/testkit/tooltest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // A dumped is a mesh with a dump in which the visits 1 and 2 wait for an ordered subscriber. The subscriber has since

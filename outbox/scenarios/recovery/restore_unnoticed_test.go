@@ -15,7 +15,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // No relay runs between the backup and its restore, so the WAL position gives no sign.

@@ -10,7 +10,7 @@ import (
 	"jetmesh/internal/testkit/promtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
-	"jetmesh/outbox/internal/fixture"
+	"jetmesh/outbox/internal/testkit/fixture"
 )
 
 // Every test suite truncates its tables. Of the events that are written afterwards, half have numbers below the place where the relay was.
