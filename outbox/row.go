@@ -133,6 +133,6 @@ func scanAttempt(row pgx.CollectableRow) (a Attempt, err error) {
 	return a, err
 }
 
-// unownedColumn selects [Row].Unowned. If row o has no column unowned, the name resolves to the outer null. Scheduled
-// events lack the column, and so does a schema that a service writes to before it is migrated.
+// unownedColumn selects [Row].Unowned, also if row o has no column unowned: Postgres then takes unowned from the subquery
+// absent, where it is null. Scheduled events lack the column, and so does a schema that is not migrated yet.
 const unownedColumn = `(select (select unowned is true and status = 'dispatched' from (select o.*) r) from (select null::boolean as unowned) absent)`

@@ -128,7 +128,8 @@ func (p *postgresLog) Settle(ctx context.Context, h sagaHeader, last *callOutcom
 	return s, nil
 }
 
-// If the table lacks the column blank, that name means the outer null.
+// selectSteps also works before the migration that adds the column blank. If saga_step has no such column, Postgres takes
+// blank from the subquery absent, where it is null.
 const selectSteps = `
 select s.* from (select null::text[] as blank) absent, lateral (
 	select seq, code, state, request::text, result::text, blank from {{schema}}.saga_step where saga_id = $1::uuid

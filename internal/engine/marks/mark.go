@@ -230,7 +230,7 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 			m.Began = now
 		}
 		if c.changedServer() && !c.wentBack() {
-			m.Doubt = new(c.period(now).including(m.recentDoubt(now)))
+			m.Doubt = new(c.period(now).including(m.possiblyLostPeriod(now)))
 		}
 		if counter > m.Counter {
 			m.Counter = counter
@@ -247,8 +247,9 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 	return err
 }
 
-// recentDoubt returns the doubt that a repair still covers, or nil.
-func (m *mark) recentDoubt(now time.Time) *Period {
+// possiblyLostPeriod returns the period whose commits may have been lost when the database last changed its server. It
+// returns nil if there is none, or if the change was noticed more than reportRetention ago.
+func (m *mark) possiblyLostPeriod(now time.Time) *Period {
 	if m.Doubt == nil || now.Sub(m.Doubt.NoticedAt) > reportRetention {
 		return nil
 	}
@@ -314,7 +315,7 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 		in.Readers = append(in.Readers, w)
 	}
 	now := k.Store.now().UTC()
-	doubt := c.copy.recentDoubt(now)
+	doubt := c.copy.possiblyLostPeriod(now)
 	if c.changedServer() {
 		doubt = new(c.period(now).including(doubt))
 	}

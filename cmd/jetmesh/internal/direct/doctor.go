@@ -63,7 +63,7 @@ It exits with 1 if it finds an error, and with --strict also for a warning.`,
 			} else {
 				err = printReport(cmd.OutOrStdout(), report, func() *othersReport { return checkOtherOutboxes(cmd.Context(), s, report) }, all)
 			}
-			return errors.Join(err, findingsError(asShown(cmd.OutOrStdout(), s, report), strict))
+			return errors.Join(err, findingsError(withPrintedCounts(cmd.OutOrStdout(), s, report), strict))
 		},
 	}
 	remote.AddAPIFlags(s, cmd).PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
@@ -89,8 +89,9 @@ func doctorConfig(s *settings.Settings, timeout time.Duration) doctor.Config {
 	return cfg
 }
 
-// asShown returns the report whose problems the output has counted.
-func asShown(w io.Writer, s *settings.Settings, r doctor.Report) doctor.Report {
+// withPrintedCounts returns the report with the numbers of errors and warnings that were printed. On a terminal, all
+// findings about one stopped service are printed as one.
+func withPrintedCounts(w io.Writer, s *settings.Settings, r doctor.Report) doctor.Report {
 	if s.Admin.Output == "json" || operate.Width(w) == 0 {
 		return r
 	}

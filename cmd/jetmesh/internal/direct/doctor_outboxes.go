@@ -54,7 +54,7 @@ func doctorInOutbox(ctx context.Context, w io.Writer, s *settings.Settings, stri
 	} else {
 		err = printReport(w, report, func() *othersReport { return nil }, all)
 	}
-	return errors.Join(err, findingsError(asShown(w, s, report), strict))
+	return errors.Join(err, findingsError(withPrintedCounts(w, s, report), strict))
 }
 
 // reportOf converts an admin server's findings. Each names its outbox in its subject.
