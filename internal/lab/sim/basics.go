@@ -77,6 +77,7 @@ var basics = feature{
 		checkRows(w, f)
 	},
 	finish: func(w *world) {
+		checkTransitions(w) // the other features have finished, and may have changed rows
 		checkTraces(w)
 		checkNothingToRecover(w)
 	},

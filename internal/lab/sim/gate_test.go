@@ -35,7 +35,7 @@ var oldFaults = []oldFault{
 		{"outbox/deadletter.go", "checkReplaced(OpReplay, row, rec); ours", "@ && !FAULT"},
 		{"outbox/deadletter.go", "if isReplacement(rec) {", "if !FAULT && isReplacement(rec) {"}}},
 	{"a process without a slot keeps its events", "starved-process-gets-its-event-back", [][3]string{
-		{"internal/engine/consume/limit_permits.go", "starved = l.r.order == nil &&", "@ !FAULT &&"}}},
+		{"internal/engine/limiter/permits.go", "starved = !l.cfg.Ordered &&", "@ !FAULT &&"}}},
 	{"handlers start during a pause", "pause-during-a-freeze", [][3]string{
 		{"internal/engine/consume/pausegate.go", "\treturn left > 0\n", "\treturn FAULT || left > 0\n"}}},
 	{"an outage of Postgres costs attempts", "outage-of-postgres-costs-no-attempt", [][3]string{
@@ -71,7 +71,7 @@ var oldFaults = []oldFault{
 	{"a wait ends with a copy that a reset has superseded", "wait-meets-a-reset", [][3]string{
 		{"outbox/internal/progress/read.go", "err = discountSuperseded(ctx, db, schema, found)", "if !FAULT { @ }"}}},
 	{"a relay's restart skips an occurrence", "restart-skips-an-occurrence", [][3]string{
-		{"outbox/internal/relay/maintain_recurring.go", "isDue && d.skipUnsettled", "!FAULT && @"}}},
+		{"outbox/internal/recurrer/recurrer.go", "isDue && d.skipUnsettled", "!FAULT && @"}}},
 	{"an erasure ends a schedule's pause", "erasure-keeps-a-schedule-paused", [][3]string{
 		{"admin/internal/erase/recurring.go", "where name = $1 and paused", "@ and not SQL_FAULT"}}},
 }

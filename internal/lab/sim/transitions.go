@@ -39,7 +39,7 @@ func checkTransitions(w *world) {
 		for _, t := range must(pgx.CollectRows(rows, pgx.RowToStructByPos[transition])) {
 			w.checks("transition", false, db.name, t.N)
 			if !eventstate.Allowed(t.Before, t.After) {
-				w.fail("transition", t.Mark, "its row for %s went from %q %+v to %q %+v", t.Consumer, t.Before.Stage(), t.Before, t.After.Stage(), t.After)
+				w.fail("transition", t.Consumer, "the row of %s went from %q %+v to %q %+v", t.Mark, t.Before.Stage(), t.Before, t.After.Stage(), t.After)
 			}
 		}
 	}
