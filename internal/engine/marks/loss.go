@@ -19,10 +19,19 @@ type Period struct {
 	NoticedAt time.Time `json:"noticedAt"` // later work is in the database
 }
 
-// including extends p back over an earlier period, which may be nil.
-func (p Period) including(earlier *Period) Period {
-	if earlier != nil && earlier.Since.Before(p.Since) {
-		p.Since = earlier.Since
+// including returns the shortest period that covers p and other, which may be nil. Either may be the earlier one.
+func (p Period) including(other *Period) Period {
+	if other == nil {
+		return p
+	}
+	if other.Since.Before(p.Since) {
+		p.Since = other.Since
+	}
+	if other.Until.After(p.Until) {
+		p.Until = other.Until
+	}
+	if other.NoticedAt.After(p.NoticedAt) {
+		p.NoticedAt = other.NoticedAt
 	}
 	return p
 }

@@ -201,6 +201,27 @@ func TestLostEffectsAreNoticedAndComeBackOnce(t *testing.T) {
 	})
 }
 
+func TestRestoreSoonAfterAChangeOfServerIsRepairedWhole(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		stop := s.start(s.subscription())
+		s.handle(1)
+		stop()
+		// Like pg_upgrade, this gives the database another identity. That leaves a doubt about its last seconds.
+		exec(s.t, s.billing, `create or replace function mesh.home() returns text language sql stable as $$ select 'upgraded/5' $$`)
+		s.start(s.subscription())()
+		time.Sleep(2 * time.Minute) // beyond the margin that a relay adds to a period
+		s.lose(s.subscription())
+
+		s.recover(repair.Options{})
+		s.start(s.subscription())
+		if got := s.awaitEnd(); got.State != repair.Repaired {
+			s.t.Errorf("got %+v, want a complete repair", got)
+		}
+		s.expectEntries(false)
+	})
+}
+
 func TestRepairedEventGetsItsAttemptsAnew(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
