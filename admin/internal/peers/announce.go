@@ -26,13 +26,6 @@ type announcer struct {
 // ownEntry returns the server's outbox as the directory has it, or else as the server would announce it.
 func (p *Peers) ownEntry(entries map[string]entry) entry {
 	e := p.describe()
-	if id := p.cfg.Outbox.Last.Load(); id != nil && id.Source == "" && !id.Unadopted() {
-		for _, other := range entries {
-			if slices.Contains(other.Former, id.Location()) { // another server of this outbox has seen its source id first
-				return other
-			}
-		}
-	}
 	stored, found := entries[e.Source]
 	if found {
 		return stored

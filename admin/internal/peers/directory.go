@@ -1,6 +1,7 @@
 package peers
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -98,6 +99,9 @@ func (p *Peers) followDirectory(ctx context.Context) {
 		if reading != nil {
 			reading.apply(name, data)
 			return
+		}
+		if own := p.cfg.Outbox.Last.Load(); own != nil && bytes.Contains(data, []byte(own.Location())) {
+			p.ownIDs(ctx) // renews them, since another server of this outbox may have seen its first source id sooner
 		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
