@@ -82,6 +82,9 @@ func (s *search) try(p *player) {
 	}
 	s.mu.Unlock()
 	r := p.judge(Generate(seed, wanted...))
+	if verdictOf(r.Violations) == Unknown && p.hangs(r.history) {
+		r.Violations = append(r.Violations, Violation{died, "simulator", "it has twice not ended, although an empty history ends promptly"})
+	}
 	for _, g := range s.count(seed, r) {
 		switch {
 		case *shrinkRuns == 0:
@@ -95,6 +98,15 @@ func (s *search) try(p *player) {
 			return // its other violations mostly have the same cause
 		}
 	}
+}
+
+// hangs reports whether a history, and not the machine, is to blame for a run that has not ended.
+func (p *player) hangs(h History) bool {
+	machineIsQuick := func() bool {
+		began := time.Now()
+		return len(p.play(nil).Violations) == 0 && time.Since(began) < 10*time.Second // it usually takes one or two
+	}
+	return machineIsQuick() && verdictOf(p.judge(h).Violations) == Unknown && machineIsQuick()
 }
 
 // count notes a run, and saves it if it has violations. It returns the groups that the run has begun.
