@@ -59,7 +59,7 @@ part = -exec "'$(CURDIR)/scripts/run-tests.sh' $(1)"
 gotest = $(WORKSPACE) scripts/scratch.sh bin/testreport -repeat 'make $(2)' \
 	go test -json $(call part,$(1)) -tags full -vet=off -ldflags='-s -w' -count 1 -parallel 4 -timeout 25m
 
-TESTED := -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}'
+TESTED := -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}'
 
 # The packages among $(1) that have tests. Those need folder names that differ, since -o names each binary after its folder.
 tested = $(or $(shell $(WORKSPACE) go list -e -tags full $(TESTED) $(1)),$(error no tests in $(1)))
@@ -89,7 +89,7 @@ check: ## run the quick tests, lint and all other tests; needs Node 20
 MARKED = $(sort $(dir $(shell grep -rlx --include='*_test.go' //test:race .)))
 
 # The race detector needs a build of its own. Without inlining and debug information, that takes 60 % of the time.
-race: test-postgres test-report # the marked tests, with the race detector; others with PKG and RUN
+race: test-postgres test-report # the marked tests, with the race detector; any other with PKG=./mesh RUN=Order
 	@$(call gotest,race,race) -o .cache/race/ -p 2 -race '-gcflags=work=-l -dwarf=false' $(if $(RUN),-run '$(value RUN)') $(FLAGS) $(or $(PKG),./outbox $(MARKED))
 
 # Packages start in this order, so that no long one is left to run alone.

@@ -18,7 +18,7 @@ first=$(date +%s)
 for stage; do
 	printf '\n== make %s\n' "$stage"
 	began=$(date +%s)
-	{ "${MAKE:-make}" --no-print-directory --keep-going "$stage" 2>&1 && touch "$logs/$stage.passed"; } | tee "$logs/$stage.log"
+	{ "${MAKE:-make}" --no-print-directory --keep-going "$stage" PKG= RUN= 2>&1 && touch "$logs/$stage.passed"; } | tee "$logs/$stage.log"
 	if [ -e "$logs/$stage.passed" ]; then
 		result "$stage" passed "$began"
 		continue

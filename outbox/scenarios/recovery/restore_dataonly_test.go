@@ -74,7 +74,7 @@ func (d *dumped) superviseRelay(ctx context.Context) error {
 // run runs one of Postgres' programs on the database.
 func (d *dumped) run(program string, args ...string) {
 	d.t.Helper()
-	tooltest.NeedPostgres(t, postgres.FindBinaries)
+	tooltest.NeedPostgres(d.t, postgres.FindBinaries)
 	bin, err := postgres.FindBinaries()
 	if err != nil {
 		d.t.Fatal(err)
