@@ -3,6 +3,7 @@ package pgtest
 import (
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
 	"net/url"
 	"strings"
@@ -40,6 +41,10 @@ func newAdmin(server string) (*admin, error) {
 	if err := a.conn.QueryRow(ctx, facts).Scan(&a.major, &a.copyStrategy); err != nil {
 		_ = a.conn.Close(ctx)
 		return nil, err
+	}
+	_, encrypted := a.conn.PgConn().Conn().(*tls.Conn)
+	if !encrypted && !u.Query().Has("sslmode") { // pgx does without TLS by default, but lib/pq demands it
+		a.server.RawQuery = strings.TrimPrefix(u.RawQuery+"&sslmode=disable", "&")
 	}
 	return a, nil
 }

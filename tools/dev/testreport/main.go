@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -17,7 +18,9 @@ func main() {
 		os.Exit(2)
 	}
 	r := newReport(os.Stdout, *repeat)
-	r.verbose = slices.Contains(flag.Args(), "-v")
+	r.verbose = slices.ContainsFunc(flag.Args(), func(arg string) bool {
+		return arg == "-v" || strings.HasPrefix(arg, "-bench") || strings.HasPrefix(arg, "-list")
+	})
 	began := time.Now()
 	cmd := exec.Command(flag.Arg(0), flag.Args()[1:]...)
 	cmd.Stdout = r

@@ -70,7 +70,10 @@ func (r *report) endPackage(name string, failed bool) {
 	r.packages++
 	unpassed := r.count(events)
 	for _, e := range events {
-		shown := e.Test == "" && e.Output != "PASS\n" || unpassed[e.topLevel()] || failed && len(unpassed) == 0
+		shown := e.Test == "" && strings.HasPrefix(e.Output, "ok ")
+		if failed {
+			shown = e.Test == "" || unpassed[e.topLevel()] || len(unpassed) == 0
+		}
 		if shown && !r.verbose {
 			fmt.Fprint(r.out, e.Output)
 		}

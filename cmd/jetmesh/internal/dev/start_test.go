@@ -9,11 +9,14 @@ import (
 
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/devserver/postgres"
 	"jetmesh/internal/testkit/leaktest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/tooltest"
 )
 
 func TestDevTakesAnotherPortWhenItsOwnIsTaken(t *testing.T) {
+	tooltest.NeedPostgres(t, postgres.FindBinaries)
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
