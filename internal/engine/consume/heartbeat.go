@@ -73,6 +73,7 @@ func (h *heartbeats) missedLocked() uint64 {
 // heartbeat extends the ack deadline of unacked messages, abandons handlers that ignore their timeout, and hands back
 // messages that have waited too long for a slot.
 func (r *runner) heartbeat(ctx, handlers context.Context) {
+	r.heartbeats.beat() // or a slow start would count towards a lapse of the first messages
 	beat := time.NewTicker(r.sub.AckWait / 3)
 	defer beat.Stop()
 	overdue := time.NewTicker(min(time.Second, r.sub.AckWait/3))
