@@ -15,7 +15,7 @@ type feature struct {
 	name  string
 	fault bool
 	needs []string // features that are drawn with it
-	// often lets a quarter of the histories draw it first. By chance alone, a feature gets into 5 to 10 % of them.
+	// often lets a quarter of the histories draw it first. Chance alone would draw it too rarely.
 	often bool
 	// excludes lists the features that no history has together with it, because the rules would not be exact.
 	excludes []string
