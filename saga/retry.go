@@ -73,7 +73,7 @@ func (all tries) succeed() {
 }
 
 // checkRetries refuses a work that has the failed work's name and queues nothing. If any other work lacks a dropped
-// change, it only warns: that work may record the failure, or pay in another way.
+// change, only a test kit warns: that work may record the failure, or pay in another way.
 func (r *run) checkRetries(ctx context.Context) error {
 	for _, e := range r.works {
 		root := rootOf(e)
@@ -88,7 +88,10 @@ func (r *run) checkRetries(ctx context.Context) error {
 		if len(t.changes) == 0 && t.name != "" && t.name == root.dropped.name {
 			return fmt.Errorf("saga: the %T lost its requirements and events in an earlier try of this work: load it again, and repeat Require and Raise", e.aggregate())
 		}
-		advice.ReusedAggregate.Warn(advice.TestLoggerOr(ctx, &r.x.cfg.Logger)).Ctx(ctx).Str("name", r.name()).Type("aggregate", e.aggregate()).Strs("lacks", lacking).
+		if !advice.InTest(ctx) {
+			continue
+		}
+		advice.ReusedAggregate.Warn(advice.Logger(ctx)).Ctx(ctx).Str("name", r.name()).Type("aggregate", e.aggregate()).Strs("lacks", lacking).
 			Msg("an aggregate lacks the calls or events of its failed work: load it again")
 	}
 	return nil

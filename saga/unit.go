@@ -28,7 +28,7 @@ func Add[A Aggregate](u *Unit, c Work[A]) { u.works = append(u.works, &c) }
 // joined. A second Commit returns [ErrUnitDone].
 //
 // Commit clears the aggregates' events and requirements, whether or not it succeeds. After a failure, load them
-// again. If the next work on such an aggregate lacks a requirement or an event of the failed one, Commit logs a warning.
+// again. If the next work on such an aggregate lacks a requirement or an event of the failed one, a test kit warns.
 // If that work has the same Work.Name and collects nothing, Commit refuses it.
 func (u *Unit) Commit(ctx context.Context) error {
 	if u.done.Swap(true) {

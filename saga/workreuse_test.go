@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/testkit/logtest"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/saga"
@@ -100,12 +101,26 @@ func TestWorkThatLacksDroppedChangesIsWarnedOf(t *testing.T) {
 			}
 			return nil
 		}
-		if err := saga.Execute(t.Context(), x, saga.Work[*order]{Name: c.second, Aggregate: o, Logic: logic, Save: saveNothing[*order]}); err != nil {
+		inKit := (&advice.Test{Log: zerolog.New(&log)}).Context(t.Context())
+		if err := saga.Execute(inKit, x, saga.Work[*order]{Name: c.second, Aggregate: o, Logic: logic, Save: saveNothing[*order]}); err != nil {
 			t.Errorf("%s: %v", c.what, err)
 		}
 		if warned := log.Has(`"warn"`, "load it again", c.lacks); warned != (c.lacks != "") {
 			t.Errorf("%s: got the log %s, want a warning only of %q", c.what, log.String(), c.lacks)
 		}
+	}
+}
+
+func TestWorkThatRecordsAFailureGetsNoAdviceInProduction(t *testing.T) {
+	t.Parallel()
+	var log logtest.Log
+	x := newShop(t).executor(func(c *saga.Config) { c.Logger = zerolog.New(&log) })
+	work := saga.Work[*order]{Name: "sell", Aggregate: new(order), Save: saveNothing[*order]}
+	work.Aggregate.Require(thing{refuse})
+	expectError(t, "the sale", saga.Execute(t.Context(), x, work), errAway.Error())
+	work.Name = "record"
+	if err := saga.Execute(t.Context(), x, work); err != nil || log.Has(string(advice.ReusedAggregate)) {
+		t.Errorf("got %v and the log %s, want no advice", err, log.String())
 	}
 }
 
