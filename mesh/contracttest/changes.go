@@ -83,6 +83,26 @@ func lateChanges(committed, now shape.File) (lines []string) {
 	return lines
 }
 
+// addedTwins returns a line for each committed step that gets a second step of its type, and is not Named. Whether open
+// flows stall depends on how far they are, so this only warns.
+func addedTwins(committed, now shape.File) (lines []string) {
+	for _, f := range now.Flows {
+		i := slices.IndexFunc(committed.Flows, func(old shape.Reader) bool { return old.Consumer == f.Consumer })
+		if i < 0 || committed.Flows[i].Steps == nil || f.Steps == nil {
+			continue
+		}
+		isNew := func(name string) bool {
+			return !slices.ContainsFunc(*committed.Flows[i].Steps, func(s shape.Step) bool { return s.Name == name })
+		}
+		for _, s := range *f.Steps {
+			if !isNew(s.Name) && slices.ContainsFunc(s.Twins, isNew) {
+				lines = append(lines, fmt.Sprintf("%s gets a second step of one type, so open flows may stall: name both, the older one with Named(%q)", f.Consumer, s.Name))
+			}
+		}
+	}
+	return lines
+}
+
 func sameHandler(a, b shape.Reader) bool {
 	return a.Type == b.Type && a.Consumer == b.Consumer && a.Reply == b.Reply && a.Subscription == b.Subscription
 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -71,7 +72,7 @@ func Check(t testing.TB, path string, s Service) {
 		t.Fatalf("contracttest: %s belongs to the service %q, not %q. Give each service its own file. "+
 			"After a rename, run the test with JETMESH_CONTRACTS=accept.", path, committed.Service, now.Service)
 	}
-	for _, line := range append(lateChanges(committed, now), s.lateHistories(committed, now)...) {
+	for _, line := range slices.Concat(lateChanges(committed, now), addedTwins(committed, now), s.lateHistories(committed, now)) {
 		t.Log("warning: " + line)
 	}
 	if problems := strings.Join(changes(committed, now), "\n  "); problems != "" && accept {

@@ -152,3 +152,26 @@ func TestFileWithoutWhatLateReadsPassesInCI(t *testing.T) {
 	t.Setenv("CI", "true")
 	contracttest.Check(t, path, awaits[order](true))
 }
+
+func TestSecondStepOfATypeAsksForBothNames(t *testing.T) {
+	runs := func(steps ...flow.Step[order]) contracttest.Service {
+		r := flow.New(outbox.New(nil), flow.Definition[order]{Name: "pay", Steps: steps})
+		return contracttest.Service{Name: "shop", Handles: []mesh.Subscription{r.Subscription()}}
+	}
+	paid, nap := flow.Await[order](mesh.Topic[order]{Type: "paid"}), flow.Sleep[order](time.Hour)
+	for name, c := range map[string]struct {
+		before, after contracttest.Service
+		warns         bool
+	}{
+		"one name":        {runs(paid), runs(paid, paid.Named("rest")), true},
+		"both names":      {runs(paid), runs(paid.Named("paid"), paid.Named("rest")), false},
+		"both are new":    {runs(paid), runs(paid, nap, nap.Named("again")), false},
+		"both were there": {runs(paid, paid.Named("rest")), runs(paid, paid.Named("rest"), nap), false},
+	} {
+		log := &logged{TB: t}
+		contracttest.Check(log, commit(t, c.before), c.after)
+		if strings.Contains(log.text, "name both") != c.warns || strings.Contains(log.text, `Named("paid")`) != c.warns {
+			t.Errorf("%s: got the log %q", name, log.text)
+		}
+	}
+}
