@@ -255,7 +255,8 @@ func (t *transition) beginUndo(kind, step, reason string) {
 			s.Status = StepUnknown
 		}
 		if s.Awaits != "" && s.Answer != nil { // the event arrived early, and the flow will now never reach its step
-			t.addLooseEnd(LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
+			// It is stored already, so no limit applies. Cancel has no definition, and could not tell which one would.
+			t.LooseEnds = append(t.LooseEnds, LooseEnd{Step: s.Name, Answer: *s.removeAnswer()})
 		}
 	}
 	t.advance()

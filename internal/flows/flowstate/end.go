@@ -28,7 +28,10 @@ type LooseEnd struct {
 	IfUndone bool `json:"ifUndone,omitempty"`
 }
 
-const maxLooseEnds = 20
+const (
+	maxLooseEnds = 20
+	overflowText = "more late answers have arrived than the flow keeps"
+)
 
 func (t *transition) addLooseEnd(l LooseEnd) {
 	if t.Erased {
@@ -37,19 +40,36 @@ func (t *transition) addLooseEnd(l LooseEnd) {
 	known := func() bool {
 		return l.Key != "" && slices.ContainsFunc(t.LooseEnds, func(o LooseEnd) bool { return o.Key == l.Key })
 	}
-	// Events with AllowMore have room of their own, so that they displace no others.
-	allowed := t.allowsMore(l)
-	alike := slices.DeleteFunc(slices.Clone(t.LooseEnds), func(o LooseEnd) bool { return t.allowsMore(o) != allowed })
-	if len(alike) >= maxLooseEnds && !known() {
-		l = LooseEnd{Key: "overflow", Mismatch: "more late answers have arrived than the flow keeps"}
-		if allowed {
-			l.Key = "overflow of allowed events"
-			l.IfUndone = true
-		}
+	switch {
+	case known(), t.hasRoomFor(l):
+	case !t.hasAllowMore(l):
+		l = LooseEnd{Key: "overflow", Mismatch: overflowText}
+	case t.undoesInLate(t.stepNamed(l.Step)):
+		l = t.overflowOfAllowed(l)
+	default:
+		return
 	}
 	if !known() {
 		t.LooseEnds = append(t.LooseEnds, l)
 	}
+}
+
+// hasRoomFor reports whether the flow can keep another loose end. Each event with AllowMore has room of its own, so that
+// it displaces no others, and only its repeats are limited.
+func (t *transition) hasRoomFor(l LooseEnd) bool {
+	if !t.hasAllowMore(l) {
+		return len(slices.DeleteFunc(slices.Clone(t.LooseEnds), t.hasAllowMore)) < maxLooseEnds
+	}
+	differs := func(o LooseEnd) bool { return o.Step != l.Step || o.Answer.Type != l.Answer.Type }
+	return l.Reason != ReasonSecondEvent || len(slices.DeleteFunc(slices.Clone(t.LooseEnds), differs)) < maxLooseEnds
+}
+
+// overflowOfAllowed returns the loose end that stands for a dropped event with AllowMore and UndoInLate.
+func (t *transition) overflowOfAllowed(l LooseEnd) LooseEnd {
+	if t.allowsMore(l) {
+		return LooseEnd{Key: "overflow of allowed events", Mismatch: overflowText, IfUndone: true}
+	}
+	return LooseEnd{Key: "overflow", Mismatch: overflowText}
 }
 
 // reportLooseEnd adds a loose end. If the flow has already finished, it deals with the loose end at once.

@@ -87,6 +87,13 @@ func (t *transition) handleEvent() {
 		t.ignore(EntryDuplicate, s.Name)
 		return
 	}
+	if !needed && t.hasSeenEnoughOf(spare) {
+		t.ignore(EntryLate, s.Name)
+		if t.undoesInLate(s) {
+			t.reportLooseEnd(t.overflowOfAllowed(spare))
+		}
+		return
+	}
 	if doubt := t.doubtAboutEvent(needed); doubt != "" {
 		t.ignore(EntryLate, s.Name)
 		text := fmt.Sprintf("%s has arrived for step %s, but %s", t.m.Type, s.Name, doubt)
@@ -152,12 +159,31 @@ func (t *transition) doubtAboutEvent(needed bool) string {
 	case t.wasTooOld(t.m.CommittedBy):
 		return "it is over a day older than the flow, and may belong to an earlier one"
 	case needed:
-	case len(t.Seen) >= maxSeen:
+	case len(t.Seen) >= t.seenLimit():
 		return "the flow has had too many events to tell whether it is a duplicate"
 	case slices.ContainsFunc(t.Steps, tookUnnoted):
 		return "it may be the event that release 0.3 has given to the step"
 	}
 	return ""
+}
+
+// hasSeenEnoughOf reports whether a further event with AllowMore gets no place in Seen.
+func (t *transition) hasSeenEnoughOf(l LooseEnd) bool {
+	limit := maxSeen
+	if t.undoesInLate(t.stepNamed(l.Step)) {
+		limit = t.seenLimit()
+	}
+	return l.Reason == ReasonSecondEvent && t.hasAllowMore(l) && len(t.Seen) >= limit
+}
+
+// seenLimit leaves room for other events where those with AllowMore may have used up maxSeen.
+func (t *transition) seenLimit() int {
+	for _, s := range t.Steps {
+		if slices.ContainsFunc(s.Had, func(eventType string) bool { return t.eventOf(&s, eventType).AllowMore }) {
+			return 2 * maxSeen
+		}
+	}
+	return maxSeen
 }
 
 // removeAnswer takes the stored event or reply from a step.

@@ -66,10 +66,15 @@ func (t *transition) undoesInLate(s *Step) bool {
 // givesBack reports whether Late gets all events of the step.
 func (t *transition) givesBack(s *Step) bool { return t.Cause != nil && t.undoesInLate(s) }
 
+// hasAllowMore reports whether a loose end is an event whose type has AllowMore at its step.
+func (t *transition) hasAllowMore(l LooseEnd) bool {
+	return !l.Refused && t.eventOf(t.stepNamed(l.Step), l.Answer.Type).AllowMore
+}
+
 // allowsMore reports whether an event has the type of its step's first event, and that type has AllowMore.
 func (t *transition) allowsMore(l LooseEnd) bool {
 	s := t.stepNamed(l.Step)
-	return !l.Refused && !s.NotNeeded && slices.Index(s.Had, l.Answer.Type) == 0 && t.eventOf(s, l.Answer.Type).AllowMore
+	return t.hasAllowMore(l) && !s.NotNeeded && slices.Index(s.Had, l.Answer.Type) == 0
 }
 
 // isExpected reports whether the application wants to hear nothing of an event that takes no step.
