@@ -23,6 +23,11 @@ func (private) MigrationSource(s Schema) (migrationfile.Source, error) { return 
 
 func (private) RefuseReplaced(ctx context.Context, o Operator) error { return o.refuseReplaced(ctx) }
 
+func (private) Refill(ctx context.Context, o Operator, subscription, consumer string, from, to time.Time, opts RefillOptions, sentOnly bool) (Refilled, int, error) {
+	done, err := o.refill(ctx, subscription, consumer, from, to, opts, sentOnly)
+	return done.Refilled, done.sentEarlier, err
+}
+
 func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer string) error {
 	_, err := o.database().copyNotes(ctx, o.database(), from, to, consumer, time.Time{})
 	return err

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
+	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/natsx/hookstream"
@@ -60,7 +61,7 @@ const refillRows = `
 select ` + rowColumns + ` from (
 	select r.*, sum(octet_length(r.payload)) over (order by r.seq rows unbounded preceding) - octet_length(r.payload) as before from (
 		select * from {{schema}}.outbox
-		where consumer = $1 and seq > $2 and (published_at >= $3 or not $7 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
+		where consumer = $1 and seq > $2 and (published_at >= $3 or not $11 and settled_at >= $3) and created_at < $4 and ($7 or status = 'dispatched')
 			and (coalesce(cardinality($8::text[]), 0) = 0 or event_type = any($8)) and $9 in ('', aggregate_type) and $10 in ('', aggregate_id)
 		order by seq limit $5
 	) r
@@ -88,7 +89,18 @@ func (o Operator) Refill(ctx context.Context, subscription, consumer string, fro
 
 // RefillWith is [Operator.Refill] with options. With a filter it closes no gap.
 func (o Operator) RefillWith(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions) (Refilled, error) {
-	var done Refilled
+	done, err := o.refill(ctx, subscription, consumer, from, to, opts, compat.RefillFrom.Old())
+	return done.Refilled, err
+}
+
+type refillResult struct {
+	Refilled
+	sentEarlier int // events that were first sent before the span
+}
+
+// refill is RefillWith. With sentOnly, an owner does not get the events that were sent before from.
+func (o Operator) refill(ctx context.Context, subscription, consumer string, from, to time.Time, opts RefillOptions, sentOnly bool) (refillResult, error) {
+	var done refillResult
 	if err := o.schema().Check(); err != nil {
 		return done, err
 	}
@@ -141,7 +153,8 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		return done, err
 	}
 	for seq := int64(0); ; {
-		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap, opts.Types, opts.AggregateType, opts.AggregateID)
+		batch, err := store.QueryAll(ctx, o.db(), scanRow, o.schema().SQL(refillRows), consumer, seq, from, to, refillBatch, store.MaxReadBytes, tap,
+			opts.Types, opts.AggregateType, opts.AggregateID, tap || sentOnly)
 		if err != nil {
 			return done, fmt.Errorf("outbox: read events of %s: %w", consumer, err)
 		}
@@ -150,7 +163,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 				err = checked.closeRefilled(ctx, subscription, consumer, from, to, opts, types)
 			}
 			if err == nil && done.Purged == 0 && len(opts.Types) == 0 && opts.AggregateType+opts.AggregateID == "" {
-				err = checked.noteRefill(ctx, &s, consumer, from, to)
+				err = checked.noteRefill(ctx, &s, consumer, from, to, sentOnly)
 			}
 			return done, err
 		}
@@ -185,8 +198,12 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 		}
 		var events []mesh.Event
 		for _, r := range batch {
-			if !r.Purged() {
-				events = append(events, r.Event)
+			if r.Purged() {
+				continue
+			}
+			events = append(events, r.Event)
+			if r.PublishedAt != nil && r.PublishedAt.Before(from) {
+				done.sentEarlier++
 			}
 		}
 		done.Missing += len(batch) - len(events)
@@ -197,7 +214,7 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 				return done, err
 			}
 		}
-		err = checked.sendTo(ctx, &s, run, &done, events...)
+		err = checked.sendTo(ctx, &s, run, &done.Refilled, events...)
 		done.OutOfOrder = done.Published > 0 && s.Durable != nil && s.Durable.Ordered
 		if err != nil {
 			return done, fmt.Errorf("outbox: refill %s: %w", subscription, err)
@@ -208,12 +225,12 @@ func (o Operator) RefillWith(ctx context.Context, subscription, consumer string,
 // selectLastLeftOut finds when the last event was settled that a refill from $2 leaves out, or that was purged. The time of
 // a purge is rounded up, but the purged rows are older than those that are left.
 const selectLastLeftOut = `
-select coalesce(max(settled_at) filter (where settled_at < $2), (
+select coalesce(max(settled_at) filter (where settled_at < $2 or $3 and published_at < $2), (
 	select least((purged_written ->> $1)::timestamptz, min(o.settled_at)) from {{schema}}.meta where purged_written ? $1))
 from {{schema}}.outbox o where consumer = $1::text and status = 'dispatched'`
 
 // noteRefill ends the alarm of a restored database whose loss the refill has covered.
-func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time) error {
+func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionState, consumer string, from, to time.Time, sentOnly bool) error {
 	if hookstream.IsWebhooks(s.Name) || s.Queue != nil {
 		return nil
 	}
@@ -222,7 +239,7 @@ func (o checkedOperator) noteRefill(ctx context.Context, s *mesh.SubscriptionSta
 		return err
 	}
 	var leftOut pgtype.Timestamptz
-	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from).Scan(&leftOut); err != nil {
+	if err := o.db().QueryRow(ctx, o.schema().SQL(selectLastLeftOut), consumer, from, sentOnly).Scan(&leftOut); err != nil {
 		return fmt.Errorf("outbox: look for events of %s before the refill: %w", consumer, err)
 	}
 	reader := marks.Reader{Subscription: s.Name, Consumer: consumer, Tap: s.Kind == mesh.KindTap}

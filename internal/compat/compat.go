@@ -2,6 +2,7 @@ package compat
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -9,9 +10,6 @@ import (
 
 // Variable is the name of the environment variable.
 const Variable = "JETMESH_COMPAT"
-
-// release stands for all differences.
-const release = "0.4"
 
 // A Difference is a name in the variable. Users' deployments hold these names, so they never change.
 type Difference string
@@ -41,24 +39,40 @@ const (
 	TestAdvance      Difference = "test-advance"       // the test kit's Advance only makes events due
 )
 
-var all = []Difference{
-	FlowSecondEvent, FlowPassedStep, FlowStartTime, FlowEarlierEvent, FlowEmptyReply, SagaRepeatedID, SagaFailedWork,
-	SagaNotApplied, CommandKey, CommandFields, SharedKey, ScheduledKey, DebounceKey, TenantDiffers, RecurringZone,
-	ResetWrites, ResetSkips, RepeatedFlags, DeadLetterOutbox, UnknownID, TestAdvance,
+// The differences between 0.5 and 0.6. Each comment gives the result of 0.5.
+const (
+	FlowEarlyCalls  Difference = "flow-early-calls"  // a step's If, Until and payload are not called before the step
+	FlowItemFields  Difference = "flow-item-fields"  // a list's items lose the fields that their Go type lacks
+	RefillFrom      Difference = "refill-from"       // an owner's refill leaves out the events that were sent before its start
+	TestAdvanceUndo Difference = "test-advance-undo" // one Advance can time out a step and its undo
+)
+
+// releases has the differences for which a release's number stands.
+var releases = map[string][]Difference{
+	"0.4": {
+		FlowSecondEvent, FlowPassedStep, FlowStartTime, FlowEarlierEvent, FlowEmptyReply, SagaRepeatedID, SagaFailedWork,
+		SagaNotApplied, CommandKey, CommandFields, SharedKey, ScheduledKey, DebounceKey, TenantDiffers, RecurringZone,
+		ResetWrites, ResetSkips, RepeatedFlags, DeadLetterOutbox, UnknownID, TestAdvance,
+	},
+	"0.5": {FlowEarlyCalls, FlowItemFields, RefillFrom, TestAdvanceUndo},
 }
 
 // Old reports whether the user wants the older result. It reads the variable each time, so a program may set it in main
 // or in a test.
 func (d Difference) Old() bool {
-	names := chosen()
-	return slices.Contains(names, release) || slices.Contains(names, string(d))
+	return slices.ContainsFunc(chosen(), func(name string) bool { return name == string(d) || slices.Contains(releases[name], d) })
 }
 
 // Check refuses an unknown name, which would silently leave the newer result in place.
 func Check() error {
+	numbers := slices.Sorted(maps.Keys(releases))
+	var all []Difference
+	for _, number := range numbers {
+		all = append(all, releases[number]...)
+	}
 	for _, name := range chosen() {
-		if name != release && !slices.Contains(all, Difference(name)) {
-			return fmt.Errorf("%s has the unknown name %.60q: give %s, or some of %v", Variable, name, release, all)
+		if releases[name] == nil && !slices.Contains(all, Difference(name)) {
+			return fmt.Errorf("%s has the unknown name %.60q: give %s, or some of %v", Variable, name, strings.Join(numbers, ", "), all)
 		}
 	}
 	return nil

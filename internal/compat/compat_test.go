@@ -21,14 +21,28 @@ func TestVariableTakesAReleaseOrNames(t *testing.T) {
 	}
 }
 
-func TestManualHasEachDifference(t *testing.T) {
-	page, err := os.ReadFile("../../docs/upgrade/0.5.md")
-	if err != nil {
-		t.Fatal(err)
+func TestReleaseStandsOnlyForItsOwnDifferences(t *testing.T) {
+	for value, want := range map[string][2]bool{
+		"0.4": {true, false}, "0.5": {false, true}, "0.4,0.5": {true, true}, "0.4,refill-from": {true, true},
+	} {
+		t.Setenv(Variable, value)
+		if got := [2]bool{SharedKey.Old(), RefillFrom.Old()}; got != want || Check() != nil {
+			t.Errorf("%q: got %v and %v, want %v", value, got, Check(), want)
+		}
 	}
-	for _, d := range all {
-		if !strings.Contains(string(page), "\n| `"+string(d)+"` |") {
-			t.Errorf("the upgrade page of 0.5 has no row for %s", d)
+}
+
+func TestManualHasEachDifference(t *testing.T) {
+	next := map[string]string{"0.4": "0.5", "0.5": "0.6"}
+	for number, differences := range releases {
+		page, err := os.ReadFile("../../docs/upgrade/" + next[number] + ".md")
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, d := range differences {
+			if !strings.Contains(string(page), "\n| `"+string(d)+"` |") {
+				t.Errorf("the upgrade page of %s has no row for %s", next[number], d)
+			}
 		}
 	}
 }

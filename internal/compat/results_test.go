@@ -51,6 +51,9 @@ func TestEachNameGivesTheOlderResult(t *testing.T) {
 		{compat.ResetWrites, func(w world) any { return w.refusesReset(nil) }, "true", "false"},
 		{compat.ResetSkips, func(w world) any { return w.refusesReset(mesh.Permanent(errFailed)) }, "true", "false"},
 		{compat.TestAdvance, world.runsOfChain, "3", "1"},
+		{compat.FlowEarlyCalls, world.callsLaterStepInStart, "true", "false"},
+		{compat.RefillFrom, world.refillsOfEventThatWaited, "1", "0"},
+		{compat.TestAdvanceUndo, world.stateAfterLongSilence, "undoing", "dead"},
 	} {
 		for value, want := range map[string]string{"": c.today, string(c.name): c.older} {
 			t.Run(string(c.name)+"="+want, func(t *testing.T) {
@@ -285,4 +288,38 @@ func (w world) runsOfChain() any {
 	w.Advance(210 * time.Minute)
 	w.Settle()
 	return w.count(`mesh.inbox`)
+}
+
+func (w world) callsLaterStepInStart() any {
+	called := false
+	later := flow.Sleep[int](time.Hour).If(func(int) bool {
+		called = true
+		return true
+	})
+	runner := flow.New(w.Outbox, flow.Definition[int]{Name: "stay", Steps: []flow.Step[int]{flow.Await[int](visited), later}})
+	w.check(w.Outbox.InTx(w.t.Context(), func(ctx context.Context, tx pgx.Tx) error { return runner.Start(ctx, tx, "1", 0) }))
+	return called
+}
+
+func (w world) refillsOfEventThatWaited() any {
+	w.Handle(mesh.Handle(greet, func(context.Context, mesh.Delivery[int]) error { return nil }))
+	w.send(greet.New("1", 0))
+	w.Settle()
+	_, err := w.Pool.Exec(w.t.Context(), `update mesh.outbox set published_at = now() - interval '2 hours'`)
+	w.check(err)
+	from := time.Now().Add(-time.Hour)
+	done, err := outbox.Operator{DB: w.Pool, Mesh: w.Mesh}.RefillWith(w.t.Context(), "host", "host", from, from.Add(2*time.Hour), outbox.RefillOptions{})
+	w.check(err)
+	return done.Published
+}
+
+func (w world) stateAfterLongSilence() any {
+	book := flow.Ask(flow.Request[int, int]{Consumer: "hotel", Type: "book"}, func(n int) int { return n }).
+		Undo(flow.Undo[int]{Consumer: "hotel", Type: "release"})
+	runner := flow.New(w.Outbox, flow.Definition[int]{Name: "stay", Steps: []flow.Step[int]{book}})
+	sagatest.RunFlows(w.t, w.Env, runner).Start("1", 0)
+	w.Advance(2 * flow.DefaultUndoWithin)
+	f, err := runner.Get(w.t.Context(), "1")
+	w.check(err)
+	return f.State
 }

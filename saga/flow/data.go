@@ -112,7 +112,7 @@ func changeData[S any](data json.RawMessage, fn func(*S)) (json.RawMessage, *S, 
 	if err != nil {
 		return nil, nil, err
 	}
-	return keepUnknown(data, known, changed), &s, nil
+	return keepUnknown[S](data, known, changed), &s, nil
 }
 
 func decodeData[S any](data json.RawMessage) (s S, err error) {

@@ -58,7 +58,8 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
 // awaits: 1 to 255 bytes without control characters. The header "tenant" is no part of it, so id must be unique among all
-// tenants. Start takes three round trips, and up to five in a handler or above read committed.
+// tenants. Start takes three round trips, and up to five in a handler or above read committed. It calls the functions
+// of the first step, and may call those of later steps; see [Step].
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
 // to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done.

@@ -19,7 +19,11 @@ const (
 )
 
 // A Step is a step of a flow whose data has the type S. Make one with [Ask], [Await], [Sleep] or [NoReturn].
-// The functions given to a step may run more than once, also before the step begins, and must have no side effects.
+//
+// The functions given to a step may run more than once, and must have no side effects. Unless the step is Named, its If,
+// Until and payload may also run before it begins: whenever an earlier step begins, and in the caller's transaction of
+// [Runner.Start] and [Runner.Update]. So they should read only the flow's data. One that takes a connection from the
+// caller's pool can exhaust that pool.
 type Step[S any] interface {
 	define(*S) (flowstate.StepDefinition, error)
 	shapes(consumer string) ([]shape.Reader, []shape.Writer)
@@ -32,8 +36,8 @@ type AskStep[S, Q, R any] struct {
 	replaces []Step[S]
 }
 
-// Ask makes a step that sends a request and waits for its reply. payload makes the request from the flow's data; it may
-// run more than once, and must have no side effects. The step's name is the request's type.
+// Ask makes a step that sends a request and waits for its reply. payload makes the request from the flow's data; see
+// [Step] for when it runs. The step's name is the request's type.
 func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R] {
 	def := flowstate.StepDefinition{Name: request.Type, To: flowstate.Address{Consumer: request.Consumer, Type: request.Type}}
 	if payload != nil {
@@ -49,9 +53,9 @@ func Ask[S, Q, R any](request Request[Q, R], payload func(S) Q) AskStep[S, Q, R]
 	return AskStep[S, Q, R]{def: def}
 }
 
-// Named sets the name under which flows store the step, and by which they find it after a deploy. If you append a second
-// step of a type, name the new one. If you insert it, name both, and give the deployed one the name that it has had: by
-// default, its type. An open flow that cannot tell which step is its own stalls until both are named.
+// Named sets the name under which flows store the step, and by which they find it after a deploy. If you add a second
+// step of a type, name both, and give the deployed one the name that it has had: by default, its type.
+// An open flow that cannot tell which step is its own stalls until both are named.
 func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 	s.def.Name = name
 	s.def.Named = true
@@ -72,13 +76,14 @@ func (s AskStep[S, Q, R]) Within(d time.Duration) AskStep[S, Q, R] { s.def.Withi
 
 // Until takes the step's deadline from the flow's data, when the step begins and at each [Runner.Update]. If fn returns
 // the zero time, Within applies. If the time has passed when the step begins, the request is not sent. After [NoReturn] it
-// is sent, and the flow is dead until the reply comes.
+// is sent, and the flow is dead until the reply comes. fn may also run earlier; see [Step].
 func (s AskStep[S, Q, R]) Until(fn func(data S) time.Time) AskStep[S, Q, R] {
 	s.def.Until = ofData(fn)
 	return s
 }
 
-// If makes the step optional. The flow calls fn when it reaches the step, and skips the step if fn returns false.
+// If makes the step optional. The flow skips the step if fn returns false when the step is reached. fn may also run
+// earlier; see [Step].
 func (s AskStep[S, Q, R]) If(fn func(data S) bool) AskStep[S, Q, R] {
 	s.def.If = ofData(fn)
 	return s

@@ -227,3 +227,46 @@ func TestUpdatedFlowRecognizesItsStepBesideAnAppendedTwin(t *testing.T) {
 		t.Errorf("got %q, want done", got)
 	}
 }
+
+func TestFlowWithoutEarlyCallsStallsAtAnAddedTwin(t *testing.T) {
+	calls := 0
+	seen := await("seen")
+	charge := Ask(Request[int, None]{Consumer: "bank", Type: "charge"}, func(b booking) int {
+		calls++
+		return b.Cents
+	})
+	older, updated := startScript(t, seen, charge), startScript(t, seen, charge)
+	calls = 0
+	t.Setenv(compat.Variable, string(compat.FlowEarlyCalls))
+	updated.update(`{"Cents":150}`)
+	for i, s := range []*script{older, updated, startScript(t, seen, charge)} {
+		s.deploy(seen, charge, charge.Named("rest"))
+		if got := s.play("seen:1"); got != "running unknown_step" || calls > 0 {
+			t.Errorf("flow %d: got %q after %d calls, want a stall and no call", i, got, calls)
+		}
+	}
+}
+
+func TestNumberOfAllowedEventsFlagsOnlyIfLateNeedsEach(t *testing.T) {
+	t.Parallel()
+	paid, scanned := await("paid"), await("scanned").AllowMore()
+	for _, n := range []int{25, 450} {
+		scans := "scanned:1 " + strings.Repeat("scanned:2 ", n)
+		for name, c := range map[string]struct {
+			steps              steps
+			play, late, ending string
+		}{
+			"cancelled":           {steps{paid, scanned}, scans + "cancel", "too_late:1", "undone"},
+			"after the end":       {steps{paid, scanned}, "cancel " + scans + "paid:3", "too_late:3", "undone"},
+			"passed over":         {steps{scanned.If(never), paid}, scans + "paid:3", "passed_over:1", "done"},
+			"beside another type": {steps{paid.AllowMore().UndoInLate(), await("packed"), scanned}, scans + "paid:3 paid:4 cancel", "second_event:4", "undone"},
+			"UndoInLate, done":    {steps{scanned.UndoInLate(), paid}, scans + "paid:3", "", "done"},
+			"UndoInLate, undone":  {steps{paid, scanned.UndoInLate()}, scans + "cancel", "too_late:1", "undone mismatch"},
+			"without AllowMore":   {steps{paid, await("scanned")}, scans + "cancel", "too_late:1", "undone mismatch"},
+		} {
+			if got := startScript(t, c.steps...).play(c.play); !strings.Contains(got, c.late) || !strings.HasSuffix(" "+got, " "+c.ending) {
+				t.Errorf("%s, %d events: got %q, want %q and %q", name, n, got, c.late, c.ending)
+			}
+		}
+	}
+}

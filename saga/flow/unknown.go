@@ -2,38 +2,90 @@ package flow
 
 import (
 	"encoding/json"
+	"maps"
+	"reflect"
+	"slices"
 	"strings"
+
+	"jetmesh/internal/compat"
 )
 
 // keepUnknown returns changed plus the stored fields that the Go type does not know. During a deploy, these fields
 // belong to the other version of the type. known is stored after decoding and encoding it again, and changed is the
 // same value after Apply.
-func keepUnknown(stored, known, changed json.RawMessage) json.RawMessage {
+//
+// It leaves out a field that would change the decoded value, such as a former name that an UnmarshalJSON still reads.
+func keepUnknown[S any](stored, known, changed json.RawMessage) json.RawMessage {
+	fields := unknownFields{}
+	result := fields.merge("", stored, known, changed)
+	// Each trial decodes all the data, so try many fields at once, and halve the groups that fail.
+	var try func(paths []string)
+	try = func(paths []string) {
+		trial := maps.Clone(fields)
+		for _, path := range paths {
+			trial[path] = true
+		}
+		switch merged := trial.merge("", stored, known, changed); {
+		case decodesLike[S](merged, changed):
+			fields, result = trial, merged
+		case len(paths) > 1:
+			try(paths[:len(paths)/2])
+			try(paths[len(paths)/2:])
+		}
+	}
+	if len(fields) > 0 {
+		try(slices.Sorted(maps.Keys(fields)))
+	}
+	return result
+}
+
+// decodesLike reports whether merged holds the value that changed encodes. Neither comparison is enough alone: an
+// encoding may vary, and a value may have parts that are not encoded.
+func decodesLike[S any](merged, changed json.RawMessage) bool {
+	got, err := decodeData[S](merged)
+	if err != nil {
+		return false
+	}
+	if encoded, _ := json.Marshal(&got); string(encoded) == string(changed) { // an error leaves nil
+		return true
+	}
+	want, err := decodeData[S](changed)
+	return err != nil || reflect.DeepEqual(got, want) || encodeAlike(reflect.ValueOf(&got), reflect.ValueOf(&want))
+}
+
+// unknownFields says for the path of each unknown field whether to keep it. The items of an array share their paths.
+type unknownFields map[string]bool
+
+// merge returns changed plus the fields to keep. It adds the other unknown fields to u.
+func (u unknownFields) merge(path string, stored, known, changed json.RawMessage) json.RawMessage {
 	if string(stored) == string(known) {
 		return changed
 	}
-	if changed[0] == '[' {
-		return keepUnknownOfItems(stored, known, changed)
+	if changed[0] == '[' && !compat.FlowItemFields.Old() {
+		return u.mergeItems(path, stored, known, changed)
 	}
 	var was, kept, now map[string]json.RawMessage
 	if json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil || json.Unmarshal(changed, &now) != nil || now == nil {
 		return changed
 	}
 	for name, value := range was {
+		field := path + "." + name
 		switch name := spelling(name, kept, now); {
-		case kept[name] == nil && now[name] == nil:
+		case kept[name] == nil && now[name] == nil && u[field]:
 			now[name] = value
+		case kept[name] == nil && now[name] == nil:
+			u[field] = false
 		case kept[name] != nil && now[name] != nil:
-			now[name] = keepUnknown(value, kept[name], now[name])
+			now[name] = u.merge(field, value, kept[name], now[name])
 		}
 	}
 	merged, _ := json.Marshal(now) // every value has just been parsed
 	return merged
 }
 
-// keepUnknownOfItems is keepUnknown for arrays. An item that Apply has left alone keeps its fields wherever it has moved. A
+// mergeItems is merge for arrays. An item that Apply has left alone keeps its fields wherever it has moved. A
 // changed item keeps them if the array has the same length, and the item that was in its place is gone.
-func keepUnknownOfItems(stored, known, changed json.RawMessage) json.RawMessage {
+func (u unknownFields) mergeItems(path string, stored, known, changed json.RawMessage) json.RawMessage {
 	var was, kept, now []json.RawMessage
 	if json.Unmarshal(stored, &was) != nil || json.Unmarshal(known, &kept) != nil || json.Unmarshal(changed, &now) != nil || len(was) != len(kept) {
 		return changed
@@ -44,7 +96,7 @@ func keepUnknownOfItems(stored, known, changed json.RawMessage) json.RawMessage 
 	}
 	taken := make([]bool, len(kept))
 	keep := func(to, from int) {
-		now[to] = keepUnknown(was[from], kept[from], now[to])
+		now[to] = u.merge(path, was[from], kept[from], now[to])
 		taken[from] = true
 	}
 	var moved, edited []int

@@ -1,8 +1,14 @@
 package flow
 
 import (
+	"cmp"
+	"crypto/rand"
+	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
+
+	"jetmesh/internal/compat"
 )
 
 func TestItemsKeepTheFieldsOfAnotherVersion(t *testing.T) {
@@ -21,5 +27,56 @@ func TestItemsKeepTheFieldsOfAnotherVersion(t *testing.T) {
 		if got, _, err := changeData([]byte(stored), change); string(got) != want || err != nil {
 			t.Errorf("got %s, %v; want %s", got, err, want)
 		}
+	}
+}
+
+func TestReplacedItemInheritsNothingOnRequest(t *testing.T) {
+	t.Setenv(compat.Variable, string(compat.FlowItemFields))
+	type cart struct{ Lines []struct{ Cents int } }
+	got, _, err := changeData([]byte(`{"Lines":[{"Cents":1,"Tip":7}],"Note":1}`), func(c *cart) { c.Lines[0].Cents = 2 })
+	if want := `{"Lines":[{"Cents":2}],"Note":1}`; string(got) != want || err != nil {
+		t.Errorf("got %s, %v; want %s", got, err, want)
+	}
+}
+
+// A room prefers the former name of its field.
+type room struct{ Guests int }
+
+func (r *room) UnmarshalJSON(data []byte) error {
+	var fields map[string]int
+	err := json.Unmarshal(data, &fields)
+	r.Guests = cmp.Or(fields["Beds"], fields["Guests"])
+	return err
+}
+
+func TestFormerNameDoesNotOverruleAChange(t *testing.T) {
+	type hotel struct {
+		List  []room          `json:",omitempty"`
+		Map   map[string]room `json:",omitempty"`
+		Suite room            `json:",omitzero"`
+	}
+	for form, change := range map[string]func(*hotel){
+		`{"Beds":9,"List":[ROOM]}`: func(h *hotel) { h.List[0].Guests = 1 },
+		`{"Map":{"a":ROOM}}`:       func(h *hotel) { h.Map["a"] = room{1} },
+		`{"Suite":ROOM}`:           func(h *hotel) { h.Suite.Guests = 1 },
+	} {
+		stored := strings.ReplaceAll(form, "ROOM", `{"Beds":3,"Floor":2}`)
+		want := strings.ReplaceAll(form, "ROOM", `{"Floor":2,"Guests":1}`)
+		if got, _, err := changeData([]byte(stored), change); string(got) != want || err != nil {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
+// A salted value has another encoding each time, as an encrypted one does.
+type salted struct{}
+
+func (salted) MarshalText() ([]byte, error) { return []byte(rand.Text()), nil }
+func (*salted) UnmarshalText([]byte) error  { return nil }
+
+func TestUnknownFieldStaysBesideAValueWhoseEncodingVaries(t *testing.T) {
+	got, _, err := changeData([]byte(`{"Secret":"a","Tip":7}`), func(*struct{ Secret salted }) {})
+	if !strings.Contains(string(got), `"Tip":7`) || err != nil {
+		t.Errorf("got %s, %v; want the tip", got, err)
 	}
 }

@@ -2,6 +2,7 @@ package outboxaccess
 
 import (
 	"context"
+	"time"
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
@@ -16,6 +17,10 @@ var Private = sibling.Outbox.(interface {
 	MigrationSource(outbox.Schema) (migrationfile.Source, error)
 	// RefuseReplaced returns [outbox.ErrReplaced] if an adopted copy has replaced the operator's database, if it has one.
 	RefuseReplaced(context.Context, outbox.Operator) error
+	// Refill is [outbox.Operator.RefillWith]. It counts the events that were first sent before from, or with sentOnly
+	// leaves them out.
+	Refill(ctx context.Context, o outbox.Operator, subscription, consumer string, from, to time.Time, opts outbox.RefillOptions,
+		sentOnly bool) (done outbox.Refilled, sentEarlier int, err error)
 	// CopyNotes copies a consumer's inbox notes from one subscription to another, in the operator's database.
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
 	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.

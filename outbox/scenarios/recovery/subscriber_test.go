@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/private/outboxaccess"
 	repair "jetmesh/internal/recovery"
 	"jetmesh/internal/testkit/faketime"
 	"jetmesh/internal/testkit/meshtest"
@@ -316,6 +317,10 @@ func TestOwnersRefillHasTheEventsThatWaitedAtTheBackupAndEndsTheAlarm(t *testing
 			time.Sleep(time.Second)
 		}
 		refill(time.Now().Add(-time.Second))
+		s.expectAlarm(true)
+		sentOnly := true // leaves out the three that waited
+		_, _, err := outboxaccess.Private.Refill(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh()), "billing", "billing", backedUp, time.Now(), outbox.RefillOptions{}, sentOnly)
+		requireNoError(s.t, err)
 		s.expectAlarm(true)
 		refill(backedUp)
 		s.expectAlarm(false)

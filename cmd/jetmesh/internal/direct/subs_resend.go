@@ -13,6 +13,8 @@ import (
 	"jetmesh/admin/client"
 	"jetmesh/cmd/jetmesh/internal/operate"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/compat"
+	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -80,10 +82,13 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				if dbs.err != nil {
 					return dbs.err
 				}
+				// A script that uses the former name has undone only the effects of the events sent since --from.
+				sentOnly := cmd.CalledAs() == "refill" && (opts.ForgetNotes || compat.RefillFrom.Old())
 				var done outbox.Refilled
+				var sentEarlier int
 				what := fmt.Sprintf("%s with %s from %s to %s", args[0], consumer, operate.Time(since), operate.Time(until))
 				err := auditedIfPossible(ctx, cmd, op.Mesh, client.AuditEntry{Action: "refillSubscription", Target: args[0], TargetName: what}, func() (err error) {
-					done, err = op.RefillWith(ctx, args[0], consumer, since, until, opts)
+					done, sentEarlier, err = outboxaccess.Private.Refill(ctx, op, args[0], consumer, since, until, opts, sentOnly)
 					return err
 				})
 				if err == nil || done != (outbox.Refilled{}) {
@@ -92,6 +97,9 @@ A transactional handler ignores those that its inbox knows. If it handled them w
 				}
 				if err != nil {
 					return err
+				}
+				if sentEarlier > 0 {
+					fmt.Fprintf(cmd.ErrOrStderr(), "%d of these events had been sent before --from, and handled after it\n", sentEarlier)
 				}
 				defer nameOtherOutboxes(ctx, cmd.ErrOrStderr(), op, "Repeat the command in each that writes for "+consumer+".")
 				switch oldest, err := op.KeptSince(ctx, consumer); {
