@@ -15,12 +15,14 @@ const setHeld = `status = 'pending', tracked_status = 'held', next_retry_at = nu
 	error_code = nullif(o.error_code, '` + wire.CodeHeld + `'),
 	error_message = case when o.error_code <> '` + wire.CodeHeld + `' then o.error_message end`
 
+// holdRows hides its conditions from the planner in a case expression. With stale statistics, Postgres would otherwise
+// lock all the rows again for each row.
 const holdRows = `
 update {{schema}}.outbox o set ` + setHeld + `
 from unnest($1::bigint[], $2::int[]) as u (seq, generation)
-where o.seq = u.seq and o.generation = u.generation
-	and (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
-	and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked)
+where o.seq = u.seq and case when o.generation = u.generation
+	then (o.status = 'pending' or o.tracked_status in ('retry', 'republish', 'redeliver'))
+		and o.seq in (select l.seq from {{schema}}.outbox l where l.seq = any($1) for update skip locked) end
 returning o.seq`
 
 // QueueHold makes unpublished rows held, and adds their seqs to held. It leaves out rows that are locked or have
@@ -45,9 +47,9 @@ const holdReturnedRows = `
 update {{schema}}.outbox o set ` + setHeld + `,
 	stream_seq = u.stream_seq, published_at = coalesce(o.published_at, u.published_at)
 from unnest($1::uuid[], $2::int[], $3::int[], $4::bigint[], $5::timestamptz[]) as u (id, generation, attempt, stream_seq, published_at)
-where o.id = u.id and o.generation = u.generation and o.attempt < u.attempt
+where o.id = u.id and case when o.generation = u.generation then o.attempt < u.attempt
 	and (o.status in ('pending', 'dispatching') or o.status = 'failed' and o.next_retry_at is not null)
-	and (u.stream_seq >= coalesce(o.stream_seq, 0) or o.tracked_status in ('held', 'replay', 'retry', 'republish', 'redeliver'))`
+	and (u.stream_seq >= coalesce(o.stream_seq, 0) or o.tracked_status in ('held', 'replay', 'retry', 'republish', 'redeliver')) end`
 
 // QueueReturned makes the rows of returned messages held, and adds their consumers to consumers. condition is appended
 // to the statement's own; $1 holds the events' ids.

@@ -203,12 +203,8 @@ func (h *aggregateHolder) step(ctx context.Context) error {
 	if page.Rows == hold.PageSize {
 		return nil
 	}
-	pause := heldScanPause
-	if !h.scan.found {
-		pause = max(pause, 9*h.scan.took)
-	}
 	h.stats.held.Store(int64(h.seen))
-	h.scan = statusScan{next: time.Now().Add(pause)}
+	h.scan.endPass(heldScanPause)
 	h.seen = 0
 	return h.loadConsumers(ctx)
 }

@@ -57,9 +57,20 @@ const (
 type statusScan struct {
 	from    int64         // last seq read; 0 at the start of a pass
 	took    time.Duration // query time spent in this pass
+	before  time.Duration // the same for the previous pass
 	found   bool          // this pass has found due rows
 	next    time.Time     // earliest start of the next pass
 	skipped bool          // the latest step did not run, because the pause was not over
+}
+
+// endPass starts the pause after a pass. The quicker of the last two passes sets its length, since one pass may only
+// have met a stalled server.
+func (s *statusScan) endPass(leastPause time.Duration) {
+	pause := min(s.took, s.before)
+	if !s.found {
+		pause *= 9
+	}
+	*s = statusScan{before: s.took, next: time.Now().Add(max(leastPause, pause))}
 }
 
 const scanBatch = 5000
@@ -149,10 +160,6 @@ func (r *reader) readDue(ctx context.Context, c *scanStep) (items []*item, more 
 		c.from = last
 		return items, true, nil
 	}
-	rest := c.took
-	if !c.found {
-		rest *= 9
-	}
-	*c.statusScan = statusScan{next: time.Now().Add(max(c.pause, rest))}
+	c.endPass(c.pause)
 	return items, false, nil
 }

@@ -15,10 +15,12 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/wire"
 	"jetmesh/internal/testkit/natstest"
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
+	"jetmesh/outbox/internal/hold"
 	"jetmesh/outbox/internal/store"
 )
 
@@ -125,8 +127,36 @@ func TestRepairsReadFewRowsWhateverTheStatistics(t *testing.T) {
 			repair("missingNotes", `generation = 2`, func() error { _, err := recovery.missingNotes(ctx, "mesh@", outcomes); return err })
 			repair("marking beside locked rows", `tracked_status = 'dispatching'`, func() error {
 				batch := s.lease.fenced(time.Second)
-				batch.Queue(s.cfg.Schema.SQL(markPublishedRows+skipLockedMarks), seqs, streamSeqs, make([]float64, lost), slices.Repeat([]int{2}, lost), make([]bool, lost), store.UUIDs(ids), make([]int, lost))
+				batch.Queue(s.cfg.Schema.SQL(markPublishedRows+skipLockedMarks), seqs, streamSeqs, make([]float64, lost), slices.Repeat([]int{2}, lost), make([]bool, lost), store.UUIDs(ids), make([]int, lost), streamSeqs)
 				return s.lease.commit(ctx, batch)
+			})
+			repair("recordRunning", `locked_by = 'p'`, func() error {
+				var running runningColumns
+				for _, id := range ids {
+					running.add(&wire.Outcome{EventID: id, Working: &sibling.WorkingOn{Generation: 2, Attempt: 1}}, "p")
+				}
+				_, err := pool.Exec(ctx, s.cfg.Schema.SQL(recordRunning), running.args()...)
+				return err
+			})
+			holds := &aggregateHolder{session: s, publisher: &publisher{}, consumers: map[string]bool{}}
+			repair("holdReturned", `tracked_status = 'held'`, func() error {
+				for i, o := range outcomes {
+					o.Attempt = 1
+					o.StreamSeq = uint64(streamSeqs[i])
+				}
+				return holds.holdReturned(ctx, outcomes, "")
+			})
+			repair("release", `tracked_status = 'redeliver'`, func() error {
+				holds.routes = routes
+				return holds.release(ctx, seqs, nil)
+			})
+			repair("hold", `tracked_status = 'held'`, func() error {
+				var waiting []hold.Row
+				for _, seq := range seqs {
+					waiting = append(waiting, hold.Row{Seq: seq, Generation: 2})
+				}
+				_, err := holds.hold(ctx, waiting)
+				return err
 			})
 		})
 	}

@@ -14,18 +14,19 @@ import (
 
 // markPublishedRows records the publish of rows. It compares the generation, because an operator's decision after the
 // publish needs its own publish. It compares the id, because another event may have the same seq after a reset of the
-// sequence. It leaves a row that was postponed again since it was read: NATS has dropped that stale publish as a duplicate.
-// The case expression is for the planner, as in settleFirstSuccesses.
+// sequence. It leaves a row that was postponed, or returned as held, since it was read: NATS has dropped that stale
+// publish as a duplicate. The case expression is for the planner, as in settleFirstSuccesses.
 const markPublishedRows = `
 update {{schema}}.outbox o set
 	status = case when u.done then 'dispatched' when o.status = 'pending' then 'dispatching' else o.status end,
 	tracked_status = case when u.done or o.tracked_status is null then null when o.status in ('pending', 'dispatching') then 'dispatching' else 'failed' end,
 	settled_at = case when u.done then now() end, unowned = case when u.done then true else o.unowned end,
 	stream_seq = u.stream_seq, published_at = now() - u.age * interval '1 ms', updated_at = now()
-from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]), unnest($7::int[]))
-	as u (seq, stream_seq, age, generation, done, id, attempt)
+from (select unnest($1::bigint[]), unnest($2::bigint[]), unnest($3::float8[]), unnest($4::int[]), unnest($5::bool[]), unnest($6::uuid[]), unnest($7::int[]),
+	unnest($8::bigint[])) as u (seq, stream_seq, age, generation, done, id, attempt, replaces)
 where o.seq = u.seq and case when o.id = u.id and o.generation = u.generation
 	then (o.status = 'pending' or o.tracked_status in ('retry', 'republish') or o.tracked_status = 'redeliver' and o.attempt <= u.attempt)
+		and (o.tracked_status = 'redeliver' and o.stream_seq <> u.replaces and o.stream_seq >= u.stream_seq) is not true
 		and o.tracked_status is distinct from 'held' end`
 
 // skipLockedMarks makes markPublishedRows skip locked rows, which stay pending until the sweep gives them a
@@ -43,7 +44,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 	for chunk := range slices.Chunk(rows, 1000*s.toPostgres.scale()) {
 		seqs, streamSeqs, ages := make([]int64, len(chunk)), make([]int64, len(chunk)), make([]float64, len(chunk))
 		generations, done, ids := make([]int, len(chunk)), make([]bool, len(chunk)), make([]string, len(chunk))
-		attempts := make([]int, len(chunk))
+		attempts, replaces := make([]int, len(chunk)), make([]int64, len(chunk))
 		now := time.Now()
 		for i, row := range chunk {
 			seqs[i] = row.seq
@@ -53,6 +54,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			done[i] = row.unowned != ""
 			ids[i] = row.id
 			attempts[i] = row.lastAttempt
+			replaces[i] = int64(row.lostSeq)
 		}
 		s.highestMarked.Store(max(s.highestMarked.Load(), slices.Max(seqs)))
 		update := func(statement string) error {
@@ -60,7 +62,7 @@ func (s *settler) mark(ctx context.Context, rows []*inFlightRow) error {
 			// again.
 			batch := s.lease.fenced(time.Second)
 			batch.Queue(`select set_config('synchronous_commit', 'off', true)`)
-			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids), attempts)
+			batch.Queue(s.cfg.Schema.SQL(statement), seqs, streamSeqs, ages, generations, done, store.UUIDs(ids), attempts, replaces)
 			return s.commitMarks(ctx, batch, chunk)
 		}
 		err := update(markPublishedRows)

@@ -8,12 +8,11 @@ import (
 )
 
 // recordRunning stores in each row which instance is running its long-running handler. It skips locked and settled
-// rows.
+// rows. The case expression is for the planner, as in settleFirstSuccesses.
 const recordRunning = `
 update {{schema}}.outbox o set locked_by = u.instance, locked_at = u.started_at
 from unnest($1::uuid[], $2::int[], $3::int[], $4::text[], $5::timestamptz[]) as u (id, generation, attempt, instance, started_at)
-where o.id = u.id and o.generation = u.generation and o.attempt < u.attempt and o.status in ('pending', 'dispatching', 'failed')
-	and o.seq in (select l.seq from {{schema}}.outbox l where l.id = any($1) for update skip locked)`
+where o.id = u.id and case when o.generation = u.generation then o.attempt < u.attempt and o.status in ('pending', 'dispatching', 'failed') end` + skipLocked
 
 // runningColumns are the arguments of recordRunning.
 type runningColumns struct {
