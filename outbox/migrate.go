@@ -69,7 +69,7 @@ func Migrate(ctx context.Context, conn *pgx.Conn) error { return DefaultSchema.M
 // Migrate creates the schema and applies every missing migration, each in its own transaction. Many processes may call
 // it at once: an advisory lock makes them take turns. It returns an error if the applied migrations differ from this
 // program's, and leaves a newer program's migrations alone. If table meta is empty, it restores the table's row, or
-// returns [ErrMetaEmpty] if the outbox has events.
+// returns [ErrMetaEmpty] if the outbox has events. It also completes a schema that was loaded from a dump without rows.
 //
 // A migration waits at most half a second for the tables that it changes, since writers queue behind it. If one stays in
 // use, the migration lets them pass and tries again, until ctx ends.

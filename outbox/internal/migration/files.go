@@ -18,7 +18,7 @@ import (
 //   - change nothing that programs since its OldestProgram read or write: it only adds tables, indexes, and columns
 //     with defaults;
 //   - be repeatable ("if not exists", "or replace"): a program of release 0.1 that reverts migrations deletes the
-//     additions' records, but not their objects;
+//     additions' records, but not their objects. A dump of the schema alone lacks the records too;
 //   - not prevent dropping the tables of migrations 1 to 3: no view or foreign key may refer to them;
 //   - not require a new grant for services;
 //   - name each table that it locks as {{schema}}.name, so that package tablelock finds it;

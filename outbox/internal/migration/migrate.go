@@ -96,6 +96,11 @@ func (mg Migrator) applyPending(ctx context.Context, conn connection) error {
 		if m.Version <= reached {
 			return false, fmt.Errorf("outbox: another process has just reverted migration %d (%s): let it finish, then migrate again", m.Version, m.Name)
 		}
+		if i == 0 {
+			if recorded, err := mg.recordEmptySchema(ctx, conn, all); recorded || err != nil {
+				return false, err
+			}
+		}
 		if err := mg.applyFile(ctx, conn, m, m.up, m.insertRecordSQL()); err != nil {
 			return false, err
 		}
