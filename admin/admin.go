@@ -80,6 +80,9 @@ func New(cfg Config) (*Admin, error) {
 	a.peers = peers.New(peers.Config{
 		Mesh: cfg.Mesh, Outbox: a.Service.deps().Outbox, Name: cfg.OutboxName, ConsoleURL: cfg.ConsoleURL, HiddenFields: cfg.HiddenFields, Logger: a.log,
 		Timeout: cfg.OutboxTimeout,
+		EndAlerts: func(ctx context.Context, source string) error {
+			return notifyaccess.Private.ForgetOutbox(ctx, notifier, source)
+		},
 	})
 	groups := access.NewGroups(cfg.Groups)
 	if a.oidc, err = cfg.oidcLogin(groups, a.peers.Secret); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/outbox/internal/relay"
@@ -33,7 +34,7 @@ func (private) CopyNotes(ctx context.Context, o Operator, from, to, consumer str
 	return err
 }
 
-func (private) RecordedOutbox(metadata map[string]string) (home, schema string) {
+func (private) RecordedOutbox(metadata map[string]string) identity.Recorded {
 	return relay.RecordedOutbox(metadata)
 }
 

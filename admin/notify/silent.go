@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 
+	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh"
 )
@@ -25,15 +27,16 @@ func (s *survey) addSilentRelays(ctx context.Context, found *surveyResult) error
 	names := s.namesBySource()
 	for _, d := range durables {
 		source, ok := strings.CutPrefix(d.Config.Durable, s.m.Names.OutcomesDurable(""))
-		if !ok || d.NumWaiting > 0 {
+		if !ok || d.NumWaiting > 0 || registry.HasSuccessor(d) {
 			continue
 		}
 		// A busy relay has no pull waiting, so any progress restarts the clock.
 		since := s.conditions.since(fmt.Sprintln("silent", source, d.Delivered.Consumer, d.AckFloor.Consumer), s.now)
 		p := problem{
 			Key: source, Name: "outbox " + cmp.Or(names[source], source), ID: "silent", Early: s.now.Sub(since) < relayMissingAfter,
-			Advice: "see that its Postgres takes writes and that its relay runs: jetmesh doctor tells. Only if its database is permanently gone:\njetmesh outbox retire " + source,
-			Cause:  Cause{Text: "Its relay is silent.", Since: since, Link: s.link(nil, "")},
+			Advice: "see that its Postgres takes writes and that its relay runs: jetmesh doctor tells. " + outboxname.GuessSuccessor(names, source) +
+				"Only if its database is permanently gone:\njetmesh outbox retire " + source,
+			Cause: Cause{Text: "Its relay is silent.", Since: since, Link: s.link(nil, "")},
 		}
 		if i := slices.IndexFunc(s.outboxes, func(f findings) bool { return slices.Contains(f.Sources, source) }); i >= 0 {
 			if s.outboxes[i].Sources[0] != source {

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"jetmesh/admin/internal/notifyaccess"
 	"jetmesh/admin/notify"
 	"jetmesh/internal/private/meshaccess"
@@ -56,4 +58,25 @@ func TestSilentRelayAlertsUntilItsOutboxIsRetired(t *testing.T) {
 			awaitAlert(t, n, c, hook, "no longer wait for a relay")
 		})
 	}
+}
+
+func TestAlertNamesALikelySuccessorAndEndsWithTheTakeover(t *testing.T) {
+	t.Parallel()
+	const old, successor = "00000000-0000-4000-8000-000000000001", "00000000-0000-4000-8000-000000000002"
+	env := meshtest.New(t)
+	m, hook, c := meshOn(t, env.NC), newReceiver(t, nil), new(clock)
+	storeDurable := func(metadata map[string]string) {
+		cfg := jetstream.ConsumerConfig{Durable: m.Names.OutcomesDurable(old), FilterSubject: m.Names.OutcomeSubject(old), Metadata: metadata}
+		if _, err := m.JetStream().CreateOrUpdateConsumer(t.Context(), m.Names.OutcomesStream(), cfg); err != nil {
+			t.Fatal(err)
+		}
+	}
+	storeDurable(nil)
+	n, _ := start(t, notify.Config{Mesh: m, HTTP: httpClient(t), Logger: env.Log}, c.drive, func(n *notify.Notifier) {
+		notifyaccess.Private.NameOutboxes(n, func() map[string]string { return map[string]string{old: "billing", successor: "billing-000002"} })
+	})
+	create(t, n, notify.Rule{Source: notify.SourceRelayStalled, Receivers: []notify.Receiver{formatted(hook, notify.FormatAlert)}})
+	contains(t, awaitAlert(t, n, c, hook, "are not being sent"), "created again, as outbox billing-000002", "outbox retire "+old)
+	storeDurable(map[string]string{"mesh.successor": successor})
+	awaitAlert(t, n, c, hook, "no longer wait for a relay")
 }

@@ -13,6 +13,7 @@ import (
 
 	"jetmesh/internal/diagnose/lasterror"
 	"jetmesh/internal/diagnose/subhealth"
+	"jetmesh/internal/engine/outboxname"
 	failureview "jetmesh/internal/engine/view"
 	"jetmesh/internal/pg/pgoutage"
 	"jetmesh/internal/retry"
@@ -218,8 +219,10 @@ func (s *survey) relayProblems(ctx context.Context) (surveyResult, error) {
 		if o.stale(s.now) {
 			advice := "check this Postgres and its jetmesh serve.\njetmesh doctor"
 			succeeded := slices.ContainsFunc(s.outboxes, func(other findings) bool { return other.Home == o.Home && !other.stale(s.now) })
-			if succeeded && len(o.Sources) > 0 {
-				advice = "check this Postgres and its jetmesh serve. Only if this outbox was recreated or detached:\njetmesh outbox retire " + o.Sources[0]
+			if len(o.Sources) > 0 {
+				if guess := outboxname.GuessSuccessor(s.namesBySource(), o.Sources[0]); succeeded || guess != "" {
+					advice = "check this Postgres and its jetmesh serve. " + guess + "Only if this outbox was recreated or detached:\njetmesh outbox retire " + o.Sources[0]
+				}
 			}
 			found.problems = append(found.problems, problem{
 				Key: o.Key, Name: o.Name, ID: "unread", Early: s.now.Sub(s.conditions.since("unread "+o.Key, s.now)) < relayMissingAfter,

@@ -3,6 +3,9 @@
 package main
 
 import (
+	"encoding/json"
+	"net/http"
+	"net/url"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -11,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/admin/client"
 	"jetmesh/examples/orders"
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/testkit/clitest"
@@ -52,4 +56,60 @@ func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
 			t.Errorf("--databases %s: exit code %d: %s", names, code, errs)
 		}
 	}
+}
+
+func TestDevOutlivesADatabaseThatIsCreatedAgain(t *testing.T) {
+	t.Parallel()
+	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())
+	args := []string{"--databases", "billing", "--rate", "0", "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin}
+	dev := clitest.StartDev(t, nil, args...)
+	await := func(what string, holds func() bool) {
+		t.Helper()
+		meshtest.Await(t, what, func() bool {
+			if dev.HasEnded() {
+				t.Fatalf("dev has ended: %s", dev.Stderr.String())
+			}
+			return holds()
+		})
+	}
+	var source string
+	awaitNewOutbox := func() {
+		t.Helper()
+		await("a new outbox to be the only billing", func() bool {
+			response, err := http.Get("http://" + admin + "/api/v1/admin/outbox/outboxes")
+			if err != nil {
+				return false
+			}
+			defer response.Body.Close()
+			var list client.OutboxList
+			if json.NewDecoder(response.Body).Decode(&list) != nil || len(list.Items) != 2 {
+				return false
+			}
+			o := list.Items[0]
+			if o.Name != "billing" || o.Source == source || o.Relay != client.OutboxRelayActive {
+				return false
+			}
+			source = o.Source
+			return true
+		})
+	}
+	awaitNewOutbox()
+	conn := clitest.Must(pgx.Connect(t.Context(), dev.DatabaseURL))(t)
+	defer conn.Close(t.Context())
+	clitest.Must(conn.Exec(t.Context(), `drop database billing with (force)`))(t)
+	clitest.Must(conn.Exec(t.Context(), `create database billing`))(t)
+	await("dev to ask for the migration", func() bool { return strings.Contains(dev.Stderr.String(), "its relays wait") })
+	billing := clitest.Must(url.Parse(dev.DatabaseURL))(t)
+	billing.Path = "/billing"
+	if err := meshtest.Migrate(t.Context(), billing.String()); err != nil {
+		t.Fatal(err)
+	}
+	awaitNewOutbox()
+
+	// The next start creates the database, after a restart of Postgres.
+	clitest.Must(conn.Exec(t.Context(), `drop database billing with (force)`))(t)
+	dev.Interrupt()
+	dev = clitest.StartDev(t, nil, args...)
+	awaitNewOutbox()
+	dev.Interrupt()
 }

@@ -172,8 +172,12 @@ func outboxCauses(p part[client.Overview], mayViewRelays bool) (causes []client.
 	}
 	explained := slices.ContainsFunc(causes, func(c client.Cause) bool { return c.Code == client.RelayMissing || c.Code == client.ServerAway })
 	if mayViewRelays && o.Relay == client.OutboxRelaySilent && !explained {
-		causes = append(causes, client.Cause{Kind: "relay", Code: client.RelaySilent, NeedsPerson: true, Source: o.Source, Since: o.RelaySeenAt,
-			Text: "The relay of outbox " + o.Name + " is silent. Its new events are not sent.", Command: "relays"})
+		silent := client.Cause{Kind: "relay", Code: client.RelaySilent, NeedsPerson: true, Source: o.Source, Since: o.RelaySeenAt,
+			Text: "The relay of outbox " + o.Name + " is silent. Its new events are not sent.", Command: "relays"}
+		if p.Reason == client.OutboxNoAdmin {
+			silent.Remedy = "Start it. Only if its database is permanently gone, run `jetmesh outbox retire " + o.Source + "`."
+		}
+		causes = append(causes, silent)
 	}
 	for i := range causes {
 		causes[i].Outbox = o.Name

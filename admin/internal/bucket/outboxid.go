@@ -103,3 +103,8 @@ func (o *OwnOutbox) ReadOrLast(ctx context.Context) (OutboxID, error) {
 	}
 	return id, err
 }
+
+// Succeeds is [identity.Succeeds] for this outbox.
+func (o *OwnOutbox) Succeeds(ctx context.Context, source string, other identity.Recorded) (bool, error) {
+	return identity.Succeeds(ctx, readcommitted.DB{Pool: o.db}, o.schema, source, other)
+}

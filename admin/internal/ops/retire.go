@@ -23,7 +23,9 @@ const recentlyRegistered = 2 * time.Minute
 // in the directory. The entry goes last, so that a failed request can be repeated.
 func (s *Handlers) RetireOutbox(ctx context.Context, r handler.In[handler.None, client.Action]) (handler.Out, error) {
 	o, err := s.Peers.Find(ctx, r.Id)
-	if err != nil {
+	if err != nil && s.Peers.HasSuccessor(r.Id) {
+		o = client.OutboxInfo{Name: r.Id, Source: r.Id}
+	} else if err != nil {
 		return handler.Out{}, err
 	}
 	inUse := func(why string) error { return problem.New(409, problem.CodeConflict, "outbox "+o.Name+" "+why) }

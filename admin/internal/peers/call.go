@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin/internal/access"
 	"jetmesh/admin/internal/problem"
 	"jetmesh/admin/internal/spec"
+	"jetmesh/internal/engine/outboxname"
 )
 
 const (
@@ -261,6 +262,9 @@ func (p *Peers) unanswered(o client.OutboxInfo, err error) Answer {
 		a.Outbox.Admin = p.directory.adminState(p.announcedAs(o.Source))
 		a.Reason = client.OutboxNoAdmin
 		a.Detail = "no admin server runs: start `jetmesh serve` with the role admin on its database. If one runs, check its Postgres"
+		if guess := outboxname.GuessSuccessor(p.Names(), o.Source); guess != "" && o.Relay != client.OutboxRelayActive {
+			a.Detail += ". " + guess + "Only if so, run `jetmesh outbox retire " + o.Source + "`"
+		}
 		switch a.Outbox.Admin {
 		case client.OutboxAdminOutdated:
 			a.Reason = client.OutboxOutdated

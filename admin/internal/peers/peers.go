@@ -27,6 +27,8 @@ type Config struct {
 	HiddenFields []string      // other outboxes hide these in this outbox's events, and from this server's callers
 	Timeout      time.Duration // see [Peers.Timeout]
 	Logger       zerolog.Logger
+	// EndAlerts ends the incidents of an outbox that this one has taken over from.
+	EndAlerts func(ctx context.Context, source string) error
 }
 
 // A Handler runs a request in the server's own outbox. The caller closes the response's body.

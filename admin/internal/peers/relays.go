@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/bucket"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/private/outboxaccess"
 	"jetmesh/internal/slowlock"
@@ -30,6 +31,7 @@ type relayWatch struct {
 	sampling    slowlock.Mutex // held during a sample, so that an older one cannot overwrite a newer one
 	mu          sync.Mutex
 	relays      map[string]relay // by source id; replaced, never changed
+	dropped     map[string]bool  // the source ids that have a successor
 	sampledAt   time.Time
 	silentAfter time.Duration
 	listed      bool // a sample has succeeded
@@ -120,15 +122,26 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 			relays[source] = r
 		}
 	}
+	dropped := map[string]bool{}
+	ownPlace := p.ownPlace(infos)
 	for _, info := range infos {
 		source, ok := strings.CutPrefix(info.Config.Durable, names.OutcomesDurable(""))
 		if !ok {
 			continue
 		}
+		recorded := outboxaccess.Private.RecordedOutbox(info.Config.Metadata)
+		if registry.HasSuccessor(info) || ownPlace != "" && recorded.Place == ownPlace && p.takeOver(ctx, source, recorded) {
+			dropped[source] = true
+			continue
+		}
 		r, seen := before[source]
 		r = r.after(info, seen, now, limit)
-		if home, schema := outboxaccess.Private.RecordedOutbox(info.Config.Metadata); schema != "" {
-			r.location = bucket.Location(home, schema)
+		if recorded.Schema != "" {
+			r.location = bucket.Location(recorded.Home, recorded.Schema)
+		}
+		// An outbox that had no id yet after this relay's first start is a later one in the same schema.
+		if e, _ := p.directory.entry(r.location); r.state == client.OutboxRelaySilent && e.At.After(info.Created) {
+			r.location = ""
 		}
 		if r.database == "" && !p.directory.announced(source) {
 			if report, err := subscribers.Open(p.cfg.Mesh.JetStream(), names).Report(ctx, source); err == nil {
@@ -146,6 +159,7 @@ func (w *relayWatch) sample(ctx context.Context, p *Peers) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.relays = relays
+	w.dropped = dropped
 	w.sampledAt = now
 	w.listed = w.listed || err == nil
 }

@@ -30,8 +30,7 @@ func Unique(entries map[string]Entry) map[string]string {
 		return cmp.Or(rank(a)-rank(b), a.Since.Compare(b.Since), strings.Compare(a.Source, b.Source))
 	}) {
 		wanted := e.WantedName()
-		// The start of an id may be a timestamp. A server that has not reached its database has no id.
-		short := cmp.Or(e.Source[max(len(e.Source)-6, 0):], "unknown")
+		short := shortID(e.Source)
 		candidates := []string{wanted, wanted + "-" + short, wanted + "-" + e.Source}
 		if wanted == "" {
 			candidates = []string{"outbox-" + short, "outbox-" + e.Source}
@@ -48,6 +47,24 @@ func Unique(entries map[string]Entry) map[string]string {
 		}
 	}
 	return names
+}
+
+// shortID returns the end of an id, whose start may be a timestamp. A server that has not reached its database has no id.
+func shortID(source string) string { return cmp.Or(source[max(len(source)-6, 0):], "unknown") }
+
+// GuessSuccessor returns a sentence for the alarm about an outbox that seems gone, or "" unless another outbox wants the
+// same name. The sentence ends with a space. names is a result of [Unique].
+func GuessSuccessor(names map[string]string, source string) string {
+	wanted := func(source string) string { return strings.TrimSuffix(names[source], "-"+shortID(source)) }
+	if wanted(source) == "outbox" { // the name of all outboxes whose database is unknown
+		return ""
+	}
+	for _, other := range slices.Sorted(maps.Keys(names)) {
+		if other != source && wanted(other) == wanted(source) {
+			return "Its database may have been dropped and created again, as outbox " + names[other] + ". "
+		}
+	}
+	return ""
 }
 
 // WantedName returns the chosen name or the database's, or "" if neither is known.

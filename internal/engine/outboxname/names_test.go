@@ -24,3 +24,12 @@ func TestOutboxesGetUniqueNames(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+func TestOnlyAnOutboxThatWantsTheSameNameIsGuessedToBeASuccessor(t *testing.T) {
+	names := map[string]string{"1": "billing", "2": "billing-2", "3": "shop", "4": "shop-eu", "5": "outbox-5", "6": "outbox-6"}
+	for source, want := range map[string]bool{"1": true, "3": false, "5": false, "unlisted": false} {
+		if got := GuessSuccessor(names, source); (got != "") != want {
+			t.Errorf("outbox %s: got %q, want a guess: %v", source, got, want)
+		}
+	}
+}

@@ -128,8 +128,15 @@ type OutcomeReader struct {
 	Created    time.Time
 }
 
-// OutcomeReaders lists the outboxes that have had a relay on this mesh, in no order. It is one round trip per 256
-// outboxes. With an [*meshtype.UnansweredError] the list is valid and lacks those named there.
+// SuccessorKey is in the metadata of an outcomes durable whose outbox was dropped and created again. Its value is the
+// new outbox's source id. If a backup brings the old outbox back, its relay overwrites the metadata.
+const SuccessorKey = "mesh.successor"
+
+// HasSuccessor reports whether an outcomes durable has [SuccessorKey]. Nothing should wait for its outbox.
+func HasSuccessor(info *jetstream.ConsumerInfo) bool { return info.Config.Metadata[SuccessorKey] != "" }
+
+// OutcomeReaders lists the outboxes that have had a relay on this mesh and have no successor, in no order. It is one round
+// trip per 256 outboxes. With an [*meshtype.UnansweredError] the list is valid and lacks those named there.
 func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error) {
 	infos, unanswered, err := reg.bus.JS.Durables(ctx, reg.bus.Names.OutcomesStream())
 	if err != nil {
@@ -137,7 +144,7 @@ func (reg *Registry) OutcomeReaders(ctx context.Context) ([]OutcomeReader, error
 	}
 	var list []OutcomeReader
 	for _, info := range infos {
-		if source, ok := strings.CutPrefix(info.Config.Durable, reg.bus.Names.OutcomesDurable("")); ok {
+		if source, ok := strings.CutPrefix(info.Config.Durable, reg.bus.Names.OutcomesDurable("")); ok && !HasSuccessor(info) {
 			list = append(list, OutcomeReader{Source: source, Pending: info.NumPending, AckPending: info.NumAckPending, Waiting: info.NumWaiting, Created: info.Created})
 		}
 	}

@@ -199,15 +199,19 @@ func (r Report) Database() string {
 
 // ForgetReport removes the report of an outbox that has left the mesh.
 func (s Store) ForgetReport(ctx context.Context, source string) error {
-	err := s.changeIndex(ctx, func(index *Index) bool {
+	if err := s.UnlistReport(ctx, source); err != nil {
+		return err
+	}
+	return s.bucket.Delete(ctx, floors.TopicReport.Key(source))
+}
+
+// UnlistReport hides a report from [Store.Reports] until its relay stores the next one.
+func (s Store) UnlistReport(ctx context.Context, source string) error {
+	return s.changeIndex(ctx, func(index *Index) bool {
 		before := len(index.Outboxes)
 		index.Outboxes = slices.DeleteFunc(index.Outboxes, func(listed string) bool { return listed == source })
 		return len(index.Outboxes) < before
 	})
-	if err != nil {
-		return err
-	}
-	return s.bucket.Delete(ctx, floors.TopicReport.Key(source))
 }
 
 func (s Store) changeIndex(ctx context.Context, edit func(*Index) bool) error {

@@ -6,6 +6,7 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/pg/migrationfile"
 	"jetmesh/outbox"
@@ -25,8 +26,8 @@ var Private = sibling.Outbox.(interface {
 	CopyNotes(ctx context.Context, o outbox.Operator, from, to, consumer string) error
 	// RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
 	RepairsSubscribers(metadata map[string]string) bool
-	// RecordedOutbox returns the database's home and the schema from that metadata. Relays before 0.7 record no schema.
-	RecordedOutbox(metadata map[string]string) (home, schema string)
+	// RecordedOutbox returns what that metadata says about the outbox and its relay.
+	RecordedOutbox(metadata map[string]string) identity.Recorded
 	// Open checks the client and the transaction, and returns the latter for statements. traced gives a context without
 	// a trace id the one that the transaction's events share.
 	Open(client, tx any) (conn anydriver.Conn, traced func(context.Context) context.Context, err error)

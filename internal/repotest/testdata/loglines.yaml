@@ -491,6 +491,9 @@
     - "an outbox's hidden fields are unknown, so all fields are hidden"
   note: "[Start or upgrade](docs/operating/outboxes.md#hidden-fields) the admin server of the outbox in `outbox`."
 - lines:
+    - "this outbox has taken over from one that was dropped"
+  note: "`source` is the dropped outbox's id. See [A database that is created again](docs/operating/outboxes.md#a-database-that-is-created-again)."
+- lines:
     - "another outbox has this outbox's name"
   note: "Give one of the two outboxes another [`--outbox-name`](docs/operating/outboxes.md#names)."
 - lines:
@@ -581,3 +584,6 @@
 - lines:
     - "an order was not placed"
   note: "The example service of `jetmesh dev` logs this line."
+- lines:
+    - "a database has lost its outbox, so its relays wait; a restart of dev migrates it"
+  note: "The database or its schema was dropped while `jetmesh dev` ran. Run the command that the error names, with that database's URL."

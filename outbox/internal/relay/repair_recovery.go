@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/rs/zerolog"
 
+	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/anydriver"
 	"jetmesh/internal/retry"
@@ -31,6 +32,7 @@ type dbCheckpoint struct {
 	Epoch    int64       `json:"epoch"`            // epoch of the relay's lease; every later lease has a higher one
 	Holder   string      `json:"holder,omitempty"` // of that lease; relays before 0.5 leave it out
 	Schema   string      `json:"schema,omitempty"` // relays before 0.7 leave it out
+	Place    string      `json:"place,omitempty"`  // see [identity.PlaceSQL]; likewise
 	// Table is the oid of table outbox. Restoring a dump into the same database changes it, and neither the identity
 	// nor the WAL shows that. Relays before 0.5 leave it out.
 	Table uint32 `json:"table,omitempty"`
@@ -68,11 +70,11 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 	return m.Home, err == nil
 }
 
-// RecordedOutbox is like [RecordedHome], with the outbox's schema. Each is "" if the metadata lacks it.
-func RecordedOutbox(metadata map[string]string) (home, schema string) {
+// RecordedOutbox is like [RecordedHome], with all that identifies the outbox and its relay.
+func RecordedOutbox(metadata map[string]string) identity.Recorded {
 	var m dbCheckpoint
 	_ = json.Unmarshal([]byte(metadata[checkpointKey]), &m)
-	return m.Home, m.Schema
+	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch}
 }
 
 // RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.
@@ -102,13 +104,13 @@ func (r *recovery) repairDataLoss(ctx context.Context, watcher *routeWatcher) er
 	if err != nil {
 		return err
 	}
-	table, err := r.identifyTable(ctx)
+	table, place, err := r.identifyTable(ctx)
 	if err != nil {
 		return err
 	}
 	r.checkpoint = dbCheckpoint{
 		Database: here, Home: r.lease.home, Schema: string(r.cfg.Schema), Epoch: r.lease.epoch, Holder: r.m.Instance(), Table: table,
-		Stream: watcher.streamCreated, Repairs: true,
+		Place: place, Stream: watcher.streamCreated, Repairs: true,
 	}
 	if len(earlier.Unsure) > 0 {
 		stream, err := r.streamInfo(ctx)
@@ -230,18 +232,18 @@ func (r *recovery) awaitNATS(ctx context.Context, read func() error) error {
 	return err
 }
 
-// identifyTable returns the oid of table outbox. It fails while a restore may still be loading the rows, which comes
-// before the indexes.
-func (r *recovery) identifyTable(ctx context.Context) (oid uint32, err error) {
-	const identify = `select to_regclass('{{schema}}.outbox')::oid where to_regclass('{{schema}}.outbox_seq') is not null`
-	err = r.db.QueryRow(ctx, r.cfg.Schema.SQL(identify)).Scan(&oid)
+// identifyTable returns the oid and the place of table outbox. It fails while a restore may still be loading the rows,
+// which comes before the indexes.
+func (r *recovery) identifyTable(ctx context.Context) (oid uint32, place string, err error) {
+	const identify = `select to_regclass('{{schema}}.outbox')::oid, ` + identity.PlaceSQL + ` where to_regclass('{{schema}}.outbox_seq') is not null`
+	err = r.db.QueryRow(ctx, r.cfg.Schema.SQL(identify)).Scan(&oid, &place)
 	if errors.Is(err, pgx.ErrNoRows) {
-		return 0, errors.New("table outbox lacks its index outbox_seq: let the restore finish, or repeat it")
+		return 0, "", errors.New("table outbox lacks its index outbox_seq: let the restore finish, or repeat it")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("identify table outbox: %w", err)
+		return 0, "", fmt.Errorf("identify table outbox: %w", err)
 	}
-	return oid, nil
+	return oid, place, nil
 }
 
 // isReloaded reports whether a dump was loaded into other tables than those of the earlier checkpoint, in a way that

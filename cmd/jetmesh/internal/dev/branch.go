@@ -10,13 +10,18 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
 
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/cmd/jetmesh/internal/settings"
+	"jetmesh/internal/pg/anydriver"
+	"jetmesh/internal/retry"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -143,4 +148,37 @@ func (d *dev) addBranchAdmins(cfg admin.Config) (err error) {
 		}
 	}
 	return nil
+}
+
+// outlastingDrops returns a function that runs a relay, and starts it again after its database or schema was dropped
+// and created again.
+func (b *branch) outlastingDrops(run func(context.Context) error, log zerolog.Logger) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for ctx.Err() == nil {
+			err := run(ctx)
+			if !errors.As(err, new(*outbox.SchemaError)) && anydriver.SQLState(err) != pgerrcode.UndefinedTable {
+				return err
+			}
+			b.awaitSchema(ctx, log)
+		}
+		return nil
+	}
+}
+
+// awaitSchema waits until relays can use the database. It does not migrate, because the user may be loading a dump.
+func (b *branch) awaitSchema(ctx context.Context, log zerolog.Logger) {
+	var logged string
+	for range retry.Every(ctx, time.Second) {
+		err := b.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return b.schema.ValidateMigrations(ctx, conn.Conn()) })
+		if err == nil {
+			err = b.schema.RefuseCopy(ctx, b.pool)
+		}
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		if err.Error() != logged {
+			logged = err.Error()
+			log.Warn().Err(err).Str("database", b.pool.Config().ConnConfig.Database).Msg("a database has lost its outbox, so its relays wait; a restart of dev migrates it")
+		}
+	}
 }

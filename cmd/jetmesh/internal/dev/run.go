@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/rs/zerolog"
 
+	"jetmesh/outbox"
 	"jetmesh/saga/command"
 )
 
@@ -48,11 +50,10 @@ func (d *dev) runComponents(ctx context.Context) error {
 	}
 	err := d.awaitDurable(ctx)
 	if err == nil {
-		part(&relay, relaying, d.relay.Run)
-		part(&relay, relaying, d.sagaRelay.Run)
-		for _, b := range d.branches {
-			part(&relay, relaying, b.relay.Run)
-			part(&relay, relaying, b.sagaRelay.Run)
+		own := &branch{pool: d.pool, schema: outbox.Schema(d.Schema), relay: d.relay, sagaRelay: d.sagaRelay}
+		for _, b := range append([]*branch{own}, d.branches...) {
+			part(&relay, relaying, b.outlastingDrops(b.relay.Run, d.log))
+			part(&relay, relaying, b.outlastingDrops(b.sagaRelay.Run, zerolog.Nop())) // one warning is enough
 		}
 		err = d.awaitRelay(ctx)
 	}

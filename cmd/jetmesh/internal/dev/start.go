@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/identity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga"
@@ -104,6 +105,7 @@ func (d *dev) startPostgres(ctx context.Context) error {
 	cfg := postgres.Config{Dir: filepath.Join(d.dataDir, "postgres"), Durable: true, Port: cmp.Or(d.postgresPort, readPort(portFile)), Logger: d.log}
 	// Each further database takes about 20 connections here, and its service needs some too.
 	cfg.Settings = map[string]string{"max_connections": strconv.Itoa(100 + 40*len(d.databases))}
+	cfg.Settings[identity.ServerSetting] = cfg.Dir
 	server, err := postgres.Start(ctx, cfg)
 	if d.postgresPort != 0 && errors.Is(err, syscall.EADDRINUSE) {
 		return fmt.Errorf("%w: give another with --postgres-port", err)
