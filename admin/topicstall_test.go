@@ -44,3 +44,30 @@ func TestOverviewNamesPublishedEventsThatWaitForAnOlderRelay(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	meshtest.Await(t, "the cause to end", func() bool { return cause().ErrorCode == "" })
 }
+
+func TestOverviewDoesNotCallACurrentRelayOld(t *testing.T) {
+	t.Parallel()
+	env := meshtest.New(t)
+	s := serve(t, env)
+	_, stop := env.Relay(outbox.RelayConfig{})
+	s.awaitOwnRelay()
+	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	_, err = env.Pool.Exec(t.Context(), `insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, created_at)
+		values (gen_random_uuid(), 'order.placed', 'order', 'O-1', '{}', 'application/json', 't', now() - interval '1 hour')`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for holder, epoch := range map[string]int64{"in-the-backup": 0, "recovering (starting)": 1000, state.Lease.Holder: 1000} {
+		// If NATS is slow to answer, the overview guesses until its next reading.
+		meshtest.Await(t, "a cause without a guess at the release of "+holder, func() bool {
+			_, err := env.Pool.Exec(t.Context(), `update mesh.meta set lease_holder = $1, lease_epoch = $2, lease_until = now() + interval '9 seconds'`, holder, epoch)
+			return err == nil && slices.ContainsFunc(decoded[client.Overview](s, "GET", "/overview", "").Causes, func(c client.Cause) bool {
+				return c.ErrorCode == "topic_relay_failing" && strings.Contains(c.Text, strings.TrimSuffix(holder, " (starting)"))
+			})
+		})
+	}
+}

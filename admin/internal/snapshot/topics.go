@@ -45,7 +45,8 @@ func (c *Cache) readTopicLog(ctx context.Context, tx sharedTx, snap *Snapshot) e
 func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
 	// Only a fresh report can tell a relay before 0.3 from one that has just taken over.
 	stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience)
-	if time.Since(snap.Topics.readAt) < topicsInterval && stall.Reason != topicwatch.OldRelay && snap.Topics.err == nil {
+	blamesRelay := stall.Reason == topicwatch.OldRelay || stall.Reason == topicwatch.RelayFailing
+	if time.Since(snap.Topics.readAt) < topicsInterval && !blamesRelay && snap.Topics.err == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, QueryTimeout)
@@ -53,6 +54,9 @@ func (c *Cache) readTopics(ctx context.Context, snap *Snapshot) {
 	snap.Topics.readAt = time.Now()
 	defer c.readUsedRules(ctx, snap) // as seldom as the subscribers
 	snap.Topics.err = storeOnSuccess(&snap.Topics.Mesh)(topicwatch.ReadMesh(ctx, c.deps.Mesh))
+	if stall, _ := snap.TopicLog.Stall(snap.Topics.Mesh, TopicPatience); stall.Reason == topicwatch.OldRelay {
+		snap.TopicLog.IdentifyRelay(ctx, c.deps.Mesh)
+	}
 	if snap.Topics.err != nil {
 		return
 	}

@@ -125,6 +125,10 @@ var checkTopicLog = check{"topics.waiting", func(ctx context.Context, e *examina
 		log.Due = topicwatch.Backlog{}
 	}
 	p, stalled := log.Stall(e.topics, e.Unpublished)
+	if p.Reason == topicwatch.OldRelay && e.topics != nil {
+		log.IdentifyRelay(ctx, e.m)
+		p, stalled = log.Stall(e.topics, e.Unpublished)
+	}
 	if !stalled {
 		return nil, nil
 	}
