@@ -51,12 +51,13 @@ func TestOverviewDoesNotCallACurrentRelayOld(t *testing.T) {
 	s := serve(t, env)
 	_, stop := env.Relay(outbox.RelayConfig{})
 	s.awaitOwnRelay()
-	state, err := outbox.DefaultSchema.State(t.Context(), env.Pool)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var state outbox.State
+	meshtest.Await(t, "the relay's name", func() bool {
+		state, _ = outbox.DefaultSchema.State(t.Context(), env.Pool)
+		return state.Lease.Holder != ""
+	})
 	stop()
-	_, err = env.Pool.Exec(t.Context(), `insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, created_at)
+	_, err := env.Pool.Exec(t.Context(), `insert into mesh.topic_event (id, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, created_at)
 		values (gen_random_uuid(), 'order.placed', 'order', 'O-1', '{}', 'application/json', 't', now() - interval '1 hour')`)
 	if err != nil {
 		t.Fatal(err)

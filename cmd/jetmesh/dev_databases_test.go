@@ -96,7 +96,11 @@ func TestDevOutlivesADatabaseThatIsCreatedAgain(t *testing.T) {
 	awaitNewOutbox()
 	conn := clitest.Must(pgx.Connect(t.Context(), dev.DatabaseURL))(t)
 	defer conn.Close(t.Context())
-	clitest.Must(conn.Exec(t.Context(), `drop database billing with (force)`))(t)
+	drop := func() bool { // Postgres gives up if a session is slow to end
+		_, err := conn.Exec(t.Context(), `drop database billing with (force)`)
+		return err == nil
+	}
+	await("the drop", drop)
 	clitest.Must(conn.Exec(t.Context(), `create database billing`))(t)
 	await("dev to ask for the migration", func() bool { return strings.Contains(dev.Stderr.String(), "its relays wait") })
 	billing := clitest.Must(url.Parse(dev.DatabaseURL))(t)
@@ -107,7 +111,7 @@ func TestDevOutlivesADatabaseThatIsCreatedAgain(t *testing.T) {
 	awaitNewOutbox()
 
 	// The next start creates the database, after a restart of Postgres.
-	clitest.Must(conn.Exec(t.Context(), `drop database billing with (force)`))(t)
+	await("the second drop", drop)
 	dev.Interrupt()
 	dev = clitest.StartDev(t, nil, args...)
 	awaitNewOutbox()

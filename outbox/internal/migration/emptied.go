@@ -18,7 +18,7 @@ select not exists (select from {{schema}}.meta) and not exists (select from {{sc
 	and not exists (select from pg_subscription_rel where srrelid = '{{schema}}.meta'::regclass)`
 
 // recordEmptySchema handles tables without a record of their migrations, as a dump of the schema alone leaves them. It
-// records those of the first release. The later ones are repeatable, so the dump's version need not be known.
+// records those of release 0.1. The later ones are repeatable, so the dump's version need not be known.
 func (mg Migrator) recordEmptySchema(ctx context.Context, conn anydriver.Conn, all []Migration) (recorded bool, err error) {
 	var hasTables, empty bool
 	err = anydriver.QueryRow(ctx, conn, mg.Schema.SQL(selectHasTables), nil, &hasTables)
