@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -9,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/engine/outboxname"
+	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
@@ -32,6 +34,9 @@ type survey struct {
 
 	mark          marks.Inspection
 	found         []*marks.Loss // not stored yet
+	runs          []marks.Run
+	overtaking    map[string]bool // by the reader's key: its inbox has notes from after its loss
+	warnings      []string
 	subscriptions map[string]*mesh.SubscriptionState
 	outboxes      map[string]knownOutbox // by source id
 }
@@ -76,32 +81,21 @@ func Inspect(ctx context.Context, op outbox.Operator, opts Options) (Report, err
 	if err != nil {
 		return Report{}, err
 	}
-	s.addFound(&all)
-	all.Settle(op.Mesh.Now())
-	return s.report(&all), nil
+	if err := s.readInbox(ctx, all.Clone(), opts); err != nil {
+		return Report{}, err
+	}
+	s.addFound(ctx, &all)
+	report := s.report(&all)
+	if report.Needed() {
+		report.Refusal = s.checkRoom(ctx, all)
+	}
+	return report, nil
 }
 
 // Start approves the repair, which the relays then carry out. It is safe to repeat.
 func Start(ctx context.Context, op outbox.Operator, opts Options) (Report, error) {
-	return decide(ctx, op, opts, func(s *survey, l *marks.Loss) {
-		for _, source := range s.toAsk(l) {
-			l.Parts[source].Asked = true
-			l.Returned = true
-			if l.ApprovedAt.IsZero() {
-				l.ApprovedAt = op.Mesh.Now().UTC()
-			}
-		}
-	})
-}
-
-// Accept ends the database's losses without a repair, or without the rest of one.
-func Accept(ctx context.Context, op outbox.Operator) (Report, error) {
-	return decide(ctx, op, Options{}, func(_ *survey, l *marks.Loss) { l.Accepted = true })
-}
-
-// decide stores the database's losses with an operator's decision on each.
-func decide(ctx context.Context, op outbox.Operator, opts Options, decision func(*survey, *marks.Loss)) (Report, error) {
-	if before, err := Inspect(ctx, op, opts); err != nil || len(before.Subscribers) == 0 {
+	before, err := Inspect(ctx, op, opts)
+	if err := cmp.Or(err, before.Refusal); err != nil || len(before.Subscribers) == 0 {
 		return before, err
 	}
 	s := newSurvey(op)
@@ -111,20 +105,51 @@ func decide(ctx context.Context, op outbox.Operator, opts Options, decision func
 	if err := s.read(ctx, opts); err != nil {
 		return Report{}, err
 	}
-	if err := s.copyRenamedNotes(ctx); err != nil {
+	all, err := s.store.Losses(ctx)
+	if err != nil {
 		return Report{}, err
 	}
-	all, err := s.store.Change(ctx, func(all *marks.Losses) {
-		s.addFound(all)
-		all.Settle(op.Mesh.Now())
-		for _, l := range s.own(all) {
-			decision(s, l)
-		}
+	if err := s.readInbox(ctx, all.Clone(), opts); err != nil {
+		return Report{}, err
+	}
+	if err := s.copyRenamedNotes(ctx, &all); err != nil {
+		return Report{}, err
+	}
+	all, err = s.store.Change(ctx, func(all *marks.Losses) {
+		s.addFound(ctx, all)
+		s.approve(all)
 	})
 	if err != nil {
 		return Report{}, err
 	}
-	return s.report(&all), s.keeper.EndDoubt(ctx)
+	return s.report(&all), s.keeper.EndDoubt(ctx, s.mark.Doubt)
+}
+
+func (s *survey) approve(all *marks.Losses) {
+	now := s.op.Mesh.Now().UTC()
+	for _, l := range s.own(all) {
+		for _, source := range s.toAsk(l) {
+			l.Parts[source].Asked = true
+			l.Returned = true
+			l.ApprovedAt = cmp.Or(l.ApprovedAt, now)
+		}
+	}
+	all.Settle(now)
+}
+
+// checkRoom returns an error if the losses would be too large once they are approved.
+func (s *survey) checkRoom(ctx context.Context, all marks.Losses) error {
+	all = all.Clone()
+	s.approve(&all)
+	return s.store.MakeRoom(ctx, &all)
+}
+
+// Accept ends the database's losses without a repair, or without the rest of one.
+func Accept(ctx context.Context, op outbox.Operator) error {
+	if _, err := op.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+		return err
+	}
+	return newSurvey(op).keeper.Accept(ctx)
 }
 
 func (s *survey) read(ctx context.Context, opts Options) (err error) {
@@ -147,10 +172,14 @@ func (s *survey) read(ctx context.Context, opts Options) (err error) {
 	if err := s.readOutboxes(ctx); err != nil {
 		return err
 	}
-	s.found = s.mark.Losses
-	if !opts.Since.IsZero() {
-		s.found, err = s.lossesSince(ctx, opts.Since.UTC())
+	if s.runs, err = s.keeper.Runs(ctx); err != nil {
+		return err
 	}
+	var given []*marks.Loss
+	if !opts.Since.IsZero() {
+		given, err = s.lossesSince(ctx, opts.Since.UTC())
+	}
+	s.found = slices.Concat(s.mark.Losses, given)
 	return err
 }
 
@@ -166,7 +195,8 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 	databases := map[string]string{}
 	s.outboxes = map[string]knownOutbox{}
 	for _, info := range infos {
-		if source, ok := strings.CutPrefix(info.Config.Durable, m.Names.OutcomesDurable("")); ok {
+		source, ok := strings.CutPrefix(info.Config.Durable, m.Names.OutcomesDurable(""))
+		if ok && (!registry.HasSuccessor(info) || slices.Contains(s.mark.Sources, source)) {
 			databases[source] = ""
 			s.outboxes[source] = knownOutbox{active: info.NumWaiting+info.NumAckPending > 0, repairs: outboxaccess.Private.RepairsSubscribers(info.Config.Metadata)}
 		}
@@ -218,10 +248,6 @@ func (s *survey) lossesSince(ctx context.Context, since time.Time) (losses []*ma
 	return losses, nil
 }
 
-// maxParts keeps the document of losses within a NATS message. Beyond it, a repair asks only the outboxes that NATS knows
-// a reader to have had events from.
-const maxParts = 3000
-
 // addAllOutboxes adds the outboxes that a loss lacks. NATS's record can miss a reader's first events from an outbox.
 func (s *survey) addAllOutboxes(l *marks.Loss, proven bool) {
 	for source := range s.outboxes {
@@ -231,18 +257,41 @@ func (s *survey) addAllOutboxes(l *marks.Loss, proven bool) {
 	}
 }
 
-// addFound leaves a repair as it is that was approved for the same time.
-func (s *survey) addFound(all *marks.Losses) {
-	all.Add(slices.DeleteFunc(slices.Clone(s.found), func(l *marks.Loss) bool {
-		stored := all.Find(l.Key())
-		return l.Counter == 0 && stored != nil && stored.Database == l.Database && stored.Since.Equal(l.Since) && !stored.ApprovedAt.IsZero()
-	}))
-	own := s.own(all)
-	for _, l := range own {
-		if l.ApprovedAt.IsZero() && (l.Unmarked || len(own)*len(s.outboxes) <= maxParts) {
-			s.addAllOutboxes(l, l.Unmarked)
+// addFound adds what the survey has found. A repair asks every outbox if there is room for their reports.
+func (s *survey) addFound(ctx context.Context, all *marks.Losses) {
+	all.Add(s.found)
+	for _, l := range s.unapproved(all) {
+		if l.Unmarked {
+			s.addAllOutboxes(l, true)
 		}
 	}
+	all.Settle(s.op.Mesh.Now())
+	wider := all.Clone()
+	for _, l := range s.unapproved(&wider) {
+		s.addAllOutboxes(l, false)
+	}
+	wider.Settle(s.op.Mesh.Now())
+	if s.checkRoom(ctx, wider) == nil {
+		*all = wider
+	} else if s.checkRoom(ctx, *all) == nil {
+		s.warn("NATS's max_payload has no room for a report from every outbox. So the repair asks only those that are known to have sent a subscriber events. " +
+			"It can miss the first events from another outbox, if the process that handled them was killed.")
+	}
+	for _, l := range s.unapproved(all) {
+		for _, p := range l.Parts {
+			p.Overtaken = p.Overtaken || p.Proven && p.Missing() && s.overtaking[l.Key()]
+		}
+	}
+}
+
+func (s *survey) warn(sentence string) {
+	if !slices.Contains(s.warnings, sentence) {
+		s.warnings = append(s.warnings, sentence)
+	}
+}
+
+func (s *survey) unapproved(all *marks.Losses) []*marks.Loss {
+	return slices.DeleteFunc(s.own(all), func(l *marks.Loss) bool { return !l.ApprovedAt.IsZero() })
 }
 
 // own returns the database's losses that are not accepted.
@@ -273,12 +322,8 @@ func (s *survey) toAsk(l *marks.Loss) (sources []string) {
 
 // copyRenamedNotes repeats the renames that the database has lost. Otherwise the events whose effect survived would
 // have a second one.
-func (s *survey) copyRenamedNotes(ctx context.Context) error {
-	all, err := s.store.Losses(ctx)
-	if err != nil {
-		return err
-	}
-	for _, l := range s.own(&all) {
+func (s *survey) copyRenamedNotes(ctx context.Context, all *marks.Losses) error {
+	for _, l := range s.own(all) {
 		if !l.Missing() || !l.ApprovedAt.IsZero() {
 			continue
 		}

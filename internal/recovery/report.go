@@ -13,7 +13,10 @@ import (
 // A Report is the state of a database's losses. Those that have ended stay in it for a day.
 type Report struct {
 	Subscribers []Subscriber
-	HasMark     bool // NATS has a copy of the database's mark, so that a loss would be noticed
+	Warnings    []string  // what an operator should know before approving
+	Refusal     error     // why the repair cannot be approved; usually nil
+	WentBackTo  time.Time // zero unless the database is known to have been restored
+	HasMark     bool      // NATS has a copy of the database's mark, so that a loss would be noticed
 }
 
 // A Subscriber is one consumer's loss. Its JSON is that of `jetmesh recover`.
@@ -25,6 +28,7 @@ type Subscriber struct {
 	Until        time.Time `json:"until"`
 	Outboxes     []string  `json:"outboxes"`
 	AwaitsRelays []string  `json:"awaitsRelays,omitempty"` // the outboxes that have not reopened their rows yet
+	RowsRead     int       `json:"rowsRead,omitempty"`     // by their relays so far
 
 	// The counts include the events whose effect has survived, which the inbox drops.
 	SentAgain int `json:"sentAgain"`
@@ -35,7 +39,9 @@ type Subscriber struct {
 	OutOfOrder  bool     `json:"outOfOrder,omitempty"`
 	NotRepaired []string `json:"notRepaired,omitempty"` // a sentence for each, with its remedy
 
-	Pulled bool `json:"-"` // a process asks for its events
+	Ordered      bool     `json:"-"`
+	Pulled       bool     `json:"-"` // a process asks for its events
+	AbsentRelays []string `json:"-"` // those of AwaitsRelays that do not run
 }
 
 // The states of a subscriber.
@@ -74,9 +80,39 @@ func (r Report) OutOfOrder(subscription string) bool {
 	return r.any(func(s Subscriber) bool { return s.Subscription == subscription && s.OutOfOrder })
 }
 
+// Against returns the report, compared with the one that an operator has approved. A repair that covers less than was
+// planned is incomplete. Programs of 0.6 can shorten a stored period.
+func (r Report) Against(plan Report) Report {
+	r.Subscribers = slices.Clone(r.Subscribers)
+	for _, planned := range plan.Subscribers {
+		i := slices.IndexFunc(r.Subscribers, func(s Subscriber) bool {
+			return s.Subscription == planned.Subscription && s.Consumer == planned.Consumer
+		})
+		if i < 0 {
+			continue
+		}
+		s := &r.Subscribers[i]
+		covered := marks.Period{Since: s.Since.Add(-marks.Margin), Until: s.Until.Add(marks.Margin)}
+		if covered.Covers(marks.Period{Since: planned.Since, Until: planned.Until}) {
+			continue
+		}
+		s.NotRepaired = append(slices.Clone(s.NotRepaired), fmt.Sprintf("The relays cover only %s to %s, which is less than was planned. Run `jetmesh recover --since %s`.",
+			stamp(s.Since), stamp(s.Until), stamp(planned.Since)))
+		if s.State == Repaired {
+			s.State = Incomplete
+		}
+	}
+	return r
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
 func (s *survey) report(all *marks.Losses) Report {
-	r := Report{HasMark: s.mark.HasCopy}
+	r := Report{HasMark: s.mark.HasCopy, Warnings: s.warnings}
 	for _, l := range s.own(all) {
+		if (l.Counter > 0 || l.Proven()) && (r.WentBackTo.IsZero() || l.Since.Before(r.WentBackTo)) {
+			r.WentBackTo = l.Since
+		}
 		if row, matters := s.describe(l); matters {
 			r.Subscribers = append(r.Subscribers, row)
 		}
@@ -89,9 +125,8 @@ func (s *survey) report(all *marks.Losses) Report {
 
 // describe reports false for a doubt about which nothing can be done.
 func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
-	row = Subscriber{Subscription: l.Subscription, Consumer: l.Consumer, Since: l.Since, Until: l.Until}
+	row = Subscriber{Subscription: l.Subscription, Consumer: l.Consumer, Since: l.Since, Until: l.Until, RowsRead: l.RowsRead(), Ordered: s.isOrdered(l)}
 	sub, toAsk := s.subscriptionOf(&l.Reader), s.toAsk(l)
-	ordered := sub != nil && sub.Durable != nil && sub.Durable.Ordered
 	row.Pulled = sub != nil && sub.Durable != nil && sub.Durable.Waiting > 0 && !sub.Durable.Paused
 	proven := false
 	for _, source := range slices.Sorted(maps.Keys(l.Parts)) {
@@ -100,15 +135,22 @@ func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
 			continue
 		}
 		proven = proven || p.Proven && !p.Refilled
-		row.OutOfOrder = row.OutOfOrder || ordered && p.Overtaken
+		row.OutOfOrder = row.OutOfOrder || row.Ordered && p.Overtaken
 		name := cmp.Or(s.outboxes[source].name, source)
 		row.Outboxes = append(row.Outboxes, name)
 		row.count(p, name)
+		if p.Asked && p.Reopened == nil && !s.outboxes[source].active {
+			row.AbsentRelays = append(row.AbsentRelays, name)
+		}
 		if problem := s.problemOf(l, source, name); problem != "" && !slices.Contains(row.NotRepaired, problem) {
 			row.NotRepaired = append(row.NotRepaired, problem)
 		}
 	}
 	row.addConsequences(l)
+	if former, moved := s.formerRun(l); moved && (len(toAsk) > 0 || row.SentAgain+len(row.AwaitsRelays) > 0) {
+		row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("Until %s, %s handled its events in another database. A repair applies those here a second time. "+
+			"To avoid that, first run `jetmesh subs resend` from the time of the move, and give --accept instead of approving.", stamp(former.SeenAt), former.Subscription))
+	}
 	switch {
 	case len(toAsk) > 0 && proven:
 		row.State = Lost
@@ -122,6 +164,26 @@ func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
 		row.State = Repaired
 	}
 	return row, len(row.Outboxes) > 0
+}
+
+func (s *survey) isOrdered(l *marks.Loss) bool {
+	sub := s.subscriptionOf(&l.Reader)
+	return sub != nil && sub.Durable != nil && sub.Durable.Ordered
+}
+
+// formerRun finds the subscription from which a consumer was moved here since the backup. The restore has lost the notes
+// that the move had copied.
+func (s *survey) formerRun(l *marks.Loss) (former marks.Run, moved bool) {
+	since := l.Since
+	if sub := s.subscriptionOf(&l.Reader); sub != nil && sub.Durable != nil && sub.Durable.Created.After(since) {
+		since = since.Add(-marks.Margin) // the move came after the backup, so the events of the margin have no notes either
+	}
+	for _, run := range s.runs {
+		if !run.Here && run.Key() == l.Key() && run.Subscription != l.Subscription && run.SeenAt.After(since) {
+			return run, true
+		}
+	}
+	return marks.Run{}, false
 }
 
 func (row *Subscriber) count(p *marks.Part, outbox string) {
@@ -144,7 +206,7 @@ func (s *survey) problemOf(l *marks.Loss, source, name string) string {
 	o, known := s.outboxes[source]
 	refill := func(flag string, from time.Time) string {
 		return fmt.Sprintf("with the database of outbox %s, run `jetmesh subs refill %s %s--consumer %s --from %s`",
-			name, l.Subscription, flag, l.Consumer, from.Add(-time.Minute).Format(time.RFC3339))
+			name, l.Subscription, flag, l.Consumer, stamp(from.Add(-marks.Margin)))
 	}
 	switch {
 	case !p.Missing():

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
@@ -29,6 +31,13 @@ type Vanished struct {
 	WrittenAgain  int             `json:"writtenAgain,omitempty"`
 	HasSent       bool            `json:"-"` // the outbox has had a relay
 	Events        []VanishedEvent `json:"events,omitempty"`
+
+	// An event that is written again has new ids, so only a transactional handler knows it for a repeat. These are the
+	// other receivers: of the events that were written again, and of those that may be.
+	GetTwice    []string `json:"getTwice,omitempty"`
+	MayGetTwice []string `json:"mayGetTwice,omitempty"`
+	// Trimmed says that NATS no longer has the first messages that were sent after the backup.
+	Trimmed bool `json:"trimmed,omitempty"`
 }
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
@@ -46,7 +55,7 @@ type VanishedEvent struct {
 	DeliveredTo []string `json:"deliveredTo,omitempty"`
 	WaitsFor    []string `json:"waitsFor,omitempty"`
 
-	rowID string
+	event *mesh.Event // only until it is listed
 	seq   uint64
 }
 
@@ -61,8 +70,9 @@ select array(
 			else (select purged_until + interval '1 minute' from {{schema}}.topic where event_type = m.type) end) is not true
 	order by 1)`
 
-// FindVanished reads the headers of the whole events stream, and looks up the rows of the outbox's own messages.
-func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err error) {
+// FindVanished reads the headers of the whole events stream, and looks up the rows of the outbox's own messages. wentBackTo
+// is as in [Report].
+func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time) (v Vanished, err error) {
 	db, m := databaseOf(op), op.Mesh
 	var sources []string
 	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}')`
@@ -74,11 +84,16 @@ func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err erro
 	if err != nil {
 		return v, err
 	}
-	subs, err := m.Subscriptions(ctx)
+	all, err := readReceivers(ctx, op)
 	if err != nil {
 		return v, err
 	}
 	state := stream.CachedInfo().State
+	if lacksMessagesSince(state, wentBackTo) {
+		if err := v.addTrimmed(ctx, db, all); err != nil {
+			return v, err
+		}
+	}
 	if state.Msgs == 0 {
 		return v, nil
 	}
@@ -91,7 +106,7 @@ func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err erro
 			batch = append(batch, e)
 		}
 		if len(batch) == vanishedBatch {
-			lookupErr = v.add(ctx, db, batch, subs)
+			lookupErr = v.add(ctx, db, batch, all)
 			batch = nil
 		}
 		return lookupErr == nil
@@ -99,7 +114,49 @@ func FindVanished(ctx context.Context, op outbox.Operator) (v Vanished, err erro
 	if err := cmp.Or(lookupErr, err); err != nil {
 		return v, err
 	}
-	return v, v.add(ctx, db, batch, subs)
+	err = v.add(ctx, db, batch, all)
+	v.MayGetTwice = slices.DeleteFunc(v.MayGetTwice, func(name string) bool { return slices.Contains(v.GetTwice, name) })
+	return v, err
+}
+
+func lacksMessagesSince(state jetstream.StreamState, since time.Time) bool {
+	keptSince := state.FirstTime
+	if state.Msgs == 0 {
+		keptSince = state.LastTime
+	}
+	return !since.IsZero() && state.FirstSeq > 1 && keptSince.After(since)
+}
+
+// selectUsedConsumers returns those of the consumers $1 to which the outbox has ever sent an event.
+const selectUsedConsumers = `
+select array(select c from unnest($1::text[]) c
+	where (select o.consumer from {{schema}}.outbox o where o.consumer >= c order by o.consumer limit 1) = c
+		or exists (select from {{schema}}.meta where purged_written ? c)
+		or exists (select from {{schema}}.topic_subscriber s join {{schema}}.topic t using (event_type) where s.consumer = c and t.purged_until is not null))`
+
+// addTrimmed notes that more events may have vanished, and who may have got them.
+func (v *Vanished) addTrimmed(ctx context.Context, db database, all receivers) error {
+	var used []string
+	if err := db.QueryRow(ctx, selectUsedConsumers, []any{slices.Collect(maps.Keys(all))}, &used); err != nil {
+		return fmt.Errorf("look up the outbox's consumers: %w", err)
+	}
+	v.Trimmed = len(used) > 0
+	for _, consumer := range used {
+		for _, r := range all[consumer] {
+			if !r.dropsAllRepeats() {
+				v.MayGetTwice = with(v.MayGetTwice, r.title())
+			}
+		}
+	}
+	return nil
+}
+
+// with adds a name to a sorted set.
+func with(names []string, name string) []string {
+	if i, found := slices.BinarySearch(names, name); !found {
+		return slices.Insert(names, i, name)
+	}
+	return names
 }
 
 func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own bool) {
@@ -113,16 +170,16 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 	}
 	return VanishedEvent{
 		ID: id, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
-		rowID: e.ID, seq: msg.Seq,
+		event: &e, seq: msg.Seq,
 	}, true
 }
 
 // add adds those of the events that have vanished.
-func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent, subs []mesh.SubscriptionState) error {
+func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent, all receivers) error {
 	var rowIDs, ids, consumers, types []string
 	var times []time.Time
 	for _, e := range events {
-		rowIDs = append(rowIDs, e.rowID)
+		rowIDs = append(rowIDs, e.event.ID)
 		ids = append(ids, e.ID)
 		consumers = append(consumers, e.Consumer)
 		types = append(types, e.Type)
@@ -132,34 +189,49 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 	if err := db.QueryRow(ctx, selectVanished, []any{rowIDs, ids, consumers, types, times}, &missing); err != nil {
 		return fmt.Errorf("look up the rows of sent events: %w", err)
 	}
-	var keys, taken []string
+	var gone []VanishedEvent
 	for _, i := range missing {
-		keys = append(keys, events[i].Key)
+		gone = append(gone, events[i])
 	}
-	if err := db.QueryRow(ctx, `select array(select idempotency_key from {{schema}}.outbox where idempotency_key = any($1))`, []any{keys}, &taken); err != nil {
+	again, err := findWrittenAgain(ctx, db, gone)
+	if err != nil {
 		return fmt.Errorf("look up the keys of vanished events: %w", err)
 	}
-	for _, i := range missing {
-		e := events[i]
-		e.WrittenAgain = slices.Contains(taken, e.Key)
-		if e.WrittenAgain {
-			v.WrittenAgain++
-		} else {
-			v.Count++
+	for i, e := range gone {
+		if again[i] && e.event.Headers[flowstate.HeaderKey] != "" {
+			continue // its flow has sent it again, and the participant knows the repeat
 		}
-		if len(v.Events) == MaxListed {
-			continue
-		}
-		for _, sub := range subs {
-			switch {
-			case sub.Durable == nil || !slices.Contains(sub.Consumers, e.Consumer):
-			case e.seq <= sub.Durable.Delivered:
-				e.DeliveredTo = append(e.DeliveredTo, sub.Name)
-			default:
-				e.WaitsFor = append(e.WaitsFor, sub.Name)
-			}
-		}
-		v.Events = append(v.Events, e)
+		e.WrittenAgain = again[i]
+		v.list(e, all[e.Consumer])
 	}
 	return nil
+}
+
+func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
+	for _, r := range candidates {
+		if !r.gets(&e) {
+			continue
+		}
+		if e.seq <= r.delivered {
+			e.DeliveredTo = append(e.DeliveredTo, r.name)
+		} else {
+			e.WaitsFor = append(e.WaitsFor, r.name)
+		}
+		switch {
+		case e.Key == "" || r.dropsRepeats(e.Type):
+		case e.WrittenAgain:
+			v.GetTwice = with(v.GetTwice, r.title())
+		default:
+			v.MayGetTwice = with(v.MayGetTwice, r.title())
+		}
+	}
+	if e.WrittenAgain {
+		v.WrittenAgain++
+	} else {
+		v.Count++
+	}
+	if len(v.Events) < MaxListed {
+		e.event = nil
+		v.Events = append(v.Events, e)
+	}
 }

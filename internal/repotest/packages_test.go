@@ -105,7 +105,6 @@ var packages = []string{
 	"outbox/internal/relay",
 	"outbox",
 	"internal/private/outboxaccess",
-	"internal/recovery",
 	"outbox/topics",
 	"outbox/published",
 	"internal/diagnose/overdue",
@@ -123,6 +122,7 @@ var packages = []string{
 	"internal/owedreplay",
 
 	// Operations
+	"internal/recovery",
 	"internal/diagnose/subhealth",
 	"internal/diagnose/health",
 	"outbox/service",

@@ -14,11 +14,12 @@
 //
 // No repair begins by itself: a restore may be deliberate, and sequences and erasures come first.
 //
-//	operator approves ─▶ each relay: stop publishing ─▶ reopen the rows ─▶ report its fence ─▶ publish in seq order
+//	operator approves ─▶ each relay: await outcomes ──▶ reopen the rows ─▶ report its fence ─▶ publish in seq order
 //	                     an ordered owner: hold that outbox's events ────▶ skip its messages up to the fence
 //
 // Reopened rows are pending in a new generation, and go to their owner alone. The inbox drops those whose effect survived.
-// For an ordered owner the relay also reopens the rows in flight, so that they come after the lost ones.
+// An unordered owner gets new events meanwhile. For an ordered owner the relay stops publishing, and also reopens the rows
+// in flight, so that they come after the lost ones.
 //
 // # Copies
 //

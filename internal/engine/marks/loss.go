@@ -1,6 +1,7 @@
 package marks
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +12,9 @@ const reportRetention = 24 * time.Hour
 
 // TapLag is how long before a loss a tap's lost events may have been sent. No row records when a tap handled them.
 const TapLag = time.Hour
+
+// Margin is how far a repair widens a lost period at both ends, for the differences between clocks.
+const Margin = time.Minute
 
 // A Period is the time whose work a database lacks, by the mesh's clock.
 type Period struct {
@@ -36,6 +40,11 @@ func (p Period) including(other *Period) Period {
 	return p
 }
 
+// Covers reports whether p has all of the other period's work.
+func (p Period) Covers(other Period) bool {
+	return !p.Since.After(other.Since) && !p.Until.Before(other.Until)
+}
+
 // A Loss is the work of one reader that a database lacks, with its repair.
 type Loss struct {
 	Reader
@@ -52,7 +61,7 @@ type Loss struct {
 
 	ApprovedAt time.Time `json:"approvedAt,omitzero"`
 	EndedAt    time.Time `json:"endedAt,omitzero"`
-	Accepted   bool      `json:"accepted,omitempty"`
+	Accepted   bool      `json:"accepted,omitempty"` // set by 0.6; later releases remove the loss
 }
 
 // A Part is one outbox's share of a loss.
@@ -62,6 +71,7 @@ type Part struct {
 	Refilled  bool `json:"refilled,omitempty"`
 	Asked     bool `json:"asked,omitempty"` // its relay is to reopen the rows
 
+	RowsRead int       `json:"rowsRead,omitempty"` // while its relay searches; 0.6 neither sets nor keeps it
 	Reopened *Reopened `json:"reopened,omitempty"`
 }
 
@@ -105,11 +115,24 @@ func (l *Loss) Missing() bool {
 	return false
 }
 
-// Alarming reports whether operators are told of the loss. They are not told of a mere doubt, nor of its repair.
-func (l *Loss) Alarming() bool {
-	proven := slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Proven })
-	return proven && l.Returned && l.Missing()
+// isOpen reports whether some of the loss, proven or in doubt, has had no repair.
+func (l *Loss) isOpen() bool {
+	open := len(l.Parts) == 0
+	for _, p := range l.Parts {
+		open = open || p.isOpen()
+	}
+	return open && !l.Accepted
 }
+
+func (p *Part) isOpen() bool { return p.Missing() || p.Reopened == nil && !p.Refilled }
+
+// Proven reports whether effects are known to have been lost. Otherwise the loss is a doubt.
+func (l *Loss) Proven() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Proven })
+}
+
+// Alarming reports whether operators are told of the loss. They are not told of a mere doubt, nor of its repair.
+func (l *Loss) Alarming() bool { return l.Proven() && l.Returned && l.Missing() }
 
 // Outstanding counts what an approved repair has yet to do: the events that wait, and the relays that have not answered.
 func (l *Loss) Outstanding() (n int) {
@@ -119,6 +142,14 @@ func (l *Loss) Outstanding() (n int) {
 		} else if p.Asked {
 			n++
 		}
+	}
+	return n
+}
+
+// RowsRead is the progress of the relays that still search their rows.
+func (l *Loss) RowsRead() (n int) {
+	for _, p := range l.Parts {
+		n += p.RowsRead
 	}
 	return n
 }
@@ -134,6 +165,42 @@ func (l *Loss) Asked(source string) *Part {
 		return p
 	}
 	return nil
+}
+
+// AskedOf is like Asked, for an outbox with several source ids. Their parts share their rows. It returns one that has no
+// report yet, or else the one that has the counts.
+func (l *Loss) AskedOf(sources []string) (part *Part) {
+	for _, source := range sources {
+		switch p := l.Asked(source); {
+		case p == nil:
+		case p.Reopened == nil:
+			return p
+		case part == nil || p.Reopened.Events > 0:
+			part = p
+		}
+	}
+	return part
+}
+
+// SetReport stores a relay's report in the parts of its outbox, which has these source ids. To save room, it drops a part
+// that was in doubt and had no events. One asked part stays, to show that the repair was made.
+func (l *Loss) SetReport(sources []string, report Reopened) {
+	empty := report.Events == 0 && !report.Purged
+	for _, source := range sources {
+		p := l.Asked(source)
+		if p == nil {
+			continue
+		}
+		delete(l.Parts, source)
+		othersAsked := slices.ContainsFunc(slices.Collect(maps.Values(l.Parts)), func(p *Part) bool { return p.Asked })
+		if empty && !p.Proven && othersAsked {
+			continue
+		}
+		p.RowsRead = 0
+		p.Reopened = new(report)
+		l.Parts[source] = p
+		report = Reopened{At: report.At, Fence: report.Fence} // count the rows once
+	}
 }
 
 // A Refill says that a reader was sent its events of a period again, by an operator's refill or a reset.
@@ -174,14 +241,38 @@ func (all *Losses) Add(found []*Loss) {
 			all.List = append(all.List, l)
 			continue
 		}
-		if l.Counter > 0 && earlier.Counter == l.Counter && earlier.Database == l.Database && earlier.Until.Equal(l.Until) {
-			continue // another process has noticed it first
+		if l.repeats(earlier) {
+			continue
 		}
-		if earlier.Missing() && (earlier.Returned || earlier.Database == l.Database) {
+		// A loss that has not returned may be that of a copy which nobody uses.
+		if earlier.isOpen() && (earlier.Returned || earlier.Database == l.Database) {
 			l.include(earlier)
 		}
 		*earlier = *l
 	}
+}
+
+// repeats reports whether a loss is only the stored one, found again.
+func (l *Loss) repeats(stored *Loss) bool {
+	approved := !stored.ApprovedAt.IsZero()
+	switch {
+	case stored.Database != l.Database:
+		return false
+	case l.Counter > 0: // another process has noticed it first
+		return stored.Counter == l.Counter && stored.Covers(l.Period)
+	case l.Proven(): // an operator has given its start, and it ends at the time of asking
+		return approved && stored.Counter == 0 && stored.Proven() && stored.Covers(Period{Since: l.Since, Until: l.Since})
+	}
+	return approved && stored.Covers(l.Period)
+}
+
+// Clone returns a copy whose losses and parts can be changed.
+func (all *Losses) Clone() Losses {
+	c := Losses{Refills: slices.Clone(all.Refills)}
+	for _, l := range all.List {
+		c.List = append(c.List, l.clone())
+	}
+	return c
 }
 
 func (l *Loss) clone() *Loss {
@@ -195,14 +286,27 @@ func (l *Loss) clone() *Loss {
 
 func (l *Loss) include(earlier *Loss) {
 	l.Period = l.including(&earlier.Period)
+	if l.Counter == 0 && !l.Proven() {
+		l.Counter = earlier.Counter
+	}
 	l.Unmarked = l.Unmarked || earlier.Unmarked
 	l.Keyless = l.Keyless || earlier.Keyless
 	l.Returned = l.Returned || earlier.Returned
 	l.Interrupts = earlier.Interrupts || !earlier.ApprovedAt.IsZero()
 	l.FormerNames = slices.Concat(l.FormerNames, earlier.FormerNames)
 	for source, p := range earlier.Parts {
-		if p.Missing() {
-			l.Parts[source] = &Part{Proven: p.Proven || l.Parts[source] != nil && l.Parts[source].Proven, Overtaken: p.Overtaken}
+		if p.isOpen() {
+			own := cmp.Or(l.Parts[source], &Part{})
+			l.Parts[source] = &Part{Proven: p.Proven || own.Proven, Overtaken: p.Overtaken || own.Overtaken}
+		}
+	}
+}
+
+// follow gives the losses of a database to the copy that has taken its place.
+func (all *Losses) follow(from, to string) {
+	for _, l := range all.List {
+		if l.Database == from {
+			l.Database = to
 		}
 	}
 }

@@ -3,6 +3,7 @@ package marks
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -96,6 +97,7 @@ type comparison struct {
 	row      row
 	copy     mark   // zero if NATS has none, or if it belongs to another database
 	nextID   string // the mark's id after a raise
+	readOnly bool   // the server takes no writes
 	replaced bool   // a copy of the database has raised the mark since this one did
 }
 
@@ -107,8 +109,9 @@ func (k *Keeper) compare(ctx context.Context) (c comparison, err error) {
 				return c, err
 			}
 		}
+		const query = `select {{schema}}.read_mark()::text, current_setting('transaction_read_only')::bool`
 		var text string
-		if err := k.DB.QueryRow(ctx, `select {{schema}}.read_mark()::text`, nil, &text); err != nil {
+		if err := k.DB.QueryRow(ctx, query, nil, &text, &c.readOnly); err != nil {
 			return c, fmt.Errorf("read the mark: %w", err)
 		}
 		if err := json.Unmarshal([]byte(text), &c.row); err != nil {
@@ -144,6 +147,14 @@ func (c *comparison) changedServer() bool {
 }
 
 func (c *comparison) database() string { return c.nextID + "@" + c.row.Here }
+
+// predecessor returns the database whose mark this one takes over, which is usually itself. It is "" if there is none.
+func (c *comparison) predecessor() string {
+	if c.nextID != c.row.ID {
+		return ""
+	}
+	return c.row.ID + "@" + c.copy.Home
+}
 
 // period returns the time that the database has lost, or may have lost.
 func (c *comparison) period(now time.Time) Period {
@@ -186,12 +197,17 @@ func (c *comparison) losses(p Period, survived int64) (list []*Loss) {
 	return list
 }
 
+var errReadOnly = errors.New("the database is read-only: connect to the primary")
+
 // Sync compares the mark with its copy, and stores any loss, which it also returns. It then raises the mark, unless there
 // was no work and the last raise is recent. work has an entry for each reader that the process runs on the database.
 func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err error) {
 	c, err := k.compare(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if c.readOnly { // a standby or a former primary is behind, but has lost nothing
+		return nil, errReadOnly
 	}
 	now := k.Store.now().UTC()
 	if c.wentBack() {
@@ -201,11 +217,14 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		found = c.losses(c.period(now), c.row.Counter)
 	}
 	_, err = k.Store.Change(ctx, func(all *Losses) {
+		if !c.wentBack() {
+			all.follow(c.predecessor(), c.database())
+		}
 		all.Add(found)
 		all.noteWork(c.database(), work)
 	})
 	if err != nil {
-		return nil, err
+		return found, err
 	}
 	worked := slices.ContainsFunc(work, func(w Work) bool { return len(w.First) > 0 })
 	if worked || c.wentBack() || c.changedServer() || c.copy.Counter == 0 || now.Sub(k.raisedAt) >= restingInterval {
@@ -289,57 +308,4 @@ func raised(counters map[string]int64, key string, counter int64) map[string]int
 	}
 	counters[key] = max(counters[key], counter)
 	return counters
-}
-
-// An Inspection is what a database's mark tells an operator.
-type Inspection struct {
-	Database string   // as in [Loss]
-	Sources  []string // of the database's own outbox
-	Losses   []*Loss  // those that no process has stored yet, and those in doubt
-	Readers  []Work   // all that NATS knows of their work; First has no sequences
-	HasCopy  bool     // NATS has a copy of the mark, and was not restored to an older one
-}
-
-// Inspect compares the mark with its copy, and changes nothing.
-func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
-	c, err := k.compare(ctx)
-	if err != nil {
-		return Inspection{}, err
-	}
-	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0 && c.row.At.Sub(c.copy.At) < outdatedAfter}
-	for _, r := range c.copy.Readers {
-		w := Work{Reader: r.Reader, First: map[string]uint64{}, Keyless: r.Keyless > 0}
-		for source := range r.Worked {
-			w.First[source] = 0
-		}
-		in.Readers = append(in.Readers, w)
-	}
-	now := k.Store.now().UTC()
-	doubt := c.copy.possiblyLostPeriod(now)
-	if c.changedServer() {
-		doubt = new(c.period(now).including(doubt))
-	}
-	switch {
-	case c.wentBack():
-		in.Losses = c.losses(c.period(now), c.row.Counter)
-	case doubt != nil:
-		in.Losses = c.losses(*doubt, c.copy.Counter)
-		for _, l := range in.Losses {
-			l.Counter = 0
-		}
-	}
-	return in, nil
-}
-
-// EndDoubt forgets the doubt, once an operator has approved or declined its repair.
-func (k *Keeper) EndDoubt(ctx context.Context) error {
-	if k.id == "" {
-		return nil
-	}
-	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
-		had := m.Doubt != nil
-		m.Doubt = nil
-		return had
-	})
-	return err
 }

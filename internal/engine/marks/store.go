@@ -2,8 +2,8 @@ package marks
 
 import (
 	"bytes"
+	"cmp"
 	"context"
-	"encoding/json"
 	"slices"
 	"time"
 
@@ -26,15 +26,24 @@ func (s Store) Losses(ctx context.Context) (all Losses, err error) {
 	return all, err
 }
 
-// Change lets fn change the losses, settles them, and stores them if they differ. fn may be called several times.
+// Change lets fn change the losses, settles them, and stores them if they differ. fn may be called several times. A change
+// that would leave a repair no room for its reports fails with a [TooLargeError].
 func (s Store) Change(ctx context.Context, fn func(*Losses)) (Losses, error) {
-	return kv.Change(ctx, s.bucket, floors.Losses, func(all *Losses, _ bool) bool {
-		before, _ := json.Marshal(all) // storing it would report an error
+	var refusal error
+	all, err := kv.Change(ctx, s.bucket, floors.Losses, func(all *Losses, _ bool) bool {
+		refusal = nil
+		before := all.Clone()
 		fn(all)
 		all.Settle(s.now().UTC())
-		after, _ := json.Marshal(all)
-		return !bytes.Equal(before, after)
+		if bytes.Equal(before.encode(), all.encode()) {
+			return false
+		}
+		if all.reservedSize() > before.reservedSize() {
+			refusal = s.MakeRoom(ctx, all)
+		}
+		return refusal == nil
 	})
+	return all, cmp.Or(err, refusal)
 }
 
 // NoteRefill stores a refill that has just ended. It replaces those that it includes.

@@ -256,8 +256,7 @@ func (w *world) acceptPurged() {
 		return
 	}
 	_ = w.direct(w.restorable, func(ctx context.Context, _ *instance, op outbox.Operator) error { // the next round tries again
-		_, err := recovery.Accept(ctx, op)
-		return err
+		return recovery.Accept(ctx, op)
 	})
 }
 

@@ -209,6 +209,9 @@ select count(*) from gone`
 // purgeInbox deletes old inbox notes. It keeps the notes of events that are unsettled here or have an open failure
 // record, because those events may be delivered again at any time.
 func (p *purger) purgeInbox(ctx context.Context, open map[string]bool) error {
+	if p.keepsInbox.Load() {
+		return nil
+	}
 	from := time.Unix(0, 0)
 	for {
 		began := time.Now()

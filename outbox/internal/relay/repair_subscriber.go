@@ -16,8 +16,8 @@ import (
 	"jetmesh/outbox/internal/reopen"
 )
 
-// A subscriberRepair connects package reopen to the session. A consumer under repair gets no events until its rows are
-// reopened and the report is stored. If the session ends before that, the next one reopens the rows again.
+// A subscriberRepair connects package reopen to the session. An ordered owner under repair gets no events until its rows
+// are reopened and the report is stored.
 type subscriberRepair struct {
 	*session
 	*readProgress
@@ -28,12 +28,24 @@ type subscriberRepair struct {
 const (
 	repairPollInterval = 2 * time.Second
 	repairStepInterval = 250 * time.Millisecond // while a repair is under way
+	scanPause          = 20 * time.Millisecond  // between the steps of a scan
 )
 
 // repairedConsumers tells the routes which consumers are under repair.
 type repairedConsumers struct {
-	stopped map[string]bool        // their rows are not reopened yet
+	scanned map[string]bool        // their rows are not all reopened yet
 	fences  map[string]marks.Fence // their ordered owner skips the messages up to here
+}
+
+// stoppedLocked reports whether a consumer's events wait for its scan.
+func (t *routes) stoppedLocked(consumer string) bool {
+	return t.repaired.scanned[consumer] && (t.owners[consumer] == nil || t.owners[consumer].durable.Ordered)
+}
+
+func (t *routes) isStopped(consumer string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stoppedLocked(consumer)
 }
 
 func (s *session) marks() marks.Store {
@@ -48,19 +60,20 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []reopen.Pa
 		return nil, err
 	}
 	s.updateScheduleHold(all)
-	repaired := repairedConsumers{stopped: map[string]bool{}, fences: map[string]marks.Fence{}}
+	s.keepsInbox.Store(slices.ContainsFunc(all.List, func(l *marks.Loss) bool {
+		return l.Returned && l.Missing() && slices.ContainsFunc(l.OwnSources, s.owns)
+	}))
+	repaired := repairedConsumers{scanned: map[string]bool{}, fences: map[string]marks.Fence{}}
 	for _, l := range all.List {
-		for _, source := range s.sourceIDs() {
-			part := l.Asked(source)
-			if part == nil {
-				continue
-			}
-			parts = append(parts, reopen.Part{Loss: l, Report: part.Reopened})
-			if part.Reopened == nil {
-				repaired.stopped[l.Consumer] = true
-			} else {
-				repaired.fences[l.Consumer] = part.Reopened.Fence
-			}
+		part := l.AskedOf(s.sourceIDs())
+		if part == nil {
+			continue
+		}
+		parts = append(parts, reopen.Part{Loss: l, Report: part.Reopened})
+		if part.Reopened == nil {
+			repaired.scanned[l.Consumer] = true
+		} else {
+			repaired.fences[l.Consumer] = part.Reopened.Fence
 		}
 	}
 	if t.setRepaired(repaired) {
@@ -69,12 +82,12 @@ func (s *session) loadRepairs(ctx context.Context, t *routes) (parts []reopen.Pa
 	return parts, nil
 }
 
-// setRepaired replaces the consumers under repair. It reports whether a stopped consumer gets events again.
+// setRepaired replaces the consumers under repair. It reports whether a scan has ended, so that its rows must be read.
 func (t *routes) setRepaired(now repairedConsumers) (resumed bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for consumer := range t.repaired.stopped {
-		if !now.stopped[consumer] {
+	for consumer := range t.repaired.scanned {
+		if !now.scanned[consumer] {
 			t.consumersToRead = append(t.consumersToRead, consumer)
 			t.rereadLocked(consumer, 0)
 			resumed = true
@@ -95,10 +108,9 @@ func (t *routes) isFenced(consumer string, seq uint64, stored time.Time) bool {
 func (r *subscriberRepair) repairLoop(ctx context.Context) error {
 	repairer := reopen.Repairer{
 		DB: r.db, Schema: r.cfg.Schema, Mesh: r.m, Marks: r.marks(), Sources: r.sourceIDs(), Retention: r.cfg.Retention, Log: r.log,
-		AwaitStandstill: r.awaitStandstill, CheckActive: r.mayPublish, Begin: r.lease.fenced, Commit: r.lease.commit,
+		IsStopped: r.routes.isStopped, AwaitOutcomes: r.awaitOutcomes, CheckActive: r.mayPublish, Begin: r.lease.fenced, Commit: r.lease.commit,
 	}
 	for pause := repairStepInterval; retry.Sleep(ctx, pause) == nil; {
-		began := time.Now()
 		parts, err := r.loadRepairs(ctx, r.routes)
 		if err != nil { // other loops report a NATS that fails
 			r.log.Debug().Err(err).Msg("cannot read the repairs of restored databases")
@@ -115,37 +127,21 @@ func (r *subscriberRepair) repairLoop(ctx context.Context) error {
 		case err != nil && ctx.Err() == nil:
 			r.logFault(zerolog.WarnLevel, err).Msg("cannot send events again to a restored subscriber, retrying")
 		case slices.ContainsFunc(parts, func(p reopen.Part) bool { return p.Report == nil }):
-			pause = 0
+			pause = scanPause
 		case slices.ContainsFunc(parts, func(p reopen.Part) bool { return p.Report.Waiting > 0 }):
-			pause = max(repairStepInterval, 10*time.Since(began))
+			pause = repairStepInterval
 		}
 	}
 	return nil
 }
 
-// awaitStandstill waits until the rows of the stopped consumers show every publish and every stored outcome. It returns
-// the stream's last message.
-func (r *subscriberRepair) awaitStandstill(ctx context.Context, consumers []string) (marks.Fence, error) {
-	if len(consumers) == 0 {
-		return marks.Fence{}, nil
-	}
+// awaitOutcomes waits until the consumers' rows show every publish and every stored outcome so far. It returns the stream's
+// last message.
+func (r *subscriberRepair) awaitOutcomes(ctx context.Context, consumers []string) (marks.Fence, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.tuning.SettleTimeout+2*maxMarkDelay)
 	defer cancel()
-	round := r.rounds.Load() // the reader may have admitted rows in this round
-	for inFlight := true; inFlight; {
-		r.wake.signal()
-		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
-			return marks.Fence{}, fmt.Errorf("wait for the events in flight: %w", err)
-		}
-		if r.rounds.Load() == round {
-			continue
-		}
-		batch := readcommitted.NewBatch()
-		batch.Queue(forceIndexScans)
-		batch.Queue(r.cfg.Schema.SQL(anyOfConsumers), r.publisher.inFlightSeqs(), consumers).QueryRow(func(row pgx.Row) error { return row.Scan(&inFlight) })
-		if err := r.db.Send(ctx, batch); err != nil {
-			return marks.Fence{}, fmt.Errorf("look up the events in flight: %w", err)
-		}
+	if err := r.awaitPublishes(ctx, consumers); err != nil {
+		return marks.Fence{}, fmt.Errorf("wait for the events in flight: %w", err)
 	}
 	if err := r.awaitStoredOutcomes(ctx); err != nil {
 		return marks.Fence{}, err
@@ -157,8 +153,30 @@ func (r *subscriberRepair) awaitStandstill(ctx context.Context, consumers []stri
 	return marks.Fence{Seq: info.State.LastSeq, At: info.State.LastTime}, nil
 }
 
-const anyOfConsumers = `
-select exists (select from unnest($1::bigint[]) n where (select consumer from {{schema}}.outbox where seq = n) = any($2::text[]))`
+const idsOfConsumers = `
+select array(select o.id::text from unnest($1::bigint[]) n, lateral (select id, consumer from {{schema}}.outbox where seq = n offset 0) o
+	where o.consumer = any($2::text[]))`
+
+// awaitPublishes waits until the consumers' events that are in flight now are marked or settled.
+func (r *subscriberRepair) awaitPublishes(ctx context.Context, consumers []string) error {
+	const pause = 50 * time.Millisecond
+	for round := r.rounds.Load(); r.rounds.Load() == round; { // the reader may have admitted rows in this round
+		r.wake.signal()
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
+		}
+	}
+	var ids []string
+	batch := readcommitted.NewBatch()
+	batch.Queue(forceIndexScans)
+	batch.Queue(r.cfg.Schema.SQL(idsOfConsumers), r.publisher.inFlightSeqs(), consumers).QueryRow(func(row pgx.Row) error { return row.Scan(&ids) })
+	err := r.db.Send(ctx, batch)
+	for err == nil && len(ids) > 0 {
+		err = retry.Sleep(ctx, pause)
+		ids = slices.DeleteFunc(ids, func(id string) bool { return !r.publisher.inFlight(id) })
+	}
+	return err
+}
 
 func (p *publisher) inFlightSeqs() []int64 {
 	p.mu.Lock()

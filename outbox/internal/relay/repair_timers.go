@@ -21,18 +21,21 @@ const maxRepairStandstill = 15 * time.Minute
 type scheduleHold struct {
 	held    atomic.Bool
 	left    int // the repair's work at the latest look
+	read    int // the rows that its scans had read then
 	movedAt time.Time
 }
 
 func (s *session) updateScheduleHold(all marks.Losses) {
-	left := 0
+	left, read := 0, 0
 	for _, l := range all.List {
 		if l.HoldsScheduleOf(s.owns) {
 			left += l.Outstanding()
+			read += l.RowsRead()
 		}
 	}
 	h := &s.scheduleHold
-	if left != h.left {
+	if left != h.left || read != h.read {
+		h.read = read
 		h.left = left
 		h.movedAt = time.Now()
 	}

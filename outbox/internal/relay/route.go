@@ -65,7 +65,7 @@ func (t *routes) accepts(consumer string) bool {
 }
 
 func (t *routes) acceptsLocked(consumer string) bool {
-	if t.repaired.stopped[consumer] {
+	if t.stoppedLocked(consumer) {
 		return false
 	}
 	if o := t.owners[consumer]; o != nil {
@@ -93,7 +93,7 @@ func (t *routes) admit(consumer string, bytes int) bool {
 	defer t.mu.Unlock()
 	o := t.owners[consumer]
 	switch {
-	case slices.Contains(t.consumersToRead, consumer), t.repaired.stopped[consumer]:
+	case slices.Contains(t.consumersToRead, consumer), t.stoppedLocked(consumer):
 		return false
 	case o == nil:
 		if !t.tapped[consumer] {

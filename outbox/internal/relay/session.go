@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -33,6 +34,7 @@ type session struct {
 	failover      *failover.Watch // decides whether the session outlives a reconnect to NATS
 	applied       *appliedOutcomes
 	scheduleHold  scheduleHold
+	keepsInbox    atomic.Bool // the database awaits a repair, whose repeats only the inbox can drop
 	stopping      func() bool // reports whether Run's context has ended
 
 	toPostgres, toNATS latency

@@ -2,7 +2,9 @@ package reopen
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,7 +16,7 @@ import (
 	"jetmesh/outbox/internal/store"
 )
 
-// A Repairer works for one session of a relay, which sets all fields.
+// A Repairer works for one session of a relay, which sets the exported fields.
 type Repairer struct {
 	DB        readcommitted.DB
 	Schema    store.Schema
@@ -24,14 +26,19 @@ type Repairer struct {
 	Retention time.Duration // of settled rows
 	Log       zerolog.Logger
 
-	// AwaitStandstill waits until the consumers' rows show every publish and every stored outcome. It returns the stream's
-	// last message.
-	AwaitStandstill func(ctx context.Context, consumers []string) (marks.Fence, error)
+	// IsStopped reports whether the relay sends a consumer no events until its report is stored.
+	IsStopped func(consumer string) bool
+	// AwaitOutcomes waits until the consumers' rows show every publish and every stored outcome so far. It returns the
+	// stream's last message.
+	AwaitOutcomes func(ctx context.Context, consumers []string) (marks.Fence, error)
 	// CheckActive returns an error if another relay may have taken over.
 	CheckActive func() error
 	// Begin starts a batch that fails if the relay has lost its lease. Commit runs that batch.
 	Begin  func(lockTimeout time.Duration) *pgx.Batch
 	Commit func(context.Context, *pgx.Batch) error
+
+	scans     []*scan   // until their reports are stored
+	nextCount time.Time // of the rows that wait
 }
 
 // A Part is this outbox's part in the repair of one loss.
@@ -40,54 +47,59 @@ type Part struct {
 	Report *marks.Reopened // nil until the rows are reopened
 }
 
-// Step reopens the rows of the parts that have no report yet. The relay must have stopped sending to their consumers. If
-// all parts have a report, Step counts their unsettled rows instead. It stores the new reports in NATS.
+// Step does about a second's work, and stores the progress in NATS. It scans the rows of the parts that have no report yet,
+// and counts the unsettled rows of the others. Each loss must have one part.
 func (r *Repairer) Step(ctx context.Context, parts []Part) error {
-	var stopped []string
-	for _, p := range parts {
-		if p.Report == nil {
-			stopped = append(stopped, p.Loss.Consumer)
-		}
-	}
-	reports := map[*marks.Loss]*marks.Reopened{}
-	fence, err := r.AwaitStandstill(ctx, stopped)
-	for _, p := range parts {
-		switch {
-		case err != nil:
-			return err
-		case reports[p.Loss] != nil: // the loss names several source ids of this outbox, and they share their rows
-		case p.Report == nil:
-			reports[p.Loss], err = r.reopen(ctx, p.Loss, fence)
-		case len(stopped) == 0:
-			reports[p.Loss], err = r.recount(ctx, p.Loss.Consumer, *p.Report)
-		}
-	}
-	if err != nil {
-		return err
-	}
-	return r.storeReports(ctx, reports)
+	startErr := r.startScans(ctx, parts)
+	scanErr := r.advanceScans(ctx)
+	counted, countErr := r.recountAll(ctx, parts)
+	return errors.Join(startErr, scanErr, countErr, r.storeProgress(ctx, counted))
 }
 
-// storeReports adds each report to its loss in NATS. It drops a report if the loss is gone, or was approved anew meanwhile.
-func (r *Repairer) storeReports(ctx context.Context, reports map[*marks.Loss]*marks.Reopened) error {
+// recountAll returns the parts that have new counts. Counting takes at most a tenth of the time.
+func (r *Repairer) recountAll(ctx context.Context, parts []Part) (counted []Part, err error) {
+	began := time.Now()
+	if began.Before(r.nextCount) {
+		return nil, nil
+	}
+	for _, p := range parts {
+		if p.Report == nil {
+			continue
+		}
+		if p.Report, err = r.recount(ctx, p.Loss, *p.Report); err != nil {
+			return counted, err
+		}
+		counted = append(counted, p)
+	}
+	r.nextCount = began.Add(10 * time.Since(began))
+	return counted, nil
+}
+
+// storeProgress stores the counts, and how far each scan has come. It leaves out a loss that is gone, or was approved anew.
+func (r *Repairer) storeProgress(ctx context.Context, counted []Part) error {
 	if err := r.CheckActive(); err != nil { // the next relay may have reported already
 		return err
 	}
 	_, err := r.Marks.Change(ctx, func(all *marks.Losses) {
-		for loss, report := range reports {
-			l := all.Find(loss.Key())
-			if l == nil || !l.ApprovedAt.Equal(loss.ApprovedAt) {
-				continue
+		for _, p := range counted {
+			if l := all.Find(p.Loss.Key()); isSameRepair(l, p.Loss) {
+				l.SetReport(r.Sources, *p.Report)
 			}
-			for _, source := range r.Sources {
-				if part := l.Asked(source); part != nil {
-					part.Reopened = report
-					report = &marks.Reopened{At: report.At, Fence: report.Fence} // count the rows once
-				}
+		}
+		for _, s := range r.scans {
+			if l := all.Find(s.loss.Key()); isSameRepair(l, s.loss) {
+				s.reportTo(l, r.Sources)
 			}
 		}
 	})
+	if err == nil {
+		r.scans = slices.DeleteFunc(r.scans, func(s *scan) bool { return s.done })
+	}
 	return err
+}
+
+func isSameRepair(stored, l *marks.Loss) bool {
+	return stored != nil && stored.Key() == l.Key() && stored.ApprovedAt.Equal(l.ApprovedAt)
 }
 
 // countReopened counts the unsettled rows of consumer $1 from seq $2 to $3 that have been sent again: those that wait,
@@ -101,13 +113,13 @@ from unnest(array['pending', 'dispatching', 'failed', 'replay', 'retry', 'republ
 where o.generation > 0`
 
 // recount returns the report with the current numbers of waiting and exhausted events.
-func (r *Repairer) recount(ctx context.Context, consumer string, report marks.Reopened) (*marks.Reopened, error) {
+func (r *Repairer) recount(ctx context.Context, l *marks.Loss, report marks.Reopened) (*marks.Reopened, error) {
 	batch := readcommitted.NewBatch()
 	batch.Queue(readcommitted.InIndexOrder)
-	batch.Queue(r.Schema.SQL(countReopened), consumer, report.First, report.Last, r.Mesh.Now().Sub(report.At).Seconds()).
+	batch.Queue(r.Schema.SQL(countReopened), l.Consumer, report.First, report.Last, r.Mesh.Now().Sub(l.ApprovedAt).Seconds()).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&report.Waiting, &report.Exhausted) })
 	if err := r.DB.Send(ctx, batch); err != nil {
-		return nil, fmt.Errorf("count the reopened events of %s: %w", consumer, err)
+		return nil, fmt.Errorf("count the reopened events of %s: %w", l.Consumer, err)
 	}
 	report.Waiting = min(report.Waiting, report.Events)
 	report.Exhausted = min(report.Exhausted, report.Events-report.Waiting)

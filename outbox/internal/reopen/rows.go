@@ -1,7 +1,6 @@
 package reopen
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,11 +20,7 @@ import (
 	"jetmesh/outbox/internal/topiclog"
 )
 
-const (
-	reopenBatch = 2000 // rows scanned per statement
-	// reopenMargin widens a lost period at both ends, for the differences between clocks.
-	reopenMargin = time.Minute
-)
+const reopenBatch = 2000 // rows scanned per statement
 
 // A lostRow is a candidate for reopening. Either the restored database may lack its effect, or it is in flight, and an
 // ordered owner must get it after the lost events.
@@ -35,17 +30,22 @@ type lostRow struct {
 	Generation    int
 	Status        string // pending if an earlier session has reopened it
 	Transactional bool   // its handler notes the event in the inbox
+	Resent        bool   // see [resent]
 	Copy          bool   // it is a subscriber's copy of a published event
 }
 
 // wasReopened reports whether the row is already being sent again, and so counts in the report. An earlier session may
 // have reopened it, or an earlier repair that was still running when the database was restored again.
 func (row lostRow) wasReopened(l *marks.Loss) bool {
-	return row.Status == store.StatusPending || l.Interrupts && row.Generation > 0 && row.Status != "dispatched"
+	return row.Status == store.StatusPending || row.Resent || l.Interrupts && row.Generation > 0 && row.Status != "dispatched"
 }
 
 // inStream is the SQL condition that row o has a message in the stream, which its owner has yet to ack.
 const inStream = `(o.status = 'dispatching' and coalesce(o.tracked_status, 'dispatching') = 'dispatching' or o.tracked_status = 'failed' and o.next_retry_at is not null)`
+
+// resent is the SQL condition that an earlier session may have reopened and sent row o since the approval, $8 seconds ago.
+// That happens to an unordered owner, which gets events during its scan.
+const resent = `(o.generation > 0 and o.status in ('pending', 'dispatching', 'failed') and o.updated_at >= now() - $8::float8 * interval '1 s')`
 
 // selectLostRows finds the lost rows among the next $3 rows of consumer $1 after seq $2. It scans by seq, because no index
 // covers settled_at. $4 is marks.Reader.Types. The lost period began $5 seconds ago, and ended $6 seconds ago, at time $7.
@@ -54,54 +54,12 @@ const inStream = `(o.status = 'dispatching' and coalesce(o.tracked_status, 'disp
 // A row without an attempt does not count: an operator has settled it, so it had no effect.
 const selectLostRows = `
 select coalesce(max(o.seq), 0), count(*) = $3::int, coalesce(json_agg(json_build_object('Seq', o.seq, 'ID', o.id, 'Generation', o.generation,
-		'Status', o.status, 'Transactional', transactional, 'Copy', not ` + store.IsWritten + `) order by o.seq)
-	filter (where ` + inStream + ` or o.tracked_status = 'pending' and o.generation > 0 and o.published_at is not null
+		'Status', o.status, 'Transactional', transactional, 'Resent', ` + resent + `, 'Copy', not ` + store.IsWritten + `) order by o.seq)
+	filter (where ` + inStream + ` or ` + resent + ` or o.tracked_status = 'pending' and o.generation > 0 and o.published_at is not null
 		or transactional and o.status = 'dispatched' and o.attempt > 0 and o.unowned is not true and o.content_type <> '` + mesh.ErasedContentType + `'
 			and o.settled_at >= now() - $5::float8 * interval '1 s' and (o.settled_at <= now() - $6::float8 * interval '1 s' or o.started_at <= $7)), '[]')
 from (select * from {{schema}}.outbox o where (o.consumer, o.seq) > ($1::text, $2) and o.consumer <= $1::text order by o.consumer, o.seq limit $3::int) o,
-	lateral (select coalesce($4::text::jsonb ->> o.event_type, $4::text::jsonb ->> '` + mesh.AnyType + `', 'false')::bool as transactional) t`
-
-// reopen makes the rows of a loss pending again. It is safe to repeat while the consumer gets no events.
-func (r *Repairer) reopen(ctx context.Context, l *marks.Loss, fence marks.Fence) (*marks.Reopened, error) {
-	owner, found, err := meshaccess.Engine(r.Mesh).Registry.Owner(ctx, l.Consumer)
-	if err != nil {
-		return nil, err
-	}
-	report := &marks.Reopened{At: r.Mesh.Now().UTC()}
-	if found && owner.Ordered {
-		report.Fence = fence
-	}
-	for seq, more := int64(0), true; more; {
-		began := time.Now()
-		var rows []lostRow
-		var reopened []int64
-		rows, seq, more, err = r.findLost(ctx, l, seq)
-		if err == nil {
-			rows, err = r.withoutSuperseded(ctx, rows)
-		}
-		if err == nil {
-			reopened, err = r.reopenRows(ctx, cmp.Or(owner.Subscription, l.Subscription), owner.Ordered, rows)
-		}
-		if err == nil {
-			err = store.Throttle(ctx, time.Since(began)/4)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("reopen the events of %s: %w", l.Consumer, err)
-		}
-		for _, row := range rows {
-			if _, found := slices.BinarySearch(reopened, row.Seq); !found && !row.wasReopened(l) {
-				continue
-			}
-			report.Events++
-			report.First = cmp.Or(report.First, row.Seq)
-			report.Last = row.Seq
-		}
-	}
-	report.Waiting = report.Events
-	r.Log.Info().Str("consumer", l.Consumer).Int("events", report.Events).Msg("sending events again to a subscriber whose database was restored")
-	report.Purged, err = r.mayBePurged(ctx, l)
-	return report, err
-}
+	lateral (select coalesce((select $4::text::jsonb) ->> o.event_type, (select $4::text::jsonb) ->> '` + mesh.AnyType + `', 'false')::bool as transactional) t`
 
 // findLost scans one batch of rows after a seq. If more is true, the next batch begins after last.
 func (r *Repairer) findLost(ctx context.Context, l *marks.Loss, after int64) (rows []lostRow, last int64, more bool, err error) {
@@ -110,10 +68,11 @@ func (r *Repairer) findLost(ctx context.Context, l *marks.Loss, after int64) (ro
 		return nil, 0, false, err
 	}
 	now := r.Mesh.Now()
-	since, until := l.Since.Add(-reopenMargin), l.NoticedAt.Add(reopenMargin)
+	since, until := l.Since.Add(-marks.Margin), l.NoticedAt.Add(marks.Margin)
 	batch := readcommitted.NewBatch()
 	batch.Queue(readcommitted.InIndexOrder)
-	batch.Queue(r.Schema.SQL(selectLostRows), l.Consumer, after, reopenBatch, string(types), now.Sub(since).Seconds(), now.Sub(until).Seconds(), until).
+	batch.Queue(r.Schema.SQL(selectLostRows), l.Consumer, after, reopenBatch, string(types), now.Sub(since).Seconds(), now.Sub(until).Seconds(), until,
+		now.Sub(l.ApprovedAt).Seconds()).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&last, &more, &rows) })
 	err = r.DB.Send(ctx, batch)
 	return rows, last, more, err

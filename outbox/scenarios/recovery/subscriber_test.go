@@ -384,11 +384,10 @@ func TestRepairNamesPurgedRowsAndKeepsTheAlarmUntilAccepted(t *testing.T) {
 		_, err := fixture.Operator(s.shop, s.shop.NewMesh()).Refill(s.t.Context(), "billing", "billing", backedUp, time.Now())
 		requireNoError(s.t, err)
 		s.expectAlarm(true)
-		if vanished, err := repair.FindVanished(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh())); err != nil || vanished.Count > 0 {
+		if vanished, err := repair.FindVanished(s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh()), time.Time{}); err != nil || vanished.Count > 0 {
 			s.t.Errorf("purged events have vanished: %+v, %v", vanished, err)
 		}
-		_, err = repair.Accept(s.t.Context(), s.operator())
-		requireNoError(s.t, err)
+		requireNoError(s.t, repair.Accept(s.t.Context(), s.operator()))
 		s.expectAlarm(false)
 	})
 }

@@ -57,7 +57,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
 	shop.Relay(outbox.RelayConfig{})
 	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	shop.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	_, stopMail := shop.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
 	// Billing answers each order with a mail.
 	run := func(env *meshtest.Env) (stop func()) {
 		_, stopRelay := env.Relay(outbox.RelayConfig{})
@@ -89,6 +89,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	restored := meshtest.On(t, logicalCopy(t, shop.Pool, original.Pool), nc)
 	order(3)
 	shop.expect(exitOK, "Nothing to repair", "", "recover"+on(original))
+	shop.expect(exitOK, "Nothing to repair", "--since is empty", "recover --since="+on(original))
 
 	meshtest.Await(t, "the original's relay to be gone", func() bool {
 		code, _, _ := runCommand(t, strings.Fields("recover --dry-run"+on(restored))...)
@@ -101,6 +102,7 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 		}
 	}
 	shop.expect(exitUsage, "", "Is the original permanently gone", "recover"+on(restored))
+	shop.expect(exitUsage, "", "These may get events twice: mail.", "recover"+on(restored))
 	shop.expect(6, "Start or resume billing", "0 of 5 events handled", "recover --yes --wait 100s"+on(restored))
 	shop.await("billing has lost the effects", "overview")
 	shop.await("recoverDatabase", "audit -o json")
@@ -123,7 +125,14 @@ func TestRecoverRepairsARestoredDump(t *testing.T) {
 	if got := result.Vanished; got.Count != 0 || got.WrittenAgain != 3 {
 		t.Errorf("got %+v, want the 3 lost mails to be written again", got)
 	}
-	shop.expect(exitOK, "The repair is complete", "", "recover"+on(restored))
+	shop.expect(6, "These get events twice: mail.", "", "recover"+on(restored))
+	// With a transactional handler, mail would have dropped the repeats.
+	stopMail()
+	shop.Handle(outbox.OnceRaw(shop.Pool, "mail", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	meshtest.Await(t, "the repair to be complete", func() bool {
+		code, out, _ := runCommand(t, strings.Fields("recover"+on(restored))...)
+		return code == exitOK && strings.Contains(out, "The repair is complete")
+	})
 	meshtest.Await(t, "the alarm to end", func() bool {
 		_, out, _ := runCommand(t, "overview")
 		return out != "" && !strings.Contains(out, "has lost the effects")

@@ -31,6 +31,7 @@ type recoverCall struct {
 	patience                     time.Duration
 
 	adoption outbox.Adoption
+	plan     recovery.Report // as it was before the repair
 	report   recovery.Report
 	result   recoverResult
 }
@@ -45,8 +46,9 @@ type recoverResult struct {
 	Store          storeState            `json:"natsStore,omitzero"`
 	Subscribers    []recovery.Subscriber `json:"subscribers"`
 	Vanished       recovery.Vanished     `json:"vanished"`
+	Warnings       []string              `json:"warnings,omitempty"`
 
-	MoreMayHaveVanished bool `json:"moreMayHaveVanished,omitempty"` // NATS went back too, and so lacks some of the messages
+	MoreMayHaveVanished bool `json:"moreMayHaveVanished,omitempty"` // NATS has trimmed some of the messages, or went back too
 }
 
 func newRecover(s *settings.Settings) *cobra.Command {
@@ -63,6 +65,7 @@ prints what it found, asks, and then does what is needed:
   - It has the relays of the other outboxes send the events again whose effects the database's
     transactional handlers have lost. They go on if this command is interrupted.
   - It lists the events that this database had sent, and no longer has.
+  - It names those who get such an event twice when a handler writes it again.
   - It creates lost streams, and restores tokens, notification rules and webhook endpoints.
 
 It is safe to repeat, and does nothing on a healthy mesh.
@@ -75,6 +78,9 @@ It exits with 6 if events still wait or something cannot be repaired, except in 
 			}
 			if err := c.checkFlags(); err != nil {
 				return err
+			}
+			if since == "" && cmd.Flags().Changed("since") {
+				say(cmd.ErrOrStderr(), "Warning: --since is empty, and is ignored. Only the losses that NATS knows of are repaired.")
 			}
 			return withOperator(s, cmd, func(ctx context.Context, op outbox.Operator) error {
 				c.op = op
@@ -122,7 +128,7 @@ func (c *recoverCall) run(ctx context.Context) error {
 	if !c.dryRun && c.report.Repairing() {
 		err := c.awaitRepair(ctx)
 		if err == nil && c.result.Vanished.Count > 0 { // handlers may have written some again
-			c.result.Vanished, err = recovery.FindVanished(ctx, c.op)
+			c.result.Vanished, err = recovery.FindVanished(ctx, c.op, c.plan.WentBackTo)
 		}
 		if err != nil {
 			return err
@@ -157,11 +163,18 @@ func (c *recoverCall) inspectDatabase(ctx context.Context) (err error) {
 	if c.report, err = recovery.Inspect(ctx, c.op, c.opts); err != nil {
 		return err
 	}
-	c.result.Vanished, err = recovery.FindVanished(ctx, c.op)
+	c.plan = c.report
+	if c.givesUp() {
+		return nil
+	}
+	c.result.Vanished, err = recovery.FindVanished(ctx, c.op, c.plan.WentBackTo)
 	return err
 }
 
 func (c *recoverCall) repair(ctx context.Context) error {
+	if err := c.report.Refusal; err != nil {
+		return fmt.Errorf("nothing was changed, because %w", err)
+	}
 	c.printPlan(c.cmd.ErrOrStderr())
 	question := "Repair this?"
 	if c.result.IsCopy {
@@ -251,7 +264,6 @@ func isPulled(r recovery.Report) bool {
 
 // giveUp accepts the database's losses, declines the owed replays, or both.
 func (c *recoverCall) giveUp(ctx context.Context) error {
-	c.result.Vanished = recovery.Vanished{}
 	if !c.accept {
 		c.report = recovery.Report{}
 	}
@@ -259,17 +271,15 @@ func (c *recoverCall) giveUp(ctx context.Context) error {
 		c.result.Store = storeState{}
 	}
 	losses, replays := len(c.report.Subscribers), len(c.result.Store.OwedReplays)
+	accepts := losses > 0 || !c.report.WentBackTo.IsZero()
 	if losses+replays > 0 && !c.yes {
 		c.printFindings(c.cmd.ErrOrStderr())
 		if err := confirm(c.cmd, "What is missing stays missing, and no alarm tells of it. Go on?"); err != nil {
 			return err
 		}
 	}
-	if losses > 0 {
-		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("acceptLoss"), func() error {
-			_, err := recovery.Accept(ctx, c.op)
-			return err
-		})
+	if accepts {
+		err := auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("acceptLoss"), func() error { return recovery.Accept(ctx, c.op) })
 		if err != nil {
 			return err
 		}
@@ -295,10 +305,13 @@ func (c *recoverCall) giveUp(ctx context.Context) error {
 func (c *recoverCall) finish() error {
 	r := &c.result
 	r.DryRun = c.dryRun
+	r.Warnings = c.plan.Warnings
+	c.report = c.report.Against(c.plan)
 	r.Subscribers = append([]recovery.Subscriber{}, c.report.Subscribers...)
 	storeIsWhole := !r.Store.needsRepair() && len(r.Store.NotRestored)+len(r.Store.OwedReplays) == 0
-	r.MoreMayHaveVanished = r.Vanished.HasSent && !c.opts.Since.IsZero()
-	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && r.Vanished.Count == 0 && !r.MoreMayHaveVanished
+	r.MoreMayHaveVanished = r.Vanished.Trimmed || r.Vanished.HasSent && !c.opts.Since.IsZero()
+	sentOnce := r.Vanished.Count+len(r.Vanished.GetTwice) == 0 && !r.MoreMayHaveVanished
+	r.Complete = !r.IsCopy && storeIsWhole && c.report.Complete() && sentOnce
 	if c.s.Admin.Output == "json" {
 		if err := settings.PrintJSON(c.cmd.OutOrStdout(), r); err != nil {
 			return err

@@ -30,9 +30,16 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	if n := c.result.Store.Entries; n > 0 {
 		say(w, "NATS lacks %s, which will be restored from this database.", quantity.GroupedPhrase(n, "token, rule or endpoint", "tokens, rules and endpoints"))
 	}
-	if !c.report.Needed() {
-		return
+	if c.report.Needed() {
+		c.printPlannedResends(w)
 	}
+	if !c.dryRun { // a dry run prints these with its result
+		c.printNotRepaired(w)
+		c.printRepeats(w)
+	}
+}
+
+func (c *recoverCall) printPlannedResends(w io.Writer) {
 	if slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return s.State == recovery.Lost }) {
 		say(w, "This database went back in time, and has lost effects of other outboxes' events.")
 	} else {
@@ -40,13 +47,33 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	}
 	say(w, "The relays will send these subscribers their events again. The inbox drops those whose effect has survived.")
 	t := operate.NewTable(w, "SUBSCRIBER", "STATE", "FROM", "UNTIL", "OUTBOXES")
+	var ordered []string
 	for _, s := range c.report.Subscribers {
+		if s.Ordered {
+			ordered = append(ordered, s.Subscription)
+		}
 		t.Row(nameOf(s), s.State, operate.Time(s.Since), operate.Time(s.Until), strings.Join(s.Outboxes, ", "))
 	}
 	_ = t.Flush()
-	if !c.dryRun {
-		c.printNotRepaired(w)
+	if len(ordered) > 0 {
+		say(w, "Ordered subscribers get no events from an outbox while its relay reads all their rows: %s. The others keep getting new events.", listOf(ordered))
 	}
+	for _, warning := range c.report.Warnings {
+		say(w, "Warning: %s", warning)
+	}
+	if err := c.report.Refusal; err != nil {
+		say(w, "This repair would be refused, because %v.", err)
+	}
+}
+
+// listOf sorts names, and shortens a long list.
+func listOf(names []string) string {
+	const most = 20
+	names = slices.Compact(slices.Sorted(slices.Values(names)))
+	if len(names) > most {
+		return fmt.Sprintf("%s and %s more", strings.Join(names[:most], ", "), quantity.Number(len(names)-most))
+	}
+	return strings.Join(names, ", ")
 }
 
 func nameOf(s recovery.Subscriber) string {
@@ -58,14 +85,18 @@ func nameOf(s recovery.Subscriber) string {
 
 func progressOf(r recovery.Report) string {
 	var relays []string
-	handled, all := 0, 0
+	read, handled, all := 0, 0, 0
 	for _, s := range r.Subscribers {
 		relays = append(relays, s.AwaitsRelays...)
+		read += s.RowsRead
 		handled += s.Handled
 		all += s.SentAgain
 	}
+	if read > 0 {
+		return operate.Printable(fmt.Sprintf("waiting for the relay of %s: %s read", listOf(relays), quantity.Grouped(read, "row")))
+	}
 	if len(relays) > 0 {
-		return operate.Printable("waiting for the relay of " + strings.Join(slices.Compact(slices.Sorted(slices.Values(relays))), ", "))
+		return operate.Printable("waiting for the relay of " + listOf(relays))
 	}
 	return fmt.Sprintf("%s of %s handled", quantity.Number(handled), quantity.Grouped(all, "event"))
 }
@@ -114,6 +145,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 	}
 	c.printNotRepaired(w)
 	c.printVanished(w)
+	c.printRepeats(w)
 	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
 		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
 			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
@@ -145,6 +177,8 @@ func (c *recoverCall) printVanished(w io.Writer) {
 			quantity.Grouped(v.Count, "message"), operate.Time(v.SearchedSince))
 		gone := slices.DeleteFunc(slices.Clone(v.Events), func(e recovery.VanishedEvent) bool { return e.WrittenAgain })
 		t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
+		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 14), operate.Cut("KEY", 14).Optional(2),
+			operate.Cut("DELIVERED TO", 12), operate.Cut("WAITS FOR", 9).Optional(1))
 		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
 			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, strings.Join(e.DeliveredTo, ", "), strings.Join(e.WaitsFor, ", "))
 		}
@@ -160,7 +194,10 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them.",
 			quantity.Grouped(v.WrittenAgain, "lost message"))
 	}
-	if c.result.MoreMayHaveVanished {
+	if v.Trimmed {
+		say(w, "The events that this database sent after its backup have vanished. NATS has trimmed the messages of that time, so they cannot all be listed: "+
+			"look for their effects at the subscribers. After that, and once the repair has ended, give --accept.")
+	} else if c.result.MoreMayHaveVanished {
 		say(w, "The events that this database sent after its backup have vanished. Those that NATS has lost too cannot be listed: look for their effects at the subscribers.")
 	}
 	if v.Count > 0 || c.result.MoreMayHaveVanished {
@@ -168,22 +205,39 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	}
 }
 
+// printRepeats names those who cannot tell that an event is a repeat.
+func (c *recoverCall) printRepeats(w io.Writer) {
+	v := c.result.Vanished
+	if len(v.GetTwice)+len(v.MayGetTwice) == 0 {
+		return
+	}
+	say(w, "A lost event that a handler writes again has a new Webhook-Id and PublishedID. Receivers that drop repeats by these ids apply it twice, so tell their owners.")
+	if len(v.GetTwice) > 0 {
+		say(w, "- These get events twice: %s.", listOf(v.GetTwice))
+	}
+	if len(v.MayGetTwice) > 0 {
+		say(w, "- These may get events twice: %s.", listOf(v.MayGetTwice))
+	}
+}
+
 func (c *recoverCall) printNextSteps(w io.Writer) {
-	var relays, unserved []string
+	var working, absent, unserved []string
 	for _, s := range c.report.Subscribers {
-		relays = append(relays, s.AwaitsRelays...)
+		working = append(working, s.AwaitsRelays...)
+		absent = append(absent, s.AbsentRelays...)
 		if s.Waiting > 0 && !s.Pulled {
 			unserved = append(unserved, s.Subscription)
 		}
 	}
-	list := func(names []string) string {
-		return strings.Join(slices.Compact(slices.Sorted(slices.Values(names))), ", ")
+	working = slices.DeleteFunc(working, func(name string) bool { return slices.Contains(absent, name) })
+	if len(working) > 0 {
+		say(w, "The relay of %s runs, and has yet to find the lost events. If it shows no progress for minutes, read its log.", listOf(working))
 	}
-	if len(relays) > 0 {
-		say(w, "No relay has answered for %s. Start it; ordered subscribers hold its events until then. If it is gone for good, give --accept.", list(relays))
+	if len(absent) > 0 {
+		say(w, "No relay has answered for %s. Start it; ordered subscribers hold its events until then. If it is gone for good, give --accept.", listOf(absent))
 	}
 	if len(unserved) > 0 {
-		say(w, "Start or resume %s now. The lost events come first.", list(unserved))
+		say(w, "Start or resume %s now. The lost events come first.", listOf(unserved))
 	}
 	if c.report.Repairing() {
 		say(w, "The repair continues without this command, and this database's scheduled events wait for it. Run it again to see it end.")

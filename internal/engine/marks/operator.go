@@ -1,0 +1,103 @@
+package marks
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+)
+
+// An Inspection is what a database's mark tells an operator.
+type Inspection struct {
+	Database string   // as in [Loss]
+	Sources  []string // of the database's own outbox
+	Losses   []*Loss  // those that no process has stored yet, and those in doubt
+	Readers  []Work   // all that NATS knows of their work; First has no sequences
+	Doubt    *Period  // nil if there is none
+	HasCopy  bool     // NATS has a copy of the mark, and was not restored to an older one
+}
+
+// Inspect compares the mark with its copy, and changes nothing.
+func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
+	c, err := k.compare(ctx)
+	if err != nil {
+		return Inspection{}, err
+	}
+	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0 && c.row.At.Sub(c.copy.At) < outdatedAfter}
+	for _, r := range c.copy.Readers {
+		w := Work{Reader: r.Reader, First: map[string]uint64{}, Keyless: r.Keyless > 0}
+		for source := range r.Worked {
+			w.First[source] = 0
+		}
+		in.Readers = append(in.Readers, w)
+	}
+	now := k.Store.now().UTC()
+	in.Doubt = c.copy.possiblyLostPeriod(now)
+	if c.wentBack() {
+		in.Losses = c.losses(c.period(now), c.row.Counter)
+	} else if c.changedServer() {
+		in.Doubt = new(c.period(now).including(in.Doubt))
+	}
+	if in.Doubt == nil {
+		return in, nil
+	}
+	for _, l := range c.losses(*in.Doubt, c.copy.Counter) {
+		l.Counter = 0
+		in.Losses = append(in.Losses, l)
+	}
+	return in, nil
+}
+
+// EndDoubt forgets a doubt whose repair an operator has approved. A doubt that has grown since then stays.
+func (k *Keeper) EndDoubt(ctx context.Context, decided *Period) error {
+	if decided == nil {
+		return nil
+	}
+	_, err := kv.Change(ctx, k.Store.bucket, floors.Mark.Key(k.id), func(m *mark, _ bool) bool {
+		ends := m.Doubt != nil && decided.Covers(*m.Doubt)
+		m.Doubt = nil
+		return ends
+	})
+	return err
+}
+
+// Accept forgets the database's losses and doubts. It adds nothing to the losses, so it also works when they are too large.
+func (k *Keeper) Accept(ctx context.Context) error {
+	c, err := k.compare(ctx)
+	if err != nil {
+		return err
+	}
+	now := k.Store.now().UTC()
+	if c.wentBack() || c.changedServer() { // otherwise the next comparison would find the loss again
+		if err := k.raise(ctx, &c, nil, now); err != nil {
+			return err
+		}
+	}
+	_, err = k.Store.Change(ctx, func(all *Losses) {
+		all.List = slices.DeleteFunc(all.List, func(l *Loss) bool { return l.Database == c.database() || l.Database == c.predecessor() })
+	})
+	if err != nil || k.id == "" {
+		return err
+	}
+	return k.EndDoubt(ctx, &Period{Until: now.Add(Margin)})
+}
+
+// A Run says when a reader was last seen on a database.
+type Run struct {
+	Reader
+	SeenAt time.Time
+	Here   bool // on the keeper's database
+}
+
+// Runs lists the readers of all databases. Call it after [Keeper.Inspect].
+func (k *Keeper) Runs(ctx context.Context) (runs []Run, err error) {
+	copies, err := kv.Under[mark](ctx, k.Store.bucket, string(floors.Mark))
+	for id, m := range copies {
+		for _, r := range m.Readers {
+			runs = append(runs, Run{Reader: r.Reader, SeenAt: r.SeenAt, Here: id == k.id})
+		}
+	}
+	return runs, err
+}

@@ -1,0 +1,100 @@
+package recovery
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+	"jetmesh/saga/command"
+	"jetmesh/webhook/endpoints"
+)
+
+// A receiver is a subscription or a webhook endpoint that reads one consumer's events.
+type receiver struct {
+	name          string              // of its subscription
+	delivered     uint64              // the last stream sequence that it, or its queue, has got
+	endpoint      *endpoints.Endpoint // nil for a subscription
+	transactional map[string]bool     // as marks.Reader.Types; nil if it has no transactional handler
+}
+
+// receivers are listed by consumer.
+type receivers map[string][]receiver
+
+func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
+	subs, err := op.Mesh.Subscriptions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	runs, err := newSurvey(op).keeper.Runs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	types := map[[2]string]map[string]bool{}
+	for _, run := range runs {
+		types[[2]string{run.Subscription, run.Consumer}] = run.Types
+	}
+	all, delivered := receivers{}, map[string]uint64{}
+	hasEndpoints := false
+	for _, sub := range subs {
+		if sub.Durable == nil {
+			continue
+		}
+		delivered[sub.Name] = sub.Durable.Delivered
+		if _, isEndpoint := endpoints.IDOf(sub.Name); isEndpoint || endpoints.IsRouter(&sub) {
+			hasEndpoints = true
+			continue
+		}
+		for _, consumer := range sub.Consumers {
+			all[consumer] = append(all[consumer], receiver{name: sub.Name, delivered: sub.Durable.Delivered, transactional: types[[2]string{sub.Name, consumer}]})
+		}
+	}
+	for i := range all[command.BridgeConsumer] {
+		all[command.BridgeConsumer][i].transactional = map[string]bool{mesh.AnyType: true} // a command's id comes from its key
+	}
+	if !hasEndpoints {
+		return all, nil
+	}
+	list, err := endpoints.NewRegistry(op.Mesh).Current(ctx)
+	if err != nil && len(list) == 0 { // otherwise one endpoint is unreadable, which must not stop a repair
+		return nil, err
+	}
+	for _, e := range list {
+		name := endpoints.SubscriptionOf(e.ID)
+		for _, consumer := range e.Consumers {
+			reader := name
+			if !e.QueuedAt.IsZero() {
+				reader = endpoints.RouterOf(consumer)
+			}
+			all[consumer] = append(all[consumer], receiver{name: name, delivered: delivered[reader], endpoint: e})
+		}
+	}
+	return all, nil
+}
+
+func (r *receiver) title() string {
+	if r.endpoint != nil {
+		return "endpoint " + r.endpoint.Name
+	}
+	return r.name
+}
+
+// gets reports whether a message of the receiver's consumer is meant for it.
+func (r *receiver) gets(e *VanishedEvent) bool {
+	return r.endpoint == nil || r.endpoint.Wants(e.event) && (r.endpoint.Owner || !r.endpoint.CreatedAt.After(e.SentAt))
+}
+
+// dropsRepeats reports whether the receiver recognises an event of a type by its key, or has no handler for it.
+func (r *receiver) dropsRepeats(eventType string) bool {
+	for _, t := range []string{eventType, mesh.AnyType} {
+		if transactional, handles := r.transactional[t]; handles {
+			return transactional
+		}
+	}
+	return r.transactional != nil
+}
+
+func (r *receiver) dropsAllRepeats() bool {
+	return r.transactional != nil && !slices.Contains(slices.Collect(maps.Values(r.transactional)), false)
+}
