@@ -127,6 +127,7 @@ func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	e.tb.Helper()
 	m, err := mesh.New(nc, mesh.Config{Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware})
 	e.check("make a mesh", err)
+	meshaccess.Engine(m).Bus.Tuning.NoRestoreMarks = true // a test may count or fail its pool's transactions
 	return m
 }
 

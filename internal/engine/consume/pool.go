@@ -86,7 +86,11 @@ func (pool *Pool) Run(ctx context.Context, subs []*Subscription, started func())
 	defer pool.flood.Flush()
 	pool.meters.foldEventTypes(subs, pool.cfg.MetricEventTypes)
 	pool.warnOfSmallPools(subs)
-	pool.keepers = pool.newMarkKeepers(subs)
+	marked := subs
+	if pool.bus.Tuning.NoRestoreMarks {
+		marked = nil
+	}
+	pool.keepers = pool.newMarkKeepers(marked)
 	runners := make([]*runner, len(subs))
 	pool.notices = make(map[string]chan struct{}, len(subs))
 	for i, s := range subs {

@@ -51,6 +51,9 @@ type Values struct {
 
 	// WorthGathering is the number of events for which a stage waits. 0 leaves it to package traffic.
 	WorthGathering float64
+
+	// NoRestoreMarks keeps a process from marking its handlers' databases, so a restore goes unnoticed.
+	NoRestoreMarks bool
 }
 
 // Default returns the values that users get.
