@@ -57,7 +57,9 @@ func (d Delivery[T]) Note(text string) {
 	}
 }
 
-// PublishedAt is when the stream stored the event, by the server's clock. It is zero for a replay or a refill.
+// PublishedAt is when the stream stored the event, by the server's clock. It is zero for a replay or a refill, and for
+// their retries. Any other retry has a time. That time is later than the first attempt's if the relay has sent the event
+// again, as it does with FairBy, RetryFor and [Postpone].
 func (d Delivery[T]) PublishedAt() time.Time { return d.state.publishedAt }
 
 // A Handler processes an event. It returns nil on success, or an error to have the event retried; [Permanent] and

@@ -345,7 +345,7 @@ func (d *delivery) admitInOrder() bool {
 	case after == "":
 		// The message names no predecessor. Only a refill may run without one, because its outbox row is already
 		// settled and cannot take the event back.
-		return wire.IsRefillByRecord(&d.event, d.publishedAt().IsZero(), status)
+		return wire.IsRefillByRecord(&d.event, d.onReplaySubject(), status)
 	default:
 		return after == sibling.AfterNothing || d.r.order.successes.has(after)
 	}

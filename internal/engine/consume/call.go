@@ -103,7 +103,7 @@ func (d *delivery) lastAttempt() int {
 
 // mayHaveRun reports whether a handler may have been called for the event before.
 func (d *delivery) mayHaveRun() bool {
-	sentAgain := d.event.Republished || d.publishedAt().IsZero()
+	sentAgain := d.event.Republished || d.onReplaySubject()
 	return d.meta.NumDelivered > 1 || d.attempt > 1 || sentAgain || d.half != nil
 }
 

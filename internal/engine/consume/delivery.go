@@ -74,8 +74,15 @@ func (d *delivery) run(handlers context.Context, w worker) (next task) {
 	return next
 }
 
+// onReplaySubject reports whether the message was sent to this subscription alone.
+func (d *delivery) onReplaySubject() bool {
+	return strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.bus.Names.Prefix()), ".replay.")
+}
+
+// publishedAt is zero for a replay or a refill. An owner's retry that has waited in its row comes on the same subject, but
+// raises no generation.
 func (d *delivery) publishedAt() time.Time {
-	if strings.HasPrefix(strings.TrimPrefix(d.msg.Subject(), d.r.bus.Names.Prefix()), ".replay.") {
+	if d.onReplaySubject() && (d.r.sub.Tap || d.event.Generation > 0) {
 		return time.Time{}
 	}
 	return d.meta.Timestamp

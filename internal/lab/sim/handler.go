@@ -160,6 +160,9 @@ func (i *instance) perform(ctx context.Context, reader string, d mesh.Delivery[p
 	if i.wire.isDead() {
 		return errUnreachable
 	}
+	if d.Generation == 0 && d.LastAttempt > 0 && d.PublishedAt().IsZero() {
+		i.world.fail("misinformed", reader, "attempt %d of %s has no PublishedAt, although it is no replay", d.Attempt, d.Data.Mark)
+	}
 	r := &run{
 		payload: d.Data, reader: reader, process: i.name, settings: i.settings, eventID: d.ID, attempt: d.Attempt, last: d.MaxAttempts,
 		sequence: cmp.Or(d.Position, d.Sequence), began: time.Now(),
