@@ -17,6 +17,7 @@ func Copy(ctx context.Context, cfg *pgxpool.Config, conns int32) (*pgxpool.Pool,
 		cfg.MaxConns = conns
 		cfg.MinConns = 0
 		cfg.MinIdleConns = 0
+		divertNotifications(cfg)
 		return NewPool(ctx, cfg)
 	}
 	opts := *cfg.New2Options
@@ -25,6 +26,7 @@ func Copy(ctx context.Context, cfg *pgxpool.Config, conns int32) (*pgxpool.Pool,
 	opts.MinIdleConns = new(int32(0))
 	opts.MaxConnIdleTime = &cfg.MaxConnIdleTime
 	opts.ShouldPing = skippable(opts.ShouldPing)
+	opts.Connection.OnNotification = diverting(opts.Connection.OnNotification)
 	opts.Connection.DefaultQueryExecMode = fixedMode(ctx, cfg.ConnConfig)
 	if timeout := cfg.ConnConfig.ConnectTimeout; timeout > 0 {
 		opts.ConnectTimeout = &timeout

@@ -27,8 +27,9 @@ import (
 // polls with doubling pauses. Once these have reached the poll interval, the probe takes over; see [prober].
 type waker struct {
 	*session
-	listener  *pgx.Conn // nil behind a transaction pooler
-	direct    bool      // the listener has the settings of a read, since no proxy is in between
+	listener  *pgx.Conn        // nil behind a transaction pooler
+	direct    bool             // the listener has the settings of a read, since no proxy is in between
+	receiver  *pooler.Receiver // of the listener
 	notified  retry.Signal
 	topics    *topiclog.Log
 	published atomic.Int64 // events that were numbered since the latest read
@@ -73,6 +74,7 @@ func (s *session) newWaker(ctx context.Context) (*waker, error) {
 		if w.direct {
 			settings = probeTimeouts
 		}
+		w.receiver = pooler.NewReceiver(conn, s.cfg.Schema.Channel())
 		_, err = conn.Exec(ctx, settings+"; listen "+pgx.Identifier{s.cfg.Schema.Channel()}.Sanitize())
 	}
 	if err == nil {
@@ -130,7 +132,7 @@ func (w *waker) awaitNotification(ctx context.Context, until time.Time) (*pgconn
 		return nil, err
 	}
 	defer socket.SetReadDeadline(time.Time{})
-	return w.listener.WaitForNotification(ctx)
+	return w.receiver.Wait(ctx)
 }
 
 // countQueued counts the commits that wait for NOTIFY's lock, in all databases of the server.
