@@ -23,6 +23,7 @@ type adminCall struct {
 	out, errs io.Writer
 	json      bool
 	remarks   map[string]any // see remark
+	warning   string         // see warn
 	endpoints endpointNames
 }
 
@@ -50,6 +51,13 @@ func (c *adminCall) printHint(format string, args ...any) {
 	}
 }
 
+// warn is printHint for a text that a script's author must see too. With -o json, stderr carries only JSON, and after a
+// failure only the error. There the text waits until the command has succeeded.
+func (c *adminCall) warn(text string) {
+	c.warning = text
+	c.printHint("%s", operate.Wrap(operate.Printable(text), 2, operate.Width(c.errs)))
+}
+
 // withAPI makes cmd run do with an admin API client. The API's flags must come from newGroup or AddAPIFlags.
 func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, args []string) error) *cobra.Command {
 	cmd.PreRunE = func(*cobra.Command, []string) error { return s.Admin.Output.Check() }
@@ -64,6 +72,9 @@ func withAPI(s *settings.Settings, cmd *cobra.Command, do func(c *adminCall, arg
 		c.endpoints.list = c.listEndpointNames
 		if err := do(c, args); err != nil {
 			return err
+		}
+		if c.json && c.warning != "" {
+			_ = settings.PrintJSON(c.errs, map[string]string{"warning": c.warning}) // the command's work is done
 		}
 		c.printConsoleLink(recorder)
 		return nil

@@ -65,6 +65,9 @@ A terminal also says why events wait, and its list covers all outboxes. A pipe a
 		} else {
 			err = c.listEvents(&f, q, p)
 		}
+		if err == nil {
+			f.warnOfOtherClock(c, q, disputedPagesOfList)
+		}
 		if err == nil && text == "" { // counts cannot filter by it
 			f.hintAtWaiting(c)
 			f.hintAtUncopied(c)

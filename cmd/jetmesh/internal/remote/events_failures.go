@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,6 +21,7 @@ type eventFilter struct {
 	codes          []string
 	exhausted      bool
 	exhaustedFlag  *pflag.Flag // not the command: cobra keeps a flag with a completion for ever, and all that its value reaches
+	consumerFlag   *pflag.Flag // the former name of --subscriber; a flag of its own, since it chooses the clock
 	tenant         string
 	byStatus       statusFilter // set by resolve
 	knowsWritten   func() bool  // set by resolve; whether the outbox that is asked now filters by the time of the write
@@ -35,6 +35,8 @@ func (f *eventFilter) register(cmd *cobra.Command, states []string) {
 	for _, name := range []string{"status", "subscriber", "type"} {
 		new(repeatedFlag).wrap(flags.Lookup(name))
 	}
+	f.consumerFlag = flags.VarPF(flags.Lookup("subscriber").Value, "consumer", "", "")
+	f.consumerFlag.Hidden = true
 	f.aggregateTypes.wrap(flags.Lookup("aggregate-type"))
 	code := "error-code"
 	if flags.Lookup(code) != nil { // `events fail` uses --error-code for the failure that it records
@@ -45,7 +47,7 @@ func (f *eventFilter) register(cmd *cobra.Command, states []string) {
 	flags.BoolVar(&f.exhausted, "exhausted", false, "only exhausted events; with =false, only retrying ones")
 	f.exhaustedFlag = flags.Lookup("exhausted")
 	flags.Var(&f.failedSince, "failed-since", "only events that last failed at or after this time (failedFrom); same format as --since")
-	settings.CommandLineOnly(cmd, code, "exhausted", "failed-since")
+	settings.CommandLineOnly(cmd, code, "consumer", "exhausted", "failed-since")
 }
 
 // isSet reports whether any filter flag was given.
@@ -59,18 +61,6 @@ func (f *eventFilter) isExhausted() *bool {
 	}
 	return &f.exhausted
 }
-
-// A period is --since and --until in the parameters of the API.
-type period struct{ createdFrom, createdTo, writtenFrom, writtenTo time.Time }
-
-func (f *eventFilter) period() period {
-	if f.hasPeriod() && f.knowsWritten() {
-		return period{writtenFrom: f.since.Time, writtenTo: f.until.Time}
-	}
-	return period{createdFrom: f.since.Time, createdTo: f.until.Time}
-}
-
-func (f *recordFilter) hasPeriod() bool { return !f.since.Time.IsZero() || !f.until.Time.IsZero() }
 
 // bulkFilter returns the filter for a bulk request, or nil if the request selects by ids or by a preview.
 func (f *eventFilter) bulkFilter(r *bulkRequest) *client.EventFilter {

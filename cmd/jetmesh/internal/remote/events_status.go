@@ -2,6 +2,7 @@ package remote
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -168,17 +169,22 @@ func (c *adminCall) checkTenant(tenant string) error {
 	return nil
 }
 
+// hintContext is for a request that serves only a hint. It covers the same outboxes as the command.
+func (c *adminCall) hintContext() context.Context {
+	ctx := withoutLink(c.ctx)
+	if all, _ := c.cmd.Flags().GetBool("all-outboxes"); all {
+		ctx = client.WithOutbox(ctx, client.AllOutboxes)
+	}
+	return ctx
+}
+
 // count counts the events that have a status and match the other filters. The counts are 0 if the server cannot tell.
 func (f *eventFilter) count(c *adminCall, statuses ...client.EventStatus) client.EventCounts {
 	if c.json { // no hint is printed
 		return client.EventCounts{}
 	}
-	ctx := withoutLink(c.ctx)
-	if all, _ := c.cmd.Flags().GetBool("all-outboxes"); all {
-		ctx = client.WithOutbox(ctx, client.AllOutboxes)
-	}
 	q := f.query()
-	counts, _ := c.CountEvents(ctx, client.CountEventsParams{Status: statuses, Tenant: q.Tenant, Consumer: q.Consumer, EventType: q.EventType, AggregateType: q.AggregateType,
+	counts, _ := c.CountEvents(c.hintContext(), client.CountEventsParams{Status: statuses, Tenant: q.Tenant, Consumer: q.Consumer, EventType: q.EventType, AggregateType: q.AggregateType,
 		AggregateId: q.AggregateId, IdempotencyKey: q.IdempotencyKey, TraceId: q.TraceId, CreatedFrom: q.CreatedFrom, CreatedTo: q.CreatedTo,
 		WrittenFrom: q.WrittenFrom, WrittenTo: q.WrittenTo,
 		ErrorCode: q.ErrorCode, Fingerprint: q.Fingerprint, Variant: q.Variant, ErrorText: q.ErrorText, Exhausted: q.Exhausted, FailedFrom: q.FailedFrom})
@@ -247,8 +253,10 @@ func (c *adminCall) suggestStatus(lead string, leftOut client.EventCounts, words
 // commandWithStatus returns the command line with another --status. It has no token, and a bulk action asks again.
 func (c *adminCall) commandWithStatus(status string) string {
 	line := c.cmd.CommandPath() + " --status " + status
-	c.cmd.Flags().Visit(func(f *pflag.Flag) {
-		if slices.Contains([]string{"status", "token", "yes", "idempotency-key", "cursor"}, f.Name) {
+	flags := c.cmd.Flags()
+	flags.VisitAll(func(f *pflag.Flag) {
+		given := f.Changed || f.Name == "subscriber" && flags.Changed("consumer") // the two share their values
+		if !given || slices.Contains([]string{"status", "consumer", "token", "yes", "idempotency-key", "cursor"}, f.Name) {
 			return
 		}
 		values := []string{f.Value.String()}
