@@ -5,6 +5,7 @@ package admin_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"strings"
 	"testing"
 	"time"
@@ -66,6 +67,46 @@ func TestBrowserHasASession(t *testing.T) {
 		}
 	}
 	meshtest.Await(t, "the session to end with its token", func() bool { return s.raw("GET", base+"/me", "", []string{"Cookie: " + cookie}).status == 401 })
+}
+
+func TestCookieIsLimitedToTheConsolesPathAtItsAddress(t *testing.T) {
+	t.Parallel()
+	s := serve(t, meshtest.New(t), func(c *admin.Config) {
+		c.ConsoleURL = "https://example.com:443/ops/"
+		c.Hosts = []string{"example.com"}
+	})
+	changes := func(method, header string) string {
+		var all []string
+		for _, c := range (&http.Response{Header: s.ask(method, base+"/session", "", header, "Sec-Fetch-Site: same-origin").header}).Cookies() {
+			if !c.HttpOnly || !c.Secure || c.SameSite != http.SameSiteStrictMode {
+				t.Errorf("%s: the cookie for %s lacks an attribute", header, c.Path)
+			}
+			if c.Value == "" && c.Expires.Unix() == 1 {
+				all = append(all, "remove "+c.Path)
+			} else {
+				all = append(all, "set "+c.Path)
+			}
+		}
+		return strings.Join(all, ", ")
+	}
+	const limited = "set /ops, remove /"
+	for header, want := range map[string]string{
+		"Referer: https://example.com/ops/events?a=b": limited,
+		"Origin: https://example.com":                 limited,
+		"X-Forwarded-Host: example.com":               limited,
+		"Host: Example.com":                           limited,
+		"Host: example.com:8080":                      "set /",
+		"Host: localhost":                             "set /",
+		"Referer: https://example.com/ops2/":          "set /",
+		"Referer: https://example.org/ops/":           "set /",
+	} {
+		if got := changes("POST", header); got != want {
+			t.Errorf("login with %s: %s, want %s", header, got, want)
+		}
+		if got, want := changes("DELETE", header), "remove /ops, remove /"; got != want {
+			t.Errorf("logout with %s: %s, want %s", header, got, want)
+		}
+	}
 }
 
 func TestTrustedProxyNamesTheUser(t *testing.T) {

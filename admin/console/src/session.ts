@@ -24,7 +24,9 @@ export async function load(signal: AbortSignal): Promise<void> {
 
 /** Changes the token for a cookie that scripts cannot read. */
 export async function logIn(token: string): Promise<void> {
-  me.value = await ask(api.POST('/api/v1/admin/outbox/session', { headers: { Authorization: `Bearer ${token.trim()}` }, ...inOutbox('') }));
+  const headers = { Authorization: `Bearer ${token.trim()}` };
+  // The server chooses the cookie's path by the page's address, which a proxy hides.
+  me.value = await ask(api.POST('/api/v1/admin/outbox/session', { headers, referrer: location.origin + location.pathname, referrerPolicy: 'same-origin', ...inOutbox('') }));
   loggedOut.value = false;
 }
 

@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"net"
+	"net/http"
+	"net/url"
 	"strings"
 	"time"
 
@@ -42,7 +45,39 @@ func (x *exchange) setCookie(c *fiber.Cookie) {
 		c.Path = h.mount.root()
 		c.Secure = c.Secure || h.TLS != nil
 	}
+	console, err := url.Parse(x.s.deps.Console.URL)
+	belowPath := err == nil && console.Path != "" && c.Path == "/"
+	if belowPath && (c.Value == "" || x.cameThrough(console)) {
+		// Other applications on the proxy's host must not receive the token. Fiber keeps only one cookie of a name.
+		limited := http.Cookie{
+			Name: c.Name, Value: c.Value, Path: console.EscapedPath(), Expires: c.Expires, HttpOnly: true, Secure: c.Secure, SameSite: http.SameSiteStrictMode,
+		}
+		addCookie(x.c, &limited)
+		hostWide := limited // an earlier login may have left it
+		hostWide.Path = "/"
+		hostWide.Value = ""
+		hostWide.Expires = time.Unix(1, 0)
+		addCookie(x.c, &hostWide)
+		return
+	}
 	x.c.Cookie(c)
+}
+
+// cameThrough reports whether the client has used the console's public address, and not another, such as a forwarded port.
+// A proxy strips the path and may replace Host, so the browser's own headers count first. A client that lies misplaces only
+// its own cookie.
+func (x *exchange) cameThrough(console *url.URL) bool {
+	if page, err := url.Parse(x.c.Get(fiber.HeaderReferer)); err == nil && page.Host != "" {
+		return sameHost(page.Host, console.Host) && strings.HasPrefix(page.Path+"/", console.Path+"/")
+	}
+	_, origin, _ := strings.Cut(x.c.Get(fiber.HeaderOrigin), "://")
+	return sameHost(cmp.Or(origin, x.c.Get(fiber.HeaderXForwardedHost), string(x.c.Context().Host())), console.Host)
+}
+
+// sameHost compares hosts with their ports. Clients leave out a default port.
+func sameHost(a, b string) bool {
+	short := func(host string) string { return strings.TrimSuffix(strings.TrimSuffix(host, ":80"), ":443") }
+	return strings.EqualFold(short(a), short(b))
 }
 
 // fromProxy reports whether the request comes from a trusted proxy.
