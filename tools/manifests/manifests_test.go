@@ -170,3 +170,20 @@ func TestManifestsAskForSecretsThatExist(t *testing.T) {
 		t.Error("the job has no servers")
 	}
 }
+
+// Kustomize needs a name, and a repeated kubectl create needs a job without one.
+func TestManualNamesTheJobForKustomize(t *testing.T) {
+	if job := objects(t)["Job"].(*batchv1.Job); job.Name != "" || job.GenerateName == "" {
+		t.Errorf("the job has name %q and generateName %q, want only the second", job.Name, job.GenerateName)
+	}
+	page, pageErr := os.ReadFile("../../docs/operating/install.md")
+	manifest, err := os.ReadFile("../../deploy/kubernetes/setup.yaml")
+	sed := regexp.MustCompile(`sed 's/(.+)/(.+)/' deploy/kubernetes/setup.yaml`).FindSubmatch(page)
+	if err := errors.Join(pageErr, err); err != nil || sed == nil {
+		t.Fatalf("found no command that names the job: %v", err)
+	}
+	var named batchv1.Job
+	if err := strict.UnmarshalStrict(bytes.ReplaceAll(manifest, sed[1], sed[2]), &named); err != nil || named.Name == "" {
+		t.Errorf("%s leaves the job without a name: %v", sed[0], err)
+	}
+}
