@@ -12,9 +12,13 @@ func (s *survey) owedReplayProblems(bySubscription map[string][]subhealth.Endpoi
 				return nil, err
 			}
 			e := created[name]
+			advice := "replay them, which repeats delivered events too"
+			if list[0].Owed.Unsent() != "" {
+				advice = "tell the partner, then end this alarm with the command below"
+			}
 			problems = append(problems, problem{
 				Key: name, Name: "endpoint " + e.Name, ID: "owed-replay", Consumers: e.Consumers,
-				Advice: "replay them, which repeats delivered events too; or decline all owed replays with `jetmesh recover --decline-replays`.\n" + c.Replay,
+				Advice: advice + "; or decline all owed replays with `jetmesh recover --decline-replays`.\n" + c.Replay,
 				Cause:  Cause{Text: shortLine("It " + c.Evidence + "."), Since: c.Since, Link: s.link(nil, "webhooks", c.Endpoint)},
 			})
 		}

@@ -2,6 +2,8 @@ package owedreplay
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"jetmesh/webhook"
@@ -25,6 +27,56 @@ type Replay struct {
 	Period
 	Made []string `json:"made,omitempty"` // the ids of the outboxes that have made it
 	Left []string `json:"left,omitempty"` // the names of the other outboxes, once one has made it
+
+	// Purged has the outboxes of Made that may have purged events of the period, and the time from which they had all.
+	// A server of 0.6 drops it.
+	Purged map[string]time.Time `json:"purged,omitempty"`
+}
+
+// Unsent says which events could not be sent. It is empty until every outbox has sent those that it has.
+func (r *Replay) Unsent() string {
+	if len(r.Purged) == 0 || len(r.Left) > 0 {
+		return ""
+	}
+	return r.describePurge(slices.MaxFunc(slices.Collect(maps.Values(r.Purged)), time.Time.Compare))
+}
+
+func (r *Replay) describePurge(until time.Time) string {
+	return fmt.Sprintf("events from %s to %s may have been purged, and a replay cannot send those", r.Since.UTC().Format(time.RFC3339), until.UTC().Format(time.RFC3339))
+}
+
+// Command returns the command line that ends the replay. If only purged events are left, it repeats as few as it can.
+func (r *Replay) Command() string {
+	p := r.Period
+	if r.Unsent() != "" {
+		p.Since = r.lastSecond()
+	}
+	return p.Command()
+}
+
+func (r *Replay) lastSecond() time.Time { return r.Until.Add(-time.Second) }
+
+// A purgeReader returns the time from which an outbox has purged no event of a period, or zero.
+type purgeReader = func(Period) (time.Time, error)
+
+// purgedUntil returns the time before which a replay of p may lack owed events, or zero. A replay of the last second
+// lacks none, so that an operator can end the alarm even if the whole period is purged.
+func (r *Replay) purgedUntil(p Period, read purgeReader) (time.Time, error) {
+	if !p.Since.Before(r.lastSecond()) {
+		return time.Time{}, nil
+	}
+	p.Until = r.Until
+	if p.Since.Before(r.Since) {
+		p.Since = r.Since
+	}
+	until, err := read(p)
+	if err != nil || !until.After(p.Since) {
+		return time.Time{}, err
+	}
+	if until.After(r.Until) {
+		return r.Until, nil
+	}
+	return until, nil
 }
 
 // coveredBy reports whether a replay of p counts. An operator may know that the endpoint had no backlog until later,

@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/natsx/kv"
@@ -81,18 +83,44 @@ func (s Store) Add(ctx context.Context, e *endpoints.Endpoint, st webhook.State)
 	})
 }
 
+// PurgeNotes warns the operator if a replay of p may lack events that its endpoint is owed.
+func (s Store) PurgeNotes(ctx context.Context, p Period, read purgeReader) ([]string, error) {
+	data, _, _, err := s.bucket.Get(ctx, keyPrefix+p.Endpoint)
+	r := decode(data)
+	if err != nil || r == nil || !r.coveredBy(p, false) {
+		return nil, err
+	}
+	until, err := r.purgedUntil(p, read)
+	if until.IsZero() {
+		return nil, err
+	}
+	return []string{"The endpoint is owed a replay, but " + r.describePurge(until) + ". After this replay, jetmesh overview shows how to end the alarm."}, nil
+}
+
 // NoteMade records that the outbox with the given ids has replayed a period. If that covers an owed replay, and no other
-// outbox has yet to make it, the replay ends.
-func (s Store) NoteMade(ctx context.Context, p Period, outbox []string, byTenant bool) error {
-	return s.change(ctx, p.Endpoint, func(old *Replay) (_ *Replay, err error) {
+// outbox has yet to make it, the replay ends, unless events were purged.
+func (s Store) NoteMade(ctx context.Context, p Period, outbox []string, byTenant bool, read purgeReader) error {
+	return s.change(ctx, p.Endpoint, func(old *Replay) (*Replay, error) {
 		if old == nil || !old.coveredBy(p, byTenant) {
 			return old, nil
 		}
-		next := &Replay{Period: old.Period, Made: slices.Concat(old.Made, outbox)}
+		next := &Replay{Period: old.Period, Made: slices.Concat(old.Made, outbox), Purged: map[string]time.Time{}}
+		purged, err := old.purgedUntil(p, read)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(next.Purged, old.Purged)
+		for _, id := range outbox {
+			if purged.IsZero() {
+				delete(next.Purged, id)
+			} else if !slices.Contains(old.Made, id) { // an earlier job has sent what was purged since
+				next.Purged[id] = purged
+			}
+		}
 		slices.Sort(next.Made)
 		next.Made = slices.Compact(next.Made)
 		next.Left, err = s.outboxesBesides(ctx, next.Made)
-		if len(next.Left) == 0 {
+		if len(next.Left) == 0 && len(next.Purged) == 0 {
 			return nil, err
 		}
 		return next, err

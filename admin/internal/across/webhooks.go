@@ -75,6 +75,7 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r peers.Request)
 	job, missing, err := sumUp(ctx, s, r, goOn, func(sum, j *client.Job) {
 		sum.Total += j.Total
 		sum.WithoutCopy += j.WithoutCopy
+		sum.Notes = append(sum.Notes, j.Notes...)
 		sum.OtherJobs = append(sum.OtherJobs, j.Id)
 	})
 	job.Incomplete, job.OtherOutboxes = leftOut(ctx, missing)
@@ -88,6 +89,7 @@ func (s *Handlers) previewReplay(ctx context.Context, r peers.Request, goOn func
 		sum.Count += p.Count
 		sum.Examined += p.Examined
 		sum.WithoutCopy += p.WithoutCopy
+		sum.Notes = append(sum.Notes, p.Notes...)
 	})
 	if err != nil {
 		return preview, err

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"jetmesh/admin/client"
 	"jetmesh/admin/internal/access"
@@ -124,6 +125,15 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 			return handler.Out{}, err
 		}
 	}
+	var notes []string
+	if doc.Period != nil && access.TenantOf(ctx) == nil {
+		notes, err = owedreplay.Of(s.Mesh).PurgeNotes(ctx, *doc.Period, func(p owedreplay.Period) (time.Time, error) {
+			return jobs.PurgedUntil(ctx, s.Operator, &e, p.Since, p.Until)
+		})
+		if err != nil {
+			return handler.Out{}, err
+		}
+	}
 	var out handler.Out
 	if t := access.TenantOf(ctx); t != nil {
 		doc.Tenant = t.Name
@@ -134,9 +144,11 @@ func (s *Handlers) ReplayToWebhookEndpoint(ctx context.Context, r handler.In[han
 	switch body := out.Body.(type) {
 	case client.BatchPreview:
 		body.WithoutCopy = withoutCopy
+		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	case client.Job:
 		body.WithoutCopy = withoutCopy
+		body.Notes = append(body.Notes, notes...)
 		out.Body = body
 	}
 	return out, err

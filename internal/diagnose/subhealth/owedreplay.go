@@ -26,6 +26,10 @@ func (e Endpoint) OwedReplay() []Condition {
 	if len(r.Left) > 0 {
 		c.Evidence += "; it is still to be made in outbox " + strings.Join(r.Left, ", ")
 	}
+	if unsent := r.Unsent(); unsent != "" {
+		c.Evidence = "has had its replay after NATS lost webhooks, but " + unsent
+		c.Remedy = fmt.Sprintf("tell the partner, then end this alarm with a later --since: `%s`; or decline all owed replays with `jetmesh recover --decline-replays`", r.Command())
+	}
 	return []Condition{c}
 }
 

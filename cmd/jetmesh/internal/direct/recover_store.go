@@ -48,7 +48,8 @@ type owedReplay struct {
 	Endpoint string    `json:"endpoint"` // its id
 	Since    time.Time `json:"since"`
 	Until    time.Time `json:"until"`
-	Command  string    `json:"command"` // the line to paste
+	Command  string    `json:"command"`          // the line to paste
+	Unsent   string    `json:"unsent,omitempty"` // if set, the replay was made, and Command only ends its alarm
 }
 
 // needsRepair reports whether streams or entries are missing.
@@ -114,7 +115,7 @@ func (st *storeState) addUnfinished(ctx context.Context, m *mesh.Mesh) error {
 	}
 	owed, err := owedreplay.Of(m).List(ctx)
 	for _, r := range owed {
-		st.OwedReplays = append(st.OwedReplays, owedReplay{Endpoint: r.Endpoint, Since: r.Since, Until: r.Until, Command: r.Command()})
+		st.OwedReplays = append(st.OwedReplays, owedReplay{Endpoint: r.Endpoint, Since: r.Since, Until: r.Until, Command: r.Command(), Unsent: r.Unsent()})
 	}
 	return err
 }
