@@ -65,7 +65,7 @@ func (w *world) readyAt(f *facts, r *reader, e *event, until time.Time) time.Tim
 
 // holdups lists the spans in which an event has a reason to wait for a reader.
 func (w *world) holdups(f *facts, r *reader, e *event, ready time.Time) []span {
-	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e), w.repairsOf(r.consumer()))
+	list := slices.Concat(w.troublesOnTheWay(r, e, ready), w.waitsForRuns(f, r, e), w.waitsForWriters(e), w.waitsForRepairs(r, e))
 	for _, s := range r.heldUp {
 		list = append(list, s.longer(patience))
 	}

@@ -81,6 +81,11 @@ func (w *world) repairsOf(consumer string) (list []span) {
 	return list
 }
 
+// waitsForRepairs lists the repairs for which an event may wait. An unordered owner keeps getting new events.
+func (w *world) waitsForRepairs(r *reader, e *event) []span {
+	return filter(w.repairsOf(r.consumer()), func(s span) bool { return !w.reader(r.consumer()).orderedSince.IsZero() || !e.written.After(s.from) })
+}
+
 func (w *world) isRepairing(consumer string, since time.Time) bool {
 	return slices.ContainsFunc(w.repairsOf(consumer), func(s span) bool { return s.overlaps(since, time.Now()) })
 }
