@@ -3,6 +3,7 @@ package identity
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -23,6 +24,7 @@ type Recorded struct {
 	Table        uint32 // the oid of table outbox
 	Holder       string // of the relay's lease
 	Epoch        int64
+	LeaseEnd     time.Time // by the database's clock
 }
 
 // An oid survives a rename, so only a drop removes it.

@@ -3,6 +3,7 @@ package recovery
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"jetmesh/internal/engine/marks"
@@ -36,14 +37,14 @@ func (s *survey) readInbox(ctx context.Context, all marks.Losses, opts Options) 
 		}
 		s.overtaking[l.Key()] = newer
 	}
-	if opts.Since.IsZero() || len(losses) == 0 {
+	if len(losses) == 0 {
 		return nil
 	}
-	return s.checkInboxReaches(ctx, opts.Since)
+	return s.checkInboxReaches(ctx, losses, opts)
 }
 
 // checkInboxReaches warns if the inbox may have purged the notes of events that the repair sends again.
-func (s *survey) checkInboxReaches(ctx context.Context, since time.Time) error {
+func (s *survey) checkInboxReaches(ctx context.Context, losses []*marks.Loss, opts Options) error {
 	var age *float64
 	if err := s.keeper.DB.QueryRow(ctx, selectInboxAge, nil, &age); err != nil {
 		return fmt.Errorf("read the inbox: %w", err)
@@ -51,9 +52,15 @@ func (s *survey) checkInboxReaches(ctx context.Context, since time.Time) error {
 	if age == nil {
 		return nil
 	}
-	if oldest := s.op.Mesh.Now().Add(-time.Duration(*age * float64(time.Second))); oldest.After(since) {
-		s.warn(fmt.Sprintf("--since is earlier than all that the inbox remembers, which begins at %s. "+
-			"If the inbox has purged older notes, the repair applies their events twice. Give the time of the backup, and no earlier one.", stamp(oldest)))
+	oldest := s.op.Mesh.Now().Add(-time.Duration(*age * float64(time.Second)))
+	// An earlier doubt makes a period begin before the backup, as --since can.
+	beginsEarlier := func(l *marks.Loss) bool { return oldest.After(l.Since.Add(marks.Margin)) && oldest.Before(l.Until) }
+	const risk = "If the inbox has purged older notes, the repair applies their events twice."
+	switch {
+	case !opts.Since.IsZero() && oldest.After(opts.Since):
+		s.warn(fmt.Sprintf("--since is before the inbox's oldest note, of %s. %s Give the time of the backup, and no earlier one.", stamp(oldest), risk))
+	case slices.ContainsFunc(losses, beginsEarlier):
+		s.warn(fmt.Sprintf("The repair begins before the inbox's oldest note, of %s. %s To avoid that, give --accept, and then --since with the time of the backup.", stamp(oldest), risk))
 	}
 	return nil
 }

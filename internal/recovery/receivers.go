@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"jetmesh/internal/engine/marks"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 	"jetmesh/saga/command"
@@ -31,9 +32,9 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 	if err != nil {
 		return nil, err
 	}
-	types := map[[2]string]map[string]bool{}
+	latest := map[[2]string]marks.Run{}
 	for _, run := range runs {
-		types[[2]string{run.Subscription, run.Consumer}] = run.Types
+		latest[[2]string{run.Subscription, run.Consumer}] = run
 	}
 	all, delivered := receivers{}, map[string]uint64{}
 	hasEndpoints := false
@@ -47,11 +48,14 @@ func readReceivers(ctx context.Context, op outbox.Operator) (receivers, error) {
 			continue
 		}
 		for _, consumer := range sub.Consumers {
-			all[consumer] = append(all[consumer], receiver{name: sub.Name, delivered: sub.Durable.Delivered, transactional: types[[2]string{sub.Name, consumer}]})
+			r := receiver{name: sub.Name, delivered: sub.Durable.Delivered}
+			if consumer == command.BridgeConsumer { // a command's id comes from its key
+				r.transactional = map[string]bool{mesh.AnyType: true}
+			} else if run := latest[[2]string{sub.Name, consumer}]; !run.EndedBefore(sub.Durable.AckedAt) {
+				r.transactional = run.Types
+			}
+			all[consumer] = append(all[consumer], r)
 		}
-	}
-	for i := range all[command.BridgeConsumer] {
-		all[command.BridgeConsumer][i].transactional = map[string]bool{mesh.AnyType: true} // a command's id comes from its key
 	}
 	if !hasEndpoints {
 		return all, nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"jetmesh/internal/engine/outboxname"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/subscribers"
+	"jetmesh/internal/identity"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/pg/readcommitted"
 	"jetmesh/internal/private/meshaccess"
@@ -35,7 +37,8 @@ type survey struct {
 	mark          marks.Inspection
 	found         []*marks.Loss // not stored yet
 	runs          []marks.Run
-	overtaking    map[string]bool // by the reader's key: its inbox has notes from after its loss
+	overtaking    map[string]bool   // by the reader's key: its inbox has notes from after its loss
+	rewinds       map[string]rewind // by source id
 	warnings      []string
 	subscriptions map[string]*mesh.SubscriptionState
 	outboxes      map[string]knownOutbox // by source id
@@ -43,9 +46,10 @@ type survey struct {
 
 // A knownOutbox has had a relay on the mesh.
 type knownOutbox struct {
-	name    string
-	active  bool
-	repairs bool // its latest relay takes part in repairs
+	name     string
+	recorded identity.Recorded
+	active   bool
+	repairs  bool // its latest relay takes part in repairs
 }
 
 // database implements [marks.Database].
@@ -81,6 +85,7 @@ func Inspect(ctx context.Context, op outbox.Operator, opts Options) (Report, err
 	if err != nil {
 		return Report{}, err
 	}
+	all.Follow(s.mark.Predecessor, s.mark.Database)
 	if err := s.readInbox(ctx, all.Clone(), opts); err != nil {
 		return Report{}, err
 	}
@@ -133,6 +138,9 @@ func (s *survey) approve(all *marks.Losses) {
 			l.Returned = true
 			l.ApprovedAt = cmp.Or(l.ApprovedAt, now)
 		}
+		if !l.ApprovedAt.IsZero() { // a doubt that no relay can check would keep the loss open
+			maps.DeleteFunc(l.Parts, func(source string, p *marks.Part) bool { return !p.Proven && !p.Asked && !s.outboxes[source].repairs })
+		}
 	}
 	all.Settle(now)
 }
@@ -146,10 +154,14 @@ func (s *survey) checkRoom(ctx context.Context, all marks.Losses) error {
 
 // Accept ends the database's losses without a repair, or without the rest of one.
 func Accept(ctx context.Context, op outbox.Operator) error {
-	if _, err := op.Mesh.Events(ctx); err != nil { // sets the mesh's clock
+	s := newSurvey(op)
+	if err := s.read(ctx, Options{}); err != nil {
 		return err
 	}
-	return newSurvey(op).keeper.Accept(ctx)
+	if err := s.keeper.Accept(ctx); err != nil {
+		return err
+	}
+	return s.storeRewind(ctx, rewind{Period: s.rewinds[s.source()].Period, Accepted: true})
 }
 
 func (s *survey) read(ctx context.Context, opts Options) (err error) {
@@ -175,6 +187,9 @@ func (s *survey) read(ctx context.Context, opts Options) (err error) {
 	if s.runs, err = s.keeper.Runs(ctx); err != nil {
 		return err
 	}
+	if err := s.readRewinds(ctx); err != nil {
+		return err
+	}
 	var given []*marks.Loss
 	if !opts.Since.IsZero() {
 		given, err = s.lossesSince(ctx, opts.Since.UTC())
@@ -198,7 +213,11 @@ func (s *survey) readOutboxes(ctx context.Context) error {
 		source, ok := strings.CutPrefix(info.Config.Durable, m.Names.OutcomesDurable(""))
 		if ok && (!registry.HasSuccessor(info) || slices.Contains(s.mark.Sources, source)) {
 			databases[source] = ""
-			s.outboxes[source] = knownOutbox{active: info.NumWaiting+info.NumAckPending > 0, repairs: outboxaccess.Private.RepairsSubscribers(info.Config.Metadata)}
+			s.outboxes[source] = knownOutbox{
+				recorded: outboxaccess.Private.RecordedOutbox(info.Config.Metadata),
+				active:   info.NumWaiting+info.NumAckPending > 0,
+				repairs:  outboxaccess.Private.RepairsSubscribers(info.Config.Metadata),
+			}
 		}
 	}
 	reports, _ := subscribers.Open(m.JetStream(), m.Names).Reports(ctx) // they only name outboxes without an admin server

@@ -88,6 +88,12 @@ func (r Report) Against(plan Report) Report {
 		i := slices.IndexFunc(r.Subscribers, func(s Subscriber) bool {
 			return s.Subscription == planned.Subscription && s.Consumer == planned.Consumer
 		})
+		if i < 0 && (planned.State == Lost || planned.State == Repairing) {
+			r.Subscribers = append(r.Subscribers, Subscriber{
+				Subscription: planned.Subscription, Consumer: planned.Consumer, State: Incomplete, Since: planned.Since, Until: planned.Until, Outboxes: planned.Outboxes,
+				NotRepaired: []string{"Its repair is no longer recorded. Unless somebody has accepted the loss, run `jetmesh recover --since " + stamp(planned.Since) + "`."},
+			})
+		}
 		if i < 0 {
 			continue
 		}
@@ -109,6 +115,9 @@ func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func (s *survey) report(all *marks.Losses) Report {
 	r := Report{HasMark: s.mark.HasCopy, Warnings: s.warnings}
+	if own := s.rewinds[s.source()]; own.isReported(s.op.Mesh.Now()) {
+		r.WentBackTo = own.Since
+	}
 	for _, l := range s.own(all) {
 		if (l.Counter > 0 || l.Proven()) && (r.WentBackTo.IsZero() || l.Since.Before(r.WentBackTo)) {
 			r.WentBackTo = l.Since
@@ -141,6 +150,10 @@ func (s *survey) describe(l *marks.Loss) (row Subscriber, matters bool) {
 		row.count(p, name)
 		if p.Asked && p.Reopened == nil && !s.outboxes[source].active {
 			row.AbsentRelays = append(row.AbsentRelays, name)
+		}
+		if s.wentBackToo(l, source) {
+			row.NotRepaired = append(row.NotRepaired, fmt.Sprintf("Outbox %s was restored too, to about %s, and cannot send its vanished events again. "+
+				"Their effects may be gone here, although `jetmesh recover` on that database lists them as delivered.", name, stamp(s.rewinds[source].Since)))
 		}
 		if problem := s.problemOf(l, source, name); problem != "" && !slices.Contains(row.NotRepaired, problem) {
 			row.NotRepaired = append(row.NotRepaired, problem)

@@ -89,14 +89,23 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 		return v, err
 	}
 	state := stream.CachedInfo().State
-	if lacksMessagesSince(state, wentBackTo) {
-		if err := v.addTrimmed(ctx, db, all); err != nil {
+	var first uint64
+	if state.Msgs > 0 {
+		if first, err = v.search(ctx, op, stream, sources, all); err != nil {
 			return v, err
 		}
 	}
-	if state.Msgs == 0 {
-		return v, nil
+	beginsInLoss := wentBackTo.IsZero() && v.Count > 0 && state.FirstSeq > 1 && v.Events[0].seq == first
+	if beginsInLoss || lacksMessagesSince(state, wentBackTo) {
+		err = v.addTrimmed(ctx, db, all)
 	}
+	v.MayGetTwice = slices.DeleteFunc(v.MayGetTwice, func(name string) bool { return slices.Contains(v.GetTwice, name) })
+	return v, err
+}
+
+// search adds the stream's vanished events. It returns the sequence of the outbox's first message.
+func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstream.Stream, sources []string, all receivers) (first uint64, err error) {
+	db, m, state := databaseOf(op), op.Mesh, stream.CachedInfo().State
 	v.SearchedSince = state.FirstTime.UTC()
 	messages := streamread.Source{JS: m.JetStream(), Stream: m.Names.EventsStream(), Subject: m.Names.Prefix() + ".events.>", HeadersOnly: true, Opened: stream}
 	var batch []VanishedEvent
@@ -104,6 +113,7 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 	err = messages.Between(ctx, 1, state.LastSeq+1, func(msg *streamread.Message) bool {
 		if e, own := ownMessage(msg, sources); own {
 			batch = append(batch, e)
+			first = cmp.Or(first, e.seq)
 		}
 		if len(batch) == vanishedBatch {
 			lookupErr = v.add(ctx, db, batch, all)
@@ -112,11 +122,9 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 		return lookupErr == nil
 	})
 	if err := cmp.Or(lookupErr, err); err != nil {
-		return v, err
+		return 0, err
 	}
-	err = v.add(ctx, db, batch, all)
-	v.MayGetTwice = slices.DeleteFunc(v.MayGetTwice, func(name string) bool { return slices.Contains(v.GetTwice, name) })
-	return v, err
+	return first, v.add(ctx, db, batch, all)
 }
 
 func lacksMessagesSince(state jetstream.StreamState, since time.Time) bool {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// reportRetention is how long doubts, refills and ended repairs are kept.
-const reportRetention = 24 * time.Hour
+// ReportRetention is how long doubts, refills and ended repairs are kept.
+const ReportRetention = 24 * time.Hour
 
 // TapLag is how long before a loss a tap's lost events may have been sent. No row records when a tap handled them.
 const TapLag = time.Hour
@@ -23,8 +23,8 @@ type Period struct {
 	NoticedAt time.Time `json:"noticedAt"` // later work is in the database
 }
 
-// including returns the shortest period that covers p and other, which may be nil. Either may be the earlier one.
-func (p Period) including(other *Period) Period {
+// Including returns the shortest period that covers p and other, which may be nil. Either may be the earlier one.
+func (p Period) Including(other *Period) Period {
 	if other == nil {
 		return p
 	}
@@ -285,7 +285,7 @@ func (l *Loss) clone() *Loss {
 }
 
 func (l *Loss) include(earlier *Loss) {
-	l.Period = l.including(&earlier.Period)
+	l.Period = l.Including(&earlier.Period)
 	if l.Counter == 0 && !l.Proven() {
 		l.Counter = earlier.Counter
 	}
@@ -302,8 +302,8 @@ func (l *Loss) include(earlier *Loss) {
 	}
 }
 
-// follow gives the losses of a database to the copy that has taken its place.
-func (all *Losses) follow(from, to string) {
+// Follow gives the losses of a database to the copy that has taken its place.
+func (all *Losses) Follow(from, to string) {
 	for _, l := range all.List {
 		if l.Database == from {
 			l.Database = to
@@ -340,8 +340,8 @@ func (all *Losses) Settle(now time.Time) {
 		}
 	}
 	all.List = slices.DeleteFunc(all.List, func(l *Loss) bool {
-		ended := !l.EndedAt.IsZero() && now.Sub(l.EndedAt) > reportRetention
+		ended := !l.EndedAt.IsZero() && now.Sub(l.EndedAt) > ReportRetention
 		return ended || !l.Returned && now.Sub(l.NoticedAt) > readerRetention
 	})
-	all.Refills = slices.DeleteFunc(all.Refills, func(r Refill) bool { return now.Sub(r.At) > reportRetention })
+	all.Refills = slices.DeleteFunc(all.Refills, func(r Refill) bool { return now.Sub(r.At) > ReportRetention })
 }

@@ -148,12 +148,12 @@ func (c *comparison) changedServer() bool {
 
 func (c *comparison) database() string { return c.nextID + "@" + c.row.Here }
 
-// predecessor returns the database whose mark this one takes over, which is usually itself. It is "" if there is none.
+// predecessor returns the database that has last raised this mark, which is usually the same one. It is "" if there is none.
 func (c *comparison) predecessor() string {
 	if c.nextID != c.row.ID {
 		return ""
 	}
-	return c.row.ID + "@" + c.copy.Home
+	return c.row.ID + "@" + c.row.Home
 }
 
 // period returns the time that the database has lost, or may have lost.
@@ -217,9 +217,7 @@ func (k *Keeper) Sync(ctx context.Context, work []Work) (found []*Loss, err erro
 		found = c.losses(c.period(now), c.row.Counter)
 	}
 	_, err = k.Store.Change(ctx, func(all *Losses) {
-		if !c.wentBack() {
-			all.follow(c.predecessor(), c.database())
-		}
+		all.Follow(c.predecessor(), c.database())
 		all.Add(found)
 		all.noteWork(c.database(), work)
 	})
@@ -249,7 +247,7 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 			m.Began = now
 		}
 		if c.changedServer() && !c.wentBack() {
-			m.Doubt = new(c.period(now).including(m.possiblyLostPeriod(now)))
+			m.Doubt = new(c.period(now).Including(m.possiblyLostPeriod(now)))
 		}
 		if counter > m.Counter {
 			m.Counter = counter
@@ -267,9 +265,9 @@ func (k *Keeper) raise(ctx context.Context, c *comparison, work []Work, now time
 }
 
 // possiblyLostPeriod returns the period whose commits may have been lost when the database last changed its server. It
-// returns nil if there is none, or if the change was noticed more than reportRetention ago.
+// returns nil if there is none, or if the change was noticed more than ReportRetention ago.
 func (m *mark) possiblyLostPeriod(now time.Time) *Period {
-	if m.Doubt == nil || now.Sub(m.Doubt.NoticedAt) > reportRetention {
+	if m.Doubt == nil || now.Sub(m.Doubt.NoticedAt) > ReportRetention {
 		return nil
 	}
 	return m.Doubt

@@ -11,12 +11,13 @@ import (
 
 // An Inspection is what a database's mark tells an operator.
 type Inspection struct {
-	Database string   // as in [Loss]
-	Sources  []string // of the database's own outbox
-	Losses   []*Loss  // those that no process has stored yet, and those in doubt
-	Readers  []Work   // all that NATS knows of their work; First has no sequences
-	Doubt    *Period  // nil if there is none
-	HasCopy  bool     // NATS has a copy of the mark, and was not restored to an older one
+	Database    string   // as in [Loss]
+	Predecessor string   // the database of which it is a copy, if it has not raised the mark yet
+	Sources     []string // of the database's own outbox
+	Losses      []*Loss  // those that no process has stored yet, and those in doubt
+	Readers     []Work   // all that NATS knows of their work; First has no sequences
+	Doubt       *Period  // nil if there is none
+	HasCopy     bool     // NATS has a copy of the mark, and was not restored to an older one
 }
 
 // Inspect compares the mark with its copy, and changes nothing.
@@ -25,7 +26,7 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	if err != nil {
 		return Inspection{}, err
 	}
-	in := Inspection{Database: c.database(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0 && c.row.At.Sub(c.copy.At) < outdatedAfter}
+	in := Inspection{Database: c.database(), Predecessor: c.predecessor(), Sources: c.row.Sources, HasCopy: c.copy.Counter > 0 && c.row.At.Sub(c.copy.At) < outdatedAfter}
 	for _, r := range c.copy.Readers {
 		w := Work{Reader: r.Reader, First: map[string]uint64{}, Keyless: r.Keyless > 0}
 		for source := range r.Worked {
@@ -38,7 +39,7 @@ func (k *Keeper) Inspect(ctx context.Context) (Inspection, error) {
 	if c.wentBack() {
 		in.Losses = c.losses(c.period(now), c.row.Counter)
 	} else if c.changedServer() {
-		in.Doubt = new(c.period(now).including(in.Doubt))
+		in.Doubt = new(c.period(now).Including(in.Doubt))
 	}
 	if in.Doubt == nil {
 		return in, nil
@@ -91,7 +92,10 @@ type Run struct {
 	Here   bool // on the keeper's database
 }
 
-// Runs lists the readers of all databases. Call it after [Keeper.Inspect].
+// EndedBefore reports whether the reader had stopped running on the database by a time.
+func (r *Run) EndedBefore(t time.Time) bool { return r.SeenAt.Before(t.Add(-2 * restingInterval)) }
+
+// Runs lists the readers of all databases, the latest last. Here is set only after [Keeper.Inspect].
 func (k *Keeper) Runs(ctx context.Context) (runs []Run, err error) {
 	copies, err := kv.Under[mark](ctx, k.Store.bucket, string(floors.Mark))
 	for id, m := range copies {
@@ -99,5 +103,6 @@ func (k *Keeper) Runs(ctx context.Context) (runs []Run, err error) {
 			runs = append(runs, Run{Reader: r.Reader, SeenAt: r.SeenAt, Here: id == k.id})
 		}
 	}
+	slices.SortFunc(runs, func(a, b Run) int { return a.SeenAt.Compare(b.SeenAt) })
 	return runs, err
 }

@@ -34,6 +34,7 @@ const (
 	OutboxName  Kind = "outbox-name."     // an outbox's name, by its source id, for users who cannot read mesh-admin
 	Homes       Kind = "homes."           // the databases that have had an adopted source id, by that id
 	Mark        Kind = "mark."            // the copy of a database's mark, by the mark's id
+	Rewind      Kind = "rewind."          // the period whose events a restored outbox has lost, by its source id
 	Topics      Kind = "topics="          // begins every key of topics
 	TopicReport Kind = Topics + "outbox=" // what an outbox reports about its topics, by its source id
 )

@@ -74,7 +74,7 @@ func RecordedHome(metadata map[string]string) (home string, ok bool) {
 func RecordedOutbox(metadata map[string]string) identity.Recorded {
 	var m dbCheckpoint
 	_ = json.Unmarshal([]byte(metadata[checkpointKey]), &m)
-	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch}
+	return identity.Recorded{Home: m.Home, Schema: m.Schema, Place: m.Place, Table: m.Table, Holder: m.Holder, Epoch: m.Epoch, LeaseEnd: m.Database.Lease.UTC()}
 }
 
 // RepairsSubscribers reports whether the relay that wrote the metadata of an outcomes durable takes part in repairs.

@@ -151,20 +151,40 @@ func (r *Repairer) reopenRows(ctx context.Context, owner string, ordered bool, r
 	return reopened, err
 }
 
+// These statements tell whether consumer $1 has lost rows that were settled in the last $2 seconds.
+const (
+	periodStart = `now() - $2::float8 * interval '1 s'`
+	// An older row that is still there shows that no purge has come so far.
+	hasOlderRow = `
+select exists (select from (select * from {{schema}}.outbox where consumer >= $1 order by consumer, seq limit 100) o
+	where consumer = $1 and status = 'dispatched' and settled_at < ` + periodStart + `)`
+	// The stored time is rounded up to the hour.
+	lostWritten = `select coalesce((purged_written ->> $1::text)::timestamptz > ` + periodStart + `, false) from {{schema}}.meta`
+	// No purge notes copies. If the period began before the retention ($3), any may be gone. Otherwise the retention must
+	// have been raised since, and the log has purged an event of the period that is older than all copies.
+	lostCopies = `
+select exists (
+	select from {{schema}}.topic_subscriber s left join {{schema}}.topic t using (event_type), lateral (
+		select coalesce((select logged_at from {{schema}}.outbox where consumer = $1 and status not in ('failed', 'skipped') and logged_at is not null order by seq limit 1),
+			'infinity') as logged_at) kept
+	where s.consumer = $1 and s.place > 0 and ($3 or t.purged_until > ` + periodStart + ` and t.purged_until < kept.logged_at))`
+)
+
 // mayBePurged reports whether the relay may have purged rows of the lost period. The repair cannot send those again.
 func (r *Repairer) mayBePurged(ctx context.Context, l *marks.Loss) (purged bool, err error) {
 	age := r.Mesh.Now().Sub(l.Since)
-	if age < r.Retention {
+	expired := age >= r.Retention
+	ask := func(query string, args ...any) (yes bool) {
+		if err == nil {
+			err = r.DB.QueryRow(ctx, r.Schema.SQL(query), args...).Scan(&yes)
+		}
+		return yes
+	}
+	if !expired && ask(hasOlderRow, l.Consumer, age.Seconds()) {
 		return false, nil
 	}
-	const (
-		written = `select coalesce((purged_written ->> $1::text)::timestamptz > now() - $2::float8 * interval '1 s', false) from {{schema}}.meta`
-		copied  = `select exists (select from {{schema}}.topic_subscriber where consumer = $1 and place > 0)`
-	)
-	err = r.DB.QueryRow(ctx, r.Schema.SQL(written), l.Consumer, age.Seconds()).Scan(&purged)
-	if err == nil && !purged {
-		err = r.DB.QueryRow(ctx, r.Schema.SQL(copied), l.Consumer).Scan(&purged)
-	}
+	purged = ask(lostWritten, l.Consumer, age.Seconds()) || ask(lostCopies, l.Consumer, age.Seconds(), expired) ||
+		ask(`select (`+topiclog.CountPurgedCopies+`) > 0`, l.Consumer, l.Since, l.Until, []string{}, "", "")
 	if err != nil && store.SQLState(err) != pgerrcode.InsufficientPrivilege { // a relay without the grant has made no copy
 		return false, fmt.Errorf("look for purged events of %s: %w", l.Consumer, err)
 	}

@@ -103,14 +103,15 @@ func (r *Repairer) advance(ctx context.Context, s *scan) error {
 	if rows, err = r.withoutSuperseded(ctx, rows); err != nil {
 		return err
 	}
-	reopened, err := r.reopenRows(ctx, s.owner, s.ordered, rows)
-	if err != nil {
-		return err
-	}
-	if !more {
+	// Ask before the first rows are reopened, and again if the retention has run out meanwhile.
+	if s.after == 0 || !more && r.Mesh.Now().Sub(s.loss.Since) >= r.Retention {
 		if s.report.Purged, err = r.mayBePurged(ctx, s.loss); err != nil {
 			return err
 		}
+	}
+	reopened, err := r.reopenRows(ctx, s.owner, s.ordered, rows)
+	if err != nil {
+		return err
 	}
 	for _, row := range rows {
 		if _, found := slices.BinarySearch(reopened, row.Seq); found || row.wasReopened(s.loss) {

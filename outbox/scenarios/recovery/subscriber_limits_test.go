@@ -110,7 +110,6 @@ func TestRepairEndsOrIsRefusedWithASmallMaxPayload(t *testing.T) {
 			if got := s.report(); !errors.As(err, new(*marks.TooLargeError)) || got.Repairing() || !got.Needed() {
 				t.Fatalf("got %v and %+v, want a refusal that starts nothing", err, got)
 			}
-			t.Log(err)
 		}
 		requireNoError(t, repair.Accept(t.Context(), third.operator()))
 		if got := third.report(); len(got.Subscribers) > 0 {
@@ -148,12 +147,37 @@ func TestHandlersStoreNoLossFromAReadOnlyServer(t *testing.T) {
 	})
 }
 
+// moveTo gives billing's database the identity of another server.
+func (s *twoServices) moveTo(server string) {
+	exec(s.t, s.billing, `create or replace function mesh.home() returns text language sql stable as $$ select '`+server+`/5' $$`)
+}
+
+func TestSecondRestoredDumpKeepsTheLossOfAStoppedSubscriber(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		s.shop.Relay(outbox.RelayConfig{})
+		s.lose(s.subscription())
+		s.moveTo("second")
+		time.Sleep(2 * marks.Margin)
+		stock := outbox.OnceRaw(s.billing.Pool, "stock", mesh.AnyType, noEffect)
+		s.start(stock)()
+		exec(s.t, s.billing, `drop table backup_0, backup_1, backup_2`)
+		s.backUp()
+		s.start(stock)()
+		s.restore()
+		s.moveTo("third")
+		s.recover(repair.Options{})
+		s.start(s.subscription())
+		s.awaitEnd()
+		s.expectEntries(false)
+	})
+}
+
 func TestLossFollowsItsDatabaseToAnotherServer(t *testing.T) {
 	withTwoServices(t, func(s *twoServices) {
 		s.shop.Relay(outbox.RelayConfig{})
 		s.lose(s.subscription())
 		s.start(s.subscription())()
-		exec(s.t, s.billing, `create or replace function mesh.home() returns text language sql stable as $$ select 'upgraded/5' $$`)
+		s.moveTo("upgraded")
 		s.start(s.subscription())
 		s.expectAlarm(true)
 		requireNoError(s.t, repair.Accept(s.t.Context(), s.operator()))
@@ -183,6 +207,8 @@ func TestLateSinceDoesNotHideAKnownLoss(t *testing.T) {
 		}
 		plan.Subscribers[0].Since = backedUp.Add(-time.Hour)
 		s.expectNotRepaired(s.report().Against(plan).Subscribers[0], "less than was planned")
+		requireNoError(s.t, repair.Accept(s.t.Context(), s.operator()))
+		s.expectNotRepaired(s.report().Against(plan).Subscribers[0], "no longer recorded")
 	})
 }
 
@@ -327,5 +353,73 @@ func TestVanishedLeavesOutOnlyARequestThatItsFlowHasSentAgain(t *testing.T) {
 		if got.Count != 2 || len(got.Events) != 2 || got.Events[0].ID != written[1].Row.ID || got.Events[1].ID != written[2].Row.ID {
 			s.t.Errorf("got %+v, want the undo of f and the request of g", got)
 		}
+	})
+}
+
+func TestRaisedRetentionDoesNotHideAPurge(t *testing.T) {
+	for name, c := range map[string]struct {
+		published bool
+		purge     string
+		want      string
+	}{
+		"written":             {false, `delete from mesh.outbox; update mesh.meta set purged_written = jsonb_build_object('billing', now())`, repair.Incomplete},
+		"only older, written": {false, `delete from mesh.outbox where seq = 1; update mesh.meta set purged_written = jsonb_build_object('billing', now())`, repair.Repaired},
+		"copies":              {true, `delete from mesh.outbox`, repair.Incomplete},
+		"copies and log":      {true, `delete from mesh.outbox; delete from mesh.topic_event; update mesh.topic set purged_until = now()`, repair.Incomplete},
+		"only older copies":   {true, `delete from mesh.outbox where seq <= 2`, repair.Repaired},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withTwoServices(t, func(s *twoServices) {
+				s.shop.Relay(outbox.RelayConfig{})
+				placed := mesh.Topic[int]{Type: "order.placed", AggregateType: "order"}
+				sub := outbox.Handle(outbox.New(s.billing.Pool), placed.Subscriber("billing", mesh.FromOldest), enter)
+				s.publishes = c.published
+				s.lose(sub)
+				exec(s.t, s.shop, c.purge)
+				s.recover(repair.Options{})
+				s.start(sub)
+				if got := s.awaitEnd(); got.State != c.want {
+					s.t.Errorf("got %+v, want %s", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestRestoreOfAPublisherIsNamedThereAndAtItsRestoredSubscriber(t *testing.T) {
+	withTwoServices(t, func(s *twoServices) {
+		ctx, shop := s.t.Context(), fixture.Operator(s.shop, s.shop.NewMesh())
+		expectTrimmed := func(when string, want bool) {
+			report, err := repair.Inspect(ctx, shop, repair.Options{})
+			requireNoError(s.t, err)
+			v, err := repair.FindVanished(ctx, shop, report.WentBackTo)
+			if v.Trimmed != want || err != nil {
+				s.t.Errorf("%s: got %+v, %v", when, v, err)
+			}
+			requireNoError(s.t, repair.NoteVanished(ctx, shop, v))
+		}
+		_, stopRelay := s.shop.Relay(outbox.RelayConfig{})
+		time.Sleep(time.Second)
+		exec(s.t, s.shop, `create table backup as table mesh.meta`)
+		s.lose(s.subscription())
+		time.Sleep(10 * time.Second)
+		stream, err := shop.Mesh.Events(ctx)
+		requireNoError(s.t, err)
+		requireNoError(s.t, stream.Purge(ctx))
+		expectTrimmed("while the relay runs", false)
+		stopRelay()
+		expectTrimmed("after it has stopped", false)
+
+		exec(s.t, s.shop, `delete from mesh.outbox where seq > 1; update mesh.meta set lease_until = (select lease_until from backup)`)
+		expectTrimmed("after the restore", true)
+		s.shop.Relay(outbox.RelayConfig{})
+		time.Sleep(10 * time.Second)
+		expectTrimmed("after the relay's start", true)
+		requireNoError(s.t, repair.Accept(ctx, shop))
+		expectTrimmed("after accepting", false)
+
+		s.recover(repair.Options{})
+		s.start(s.subscription())
+		s.expectNotRepaired(s.awaitEnd(), "was restored too")
 	})
 }

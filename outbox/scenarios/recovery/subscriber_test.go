@@ -33,6 +33,7 @@ type twoServices struct {
 	t             *testing.T
 	shop, billing *meshtest.Env
 	written       int
+	publishes     bool // the shop publishes its events to a topic
 }
 
 func withTwoServices(t *testing.T, test func(*twoServices)) {
@@ -68,6 +69,10 @@ func (s *twoServices) start(subs ...mesh.Subscription) (stop func()) {
 func (s *twoServices) write(env *meshtest.Env, n int) {
 	for range n {
 		s.written++
+		if s.publishes {
+			exec(s.t, env, `select mesh.publish('order.placed', 'order', '1', to_jsonb($1::int))`, s.written)
+			continue
+		}
 		env.Write(mesh.Event{Consumer: "billing", Type: "order.placed", AggregateType: "order", AggregateID: "1", Payload: fmt.Append(nil, s.written)})
 	}
 }

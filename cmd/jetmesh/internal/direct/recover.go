@@ -124,6 +124,10 @@ func (c *recoverCall) run(ctx context.Context) error {
 		if err := c.repair(ctx); err != nil {
 			return err
 		}
+	case !c.dryRun:
+		if err := recovery.NoteVanished(ctx, c.op, c.result.Vanished); err != nil {
+			return err
+		}
 	}
 	if !c.dryRun && c.report.Repairing() {
 		err := c.awaitRepair(ctx)
@@ -184,6 +188,9 @@ func (c *recoverCall) repair(ctx context.Context) error {
 		if err := confirm(c.cmd, question); err != nil {
 			return err
 		}
+	}
+	if err := recovery.NoteVanished(ctx, c.op, c.result.Vanished); err != nil { // an adoption removes the evidence
+		return err
 	}
 	if err := c.adopt(ctx); err != nil {
 		return err

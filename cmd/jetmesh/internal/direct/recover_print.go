@@ -194,7 +194,8 @@ func (c *recoverCall) printVanished(w io.Writer) {
 		say(w, "Those that its handlers wrote come back with the repair. Deal with the others after that.")
 	}
 	if v.WrittenAgain > 0 {
-		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them.",
+		say(w, "Newer events have the keys of %s. That is right if a handler has written them again. With -o json, it lists them. "+
+			"A transactional subscriber drops these repeats, unless its --inbox-retention is shorter than the backup's age.",
 			quantity.Grouped(v.WrittenAgain, "lost message"))
 	}
 	if v.Trimmed {
@@ -202,6 +203,9 @@ func (c *recoverCall) printVanished(w io.Writer) {
 			"look for their effects at the subscribers. After that, and once the repair has ended, give --accept.")
 	} else if c.result.MoreMayHaveVanished {
 		say(w, "The events that this database sent after its backup have vanished. Those that NATS has lost too cannot be listed: look for their effects at the subscribers.")
+	}
+	if v.HasSent && (v.Count > 0 || !c.plan.WentBackTo.IsZero()) {
+		say(w, "Lost events that were not sent yet, such as scheduled and held ones, cannot be listed.")
 	}
 	if v.Count > 0 || c.result.MoreMayHaveVanished {
 		say(w, "Before services write, advance your sequences past the lost ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")

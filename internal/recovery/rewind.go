@@ -1,0 +1,102 @@
+package recovery
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"jetmesh/internal/engine/marks"
+	"jetmesh/internal/natsx/floors"
+	"jetmesh/internal/natsx/kv"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/outbox"
+)
+
+// A database that only publishes has no mark. Its relay's lease shows a restore instead, but only until a relay has run
+// there again. So an operator's command stores what it has seen, for later runs and for the outbox's subscribers.
+
+// A rewind is the period whose events an outbox has lost in its latest restores. It is stored; keep its JSON.
+type rewind struct {
+	marks.Period
+	Accepted bool `json:"accepted,omitempty"`
+}
+
+// isReported says whether the outbox's own report still mentions the rewind.
+func (r rewind) isReported(now time.Time) bool {
+	return !r.Accepted && now.Sub(r.NoticedAt) < marks.ReportRetention
+}
+
+// with adds a period that was just found, which may be zero.
+func (r rewind) with(found marks.Period) rewind {
+	switch {
+	case found.Since.IsZero(), r.Covers(found):
+		return r
+	case r.isReported(found.NoticedAt):
+		found = found.Including(&r.Period)
+	}
+	return rewind{Period: found}
+}
+
+// selectLastLease returns when the database last saw its relay work, if that was before the lease $1, $2 that NATS has.
+// A lease ends $3 seconds after its renewal.
+const selectLastLease = `
+select (select coalesce(lease_until - $3::float8 * interval '1 s', (select created_at from {{schema}}.outbox order by seq desc limit 1), stream_created)
+	from {{schema}}.meta where stream_created is not null and (lease_epoch < $1 or lease_epoch = $1 and lease_until < $2::timestamptz - interval '5 s'))`
+
+func (s *survey) bucket() *kv.Bucket { return meshaccess.Engine(s.op.Mesh).Registry.Checkpoints.Bucket }
+
+// source returns the current source id of the database's own outbox.
+func (s *survey) source() string {
+	if len(s.mark.Sources) == 0 {
+		return ""
+	}
+	return s.mark.Sources[len(s.mark.Sources)-1]
+}
+
+// readRewinds reads the stored rewinds, and adds what the database's lease shows.
+func (s *survey) readRewinds(ctx context.Context) (err error) {
+	if s.rewinds, err = kv.Under[rewind](ctx, s.bucket(), string(floors.Rewind)); err != nil {
+		return err
+	}
+	var since *time.Time
+	recorded := s.outboxes[s.source()].recorded
+	args := []any{recorded.Epoch, recorded.LeaseEnd, meshaccess.Engine(s.op.Mesh).Bus.Tuning.Lease.Seconds()}
+	if err := s.keeper.DB.QueryRow(ctx, selectLastLease, args, &since); err != nil {
+		return fmt.Errorf("read the relay's lease: %w", err)
+	}
+	if since != nil {
+		s.rewinds[s.source()] = s.rewinds[s.source()].with(marks.Period{Since: since.UTC(), Until: recorded.LeaseEnd, NoticedAt: s.op.Mesh.Now().UTC()})
+	}
+	return nil
+}
+
+// NoteVanished stores the period in which the operator's database has lost events, if it has.
+func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
+	if v.Count == 0 && !v.Trimmed {
+		return nil
+	}
+	s := newSurvey(op)
+	if err := s.read(ctx, Options{}); err != nil {
+		return err
+	}
+	r := s.rewinds[s.source()]
+	if n := len(v.Events); n > 0 {
+		r = r.with(marks.Period{Since: v.Events[0].SentAt, Until: v.Events[n-1].SentAt, NoticedAt: op.Mesh.Now().UTC()})
+	}
+	return s.storeRewind(ctx, r)
+}
+
+func (s *survey) storeRewind(ctx context.Context, r rewind) error {
+	if r.Since.IsZero() {
+		return nil
+	}
+	return s.bucket().Set(ctx, floors.Rewind.Key(s.source()), r)
+}
+
+// wentBackToo reports whether another outbox has itself lost events whose effects a loss may have taken.
+func (s *survey) wentBackToo(l *marks.Loss, source string) bool {
+	r, found := s.rewinds[source]
+	overlaps := r.Since.Before(l.Until) && r.Until.After(l.Since)
+	return found && overlaps && l.Parts[source].Proven && !slices.Contains(s.mark.Sources, source)
+}
