@@ -87,6 +87,11 @@ func handleOnce[Tx any](i *instance, box outbox.Client[Tx], reader string, route
 					return err
 				}
 			}
+			if d.Data.Script == followUpScript && reader == "orders" {
+				if _, err := box.Write(ctx, tx, followUpOf(d.Data.Mark)); err != nil {
+					return err
+				}
+			}
 			return insert(ctx, tx, reader, d.Data.Mark, d.Data.Edited, 1, time.Now())
 		})
 	}

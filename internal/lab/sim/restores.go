@@ -13,8 +13,8 @@ import (
 	"jetmesh/outbox"
 )
 
-// restores gives orders and report a database of their own, and sets it back to a backup. That database only subscribes:
-// it has no events, no relay and no admin server. The other handlers keep theirs, which loses nothing.
+// restores gives orders and report a database of their own, and sets it back to a backup. That database has no admin server,
+// and has a relay only for [followUpScript]. The other handlers keep theirs, which loses nothing.
 var restores = feature{
 	name: "restores",
 	// These take away the rows or marks that a recovery needs, or end a loss in another way.
@@ -25,6 +25,7 @@ var restores = feature{
 	ops: []op{
 		{"backup", 2, backUp},
 		{"restore by={||kill}; {recover|recover|wait 1s}; bring-back", 2, restore},
+		{"replay-follow-ups", 0, replayFollowUps},
 		{"bring-back", 1, func(w *world, _ line) bool { return w.bringBack() }},
 		{"recover watch={||5s|1m}", 2, func(w *world, l line) bool { return w.recoverLosses(duration(l.arg("watch"))) }},
 	},
@@ -42,9 +43,11 @@ var restores = feature{
 	},
 	start: func(w *world) {
 		w.restorable = &database{name: "gamma", pool: faketime.SkewedPool(w.t, w.settings.duration("skew"))}
-		// It is a copy of the template, and has no relay that would give it an identity.
+		// It is a copy of the template, and may have no relay that would give it an identity.
 		must(w.restorable.pool.Exec(call(), `update mesh.meta set home = mesh.home(), source_id = gen_random_uuid()`))
+		startFollowUps(w)
 	},
+	subscriptions: handleFollowUps,
 	afterLine: func(w *world, _ line) {
 		w.watchRecovery()
 		checkOverdueAlarms(w)
@@ -64,7 +67,10 @@ var restores = feature{
 		w.watchRecovery()
 		checkAlarms(w, f)
 	},
-	atRest: checkRecovered,
+	atRest: func(w *world, f *facts) {
+		checkFollowUps(w, f)
+		checkRecovered(w, f)
+	},
 	finish: checkLosses,
 }
 
@@ -108,7 +114,7 @@ func (w *world) losses() []*loss { return stateOf[restoreState](w).losses }
 
 // isRestorable reports whether a reader has its effects in the database that is restored.
 func (w *world) isRestorable(reader string) bool {
-	return w.restorable != nil && (reader == "orders" || reader == "report")
+	return w.restorable != nil && (reader == "orders" || reader == "report" || reader == followUp.Consumer)
 }
 
 // backUp reads all tables in one snapshot, while the handlers work.
@@ -126,14 +132,14 @@ func backUp(w *world, _ line) bool {
 	return false
 }
 
-// restore ends the handlers' processes, and puts the latest backup back. The database keeps its identity, as after a base
+// restore ends the database's processes, and puts the latest backup back. The database keeps its identity, as after a base
 // backup. The processes stay down until a line starts them.
 func restore(w *world, l line) bool {
 	state, db := stateOf[restoreState](w), w.restorable
 	if state.backup == nil {
 		return false
 	}
-	for _, i := range w.instances("handler") {
+	for _, i := range slices.Concat(w.instances("handler"), w.instances("relay-"+db.name)) {
 		if p := w.process(i.name); l.arg("by") == "kill" || !w.stop(p) {
 			w.kill(p)
 		}

@@ -36,7 +36,7 @@ type world struct {
 	processes []*process
 	states    sync.Map // see stateOf
 
-	restorable *database // has no outbox, and is not among databases; nil without the feature restores
+	restorable *database // has no admin server, and is not among databases; nil without the feature restores
 
 	events  []*event
 	readers []*reader
@@ -117,7 +117,7 @@ func (w *world) database(name string) *database {
 	return w.databases[max(slices.IndexFunc(w.databases, func(db *database) bool { return db.name == name }), 0)]
 }
 
-// allDatabases includes the one without an outbox.
+// allDatabases includes the one without an admin server.
 func (w *world) allDatabases() []*database {
 	if w.restorable == nil {
 		return w.databases
