@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/startup"
@@ -73,6 +74,8 @@ type Config struct {
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
 	// MaxAttempts, except taps; default none.
 	RetryFor time.Duration
+	// Defaults chooses safer defaults for the mesh and its command executors. Set it in every new program.
+	Defaults Defaults
 }
 
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
@@ -144,6 +147,13 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
+	values, err := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	if values.LogToSlog {
+		log = logging.Or(log, values.Logger())
+	}
 	natsconn.LogOutages(nc, log)
 	cfg.Logger = logging.Or(log, logging.Default())
 	b, err := bus.New(nc, names, bus.Config{
@@ -152,6 +162,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
+	b.Defaults = values
 	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.middleware = slices.Clone(cfg.Middleware)
 	m.retryFor = cfg.RetryFor
@@ -231,7 +242,9 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 	defer watchers.Wait()
 	defer stopWatching()
 	watchers.Go(func() { m.reportMissingRelays(watching) })
-	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
+	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error {
+		return m.pool.Run(defaults.With(ctx, m.bus.Defaults), subs, started)
+	})
 }
 
 // WaitStarted waits until [Mesh.Run] has started every subscription. From then on each has its durable and is

@@ -63,6 +63,7 @@ var packages = []string{
 	"mesh/event",
 	"internal/engine/check",
 	"internal/engine/travel",
+	"internal/engine/defaults",
 	"internal/engine/invoke",
 	"internal/engine/gather",
 	"mesh/meshtype",

@@ -34,6 +34,8 @@ type Config struct {
 	// FailOnAdvice fails the test at a warning about a possible mistake, such as a value that does not survive JSON. By
 	// default such advice is only logged. JETMESH_IGNORE_ADVICE exempts codes; see docs/reference/advice.md.
 	FailOnAdvice bool
+	// Defaults is the value that the service has. Its long retries and waits apply only with RealDelays.
+	Defaults mesh.Defaults
 }
 
 // An Env is one test's database, NATS server, relay and handlers. All of it ends with the test.
@@ -125,9 +127,14 @@ func (e *Env) DB() *sql.DB { return e.db }
 
 func (e *Env) newMesh(nc *nats.Conn) *mesh.Mesh {
 	e.tb.Helper()
-	m, err := mesh.New(nc, mesh.Config{Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware})
+	m, err := mesh.New(nc, mesh.Config{Defaults: e.cfg.Defaults, Logger: e.Logger, DrainTimeout: drainTime, Middleware: e.middleware})
 	e.check("make a mesh", err)
 	meshaccess.Engine(m).Bus.Tuning.NoRestoreMarks = true // a test may count or fail its pool's transactions
+	if !e.cfg.RealDelays {
+		values := &meshaccess.Engine(m).Bus.Defaults
+		values.RetryFor = 0
+		values.AwaitHandler = 0
+	}
 	return m
 }
 

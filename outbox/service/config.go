@@ -13,6 +13,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pooler"
 	"jetmesh/internal/private/meshaccess"
@@ -22,6 +23,9 @@ import (
 
 // Config holds the settings of a [Service]. A zero field means the documented default.
 type Config struct {
+	// Defaults chooses safer defaults for retries, timeouts, concurrency and the log. Set it in every new program.
+	Defaults mesh.Defaults
+
 	// Service names the program in the console and on the command line; see [mesh.Config] for the default.
 	Service string
 
@@ -70,11 +74,14 @@ type Config struct {
 
 // prepare applies the defaults, and reports all invalid settings.
 func (cfg *Config) prepare() error {
+	cfg.Mesh.Defaults.Release = cmp.Or(cfg.Defaults.Release, cfg.Mesh.Defaults.Release)
+	cfg.Mesh.Defaults.Tenant = cmp.Or(cfg.Defaults.Tenant, cfg.Mesh.Defaults.Tenant)
+	values, _ := defaults.Of(cfg.Mesh.Defaults.Release, cfg.Mesh.Defaults.Tenant) // checkParts reports the error
 	if logging.IsZero(cfg.Logger) && cfg.Slog == nil {
 		cfg.Logger, cfg.Slog = cfg.Mesh.Logger, cfg.Mesh.Slog
 	}
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
-	cfg.Logger = logging.Or(log, logging.Default())
+	cfg.Logger = logging.Or(log, values.Logger())
 	cfg.Mesh.Logger = cfg.Logger
 	cfg.Mesh.Slog = nil
 	cfg.Mesh.Middleware = slices.Concat(cfg.Middleware, cfg.Mesh.Middleware)

@@ -11,6 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/diagnose/lasterror"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/tuning"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/mesh/meshtype"
@@ -23,10 +24,11 @@ type Bus struct {
 	JS       *natsconn.JS
 	Names    meshtype.Names
 	Log      zerolog.Logger
-	Instance string        // names this process in the delivery log
-	Service  string        // names the program that this process runs
-	Role     meshtype.Role // "" if not configured
-	Tuning   tuning.Values // may be changed until the mesh is first used
+	Instance string          // names this process in the delivery log
+	Service  string          // names the program that this process runs
+	Role     meshtype.Role   // "" if not configured
+	Tuning   tuning.Values   // may be changed until the mesh is first used
+	Defaults defaults.Values // likewise
 	// Database takes the reports of lasting errors while NATS cannot. It may be nil, and may be set until the mesh runs.
 	Database lasterror.Database
 

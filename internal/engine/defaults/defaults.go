@@ -1,0 +1,82 @@
+package defaults
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/rs/zerolog"
+
+	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/travel"
+	"jetmesh/internal/obs/logging"
+)
+
+// Values fill the settings that a program leaves zero. All are zero if the program names no release.
+type Values struct {
+	Release string
+	Tenant  string // the header for FairBy and a saga's ContextHeaders
+
+	RetryFor     time.Duration // of subscribers, the saga relay and commands
+	Timeout      time.Duration // of subscribers and commands
+	AwaitHandler time.Duration // of commands
+	ClaimTimeout time.Duration // of commands
+
+	SharePools   bool // transactional handlers leave a part of their pool to the application
+	DurableSagas bool // given a Pool and no Log
+	RunBridge    bool // command executors run the bridge and the sweeper
+	DeriveIDs    bool // an event that a handler writes with a key has the same id in each run
+	LogToSlog    bool
+}
+
+var releases = map[string]Values{
+	"0.7": {
+		RetryFor:     23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
+		Timeout:      30 * time.Second,
+		AwaitHandler: 10 * time.Minute,
+		ClaimTimeout: time.Minute,
+		SharePools:   true,
+		DurableSagas: true,
+		RunBridge:    true,
+		DeriveIDs:    true,
+		LogToSlog:    true,
+	},
+}
+
+// Of checks the fields of a mesh.Defaults, and returns its values. They are zero after an error.
+func Of(release, tenant string) (Values, error) {
+	if release == "" && tenant == "" {
+		return Values{}, nil
+	}
+	v, known := releases[release]
+	if !known {
+		return Values{}, check.Errorf("defaults.release", `must be "0.7", not %.40q`, release)
+	}
+	if tenant != "" && (travel.List{tenant}).Check() != nil {
+		return Values{}, check.Errorf("defaults.tenant", `must name a header that WithContextHeaders accepts, such as "tenant", not %.80q`, tenant)
+	}
+	v.Release = release
+	v.Tenant = tenant
+	return v, nil
+}
+
+// Logger returns the logger of a component that was given none. It logs warnings and errors.
+func (v Values) Logger() zerolog.Logger {
+	if v.LogToSlog {
+		return logging.FromSlog(slog.Default()).Level(zerolog.WarnLevel)
+	}
+	return logging.Default()
+}
+
+type valuesKey struct{}
+
+// With returns a context for the handlers that run with v.
+func With(ctx context.Context, v Values) context.Context {
+	return context.WithValue(ctx, valuesKey{}, v)
+}
+
+// From returns the values of the handler that got ctx. They are zero outside a handler.
+func From(ctx context.Context) Values {
+	v, _ := ctx.Value(valuesKey{}).(Values)
+	return v
+}
