@@ -11,13 +11,13 @@ import (
 	"jetmesh/internal/engine/bounds"
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/limiter"
 	"jetmesh/internal/engine/sibling"
 )
 
 // merge combines subscriptions of the same name and fills in defaults. It reports all invalid settings at once.
-// retryFor is [Config].RetryFor.
-func merge(subs []Subscription, retryFor time.Duration) ([]*consume.Subscription, error) {
+func merge(subs []Subscription, inherited defaults.Values) ([]*consume.Subscription, error) {
 	errs := []error{checkTasks(subs)}
 	var models []*readModel
 	byName := map[string]*merged{}
@@ -48,9 +48,7 @@ func merge(subs []Subscription, retryFor time.Duration) ([]*consume.Subscription
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name]
 		list = append(list, &s.Subscription)
-		if s.MaxRetries == 0 && s.hasUserHandlers && !s.Tap {
-			s.RetryFor = cmp.Or(s.RetryFor, retryFor)
-		}
+		s.inherit(inherited)
 		errs = append(errs, s.complete())
 		if s.Tap {
 			continue
@@ -75,6 +73,25 @@ func merge(subs []Subscription, retryFor time.Duration) ([]*consume.Subscription
 type merged struct {
 	consume.Subscription
 	hasUserHandlers bool // jetmesh's own handlers have their own rules for retries
+}
+
+// inherit fills in the mesh's defaults. Before merging, they would collide with a sibling handler's settings.
+func (s *merged) inherit(v defaults.Values) {
+	s.SetsConcurrency = s.Concurrency != 0
+	if !s.hasUserHandlers {
+		if len(s.Databases) > 0 { // a flow runner, which gives a callback a third of its Timeout
+			s.Timeout = cmp.Or(s.Timeout, 3*v.Timeout)
+		}
+		return
+	}
+	s.Timeout = cmp.Or(s.Timeout, v.Timeout)
+	if s.Tap {
+		return
+	}
+	s.FairBy = cmp.Or(s.FairBy, v.Tenant)
+	if s.MaxRetries == 0 {
+		s.RetryFor = cmp.Or(s.RetryFor, v.RetryFor)
+	}
 }
 
 // add adds other's handlers and settings to s.

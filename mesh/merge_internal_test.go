@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"jetmesh/internal/engine/defaults"
 )
 
 func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
@@ -22,7 +24,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 		on("once", "a", func(s *Subscription) { s.MaxRetries = NoRetries }),
 		on("flow", "a", func(s *Subscription) { s.builtIn = true }),
 		Tap("tap", on("plain", "a", asIs)),
-	}, time.Hour)
+	}, defaults.Values{RetryFor: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -32,7 +34,7 @@ func TestWhichSubscriptionsTakeTheDefaultRetryFor(t *testing.T) {
 			t.Errorf("%s retries for %s, want %s", s.Name, s.RetryFor, want[s.Name])
 		}
 	}
-	_, err = merge([]Subscription{on("plain", "a", func(s *Subscription) { s.RetryFor = -1 })}, 0)
+	_, err = merge([]Subscription{on("plain", "a", func(s *Subscription) { s.RetryFor = -1 })}, defaults.Values{})
 	if err == nil || !strings.Contains(err.Error(), "retryFor") {
 		t.Errorf("a negative RetryFor gives the error %v", err)
 	}

@@ -61,7 +61,8 @@ type Config struct {
 	// TracerProvider creates the spans of handlers and of a relay on this mesh. The default is OpenTelemetry's global
 	// provider, which creates no spans until otel.SetTracerProvider is called.
 	TracerProvider trace.TracerProvider
-	// Logger receives the log. Left unset, warnings and errors go to stderr; zerolog.Nop() silences them.
+	// Logger receives the log. Left unset, warnings and errors go to stderr, or with Defaults to slog.Default().
+	// zerolog.Nop() silences them.
 	// Relays, command executors, webhooks and admin servers on this mesh use it unless they have their own.
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
@@ -72,7 +73,7 @@ type Config struct {
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
-	// MaxAttempts, except taps; default none.
+	// MaxAttempts, except taps; default none, or that of Defaults.
 	RetryFor time.Duration
 	// Defaults chooses safer defaults for the mesh and its command executors. Set it in every new program.
 	Defaults Defaults
@@ -220,7 +221,9 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return errors.New("mesh: Run called twice")
 	}
 	m.running = true
-	subs, err := merge(withMiddleware(m.subs, m.middleware), m.retryFor)
+	inherited := m.bus.Defaults
+	inherited.RetryFor = cmp.Or(m.retryFor, inherited.RetryFor)
+	subs, err := merge(withMiddleware(m.subs, m.middleware), inherited)
 	m.mu.Unlock()
 	defer func() {
 		m.startup.Ended(err)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/invoke"
 	"jetmesh/mesh/event"
 )
@@ -66,7 +67,7 @@ func TestPayloadsAreRefusedByWhatTheyLackOrHave(t *testing.T) {
 			var got orderPlaced
 			sub := On("orders", "order.placed", func(_ context.Context, d Delivery[orderPlaced]) error { got = d.Data; return nil })
 			sub.Payloads = c.rules
-			subs, err := merge([]Subscription{sub}, 0)
+			subs, err := merge([]Subscription{sub}, defaults.Values{})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -91,7 +92,7 @@ func TestPayloadRulesAreForTypedHandlers(t *testing.T) {
 	raw.Payloads.RefuseUnknown = true
 	typed := On("bills", "bill.sent", func(context.Context, Delivery[orderPlaced]) error { return nil })
 	typed.Payloads.VersionHeader = "x-version"
-	_, err := merge([]Subscription{raw, typed}, 0)
+	_, err := merge([]Subscription{raw, typed}, defaults.Values{})
 	if err == nil || !strings.Contains(err.Error(), "payloads of subscription orders") || !strings.Contains(err.Error(), "payloads.versionHeader of subscription bills") {
 		t.Errorf("error %v", err)
 	}

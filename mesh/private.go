@@ -10,6 +10,7 @@ import (
 
 	"jetmesh/internal/engine"
 	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/gather"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/jsonx/shape"
@@ -25,7 +26,7 @@ func (private) Layers(m *Mesh) engine.Layers {
 }
 
 func (private) Check(subs []Subscription) error {
-	_, err := merge(subs, 0)
+	_, err := merge(subs, defaults.Values{})
 	return err
 }
 

@@ -34,6 +34,9 @@ type Subscription struct {
 	// Concurrency is how many handlers run at once in this process; default 16, at most 10,000. The process also
 	// prefetches that many messages, or more while handlers are fast, and keeps them from being redelivered. With
 	// a handler for batches the default is 4, and Concurrency times BatchSize is at most 10,000.
+	//
+	// With [Defaults], transactional handlers that leave it zero share three quarters of their pool, if its size is
+	// known. A Concurrency that is set is subtracted from the pool first.
 	Concurrency int
 	// BatchSize is the most events in one call of a handler made with [HandleBatch]; default 100.
 	BatchSize int
@@ -41,7 +44,7 @@ type Subscription struct {
 	BatchWait time.Duration
 	// Limit bounds the handlers of all processes together; default none.
 	Limit Limit
-	// Timeout of one handler run; default 10 min, at most 1000 h.
+	// Timeout of one handler run; default 10 min, or 30 s with [Defaults]; at most 1000 h.
 	Timeout time.Duration
 	// AckWait is how long the server waits for an ack or a heartbeat before it redelivers; default 30 s, at least 1 s.
 	// Running handlers send a heartbeat every AckWait/3. Once the durable exists, the durable's value applies: change
@@ -64,6 +67,7 @@ type Subscription struct {
 	// FairBy names a header, such as "tenant". While events wait, the header's values are served in turn, so that one
 	// tenant's flood does not delay the others. Events without the header count as one tenant. Default "": the oldest
 	// event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.
+	// [Defaults].Tenant sets it for all subscribers.
 	FairBy string
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for
 	// its type, as during a deploy; then it fails. Default 10 min. A tap that leaves it unset skips the types that it has

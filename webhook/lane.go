@@ -25,6 +25,7 @@ type lane struct {
 	stateInterval     time.Duration
 	states            *States // the shared store of endpoint states; nil if the state is local to this process
 	log               zerolog.Logger
+	adoptLog          sync.Once
 	meters            meters
 
 	shared  chan struct{} // semaphore shared by all hosts that events name in webhook.endpoint; nil for a configured endpoint

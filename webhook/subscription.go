@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/private/meshaccess"
 	"jetmesh/mesh"
@@ -66,6 +67,8 @@ type handler struct {
 	endpoints map[string]*route
 	transform func(context.Context, *mesh.Event) ([]byte, error) // replaces an event's payload before it is sent; may be nil
 	batcher   *batcher                                           // nil if events are sent one by one
+
+	lacksLogger bool // with mesh.Defaults, its lanes then log through the mesh that runs it
 
 	mu         sync.Mutex
 	adHocLanes map[string]*lane // limiters for hosts that events name in webhook.endpoint, by origin
@@ -119,6 +122,7 @@ func newHandler(cfg Config) (*handler, error) {
 	}
 	cfg.Logger = logging.Or(log, logging.Default())
 	h := &handler{cfg: cfg, endpoints: map[string]*route{}, adHocLanes: map[string]*lane{}, adHocSlots: make(chan struct{}, maxAdHocHandlers)}
+	h.lacksLogger = logging.IsZero(log)
 	if cfg.Metrics == nil {
 		h.cfg.Metrics = NewMetrics() // these metrics are never registered, and only spare nil checks
 	}
@@ -217,6 +221,9 @@ func (h *handler) handle(ctx context.Context, d mesh.Delivery[[]byte]) error {
 }
 
 func (h *handler) deliver(ctx context.Context, d mesh.Delivery[[]byte], to *delivery, l *lane) error {
+	if h.lacksLogger && defaults.From(ctx).LogToSlog {
+		l.adoptLog.Do(func() { l.log = logging.Configured(ctx).With().Str("endpoint", l.key).Logger() })
+	}
 	if to.skippedByEvent {
 		d.Note("not sent: the event's header webhook.enabled is false")
 		return nil

@@ -57,7 +57,7 @@ type Config struct {
 	// and refuses Anonymous and Login.
 	Admin admin.Config
 
-	// Logger receives the log. Left unset, the log goes to stderr, from the level info on.
+	// Logger receives the log. Left unset, the log goes to stderr, or with Defaults to slog.Default(), from the level info on.
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
 	Slog *slog.Logger

@@ -43,7 +43,7 @@ type Config struct {
 	Subscriptions []mesh.Subscription
 	Middleware    []mesh.Middleware // runs around every handler, the first outermost
 	// RetryFor is how long a failing event is retried, such as a day, by the subscriptions that set neither RetryFor nor
-	// MaxAttempts; see [mesh.Subscription]. By default an event is exhausted after 10 attempts, or about 4 minutes.
+	// MaxAttempts; see [mesh.Subscription]. Without Defaults an event is exhausted after 10 attempts, or about 4 minutes.
 	RetryFor time.Duration
 
 	// Relay runs the outbox's relay in this process, in place of `jetmesh serve`. Every instance may set it: one relay
@@ -66,7 +66,7 @@ type Config struct {
 	// Mesh holds further settings, such as Prefix, Domain and DrainTimeout. The service sets Role.
 	Mesh mesh.Config
 
-	// Logger receives the log. Left unset, warnings and errors go to stderr.
+	// Logger receives the log. Left unset, warnings and errors go to stderr, or with Defaults to slog.Default().
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
 	Slog *slog.Logger

@@ -94,6 +94,20 @@ func TestDoneThatHangsMakesTheFlowDead(t *testing.T) {
 	w.await("A", "dead charge code_failed")
 }
 
+func TestDoneThatHangsWithDefaultsNamesTheTimeout(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	w.Mesh.Defaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+	def.MaxAttempts = 1
+	def.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
+	sub := def.Subscription(w.Pool)
+	sub.Timeout = 3 * time.Second
+	w.Handle(append(w.participants(), sub)...)
+	w.start(def, "A", "book")
+	if r := w.await("A", "dead charge code_failed"); !strings.Contains(r.Error, "subscription's Timeout") {
+		t.Errorf("the error is %q", r.Error)
+	}
+}
+
 func TestStepThatCannotBeRunMakesTheFlowDead(t *testing.T) {
 	w := newWorld(t)
 	def := define(chargeStep, flow.Ask(reserve, func(o order) item {

@@ -3,9 +3,11 @@ package flow
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"jetmesh/internal/clockskew"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/private/meshaccess"
@@ -101,7 +103,11 @@ func neverDeadLetter(once mesh.Handler) mesh.Handler {
 		run := func(a *attempt) error {
 			ctx, cancel := context.WithTimeout(context.WithValue(ctx, attemptKey{}, a), timeout)
 			defer cancel()
-			return once(ctx, d)
+			err := once(ctx, d)
+			if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) && defaults.From(ctx).Release != "" {
+				return fmt.Errorf("cut off after %s (a third of the subscription's Timeout, at most a minute): %w", timeout.Round(100*time.Millisecond), err)
+			}
+			return err
 		}
 		var first attempt
 		err := run(&first)

@@ -449,15 +449,14 @@ func (d *delivery) releasePermit() {
 // either. Heartbeats keep the message alive during the wait, and the attempt and its Timeout begin afterwards. connect
 // returns false if the wait was cancelled or overtaken by a decision. The caller must then put the message back.
 func (d *delivery) connect(handlers context.Context) bool {
-	db := d.r.sub.database(&d.event)
-	if db == nil && d.r.gatherer == nil {
+	if d.r.sub.database(&d.event) == nil && d.r.gatherer == nil {
 		return true
 	}
 	ctx, cancel := context.WithCancel(d.event.TraceContext(handlers))
 	w := &connectionWait{d: d, began: time.Now(), decided: d.r.pool.decided.Has(d.r.sub.Name, d.event.ID), cancel: cancel}
 	if d.r.gatherer == nil {
 		w.checkSoon()
-		d.connection = connection{db.Acquire(ctx), w}
+		d.connection = connection{d.r.sub.gated(d.r.sub.route(&d.event)).Acquire(ctx), w}
 	} else {
 		w.seat = d.joinBatch(ctx)
 		w.checkSoon()
@@ -482,7 +481,7 @@ func (d *delivery) joinBatch(ctx context.Context) *gather.Seat {
 	route := d.r.sub.route(&d.event)
 	r := gather.Request{
 		Key: route, Size: sub.Batches.Size, Wait: sub.Batches.Wait,
-		Database: sub.Databases[route], Position: d.meta.Sequence.Stream, Owner: d,
+		Database: sub.gated(route), Position: d.meta.Sequence.Stream, Owner: d,
 	}
 	switch {
 	case !sub.Batches.Routes[route] || d.runsAlone():

@@ -3,6 +3,7 @@ package consume
 import (
 	"slices"
 
+	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/advice"
 )
 
@@ -11,6 +12,27 @@ type sizedDatabase interface {
 	// Capacity returns a comparable value that identifies the pool, and the pool's maximum number of connections. The
 	// maximum is 0 if it is unknown.
 	Capacity() (pool any, connections int)
+	// InnerCapacity is Capacity with one identity for a pool and its wrappers.
+	InnerCapacity() (pool any, connections int)
+}
+
+func capacity(db sibling.Database, inner bool) (pool any, connections int) {
+	sized, ok := db.(sizedDatabase)
+	switch {
+	case !ok:
+		return nil, 0
+	case inner:
+		return sized.InnerCapacity()
+	}
+	return sized.Capacity()
+}
+
+// limitedCalls is [Subscription.calls] within the subscription's Limit.
+func (s *Subscription) limitedCalls() int {
+	if s.Limit.Concurrency > 0 {
+		return min(s.calls(), s.Limit.Concurrency)
+	}
+	return s.calls()
 }
 
 // warnOfSmallPools logs a warning for each database pool that the handlers can exhaust. While the handlers hold all of
@@ -19,25 +41,30 @@ func (pool *Pool) warnOfSmallPools(subs []*Subscription) {
 	type demand struct {
 		connections, handlers int
 		subscriptions         []string
+		shared                bool
 	}
 	demands := map[any]demand{}
 	for _, s := range subs {
-		calls := s.calls()
-		if s.Limit.Concurrency > 0 {
-			calls = min(calls, s.Limit.Concurrency)
-		}
-		for _, db := range s.Databases {
-			sized, ok := db.(sizedDatabase)
-			if !ok {
+		for route, db := range s.Databases {
+			id, connections := capacity(db, pool.bus.Defaults.SharePools)
+			d := demands[id]
+			if connections == 0 || slices.Contains(d.subscriptions, s.Name) {
 				continue
 			}
-			id, connections := sized.Capacity()
-			if d := demands[id]; connections > 0 && !slices.Contains(d.subscriptions, s.Name) {
-				demands[id] = demand{connections, d.handlers + calls, append(d.subscriptions, s.Name)}
+			d.connections = connections
+			d.subscriptions = append(d.subscriptions, s.Name)
+			if s.members[route] != nil {
+				d.shared = true
+			} else {
+				d.handlers += s.limitedCalls()
 			}
+			demands[id] = d
 		}
 	}
 	for _, d := range demands {
+		if d.shared {
+			d.handlers += threeQuarters(d.connections - d.handlers)
+		}
 		if d.handlers >= d.connections {
 			advice.SmallPool.Warn(&pool.bus.Log).Strs("subscriptions", d.subscriptions[:min(len(d.subscriptions), 10)]).Int("concurrency", d.handlers).Int("connections", d.connections).
 				Msg("transactional handlers can take every connection of their pool: raise pool_max_conns above their Concurrency, or lower that")

@@ -45,8 +45,8 @@ func (r *runner) noteStarvation(began time.Time) {
 // outage returns the reason why one of the subscription's databases is unreachable, or "". If there are several
 // reasons, it always picks the same one.
 func (r *runner) outage() (text string) {
-	for _, db := range r.sub.Databases {
-		text = max(text, db.Outage())
+	for route := range r.sub.Databases {
+		text = max(text, r.sub.gated(route).Outage())
 	}
 	return bounds.Clip(text, bounds.MaxErrorText)
 }

@@ -32,6 +32,7 @@ var errNoRoomForProcess = errors.New("mesh: the checkpoint bucket is half full a
 func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <-chan struct{}) {
 	p := roster.Process{Instance: pool.bus.Instance, Version: version.Read().Version, Program: version.Program(), StartedAt: pool.bus.Now().UTC(), SkipsUnowned: true, CanHold: true, CanRecall: true}
 	p.Build = version.Build()
+	p.Defaults = pool.bus.Defaults.Release
 	p.Service = pool.bus.Service
 	for _, s := range subs {
 		routes := map[string][]string{}
@@ -45,6 +46,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			Name: s.Name, Title: s.Title, Types: s.types(), MaxRetries: s.MaxRetries, Concurrency: s.calls(), Ordered: s.Ordered, Routes: routes,
 			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(), ReadModels: slices.Sorted(maps.Keys(s.ReadModels)),
 			LimitConcurrency: s.Limit.Concurrency, LimitRate: s.Limit.Rate, LimitPer: s.Limit.Per,
+			Timeout: s.Timeout, RetryFor: s.RetryFor, SharedConnections: s.sharedConnections,
 		})
 	}
 	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))

@@ -29,9 +29,10 @@ type Subscription struct {
 	Ordered      bool
 	AwaitHandler time.Duration
 
-	HoldOnFailure bool
-	FairBy        string
-	Batches       *Batches // nil unless a handler takes batches
+	SetsConcurrency bool // Concurrency is not a default
+	HoldOnFailure   bool
+	FairBy          string
+	Batches         *Batches // nil unless a handler takes batches
 
 	Tap        bool
 	typeFilter *tapTypeFilter  // nil unless this is a tap that skips unhandled event types
@@ -44,6 +45,9 @@ type Subscription struct {
 	Build      *readers.Build             // the shapes of the handlers' payloads; may be nil
 
 	assigned registry.Assignment // operators' changes to the subscription, as last read
+
+	members           map[Route]*shareMember // of the handlers that take turns on their pool
+	sharedConnections int                    // the size of their share at the start
 }
 
 // A Route selects the events of one handler. Its type may be AnyType.

@@ -13,6 +13,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"jetmesh/internal/engine/bounds"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/spans"
 	"jetmesh/mesh/event"
@@ -130,7 +131,11 @@ func Try(ctx context.Context, timeout time.Duration, failed **Failure, handler f
 	f := classify(err) // inside the recover, because an error's methods may panic too
 	if f != nil && errors.Is(limited.Err(), context.DeadlineExceeded) && !errors.Is(err, sibling.ErrNotCalled) && f.Code != sibling.CodeCommittedEarly {
 		f.Code = event.CodeTimeout
-		f.Text = fmt.Sprintf("handler ran into its timeout of %s: %s", timeout, f.Text)
+		setting := "timeout" // operators' filters and rules may match the released text
+		if defaults.From(ctx).Release != "" {
+			setting = "Timeout"
+		}
+		f.Text = fmt.Sprintf("handler ran into its %s of %s: %s", setting, timeout, f.Text)
 		f.Postponed = false
 	}
 	*failed = f

@@ -36,6 +36,8 @@ type Process struct {
 	FormerBusy    []Busy             `json:"busy,omitempty"` // from release 0.5, whose servers call each entry a stall
 	Running       []Run              `json:"runs,omitempty"` // up to MaxRuns, the longest first; none before 0.6
 
+	Defaults string `json:"defaults,omitempty"` // the Release of its mesh.Defaults
+
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
 }
@@ -55,6 +57,11 @@ type SubscriptionInfo struct {
 	LimitConcurrency int           `json:"limitConcurrency,omitempty"`
 	LimitRate        int           `json:"limitRate,omitempty"`
 	LimitPer         time.Duration `json:"limitPer,omitempty"`
+
+	// These are empty before 0.7.
+	Timeout           time.Duration `json:"timeout,omitempty"`
+	RetryFor          time.Duration `json:"retryFor,omitempty"`
+	SharedConnections int           `json:"sharedConnections,omitempty"`
 
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`

@@ -31,14 +31,35 @@ func (db *DB[Tx]) Capacity() (pool any, connections int) {
 	return db.Pool, connections
 }
 
+// InnerCapacity is [DB.Capacity], but identifies a wrapper by the pgx pool in it. Otherwise each wrapper's handlers
+// would get a share of their own.
+func (db *DB[Tx]) InnerCapacity() (pool any, connections int) {
+	pool, connections = db.Capacity()
+	if inner := poolIn(reflect.Indirect(reflect.ValueOf(db.Pool))); inner != nil {
+		return inner, connections
+	}
+	if pool == any(db) {
+		return db.Home, connections
+	}
+	return pool, connections
+}
+
 // poolUnder returns the pool that stdlib.OpenDBFromPool was given, or nil. Neither package has a getter. If their
-// fields change, only the warning is lost, and a test says so.
+// fields change, the pool's size is unknown, and a test says so.
 func poolUnder(db *sql.DB) *pgxpool.Pool {
 	connector := reflect.ValueOf(db).Elem().FieldByName("connector")
-	if connector.Kind() != reflect.Interface || connector.Elem().Kind() != reflect.Struct {
+	if connector.Kind() != reflect.Interface {
 		return nil
 	}
-	for _, field := range connector.Elem().Fields() {
+	return poolIn(connector.Elem())
+}
+
+// poolIn returns the first pool among a struct's fields, or nil.
+func poolIn(v reflect.Value) *pgxpool.Pool {
+	if v.Kind() != reflect.Struct {
+		return nil
+	}
+	for _, field := range v.Fields() {
 		if field.Type() == reflect.TypeFor[*pgxpool.Pool]() {
 			return (*pgxpool.Pool)(field.UnsafePointer())
 		}
