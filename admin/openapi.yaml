@@ -3909,6 +3909,19 @@ components:
         states: {$ref: '#/components/schemas/EventCounts', x-go-type-skip-optional-pointer: false}
         running: {type: array, description: 'up to 20, the longest first', items: {$ref: '#/components/schemas/RunningHandler'}}
         pausedBy: {type: string, description: absent unless the pause was set through this API}
+        settings: {type: array, description: 'one entry for each group of processes with the same settings; not in a list, and not for webhooks', items: {$ref: '#/components/schemas/SubscriptionSettings'}}
+    SubscriptionSettings:
+      type: object
+      description: the settings with which processes run a subscription, with the defaults filled in
+      required: [instances, maxAttempts, concurrency]
+      properties:
+        instances: {type: array, description: 'the processes, the oldest first', items: {type: string}}
+        defaults: {type: string, description: the release whose defaults the program has chosen; absent if it names none}
+        timeoutSeconds: {type: number, format: double, description: absent for a process before 0.7}
+        retryForSeconds: {type: number, format: double, description: 'absent without RetryFor, and for a process before 0.7'}
+        maxAttempts: {type: integer}
+        concurrency: {type: integer, description: of each process}
+        sharedConnections: {type: integer, description: how many connections of its pool it shares with the other subscriptions of a process}
     SubscriptionHealth:
       type: object
       description: whether the events of a subscription move, and if not, why. All pages and commands share this verdict

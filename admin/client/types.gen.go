@@ -3758,6 +3758,9 @@ type Subscription struct {
 	// Service that runs it, or ran it last; absent if unknown
 	Service string `json:"service,omitempty,omitzero"`
 
+	// Settings one entry for each group of processes with the same settings; not in a list, and not for webhooks
+	Settings []SubscriptionSettings `json:"settings,omitempty,omitzero"`
+
 	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States *EventCounts `json:"states,omitempty"`
 
@@ -3799,6 +3802,28 @@ type SubscriptionList struct {
 	// Asked with outbox=*: each outbox, and whether states counts its events
 	Asked []OutboxAnswer `json:"asked,omitempty,omitzero"`
 	Items []Subscription `json:"items"`
+}
+
+// SubscriptionSettings the settings with which processes run a subscription, with the defaults filled in
+type SubscriptionSettings struct {
+	// Concurrency of each process
+	Concurrency int `json:"concurrency"`
+
+	// Defaults the release whose defaults the program has chosen; absent if it names none
+	Defaults string `json:"defaults,omitempty,omitzero"`
+
+	// Instances the processes, the oldest first
+	Instances   []string `json:"instances"`
+	MaxAttempts int      `json:"maxAttempts"`
+
+	// RetryForSeconds absent without RetryFor, and for a process before 0.7
+	RetryForSeconds float64 `json:"retryForSeconds,omitempty,omitzero"`
+
+	// SharedConnections how many connections of its pool it shares with the other subscriptions of a process
+	SharedConnections int `json:"sharedConnections,omitempty,omitzero"`
+
+	// TimeoutSeconds absent for a process before 0.7
+	TimeoutSeconds float64 `json:"timeoutSeconds,omitempty,omitzero"`
 }
 
 // TenantEvents defines model for TenantEvents.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"jetmesh/admin/client"
+	"jetmesh/internal/diagnose/subhealth"
 	"jetmesh/internal/engine/taptypes"
 	"jetmesh/internal/natsx/floors"
 	"jetmesh/internal/natsx/kv"
@@ -24,11 +25,14 @@ type Sources struct {
 	Schema outbox.Schema
 }
 
-// AddDetails adds blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
+// AddDetails adds settings, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
 func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
 	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
 	s.addHeld(ctx, sub)
+	if !subhealth.IsWebhooks(state) { // an endpoint has its own settings
+		sub.Settings = settingsOf(sub.Name, processes, s.Mesh.Now())
+	}
 	for _, p := range processes {
 		for _, h := range p.Hung {
 			if h.Subscription == sub.Name && s.Mesh.Now().Sub(p.SeenAt) <= roster.HungReportTTL {

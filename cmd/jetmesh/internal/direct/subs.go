@@ -153,10 +153,11 @@ func stateOf(s mesh.SubscriptionState) string {
 // subscriptionWithDetails is the JSON of `subs show`.
 type subscriptionWithDetails struct {
 	subscriptionWithHealth
-	BlockedKeys       []string                  `json:"blockedKeys,omitempty"` // without the held aggregates, as scripts expect
-	BlockedAggregates []client.BlockedAggregate `json:"blockedAggregates,omitempty"`
-	Hung              []client.HungHandlers     `json:"hung,omitempty"`
-	PassedOver        []client.PassedOverType   `json:"passedOver,omitempty"`
+	BlockedKeys       []string                      `json:"blockedKeys,omitempty"` // without the held aggregates, as scripts expect
+	BlockedAggregates []client.BlockedAggregate     `json:"blockedAggregates,omitempty"`
+	Hung              []client.HungHandlers         `json:"hung,omitempty"`
+	PassedOver        []client.PassedOverType       `json:"passedOver,omitempty"`
+	Settings          []client.SubscriptionSettings `json:"settings,omitempty"`
 }
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
@@ -201,7 +202,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if asJSON {
 			return settings.PrintJSON(out, subscriptionWithDetails{
 				subscriptionWithHealth{sub, *described.Health}, subview.BlockedKeys(blocked, subview.MaxBlocked),
-				described.BlockedAggregates, described.Hung, described.PassedOver,
+				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings,
 			})
 		}
 		t := operate.NewTable(out)

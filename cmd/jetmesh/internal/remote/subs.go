@@ -215,8 +215,9 @@ func showSubscription(c *adminCall, args []string) error {
 	})
 }
 
-// ShowDetails ends `subs show` with the blocked and held aggregates, hung handlers and passed-over event types.
+// ShowDetails ends `subs show` with the settings, blocked and held aggregates, hung handlers and passed-over event types.
 func ShowDetails(t *operate.Table, w io.Writer, sub *client.Subscription) {
+	showSettings(t, w, sub.Settings)
 	for i, key := range sub.BlockedKeys {
 		state := "blocked"
 		if i < len(sub.BlockedAggregates) { // a server before 0.3 sends only the keys

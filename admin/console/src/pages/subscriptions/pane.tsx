@@ -18,7 +18,7 @@ import { endpointOf } from '../../parts/subscriptions';
 import { Ago, At } from '../../parts/when';
 import { link, place } from '../../router';
 import { may } from '../../session';
-import { clock, second } from '../../time';
+import { clock, exactSpan, second } from '../../time';
 import { count, number } from '../../words';
 import { sentenceOf } from '../audit-words';
 import type { Endpoint } from '../webhooks/endpoints';
@@ -76,6 +76,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
       <Tenants sub={sub} />
       <LastHour subscription={sub.name} />
       <Facts row={row} />
+      {sub.settings?.map((s, _, all) => <Settings key={s.instances[0]} of={s} differ={all.length > 1} />)}
       {may('outbox:audit:view') && <People audit={audit} name={sub.name} />}
     </>
   );
@@ -149,6 +150,29 @@ function Facts({ row: { sub, endpoint } }: { row: Row }): JSX.Element {
     ['Acknowledged up to', sub.floor ? `message ${number(sub.floor)}` : ''],
     ['Internal name', endpoint && sub.name],
   ];
+  return <FactList facts={facts} />;
+}
+
+/** The settings of some processes. During a deploy, those of the others may differ. */
+function Settings({ of: s, differ }: { of: Schemas['SubscriptionSettings']; differ: boolean }): JSX.Element {
+  const [first = '', ...others] = s.instances;
+  const facts: [string, ComponentChildren][] = [
+    ['In process', differ && first + (others.length > 0 ? ` and ${count(others.length, 'other')}` : '')],
+    ['Defaults', s.defaults ?? 'Not set'],
+    ['Timeout', s.timeoutSeconds && exactSpan(s.timeoutSeconds)],
+    ['Retry for', s.retryForSeconds && exactSpan(s.retryForSeconds)],
+    ['Max attempts', number(s.maxAttempts)],
+    ['Concurrency', `${number(s.concurrency)} per process${s.sharedConnections ? `, on ${count(s.sharedConnections, 'shared connection')}` : ''}`],
+  ];
+  return (
+    <section class="sec" aria-label={differ ? `Settings in ${first}` : 'Settings'}>
+      <div class="sec-head"><h3>Settings</h3></div>
+      <FactList facts={facts} />
+    </section>
+  );
+}
+
+function FactList({ facts }: { facts: [string, ComponentChildren][] }): JSX.Element {
   return <dl class="kv">{facts.filter(([, value]) => value).map(([word, value]) => <><dt key={word}>{word}</dt><dd>{value}</dd></>)}</dl>;
 }
 
