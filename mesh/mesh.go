@@ -84,6 +84,7 @@ type Config struct {
 type Mesh struct {
 	Names Names
 
+	cfg      Config
 	bus      *bus.Bus
 	topology *topology.Manager
 	ledger   *ledger.Ledger
@@ -164,7 +165,7 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 		return nil, err
 	}
 	b.Defaults = values
-	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
+	m := &Mesh{Names: names, cfg: cfg, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.middleware = slices.Clone(cfg.Middleware)
 	m.retryFor = cfg.RetryFor
 	m.registry = registry.New(b, m.ledger)

@@ -46,6 +46,8 @@ type caller struct {
 	code    string // the action's code as stored, with the service prefix
 	metrics metrics
 	logger  *zerolog.Logger
+
+	nameTimeouts bool
 }
 
 // call runs fn and waits for it. It abandons fn callGrace after the timeout expires or interrupt is closed. If an
@@ -54,7 +56,8 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 	if cb.hanging.Load() >= maxAbandonedCalls {
 		return callResult{err: fmt.Errorf("%s of action %q was not called: %w", cb.name, c.code, errTooManyAbandoned)}
 	}
-	ctx, cancel := context.WithTimeout(ctx, cb.timeout)
+	deadline := time.Now().Add(cb.timeout)
+	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	replied, left := make(chan callResult), make(chan struct{})
 	go func() {
@@ -76,6 +79,9 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 			}
 		}()
 		r.answer, r.err = fn(ctx)
+		if c.nameTimeouts && r.err != nil && !time.Now().Before(deadline) {
+			r.err = fmt.Errorf("%s of action %q ran into its Timeout of %v: %w", cb.name, c.code, cb.timeout, r.err)
+		}
 	}()
 	timer := time.NewTimer(cb.timeout)
 	defer timer.Stop()
@@ -96,7 +102,11 @@ func (c caller) call(ctx context.Context, cb *callback, interrupt <-chan struct{
 	c.metrics.givenUp.WithLabelValues(c.code).Inc()
 	close(left)
 	c.withStepFields(c.logger.Warn()).Str("call", cb.name).Msg("a saga action ignores its context; the call was given up")
-	return callResult{err: fmt.Errorf("%s of action %q (timeout %v) %w: %w", cb.name, c.code, cb.timeout, ErrGivenUp, context.Cause(ctx))}
+	setting := "timeout"
+	if c.nameTimeouts {
+		setting = "Timeout of"
+	}
+	return callResult{err: fmt.Errorf("%s of action %q (%s %v) %w: %w", cb.name, c.code, setting, cb.timeout, ErrGivenUp, context.Cause(ctx))}
 }
 
 func (c caller) withStepFields(e *zerolog.Event) *zerolog.Event {

@@ -16,10 +16,13 @@ import (
 
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/engine/travel"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/readcommitted"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
 
@@ -51,6 +54,10 @@ type Transactor interface {
 
 // Config configures an [Executor].
 type Config struct {
+	// Defaults is the value that the service has. With Release "0.7", an executor with a Pool and no Log is Durable, so a
+	// process must call [Executor.Run]. Relay.RetryFor is 23 h, the relay's undos leave a part of the Pool to the
+	// application, and the log goes to slog.Default(). Tenant is the default of ContextHeaders.
+	Defaults mesh.Defaults
 	// Pool connects to the service's Postgres. Commits through it wake the outbox relay immediately.
 	Pool *pgxpool.Pool
 	// Transactor runs the business transactions in place of Pool. Set it if another library manages transactions.
@@ -72,7 +79,7 @@ type Config struct {
 	// Registry is an alternative to Actions, for programs that register their actions one by one.
 	Registry *Registry
 	// Durable makes sagas survive crashes: steps are logged through Pool, and [Executor.Run] undoes unfinished sagas.
-	// By default, steps are kept only in memory.
+	// Without it or Defaults, steps are kept only in memory.
 	Durable bool
 	// Relay tunes the relay of [Executor.Run]. Its Pool, Schema, Registry, Service, Logger and Slog are replaced by
 	// the executor's.
@@ -117,7 +124,15 @@ type Executor struct {
 // New returns an Executor. The error lists all invalid settings.
 func New(cfg Config) (*Executor, error) {
 	log, logErr := check.Logger(cfg.Logger, cfg.Slog)
-	cfg.Logger = logging.Or(log, logging.Default())
+	inherited, defaultsErr := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
+	cfg.Logger = logging.Or(log, inherited.Logger())
+	if inherited.DurableSagas && cfg.Pool != nil && cfg.Log == nil {
+		cfg.Durable = true
+	}
+	if inherited.Tenant != "" && len(cfg.ContextHeaders) == 0 {
+		cfg.ContextHeaders = []string{inherited.Tenant}
+	}
+	cfg.Relay.RetryFor = cmp.Or(cfg.Relay.RetryFor, inherited.RetryFor)
 	cfg.Schema = cmp.Or(cfg.Schema, outbox.DefaultSchema)
 	cfg.Name = cmp.Or(cfg.Name, defaultName)
 	cfg.Instance = cmp.Or(cfg.Instance, defaultInstance())
@@ -130,7 +145,7 @@ func New(cfg Config) (*Executor, error) {
 		x.tx = poolTransactor{cfg.Pool, cfg.Schema}
 	}
 	x.box = outbox.New(nil).WithSchema(cfg.Schema).WithContextHeaders(cfg.ContextHeaders...)
-	errs := []error{logErr, compat.Check(), travel.List(cfg.ContextHeaders).Check()}
+	errs := []error{logErr, defaultsErr, compat.Check(), travel.List(cfg.ContextHeaders).Check()}
 	bad := func(is bool, text string) {
 		if is {
 			errs = append(errs, errors.New(text))
@@ -154,6 +169,7 @@ func New(cfg Config) (*Executor, error) {
 		return nil, fmt.Errorf("saga: make an executor: %w", err)
 	}
 	x.actions = actionsOf(x.cfg.Registry, cfg.Service, false)
+	x.actions.nameTimeouts = inherited.Release != ""
 	if cfg.Durable {
 		x.cfg.Log = &postgresLog{readcommitted.DB{Pool: cfg.Pool}, cfg.Schema}
 	}
@@ -164,6 +180,10 @@ func New(cfg Config) (*Executor, error) {
 			return nil, err
 		}
 		x.relay.purgedService = &x.cfg.Service // even without a name and actions
+		x.relay.actions.nameTimeouts = x.actions.nameTimeouts
+		if pool := x.store.db.Pool; inherited.SharePools && cfg.Relay.Concurrency == 0 {
+			x.relay.share = &consume.ShareGuest{Pool: pool, Connections: int(pool.Stat().MaxConns())}
+		}
 	}
 	return x, nil
 }

@@ -14,6 +14,14 @@ import (
 // runNextPass claims one due saga and runs a compensation pass on it. It returns zero Stats if no saga was claimed.
 // It calls noCopy once it knows that the database is no copy, and claimed before the pass.
 func (r *Relay) runNextPass(ctx context.Context, noCopy, claimed func()) (Stats, error) {
+	// An undo may hold a connection while its call hangs. The wait comes before the claim, whose lease would run out.
+	if r.share != nil {
+		done, err := r.share.Await(ctx)
+		if err != nil {
+			return Stats{}, err
+		}
+		defer done()
+	}
 	if err := r.cfg.Schema.RefuseCopy(ctx, r.cfg.Pool); err != nil {
 		return Stats{}, err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/rs/zerolog"
 
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/obs/advice"
 	"jetmesh/internal/obs/logging"
 	"jetmesh/internal/pg/pgoutage"
@@ -56,7 +57,8 @@ type RelayConfig struct {
 	Lease time.Duration
 	// Interval is how often the relay polls for due sagas. Default 5 s.
 	Interval time.Duration
-	// Concurrency is how many sagas are compensated at once; default 4.
+	// Concurrency is how many sagas are compensated at once; default 4. If an executor with Defaults leaves it zero,
+	// each of them also counts toward the three quarters of the pool that transactional handlers share.
 	Concurrency int
 	// Backoff is the delay after a saga's first failed pass. It quadruples with each further pass, up to MaxBackoff.
 	// Defaults 30 s and 10 min, so the five passes span 20 min.
@@ -64,7 +66,7 @@ type RelayConfig struct {
 	// RetryFor keeps retrying a failing compensation until the saga is this old, and only then counts toward
 	// [MaxPasses]. Set it to outlast an outage, such as a day, and below the participants' BarrierRetention. Operators
 	// are alerted after 5 min. It does not apply to a [mesh.Permanent] error, or to a compensation that keeps killing its
-	// process. Default 0: only passes count.
+	// process. By default only passes count; see also [Config].Defaults.
 	RetryFor time.Duration
 	// OrphanAfter is how long the relay leaves a due saga to other processes if some of its actions are not in
 	// Registry. After that the relay claims it, compensates the steps it knows, and marks the others as failed. Default
@@ -93,6 +95,7 @@ type Relay struct {
 	passes  passMetrics
 	metrics metrics
 	actions serviceActions
+	share   *consume.ShareGuest // nil unless the passes take turns with the pool's handlers
 
 	purgedService *string // the service whose Work.IDs Purge deletes; nil means all
 

@@ -267,7 +267,7 @@ func (r *run) appendStep(ctx context.Context) (*action, loggedStep, error) {
 func (r *run) call(ctx context.Context, act *action, s loggedStep, q queuedRequirement) (answer any, err error) {
 	warnOfLoss(ctx, s.Code, q.value)
 	defer watchCall(ctx, Key{r.header.ID, s.Seq}, s.Code)()
-	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger}.forward(ctx, q.work.aggregate(), q.value, s.Request)
+	reply := caller{act, Key{r.header.ID, s.Seq}, s.Code, r.x.metrics, &r.logger, r.x.actions.nameTimeouts}.forward(ctx, q.work.aggregate(), q.value, s.Request)
 	if reply.panicked != nil {
 		panic(reply.panicked)
 	}

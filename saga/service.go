@@ -20,13 +20,15 @@ type serviceActions struct {
 	registry   *Registry
 	prefix     string // "service/"; empty for a service without a name
 	unprefixed bool   // also accept codes without the prefix, stored before the service had a name
+
+	nameTimeouts bool // wrap the error of a call that timed out; a program without Defaults gets it unchanged
 }
 
 func actionsOf(registry *Registry, service string, unprefixed bool) serviceActions {
 	if service == "" {
 		return serviceActions{registry: registry}
 	}
-	return serviceActions{registry, service + "/", unprefixed}
+	return serviceActions{registry: registry, prefix: service + "/", unprefixed: unprefixed}
 }
 
 // storedCodes returns the action codes as new steps store them, with the service prefix.

@@ -263,7 +263,11 @@ func (e *execution) abandon(handling context.Context, meters *typeMeters, began 
 			<-s.slots
 		}
 	}()
-	f := invoke.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", s.executor.cfg.Timeout)
+	limit := s.executor.cfg.Timeout.String()
+	if s.executor.inherited.Release != "" {
+		limit = "its Timeout of " + limit
+	}
+	f := invoke.Failed(mesh.CodeTimeout, "handler did not return within %s and ignores its context", limit)
 	e.settle(handling, meters, f, time.Since(began))
 	return free
 }

@@ -17,6 +17,7 @@ import (
 
 	"jetmesh/internal/engine/bus"
 	"jetmesh/internal/engine/check"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/natsx/natsconn"
 	"jetmesh/internal/natsx/natsrights"
 	"jetmesh/internal/obs/advice"
@@ -26,7 +27,8 @@ import (
 	"jetmesh/mesh"
 )
 
-// ExecutorConfig holds the settings of an [Executor]. Zero values mean the defaults.
+// ExecutorConfig holds the settings of an [Executor]. Zero values mean the defaults. If the mesh has the
+// [mesh.Defaults] of 0.7, four of them differ: Timeout is 30 s, ClaimTimeout 1 min, RetryFor 23 h and AwaitHandler 10 min.
 type ExecutorConfig struct {
 	Concurrency int           // concurrent handlers per consumer in this process; default 16, from 1 to 10,000
 	Timeout     time.Duration // limit for one handler run; default 10 min, at most 1000 h
@@ -60,6 +62,7 @@ type Executor struct {
 	m         *mesh.Mesh
 	store     store
 	cfg       ExecutorConfig
+	inherited defaults.Values
 	lifetimes lifetimes
 	log       zerolog.Logger
 	logErr    error // Logger and Slog are both set; Run reports it
@@ -82,12 +85,13 @@ const abandonAfter = 2 * time.Second
 func NewExecutor(m *mesh.Mesh, cfg ExecutorConfig) *Executor {
 	log := *m.Logger()
 	own, logErr := check.Logger(cfg.Logger, cfg.Slog)
+	cfg.Logger = own
 	if !logging.IsZero(own) {
 		log = own.With().Str("instance", m.Instance()).Logger()
 	}
 	return &Executor{
 		m: m, store: store{m}, cfg: cfg, log: log, logErr: logErr, flood: logging.FailureLimiter{Log: log}, meters: newMeters(),
-		suspectTurn: make(chan struct{}, 1), executions: map[string]*execution{},
+		suspectTurn: make(chan struct{}, 1), executions: map[string]*execution{}, inherited: meshaccess.Engine(m).Bus.Defaults,
 	}
 }
 
@@ -105,6 +109,9 @@ func (x *Executor) Handle(handlers ...Handler) {
 // Run executes commands until ctx ends. Then it stops claiming, gives running handlers up to DrainTimeout to finish,
 // stores their results, and returns nil. If a handler has to be cancelled, its attempt is not counted and the command
 // becomes pending again.
+//
+// If the mesh has [mesh.Defaults], Run also does the work of a [Sweeper], and runs a [Bridge] unless the mesh has one.
+// It returns an error if that bridge cannot start.
 //
 // Run returns an error if a setting, a handler or the topology is invalid, or a NATS permission is missing at the
 // start. It returns [nats.ErrConnectionClosed] if the connection was closed permanently: see [mesh.KeepConnected]. It
@@ -132,13 +139,25 @@ func (x *Executor) Run(ctx context.Context) error {
 	defer meshaccess.Engine(x.m).Bus.OnDenied(x.logDenied())()
 	// Handlers outlive ctx. The sweep outlives the handlers, because it cancels them when an operator overrules a
 	// claim.
-	handling, cutOff := context.WithCancel(context.WithoutCancel(ctx))
+	handling, cutOff := context.WithCancel(context.WithoutCancel(defaults.With(ctx, x.inherited)))
 	defer cutOff()
 	sweeping, stopSweeping := context.WithCancel(handling)
 	var working, sweep sync.WaitGroup
-	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(consumer string) bool { return served[consumer] != nil })
+	w := newSweep(x.m, x.cfg.SweepInterval, x.log, func(consumer string) bool { return x.inherited.RunBridge || served[consumer] != nil })
 	w.onWrite = x.fenceOutdated
 	sweep.Go(func() { w.run(sweeping) })
+	ctx, refuse := context.WithCancel(ctx)
+	defer refuse()
+	var bridgeErr error
+	if x.inherited.RunBridge {
+		sweep.Go(func() { (&trimmer{sweep: w}).run(ctx) })
+		sweep.Go(func() {
+			if err := x.runBridge(ctx); err != nil && ctx.Err() == nil {
+				bridgeErr = fmt.Errorf("command: run the bridge: %w", err)
+				refuse()
+			}
+		})
+	}
 	for _, s := range served {
 		working.Go(func() { s.run(ctx, handling) })
 	}
@@ -151,14 +170,30 @@ func (x *Executor) Run(ctx context.Context) error {
 	drained.Stop()
 	stopSweeping()
 	sweep.Wait()
-	return closedError(x.m.Conn())
+	return cmp.Or(closedError(x.m.Conn()), bridgeErr)
+}
+
+// runBridge uses a second mesh, because the executor's mesh may already run, or may never run.
+func (x *Executor) runBridge(ctx context.Context) error {
+	if meshaccess.Private.Owns(x.m, BridgeConsumer, BridgeType) {
+		return nil
+	}
+	m, err := meshaccess.Private.Beside(x.m, "bridge", x.cfg.Logger)
+	if err != nil {
+		return err
+	}
+	m.Handle(Bridge(Commands{Mesh: m}))
+	return m.Run(ctx)
 }
 
 // newRunners validates the settings and handlers, and returns one runner for each consumer.
 func (x *Executor) newRunners() (map[string]*consumerRunner, error) {
 	cfg := &x.cfg
 	cfg.Concurrency = cmp.Or(cfg.Concurrency, 16)
-	cfg.Timeout = cmp.Or(cfg.Timeout, 10*time.Minute)
+	cfg.Timeout = cmp.Or(cfg.Timeout, x.inherited.Timeout, 10*time.Minute)
+	cfg.ClaimTimeout = cmp.Or(cfg.ClaimTimeout, x.inherited.ClaimTimeout)
+	cfg.RetryFor = cmp.Or(cfg.RetryFor, x.inherited.RetryFor)
+	cfg.AwaitHandler = cmp.Or(cfg.AwaitHandler, x.inherited.AwaitHandler)
 	cfg.AckWait = cmp.Or(cfg.AckWait, 30*time.Second)
 	cfg.SweepInterval = cmp.Or(cfg.SweepInterval, defaultSweepInterval)
 	cfg.DrainTimeout = cmp.Or(cfg.DrainTimeout, 30*time.Second)

@@ -30,7 +30,7 @@ import (
 // of JetStream's store.
 //
 // Each [Executor] sweeps for its own consumers. A Sweeper covers every consumer that has ever had an executor, and
-// trims the bucket when it is half full.
+// trims the bucket when it is half full. An Executor whose mesh has [mesh.Defaults] does that too.
 type Sweeper struct {
 	Mesh     *mesh.Mesh
 	Interval time.Duration // time between sweeps; default 10s, at least 10ms

@@ -1,6 +1,7 @@
 package sagatest
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,6 +11,8 @@ import (
 
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/obs/logging"
+	"jetmesh/internal/private/meshaccess"
+	"jetmesh/mesh"
 	"jetmesh/outbox/outboxtest"
 	"jetmesh/saga"
 )
@@ -24,11 +27,14 @@ type Sagas struct {
 }
 
 // New creates a durable executor from cfg, with the Pool and Schema of env. Its relay runs only during [Sagas.Settle].
+// If cfg has no Defaults, it gets those of env.
 func New(tb testing.TB, env *outboxtest.Env, cfg saga.Config) *Sagas {
 	tb.Helper()
 	cfg.Pool = env.Pool
 	cfg.Schema = env.Schema
 	cfg.Durable = true
+	inherited := meshaccess.Engine(env.Mesh).Bus.Defaults
+	cfg.Defaults = cmp.Or(cfg.Defaults, mesh.Defaults{Release: inherited.Release, Tenant: inherited.Tenant})
 	if cfg.Slog == nil {
 		cfg.Logger = logging.Or(cfg.Logger, env.Logger)
 	}

@@ -43,6 +43,9 @@ func ProcessesByService(processes []roster.Process, serviceOf map[string]string,
 		if now.Sub(p.SeenAt) > roster.GoneAfter {
 			continue
 		}
+		if p.PartOf != "" && slices.ContainsFunc(processes, func(whole roster.Process) bool { return whole.Instance == p.PartOf }) {
+			continue
+		}
 		service := p.Service
 		for _, sub := range p.Subscriptions {
 			service = cmp.Or(service, serviceOf[sub.Name])

@@ -31,6 +31,8 @@ type Bus struct {
 	Defaults defaults.Values // likewise
 	// Database takes the reports of lasting errors while NATS cannot. It may be nil, and may be set until the mesh runs.
 	Database lasterror.Database
+	// PartOf is the Instance of the application's mesh, if jetmesh has made this one beside it.
+	PartOf string
 
 	clock   clock
 	tracing tracing

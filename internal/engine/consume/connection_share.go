@@ -29,6 +29,7 @@ type shareMember struct {
 	waiting  []chan struct{}
 	lastTurn uint64
 	left     bool
+	guest    bool // see [ShareGuest]
 }
 
 // shares belongs to the process, because several meshes may use one pool. Its mutex guards all shares and members.
@@ -110,7 +111,7 @@ func (s *Subscription) fitSharesLocked() {
 }
 
 func (m *shareMember) competesWith(other *shareMember) bool {
-	return other != m && other.reserved == 0 && !other.left
+	return other != m && other.reserved == 0 && !other.left && !other.guest
 }
 
 func (p *poolShare) sizeLocked() int { return threeQuarters(p.connections - p.reserved) }

@@ -49,6 +49,10 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			Timeout: s.Timeout, RetryFor: s.RetryFor, SharedConnections: s.sharedConnections,
 		})
 	}
+	p.PartOf = pool.bus.PartOf
+	if p.PartOf != "" {
+		p.Program = "" // many programs may run a built-in subscription, and no release must take that for a clash
+	}
 	key := floors.Process.Key(event.KeyToken(pool.bus.Instance))
 	tick := time.NewTicker(hungCheckInterval)
 	defer tick.Stop()

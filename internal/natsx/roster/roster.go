@@ -40,6 +40,8 @@ type Process struct {
 
 	LeafNode       string `json:"leafNode,omitempty"` // the connected server, if JetStream lies across its link
 	LeafMaxPayload int    `json:"leafMaxPayload,omitempty"`
+
+	PartOf string `json:"partOf,omitempty"` // the process's Instance, if this record is only that of its built-in subscription
 }
 
 // SubscriptionInfo describes one subscription that a [Process] runs.

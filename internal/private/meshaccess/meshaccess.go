@@ -20,6 +20,11 @@ func Engine(m *mesh.Mesh) engine.Layers { return Private.Layers(m) }
 // Private is implemented in mesh/private.go. A parameter of type any stands for a generic type.
 var Private = sibling.Mesh.(interface {
 	Layers(*mesh.Mesh) engine.Layers
+	// Beside returns a second mesh with the connection and settings of m, for a built-in subscription. A zero log means
+	// that of m.
+	Beside(m *mesh.Mesh, purpose string, log zerolog.Logger) (*mesh.Mesh, error)
+	// Owns reports whether m was given a handler for this route that is no tap.
+	Owns(m *mesh.Mesh, consumer, eventType string) bool
 
 	// Check reports the invalid settings that [mesh.Mesh.Run] would report.
 	Check([]mesh.Subscription) error

@@ -1,0 +1,49 @@
+package consume
+
+import (
+	"cmp"
+	"context"
+)
+
+// A ShareGuest takes turns with the handlers that share a pool, for rare work such as a saga's undo. No connection is
+// kept free for it. It is safe for concurrent use.
+type ShareGuest struct {
+	Pool        any
+	Connections int
+
+	member *shareMember // while users is positive
+	users  int
+}
+
+// Await waits until the guest may hold one more connection. It fails only if ctx ends.
+func (g *ShareGuest) Await(ctx context.Context) (done func(), err error) {
+	m := g.join()
+	leave := func() {
+		g.users--
+		m.left = g.users == 0
+	}
+	if !m.await(ctx) {
+		m.change(leave)
+		return nil, ctx.Err()
+	}
+	return func() {
+		m.change(func() {
+			m.held--
+			m.share.held--
+			leave()
+		})
+	}, nil
+}
+
+func (g *ShareGuest) join() *shareMember {
+	shares.Lock()
+	defer shares.Unlock()
+	if g.users == 0 {
+		share := cmp.Or(shares.byPool[g.Pool], &poolShare{pool: g.Pool, connections: g.Connections})
+		shares.byPool[g.Pool] = share
+		g.member = &shareMember{share: share, guest: true, lastTurn: share.turns}
+		share.members = append(share.members, g.member)
+	}
+	g.users++
+	return g.member
+}
