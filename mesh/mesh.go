@@ -25,6 +25,7 @@ import (
 	"jetmesh/internal/engine/check"
 	"jetmesh/internal/engine/consume"
 	"jetmesh/internal/engine/deadletter"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/ledger"
 	"jetmesh/internal/engine/registry"
 	"jetmesh/internal/engine/startup"
@@ -60,7 +61,8 @@ type Config struct {
 	// TracerProvider creates the spans of handlers and of a relay on this mesh. The default is OpenTelemetry's global
 	// provider, which creates no spans until otel.SetTracerProvider is called.
 	TracerProvider trace.TracerProvider
-	// Logger receives the log. Left unset, warnings and errors go to stderr; zerolog.Nop() silences them.
+	// Logger receives the log. Left unset, warnings and errors go to stderr, or with Defaults to slog.Default().
+	// zerolog.Nop() silences them.
 	// Relays, command executors, webhooks and admin servers on this mesh use it unless they have their own.
 	Logger zerolog.Logger
 	// Slog receives the log in place of Logger. Set only one of the two.
@@ -71,8 +73,10 @@ type Config struct {
 	// Middleware runs around every handler of the application, the first outermost.
 	Middleware []Middleware
 	// RetryFor is the [Subscription].RetryFor of the application's subscriptions that set neither RetryFor nor
-	// MaxAttempts, except taps; default none.
+	// MaxAttempts, except taps; default none, or that of Defaults.
 	RetryFor time.Duration
+	// Defaults chooses safer defaults for the mesh and its command executors. Set it in every new program.
+	Defaults Defaults
 }
 
 // A Mesh runs subscriptions on one NATS connection. Its methods are safe for concurrent
@@ -80,6 +84,7 @@ type Config struct {
 type Mesh struct {
 	Names Names
 
+	cfg      Config
 	bus      *bus.Bus
 	topology *topology.Manager
 	ledger   *ledger.Ledger
@@ -144,6 +149,13 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
+	values, err := defaults.Of(cfg.Defaults.Release, cfg.Defaults.Tenant)
+	if err != nil {
+		return nil, err
+	}
+	if values.LogToSlog {
+		log = logging.Or(log, values.Logger())
+	}
 	natsconn.LogOutages(nc, log)
 	cfg.Logger = logging.Or(log, logging.Default())
 	b, err := bus.New(nc, names, bus.Config{
@@ -152,7 +164,8 @@ func New(nc *nats.Conn, cfg Config) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Mesh{Names: names, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
+	b.Defaults = values
+	m := &Mesh{Names: names, cfg: cfg, bus: b, topology: topology.New(b, cfg.Topology, cfg.CreateStreams), ledger: ledger.New(b), startup: startup.New()}
 	m.middleware = slices.Clone(cfg.Middleware)
 	m.retryFor = cfg.RetryFor
 	m.registry = registry.New(b, m.ledger)
@@ -209,7 +222,9 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 		return errors.New("mesh: Run called twice")
 	}
 	m.running = true
-	subs, err := merge(withMiddleware(m.subs, m.middleware), m.retryFor)
+	inherited := m.bus.Defaults
+	inherited.RetryFor = cmp.Or(m.retryFor, inherited.RetryFor)
+	subs, err := merge(withMiddleware(m.subs, m.middleware), inherited)
 	m.mu.Unlock()
 	defer func() {
 		m.startup.Ended(err)
@@ -231,7 +246,9 @@ func (m *Mesh) Run(ctx context.Context) (err error) {
 	defer watchers.Wait()
 	defer stopWatching()
 	watchers.Go(func() { m.reportMissingRelays(watching) })
-	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error { return m.pool.Run(ctx, subs, started) })
+	return m.runWithTasks(ctx, func(ctx context.Context, started func()) error {
+		return m.pool.Run(defaults.With(ctx, m.bus.Defaults), subs, started)
+	})
 }
 
 // WaitStarted waits until [Mesh.Run] has started every subscription. From then on each has its durable and is
