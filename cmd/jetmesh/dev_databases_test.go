@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -19,7 +21,9 @@ import (
 	"jetmesh/internal/devserver/freeport"
 	"jetmesh/internal/testkit/clitest"
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/outbox/service"
 )
 
 func TestDevRelaysAndShowsFurtherDatabases(t *testing.T) {
@@ -115,5 +119,44 @@ func TestDevOutlivesADatabaseThatIsCreatedAgain(t *testing.T) {
 	dev.Interrupt()
 	dev = clitest.StartDev(t, nil, args...)
 	awaitNewOutbox()
+	dev.Interrupt()
+}
+
+func TestDevDoesNotWarnOfItsExampleWhenTheGuidesTopicIsPublished(t *testing.T) {
+	t.Parallel()
+	admin := "127.0.0.1:" + strconv.Itoa(freeport.Take())
+	dev := clitest.StartDev(t, nil, "--rate", "0", "--data", clitest.PreparedDir(t), "--nats-port", strconv.Itoa(freeport.Take()), "--admin-listen", admin)
+
+	// This handler does miss the event. Its warning shows that the overview has seen the topic.
+	mail := mesh.Handle(mesh.RawRoute("mail", orders.PlacedType), func(context.Context, mesh.Delivery[[]byte]) error { return nil })
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	wg.Go(func() {
+		if err := service.Run(ctx, service.Config{NATSURL: dev.NATSURL, Subscriptions: []mesh.Subscription{mail}}); err != nil {
+			t.Error(err)
+		}
+	})
+	conn, err := pgx.Connect(ctx, dev.DatabaseURL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	if _, err := conn.Exec(ctx, `select mesh.publish($1, 'order', 'O-1', '{}')`, orders.PlacedType); err != nil {
+		t.Fatal(err)
+	}
+
+	const warning = ": it gets no published events"
+	var shown string
+	meshtest.Await(t, "the warning about mail", func() bool {
+		_, shown, _ = runCommand(t, "overview", "--admin-url", "http://"+admin)
+		return strings.Contains(shown, "mail"+warning)
+	})
+	if strings.Contains(shown, orders.Consumer+warning) {
+		t.Errorf("the overview warns of the example:\n%s", shown)
+	}
+	stop()
+	wg.Wait()
 	dev.Interrupt()
 }

@@ -22,6 +22,10 @@ import (
 // WrittenWithin is how long a written event shows that a type is still written for its consumer, though also published.
 const WrittenWithin = 24 * time.Hour
 
+// DevExample is the service of the example in `jetmesh dev`. It writes order.placed for itself, and misses nothing if a
+// user publishes a type of that name.
+const DevExample = "dev-example"
+
 // A Route is a consumer's handler of one event type.
 type Route struct{ Consumer, Type string }
 
@@ -48,6 +52,9 @@ func (m *Mesh) notSubscribed(processes []roster.Process) map[Route][]string {
 	}
 	routes := map[Route][]string{}
 	for _, p := range processes {
+		if p.Service == DevExample {
+			continue
+		}
 		for _, s := range p.Subscriptions {
 			for consumer, types := range s.Routes {
 				for _, eventType := range types {

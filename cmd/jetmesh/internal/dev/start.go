@@ -20,6 +20,7 @@ import (
 	"jetmesh/admin"
 	"jetmesh/cmd/jetmesh/internal/serve"
 	"jetmesh/internal/devserver/postgres"
+	"jetmesh/internal/diagnose/topicwatch"
 	"jetmesh/internal/identity"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -187,7 +188,7 @@ func (d *dev) assemble(ctx context.Context) (err error) {
 		return err
 	}
 	d.bridgeMesh.Handle(command.Bridge(command.Commands{Mesh: d.bridgeMesh}))
-	newExample, service := newOrdersExample, "dev-example" // no name that the user's own program may have
+	newExample, service := newOrdersExample, topicwatch.DevExample // no name that the user's own program may have
 	if d.demo {
 		newExample, service = newPlatformDemo, "shop"
 	}
