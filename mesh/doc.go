@@ -9,7 +9,8 @@
 //		return err
 //	})
 //
-//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//	defaults := mesh.Defaults{Release: "0.7"}
+//	err = service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
 //		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})
@@ -19,6 +20,7 @@
 //   - A [Topic] declares an event type and its payload. [Topic.New] makes an [Event], and [Keyf] its idempotency key.
 //   - A [Route] selects a handler's events: [Topic.Subscriber], [Topic.For] or [RawRoute].
 //   - [Handle] and [HandleBatch] make a [Subscription], whose fields are its settings. [Tap] makes it a listener.
+//   - [Defaults] gives safe values to the settings that you leave zero. Set it in every new program.
 //   - A handler gets a [Delivery], and steers its retries with [Permanent], [RetryAfter] and [Postpone].
 //   - Without package service, [Connect], [New], [Mesh.Handle] and [Mesh.Run] run the subscriptions.
 //

@@ -28,7 +28,6 @@ func Example() {
 		done() // Run finishes this event, then returns
 		return nil
 	})
-	mail.RetryFor = 24 * time.Hour
 
 	// A service passes mail to service.Run instead of the following lines.
 	m, stop := exampletest.Mesh()
@@ -52,7 +51,7 @@ func ExampleNew() {
 		log.Fatal(err)
 	}
 	defer nc.Close()
-	m, err := mesh.New(nc, mesh.Config{})
+	m, err := mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.7"}})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -9,7 +9,8 @@
 //		return err
 //	})
 //
-//	err = service.Run(ctx, service.Config{DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
+//	defaults := mesh.Defaults{Release: "0.7"}
+//	err = service.Run(ctx, service.Config{Defaults: defaults, DB: pool, NATSURL: url, Subscriptions: []mesh.Subscription{
 //		outbox.Handle(box, OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward), // once, in a transaction
 //		mesh.Handle(OrderPlaced.Subscriber("mail", mesh.FromNow), sendMail),            // at least once
 //	}})

@@ -29,7 +29,7 @@ func ExampleClient_Publish() {
 		log.Fatal(err)
 	}
 
-	m, err := mesh.New(nc, mesh.Config{})
+	m, err := mesh.New(nc, mesh.Config{Defaults: mesh.Defaults{Release: "0.7"}})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -1,6 +1,7 @@
 // Package embedded runs a whole mesh inside one service, with Postgres as the only server.
 //
-//	err := embedded.Run(ctx, embedded.Config{DB: pool, Dir: "/var/lib/shop", Subscriptions: subs})
+//	defaults := mesh.Defaults{Release: "0.7"}
+//	err := embedded.Run(ctx, embedded.Config{Defaults: defaults, DB: pool, Dir: "/var/lib/shop", Subscriptions: subs})
 //
 // [Run] migrates the outbox, starts a NATS server in a folder, and runs the relay, the handlers and the console.
 //

@@ -30,7 +30,8 @@ func ExampleRun() {
 		fmt.Println("thank you for order", d.AggregateID)
 		return nil
 	})
-	if err := embedded.Run(ctx, embedded.Config{DB: db, Dir: "data", Subscriptions: []mesh.Subscription{mail}}); err != nil {
+	defaults := mesh.Defaults{Release: "0.7"}
+	if err := embedded.Run(ctx, embedded.Config{Defaults: defaults, DB: db, Dir: "data", Subscriptions: []mesh.Subscription{mail}}); err != nil {
 		log.Fatal(err)
 	}
 }

@@ -20,7 +20,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -42,11 +41,11 @@ func main() {
 	must(0, stock.Add(ctx, db, "tea", 1000))
 	must(0, cards.Add(ctx, db, "ada", 10_000))
 	must(0, cards.Add(ctx, db, "cleo", 10_000))
-	s := must(shop.New(db, shop.Services{Stock: serve(stock.Handler(db)), Cards: serve(cards.Handler(db)), Shipping: serve(shipping.Handler(db))}, saga.RelayConfig{RetryFor: 24 * time.Hour}))
+	s := must(shop.New(db, shop.Services{Stock: serve(stock.Handler(db)), Cards: serve(cards.Handler(db)), Shipping: serve(shipping.Handler(db))}, saga.RelayConfig{}))
 	go func() { must(0, s.Run(ctx)) }()
 
 	id := rand.Text()[:8]
-	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{}))
+	m := must(mesh.New(must(mesh.Connect(os.Getenv("JETMESH_NATS_URL"))), mesh.Config{Defaults: shop.Defaults}))
 	m.Handle(mesh.On("shipping", "checkout.order-placed", func(_ context.Context, d mesh.Delivery[shop.Order]) error {
 		fmt.Println("shipping", d.Data.Count, d.Data.Item)
 		if d.Data.ID == id+"-ada" {

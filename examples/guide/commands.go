@@ -3,7 +3,6 @@ package guide
 import (
 	"context"
 	"encoding/json"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -49,13 +48,13 @@ func RunRefunds(ctx context.Context, natsURL string, refund func(ctx context.Con
 		return refund(ctx, d.IdempotencyKey, d.Data.Cents)
 	})
 	execute := func(ctx context.Context, m *mesh.Mesh) error {
-		x := command.NewExecutor(m, command.ExecutorConfig{RetryFor: 24 * time.Hour, AwaitHandler: 10 * time.Minute})
+		x := command.NewExecutor(m, command.ExecutorConfig{})
 		x.Handle(handler)
 		return x.Run(ctx)
 	}
 	return service.Run(ctx, service.Config{
+		Defaults: Defaults,
 		NATSURL:  natsURL,
-		Commands: true,
 		Workers:  []func(context.Context, *mesh.Mesh) error{execute},
 	})
 }

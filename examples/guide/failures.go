@@ -18,7 +18,7 @@ var (
 )
 
 func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.Subscription {
-	sub := mesh.Handle(OrderPaid.Subscriber("labels", mesh.FromNow),
+	return mesh.Handle(OrderPaid.Subscriber("labels", mesh.FromNow),
 		func(ctx context.Context, d mesh.Delivery[Order]) error {
 			err := buyLabel(ctx, d.PublishedID(), d.Data)
 			switch {
@@ -29,9 +29,6 @@ func Labels(buyLabel func(ctx context.Context, key string, o Order) error) mesh.
 			}
 			return err // any other error is retried
 		})
-	sub.RetryFor = 24 * time.Hour
-	sub.Timeout = 30 * time.Second
-	return sub
 }
 
 func Shipping(box outbox.Client[pgx.Tx]) mesh.Subscription {

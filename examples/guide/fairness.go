@@ -16,8 +16,4 @@ func PublishFor(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, o Ord
 	return err
 }
 
-func Invoices(send func(context.Context, mesh.Delivery[Order]) error) mesh.Subscription {
-	invoices := mesh.Handle(OrderPlaced.Subscriber("invoices", mesh.FromOldest), send)
-	invoices.FairBy = "tenant"
-	return invoices
-}
+var TenantDefaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}

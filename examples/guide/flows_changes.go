@@ -60,8 +60,18 @@ var (
 	RefundMoney  = flow.Undo[Money]{Consumer: "payments", Type: "payment.refund.v2"}
 )
 
-// CollectInEuros returns the step that takes the place of an appointment's payment.
-func CollectInEuros(oldStep flow.Step[Visit]) flow.Step[Visit] {
-	return flow.Ask(CollectMoney, func(v Visit) Money { return Money{"EUR", v.Price} }).
-		Undo(RefundMoney).Replaces(oldStep)
+var AppointmentV2 = flow.Definition[Visit]{
+	Name: "appointment", Version: 2, BarrierRetention: 366 * 24 * time.Hour,
+	Upgrade: func(from int, stored json.RawMessage) (v Visit, err error) {
+		if from != 1 {
+			return upgradeVisit(from, stored)
+		}
+		err = json.Unmarshal(stored, &v) // only the request has changed
+		return v, err
+	},
+	Steps: []flow.Step[Visit]{
+		flow.Ask(CollectMoney, func(v Visit) Money { return Money{"EUR", v.Price} }).
+			Undo(RefundMoney).Replaces(Appointment.Steps[0]),
+		Appointment.Steps[1],
+	},
 }

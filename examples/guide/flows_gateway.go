@@ -3,6 +3,7 @@ package guide
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -35,28 +36,34 @@ func CardPayments(box outbox.Client[pgx.Tx], gateway Gateway) []mesh.Subscriptio
 			return receipt, err
 		})
 	refund := flow.HandleUndoAlways(box, Refund,
-		func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[Payment]) error {
+		func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[Payment]) error {
 			caller, err := flow.CallerOf(d)
 			if err != nil {
 				return err
 			}
-			return cancelCharge(ctx, gateway, caller.Key, d.Data.Cents)
+			if err := gateway.Refund(ctx, caller.Key); !errors.Is(err, ErrNoCharge) {
+				return err
+			}
+			return refundLater(ctx, box, tx, caller.Key)
 		})
-	return []mesh.Subscription{collect, refund}
+	return []mesh.Subscription{collect, refund, LateRefunds(gateway)}
 }
 
-func cancelCharge(ctx context.Context, gateway Gateway, key string, cents int64) error {
-	err := gateway.Refund(ctx, key)
-	if !errors.Is(err, ErrNoCharge) {
-		return err
-	}
-	// The charge may still be on its way. After this call it is a duplicate.
-	_, err = gateway.Charge(ctx, key, cents)
-	if errors.Is(err, ErrDeclined) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return gateway.Refund(ctx, key)
+var RefundAgain = mesh.Route[string]{Consumer: "late-refunds", Type: "charge.refund-again", AggregateType: "charge"}
+
+func refundLater(ctx context.Context, box outbox.Client[pgx.Tx], tx pgx.Tx, key string) error {
+	e := RefundAgain.New(key, key)
+	e.IdempotencyKey = mesh.Keyf("refund-again:%s", key)
+	e.NotBefore = time.Now().Add(time.Hour)
+	_, err := box.Write(ctx, tx, e)
+	return err
+}
+
+func LateRefunds(gateway Gateway) mesh.Subscription {
+	return mesh.Handle(RefundAgain, func(ctx context.Context, d mesh.Delivery[string]) error {
+		if err := gateway.Refund(ctx, d.Data); !errors.Is(err, ErrNoCharge) {
+			return err
+		}
+		return nil // the charge has never arrived
+	})
 }

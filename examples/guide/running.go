@@ -2,12 +2,10 @@ package guide
 
 import (
 	"context"
-	"log/slog"
 	"net/http"
 	"os"
 	"os/signal"
 	"syscall"
-	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/prometheus/client_golang/prometheus"
@@ -18,16 +16,13 @@ import (
 	"jetmesh/outbox/service"
 )
 
+var Defaults = mesh.Defaults{Release: "0.7"}
+
 func Run(ctx context.Context) error {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 
-	config, err := pgxpool.ParseConfig(os.Getenv("JETMESH_DATABASE_URL"))
-	if err != nil {
-		return err
-	}
-	config.MaxConns = 24 // 16 for the handlers, and 8 for your requests
-	db, err := pgxpool.NewWithConfig(ctx, config)
+	db, err := pgxpool.New(ctx, os.Getenv("JETMESH_DATABASE_URL"))
 	if err != nil {
 		return err
 	}
@@ -35,11 +30,10 @@ func Run(ctx context.Context) error {
 
 	box := outbox.New(db)
 	return service.Run(ctx, service.Config{
+		Defaults:      Defaults,
 		DB:            db,
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: []mesh.Subscription{Loyalty(box)},
-		RetryFor:      24 * time.Hour,
-		Slog:          slog.Default(),
 	})
 }
 
@@ -55,13 +49,13 @@ func RunWithProbes(ctx context.Context, cfg service.Config, mux *http.ServeMux) 
 
 func RunWithoutPool(ctx context.Context, subs []mesh.Subscription) error {
 	return service.Run(ctx, service.Config{
+		Defaults:      Defaults,
 		DatabaseURL:   os.Getenv("JETMESH_DATABASE_URL"),
 		NATSURL:       os.Getenv("JETMESH_NATS_URL"),
 		Subscriptions: subs,
-		RetryFor:      24 * time.Hour,
 	})
 }
 
 func RunAlone(ctx context.Context, db *pgxpool.Pool, subs []mesh.Subscription) error {
-	return embedded.Run(ctx, embedded.Config{DB: db, Dir: "/var/lib/shop", Subscriptions: subs, RetryFor: 24 * time.Hour})
+	return embedded.Run(ctx, embedded.Config{Defaults: Defaults, DB: db, Dir: "/var/lib/shop", Subscriptions: subs})
 }

@@ -3,7 +3,6 @@ package guide
 import (
 	"context"
 	"errors"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -42,10 +41,7 @@ func NewExecutor(db *pgxpool.Pool, cards Cards) (*saga.Executor, error) {
 			return cards.Refund(ctx, key.String())
 		},
 	}
-	return saga.New(saga.Config{
-		Pool: db, Service: "shop", Durable: true, Actions: saga.Actions{charge},
-		Relay: saga.RelayConfig{RetryFor: 24 * time.Hour},
-	})
+	return saga.New(saga.Config{Defaults: Defaults, Pool: db, Service: "shop", Actions: saga.Actions{charge}})
 }
 
 func (s *Sale) Pay(cents int64) { s.Require(Charge{Cents: cents}) }

@@ -44,6 +44,8 @@ var recipes = map[string]func(*pgxpool.Pool) (shop, error){
 	"protobuf": func(pool *pgxpool.Pool) (shop, error) { return withprotobuf.New(pool), nil },
 }
 
+var defaults = mesh.Defaults{Release: "0.7"}
+
 func main() {
 	databaseURL, natsURL := os.Getenv("JETMESH_DATABASE_URL"), os.Getenv("JETMESH_NATS_URL")
 	if len(os.Args) != 2 || recipes[os.Args[1]] == nil || databaseURL == "" || natsURL == "" {
@@ -82,9 +84,7 @@ func run(ctx context.Context, recipe, databaseURL, natsURL string) (points int64
 	serving, stop := context.WithCancel(ctx)
 	stopped := make(chan error)
 	go func() {
-		loyalty := shop.Loyalty()
-		loyalty.Concurrency = 2 // each running handler holds a connection, and the pool may have only 4
-		err := service.Run(serving, service.Config{DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}, RetryFor: 24 * time.Hour})
+		err := service.Run(serving, service.Config{Defaults: defaults, DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{shop.Loyalty()}})
 		stop()
 		stopped <- err
 	}()

@@ -3,7 +3,6 @@ package service_test
 import (
 	"context"
 	"log"
-	"log/slog"
 	"net/http"
 	"os"
 	"os/signal"
@@ -35,12 +34,12 @@ func ExampleRun() {
 	}
 	defer db.Close()
 	err = service.Run(ctx, service.Config{
+		Defaults:      mesh.Defaults{Release: "0.7"},
 		DB:            db,
 		NATSURL:       os.Getenv("NATS_URL"),
 		RelayNATSURL:  os.Getenv("RELAY_NATS_URL"),
 		Subscriptions: []mesh.Subscription{outbox.Handle(outbox.New(db), OrderPlaced.Subscriber("loyalty", mesh.FromOldest), reward)},
 		Listen:        "127.0.0.1:9464",
-		Slog:          slog.Default(),
 	})
 	if err != nil {
 		log.Fatal(err)
@@ -49,7 +48,7 @@ func ExampleRun() {
 
 func ExampleService_Handler() {
 	var db *pgxpool.Pool // your pool
-	s, err := service.New(service.Config{DB: db, NATSURL: os.Getenv("NATS_URL"), Relay: true})
+	s, err := service.New(service.Config{Defaults: mesh.Defaults{Release: "0.7"}, DB: db, NATSURL: os.Getenv("NATS_URL"), Relay: true})
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -75,7 +75,9 @@ func HandleUndo[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx context
 //
 // fn must cancel the call by [Caller].Key, and must not rely on rows that the request writes. It never runs at the same
 // time as the request's transaction, but a call that timed out may still be on its way. So if the system does not know the
-// key, return nil only if it will also refuse that call. Otherwise repeat the call with the key, and cancel that.
+// key, fn is done only if the system will refuse that call. Otherwise write an event with NotBefore in tx, whose handler
+// cancels by the key again. A call that arrives after that stays in effect. Do not wait with [mesh.Postpone], because the
+// request is retried until the undo commits.
 func HandleUndoAlways[Tx, Q any](box outbox.Client[Tx], u Undo[Q], fn func(ctx context.Context, tx Tx, d mesh.Delivery[Q]) error) mesh.Subscription {
 	return handleUndo(box, u, asUndoAlways, fn)
 }

@@ -64,7 +64,7 @@ func (s AskStep[S, Q, R]) Named(name string) AskStep[S, Q, R] {
 
 // Replaces changes the request of a deployed step, which is an [Ask] of another type. The new step takes its name. Flows
 // that have sent the old request go on with the old step, so its reply reaches the Apply that was written for it. The
-// definition needs a Version.
+// definition needs a higher Version, and an Upgrade even if its data is unchanged.
 func (s AskStep[S, Q, R]) Replaces(old Step[S]) AskStep[S, Q, R] {
 	s.replaces = append(slices.Clip(s.replaces), old)
 	return s

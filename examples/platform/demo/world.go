@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -58,8 +59,9 @@ func newWorld(ctx context.Context, cfg Config) (*world, error) {
 	go w.server.Serve(l)
 	err = errors.Join(stock.Add(ctx, db, "tea", 100_000), cards.Add(ctx, db, "ada", 100_000_000), cards.Add(ctx, db, frozenCard, 100_000_000))
 	if err == nil {
+		// The short RetryFor lets the demo show a dead saga.
 		w.shop, err = shop.New(db, shop.Services{Stock: w.url + "/stock", Cards: w.url + "/cards", Shipping: w.url + "/shipping"},
-			saga.RelayConfig{Interval: cfg.Beat, Backoff: cfg.Beat, MaxBackoff: 4 * cfg.Beat, Logger: cfg.Logger})
+			saga.RelayConfig{Interval: cfg.Beat, Backoff: cfg.Beat, MaxBackoff: 4 * cfg.Beat, RetryFor: time.Millisecond, Logger: cfg.Logger})
 	}
 	if err != nil {
 		return nil, errors.Join(err, w.close())
