@@ -84,7 +84,9 @@ func run(ctx context.Context, recipe, databaseURL, natsURL string) (points int64
 	serving, stop := context.WithCancel(ctx)
 	stopped := make(chan error)
 	go func() {
-		err := service.Run(serving, service.Config{Defaults: defaults, DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{shop.Loyalty()}})
+		loyalty := shop.Loyalty()
+		loyalty.Concurrency = 2 // the defaults cannot see the size of an ORM's pool, which may be only 4
+		err := service.Run(serving, service.Config{Defaults: defaults, DB: pool, NATSURL: natsURL, Subscriptions: []mesh.Subscription{loyalty}})
 		stop()
 		stopped <- err
 	}()
