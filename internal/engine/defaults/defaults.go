@@ -25,7 +25,6 @@ type Values struct {
 	SharePools   bool // transactional handlers leave a part of their pool to the application
 	DurableSagas bool // given a Pool and no Log
 	RunBridge    bool // command executors run the bridge and the sweeper
-	DeriveIDs    bool // an event that a handler writes with a key has the same id in each run
 	LogToSlog    bool
 }
 
@@ -38,7 +37,6 @@ var releases = map[string]Values{
 		SharePools:   true,
 		DurableSagas: true,
 		RunBridge:    true,
-		DeriveIDs:    true,
 		LogToSlog:    true,
 	},
 }
