@@ -32,6 +32,8 @@ func (r rewind) with(found marks.Period) rewind {
 	switch {
 	case found.Since.IsZero(), r.Covers(found):
 		return r
+	case r.Accepted && r.Covers(marks.Period{Since: found.Since, Until: found.Since}) && found.Until.Before(r.NoticedAt):
+		return rewind{Period: r.Including(&found), Accepted: true} // the same restore: NATS records a lease only once a minute
 	case r.isReported(found.NoticedAt):
 		found = found.Including(&r.Period)
 	}
@@ -80,11 +82,8 @@ func NoteVanished(ctx context.Context, op outbox.Operator, v Vanished) error {
 	if err := s.read(ctx, Options{}); err != nil {
 		return err
 	}
-	r := s.rewinds[s.source()]
-	if n := len(v.Events); n > 0 {
-		r = r.with(marks.Period{Since: v.Events[0].SentAt, Until: v.Events[n-1].SentAt, NoticedAt: op.Mesh.Now().UTC()})
-	}
-	return s.storeRewind(ctx, r)
+	v.sent.NoticedAt = op.Mesh.Now().UTC()
+	return s.storeRewind(ctx, s.rewinds[s.source()].with(v.sent))
 }
 
 func (s *survey) storeRewind(ctx context.Context, r rewind) error {

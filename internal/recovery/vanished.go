@@ -11,6 +11,7 @@ import (
 	"github.com/google/uuid"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"jetmesh/internal/engine/marks"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/natsx/streamread"
 	"jetmesh/mesh"
@@ -38,6 +39,8 @@ type Vanished struct {
 	MayGetTwice []string `json:"mayGetTwice,omitempty"`
 	// Trimmed says that NATS no longer has the first messages that were sent after the backup.
 	Trimmed bool `json:"trimmed,omitempty"`
+
+	sent marks.Period // from the first of the events to the last, listed or not
 }
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
@@ -95,7 +98,8 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 			return v, err
 		}
 	}
-	beginsInLoss := wentBackTo.IsZero() && v.Count > 0 && state.FirstSeq > 1 && v.Events[0].seq == first
+	undated := wentBackTo.IsZero() || !wentBackTo.Before(v.sent.Since) // only the messages tell when the loss began
+	beginsInLoss := undated && v.Count > 0 && state.FirstSeq > 1 && v.Events[0].seq == first
 	if beginsInLoss || lacksMessagesSince(state, wentBackTo) {
 		err = v.addTrimmed(ctx, db, all)
 	}
@@ -238,6 +242,8 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 	} else {
 		v.Count++
 	}
+	v.sent.Since = cmp.Or(v.sent.Since, e.SentAt)
+	v.sent.Until = e.SentAt
 	if len(v.Events) < MaxListed {
 		e.event = nil
 		v.Events = append(v.Events, e)

@@ -101,6 +101,7 @@ func TestDoneThatHangsWithDefaultsNamesTheTimeout(t *testing.T) {
 	def.Done = func(ctx context.Context, _ pgx.Tx, _ flow.Flow[order]) error { <-ctx.Done(); return ctx.Err() }
 	sub := def.Subscription(w.Pool)
 	sub.Timeout = 3 * time.Second
+	sub.Backoff = mesh.Backoff{Base: time.Millisecond}
 	w.Handle(append(w.participants(), sub)...)
 	w.start(def, "A", "book")
 	if r := w.await("A", "dead charge code_failed"); !strings.Contains(r.Error, "subscription's Timeout") {
