@@ -37,6 +37,10 @@ type Vanished struct {
 	// other receivers: of the events that were written again, and of those that may be.
 	GetTwice    []string `json:"getTwice,omitempty"`
 	MayGetTwice []string `json:"mayGetTwice,omitempty"`
+	// Participants have got requests or undos that their flows no longer know of.
+	Participants []string `json:"participants,omitempty"`
+	// Endpoints has the names of the webhook endpoints among the receivers, by their subscriptions.
+	Endpoints map[string]string `json:"endpoints,omitempty"`
 	// Trimmed says that NATS no longer has the first messages that were sent after the backup.
 	Trimmed bool `json:"trimmed,omitempty"`
 
@@ -45,7 +49,8 @@ type Vanished struct {
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
 type VanishedEvent struct {
-	ID            string    `json:"id"` // the publisher's id of a published event
+	ID            string    `json:"id"`      // the publisher's id of a published event
+	EventID       string    `json:"eventId"` // the id of this message, which an endpoint has got as Webhook-Id
 	SentAt        time.Time `json:"sentAt"`
 	Type          string    `json:"type"`
 	AggregateType string    `json:"aggregateType"`
@@ -83,6 +88,7 @@ func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time)
 		return v, err
 	}
 	v.HasSent = true
+	v.Endpoints = map[string]string{}
 	stream, err := m.Events(ctx)
 	if err != nil {
 		return v, err
@@ -181,7 +187,7 @@ func ownMessage(msg *streamread.Message, sources []string) (_ VanishedEvent, own
 		return VanishedEvent{}, false
 	}
 	return VanishedEvent{
-		ID: id, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
+		ID: id, EventID: e.ID, SentAt: msg.Time.UTC(), Type: e.Type, AggregateType: e.AggregateType, AggregateID: e.AggregateID, Key: e.IdempotencyKey, Consumer: e.Consumer,
 		event: &e, seq: msg.Seq,
 	}, true
 }
@@ -191,7 +197,7 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 	var rowIDs, ids, consumers, types []string
 	var times []time.Time
 	for _, e := range events {
-		rowIDs = append(rowIDs, e.event.ID)
+		rowIDs = append(rowIDs, e.EventID)
 		ids = append(ids, e.ID)
 		consumers = append(consumers, e.Consumer)
 		types = append(types, e.Type)
@@ -229,7 +235,12 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		} else {
 			e.WaitsFor = append(e.WaitsFor, r.name)
 		}
+		if r.endpoint != nil {
+			v.Endpoints[r.name] = r.endpoint.Name
+		}
 		switch {
+		case e.event.Headers[flowstate.HeaderKey] != "":
+			v.Participants = with(v.Participants, r.title())
 		case e.Key == "" || r.dropsRepeats(e.Type):
 		case e.WrittenAgain:
 			v.GetTwice = with(v.GetTwice, r.title())

@@ -26,7 +26,7 @@ func findWrittenAgain(ctx context.Context, db database, events []VanishedEvent) 
 	var types, aggregates, keys, publishedKeys, flowKeys, flowOps []string
 	for _, e := range events {
 		var publishedKey string
-		if e.ID != e.event.ID {
+		if e.ID != e.EventID {
 			_, publishedKey, _ = strings.Cut(e.Key, ":")
 		}
 		types = append(types, e.Type)

@@ -353,6 +353,13 @@ func TestVanishedLeavesOutOnlyARequestThatItsFlowHasSentAgain(t *testing.T) {
 		if got.Count != 2 || len(got.Events) != 2 || got.Events[0].ID != written[1].Row.ID || got.Events[1].ID != written[2].Row.ID {
 			s.t.Errorf("got %+v, want the undo of f and the request of g", got)
 		}
+		if !slices.Equal(got.Participants, []string{"payments"}) {
+			s.t.Errorf("the participants are %q, want payments", got.Participants)
+		}
+		s.billing.Write(request("f/1", "compensate"), request("g/1", "forward"))
+		if got := s.vanished(time.Time{}); got.Count+len(got.Participants) > 0 {
+			s.t.Errorf("got %+v after all were sent again", got)
+		}
 	})
 }
 

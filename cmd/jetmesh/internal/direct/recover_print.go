@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"jetmesh/cmd/jetmesh/internal/operate"
+	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/recovery"
 	"jetmesh/internal/text/quantity"
 )
@@ -36,6 +37,7 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	if !c.dryRun { // a dry run prints these with its result
 		c.printNotRepaired(w)
 		c.printRepeats(w)
+		c.printFlows(w)
 	}
 }
 
@@ -146,6 +148,7 @@ func (c *recoverCall) printFindings(w io.Writer) {
 	c.printNotRepaired(w)
 	c.printVanished(w)
 	c.printRepeats(w)
+	c.printFlows(w)
 	if replays := c.result.Store.OwedReplays; len(replays) > 0 {
 		say(w, "The webhooks that were waiting in NATS are lost. These commands send them again, and repeat what was delivered in that time. "+
 			"Set a later --since if you know when an endpoint last had no backlog. To decline them, give --decline-replays.")
@@ -180,10 +183,10 @@ func (c *recoverCall) printVanished(w io.Writer) {
 			quantity.Grouped(v.Count, "message"), operate.Time(v.SearchedSince))
 		gone := slices.DeleteFunc(slices.Clone(v.Events), func(e recovery.VanishedEvent) bool { return e.WrittenAgain })
 		t := operate.NewTable(w, "SENT", "TYPE", "AGGREGATE", "KEY", "DELIVERED TO", "WAITS FOR")
-		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 14), operate.Cut("KEY", 14).Optional(2),
+		t.Terminal(operate.Whole("SENT"), operate.Cut("TYPE", 14), operate.Cut("AGGREGATE", 20), operate.Whole("KEY").Optional(2),
 			operate.Cut("DELIVERED TO", 12), operate.Cut("WAITS FOR", 9).Optional(1))
 		for _, e := range gone[max(len(gone)-maxPrintedVanished, 0):] {
-			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, strings.Join(e.DeliveredTo, ", "), strings.Join(e.WaitsFor, ", "))
+			t.Row(operate.Time(e.SentAt), e.Type, e.AggregateType+"/"+e.AggregateID, e.Key, receiversOf(v, e.DeliveredTo), receiversOf(v, e.WaitsFor))
 		}
 		_ = t.Flush()
 	}
@@ -210,6 +213,34 @@ func (c *recoverCall) printVanished(w io.Writer) {
 	if v.Count > 0 || c.result.MoreMayHaveVanished {
 		say(w, "Before services write, advance your sequences past the lost ids. Otherwise a key is used again, and other databases drop its new event as a repeat.")
 	}
+}
+
+func receiversOf(v recovery.Vanished, subscriptions []string) string {
+	var names []string
+	for _, name := range subscriptions {
+		if endpoint, found := v.Endpoints[name]; found {
+			name = "endpoint " + endpoint
+		}
+		names = append(names, name)
+	}
+	return strings.Join(names, ", ")
+}
+
+// printFlows says what follows when flows go back in time, and their participants do not.
+func (c *recoverCall) printFlows(w io.Writer) {
+	v := c.result.Vanished
+	runsFlows := slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return strings.HasPrefix(s.Consumer, flowstate.Consumer("")) })
+	switch {
+	case len(v.Participants) > 0:
+		say(w, "This database's flows have forgotten requests or undos that they had sent to %s.", listOf(v.Participants))
+	case runsFlows && (v.Trimmed || !c.opts.Since.IsZero()):
+		say(w, "This database's flows have forgotten the requests and undos that they sent after the backup.")
+	default:
+		return
+	}
+	say(w, "- A flow that a handler starts again has new keys, so participants in other databases do its steps a second time.")
+	say(w, "- A flow that was undone since the backup can now end as done, although its steps stay undone.")
+	say(w, "After the repair, compare the flows of that time with their participants. Begin with those that `jetmesh overview` flags.")
 }
 
 // printRepeats names those who cannot tell that an event is a repeat.
