@@ -27,7 +27,7 @@ var checkCommands = check{"commands.overdue", func(ctx context.Context, e *exami
 }}
 
 // FailingCommandAdvice is the remedy for commands that only RetryFor keeps from being exhausted.
-const FailingCommandAdvice = "fix the cause; the commands are retried until RetryFor ends, and need no replay"
+const FailingCommandAdvice = "fix the cause; the commands are retried until RetryFor ends, and need no replay. If the cause is gone, this ends with their next retries"
 
 // checkFailingCommands is like checkCommands, for commands that have used their attempts and are still retried.
 var checkFailingCommands = check{"commands.failing", func(ctx context.Context, e *examination) (findings []Finding, err error) {

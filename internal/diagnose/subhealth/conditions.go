@@ -224,7 +224,8 @@ func (s *subject) retries() {
 		c.Level = Attention
 		c.Since = o.Since
 		c.Evidence = fmt.Sprintf("has been failing for %s, and %s", minutes(s.Now.Sub(o.Since)), c.Evidence)
-		c.Remedy = "fix the cause that `jetmesh overview` shows; the events are retried until RetryFor ends, and need no replay"
+		c.Remedy = "fix the cause that `jetmesh overview` shows; the events are retried until RetryFor ends, and need no replay. " +
+			"If the cause is gone, this ends with their next retries"
 		c.Overtime = true
 	}
 	if since := s.failures.UnhandledSince; LacksHandler(since, s.Now) {

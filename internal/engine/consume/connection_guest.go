@@ -6,7 +6,7 @@ import (
 )
 
 // A ShareGuest takes turns with the handlers that share a pool, for rare work such as a saga's undo. No connection is
-// kept free for it. It is safe for concurrent use.
+// kept free for it, and it counts as slow. It is safe for concurrent use.
 type ShareGuest struct {
 	Pool        any
 	Connections int
@@ -28,8 +28,7 @@ func (g *ShareGuest) Await(ctx context.Context) (done func(), err error) {
 	}
 	return func() {
 		m.change(func() {
-			m.held--
-			m.share.held--
+			m.endTurnLocked(0)
 			leave()
 		})
 	}, nil

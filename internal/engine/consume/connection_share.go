@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"time"
 
 	"jetmesh/internal/engine/sibling"
 )
@@ -28,6 +29,7 @@ type shareMember struct {
 	held     int
 	waiting  []chan struct{}
 	lastTurn uint64
+	slowAt   time.Time // when its latest slow turn ended; zero once its turns are quick again
 	left     bool
 	guest    bool // see [ShareGuest]
 }
@@ -138,7 +140,11 @@ func (p *poolShare) nextLocked() (next *shareMember) {
 	if free <= 0 {
 		return nil
 	}
+	admitsSlow := p.admitsSlowLocked()
 	for _, m := range p.members {
+		if m.isSlow() && !admitsSlow {
+			continue
+		}
 		if len(m.waiting) > 0 && (next == nil || m.held < next.held || m.held == next.held && m.lastTurn < next.lastTurn) {
 			next = m
 		}
@@ -148,6 +154,49 @@ func (p *poolShare) nextLocked() (next *shareMember) {
 		return nil
 	}
 	return next
+}
+
+const (
+	slowTurn   = 5 * time.Second
+	slowMemory = time.Minute // for so long, a quick turn does not make up for a slow one
+)
+
+func (m *shareMember) isSlow() bool { return m.guest || !m.slowAt.IsZero() }
+
+func (m *shareMember) endTurnLocked(took time.Duration) {
+	m.held--
+	m.share.held--
+	if took >= slowTurn {
+		m.slowAt = time.Now()
+	} else if time.Since(m.slowAt) >= slowMemory {
+		m.slowAt = time.Time{}
+	}
+}
+
+// admitsSlowLocked reports whether the slow members may have one more connection. Together they leave one to the quick
+// members, which would otherwise wait a Timeout for each event.
+func (p *poolShare) admitsSlowLocked() bool {
+	held, hasQuick := 0, false
+	for _, m := range p.members {
+		if m.isSlow() {
+			held += m.held
+		} else if m.reserved == 0 && !m.left {
+			hasQuick = true
+		}
+	}
+	return !hasQuick || held < max(p.sizeLocked()-1, 1)
+}
+
+// waitsAsSlow reports whether a subscription waits for turns because its own calls are slow. That is no fault of the pool.
+func (s *Subscription) waitsAsSlow() bool {
+	shares.Lock()
+	defer shares.Unlock()
+	for _, m := range s.members {
+		if len(m.waiting) > 0 && len(m.share.connecting) == 0 && (m.held > 0 || m.isSlow()) {
+			return true
+		}
+	}
+	return false
 }
 
 // await waits for the member's turn. It reports false if ctx ends first.
@@ -200,7 +249,8 @@ func (db gatedDatabase) Acquire(ctx context.Context) sibling.Connection {
 	}
 	m.change(func() { m.share.connecting = append(m.share.connecting, db.Database) })
 	defer m.change(func() { removeFirst(&m.share.connecting, db.Database) })
-	return gatedConnection{db.Database.Acquire(ctx), m}
+	conn := db.Database.Acquire(ctx)
+	return gatedConnection{conn, m, time.Now()}
 }
 
 // Outage also asks the handlers that have their turn, since only they notice that Postgres is down.
@@ -217,13 +267,11 @@ func (db gatedDatabase) Outage() string {
 type gatedConnection struct {
 	sibling.Connection
 	member *shareMember
+	since  time.Time
 }
 
 func (c gatedConnection) Release() {
-	defer c.member.change(func() {
-		c.member.held--
-		c.member.share.held--
-	})
+	defer c.member.change(func() { c.member.endTurnLocked(time.Since(c.since)) })
 	c.Connection.Release()
 }
 

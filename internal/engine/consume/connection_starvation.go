@@ -23,6 +23,9 @@ type starvation struct {
 
 // noteStarvation records that a delivery has been waiting for a connection since began.
 func (r *runner) noteStarvation(began time.Time) {
+	if r.sub.waitsAsSlow() {
+		return
+	}
 	s := &r.starvation
 	now := time.Now()
 	s.mu.Lock()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/rs/zerolog"
 
 	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/private/meshaccess"
@@ -136,13 +137,18 @@ func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
 	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
 		env.Mesh.DrainTimeout = time.Second
-		var began, ended atomic.Int64
+		var began, ended, blamed atomic.Int64
+		env.Log = env.Log.Hook(zerolog.HookFunc(func(_ *zerolog.Event, _ zerolog.Level, text string) {
+			if strings.Contains(text, "enlarge the pool") {
+				blamed.Add(1)
+			}
+		}))
 		hang := func(ctx context.Context) error {
 			began.Add(1)
 			defer ended.Add(1)
 			return hangUntilCutOff(ctx)
 		}
-		env.Handle(subscriberOn(pool, "a", hang), subscriberOn(pool, "b", hang), subscriberOn(pool, "quick", returnAtOnce))
+		env.Handle(subscriberOn(pool, "a", hang), subscriberOn(pool, "b", hang), subscriberOn(pool, "c", hang), subscriberOn(pool, "quick", returnAtOnce))
 		requireQuick := func(total int) {
 			t.Helper()
 			time.Sleep(3 * time.Second) // the hanging handlers take what they can
@@ -159,6 +165,12 @@ func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
 		writeToEach(env, 10, "b")
 		meshtest.Await(t, "the first calls to be cut off", func() bool { return ended.Load() >= 3 })
 		requireQuick(10)
+		writeToEach(env, 10, "c")
+		meshtest.Await(t, "calls of all three to be cut off", func() bool { return ended.Load() >= 8 })
+		requireQuick(15)
+		if n := blamed.Load(); n > 0 {
+			t.Errorf("%d warnings blame the pool", n)
+		}
 	})
 }
 
