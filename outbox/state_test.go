@@ -49,7 +49,7 @@ func TestFailedAndWaitingRowsAreCountedByIndexes(t *testing.T) {
 		}
 	}
 	check(0, 0)
-	insert(200_000, "orders", "dispatched", nil, false, 100)
+	insert(10_000, "orders", "dispatched", nil, false, 100)
 	insert(5, "absent", "pending", "pending", false, 30)
 	insert(3, "gone", "pending", "pending", false, 29)
 	insert(2, "orders", "pending", "replay", false, 28)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
@@ -20,9 +21,9 @@ import (
 func TestRelayFindsItsRowsByIndexesInALargeOutbox(t *testing.T) {
 	t.Parallel()
 	env := meshtest.New(t)
-	exec(t, env, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, settled_at, published_at)
+	pgtest.Fill(t, env.Pool, 100_000, `insert into mesh.outbox (id, consumer, event_type, aggregate_type, aggregate_id, payload, content_type, trace_id, status, settled_at, published_at)
 		select lpad(to_hex(i), 32, '0')::uuid, 'orders', 'order.created', 'order', 'O-' || i, convert_to(repeat('x', 300), 'UTF8'), 'application/json', '', 'dispatched', now(), now()
-		from generate_series(1, 100000) i`)
+		from generate_series($1::int, $2::int) i`)
 	exec(t, env, `insert into mesh.outbox_attempt select id, 0, 1, 'here', now(), 1, 'handler_error', 'no' from mesh.outbox`)
 	exec(t, env, `insert into mesh.inbox select 'orders', 'orders', 'order.created', '#' || id, id, now() from mesh.outbox`)
 	exec(t, env, `update mesh.meta set relay_low = 100001`) // as after a sweep
