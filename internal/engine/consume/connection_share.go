@@ -29,9 +29,12 @@ type shareMember struct {
 	held     int
 	waiting  []chan struct{}
 	lastTurn uint64
-	slowAt   time.Time // when its latest slow turn ended; zero once its turns are quick again
 	left     bool
 	guest    bool // see [ShareGuest]
+
+	ended        pace      // by the turns that have ended
+	movedAt      time.Time // when it last ended a turn, or began its only one
+	doubtedUntil time.Time // until then, a quick turn does not make up for a slow one
 }
 
 // shares belongs to the process, because several meshes may use one pool. Its mutex guards all shares and members.
@@ -75,7 +78,7 @@ func (s *Subscription) joinSharesLocked() (members []*shareMember) {
 		if byPool[pool] == nil {
 			share := cmp.Or(shares.byPool[pool], &poolShare{pool: pool, connections: connections})
 			shares.byPool[pool] = share
-			m := &shareMember{share: share}
+			m := &shareMember{share: share, ended: unknownPace}
 			if s.SetsConcurrency {
 				m.reserved = s.limitedCalls()
 			}
@@ -125,74 +128,101 @@ func (p *poolShare) updateLocked() {
 		delete(shares.byPool, p.pool)
 	}
 	for m := p.nextLocked(); m != nil; m = p.nextLocked() {
-		p.turns++
-		p.held++
-		m.lastTurn = p.turns
-		m.held++
+		m.beginTurnLocked()
 		close(popFront(&m.waiting))
 	}
 }
 
-// nextLocked returns the waiting member that holds the fewest connections, or nil if none may have one. The last
-// connection is kept for a member without any, so that hanging calls do not stop the other subscriptions.
+// nextLocked returns the waiting member that holds the fewest connections, or nil if none may have one.
 func (p *poolShare) nextLocked() (next *shareMember) {
 	free := p.sizeLocked() - p.held
 	if free <= 0 {
 		return nil
 	}
-	admitsSlow := p.admitsSlowLocked()
 	for _, m := range p.members {
-		if m.isSlow() && !admitsSlow {
-			continue
-		}
-		if len(m.waiting) > 0 && (next == nil || m.held < next.held || m.held == next.held && m.lastTurn < next.lastTurn) {
+		isAhead := next == nil || m.held < next.held || m.held == next.held && m.lastTurn < next.lastTurn
+		if len(m.waiting) > 0 && isAhead && (free > 1 || !p.keepsLastFromLocked(m)) {
 			next = m
 		}
-	}
-	hasNone := func(m *shareMember) bool { return next.competesWith(m) && m.held == 0 }
-	if next != nil && next.held > 0 && free == 1 && slices.ContainsFunc(p.members, hasNone) {
-		return nil
 	}
 	return next
 }
 
+// keepsLastFromLocked reports whether the last free connection is kept for a member that has none, so that hanging calls
+// do not stop that member. It is kept from m if m has one already. It is also kept if m is slower, and slower members
+// have one: together they always get one.
+func (p *poolShare) keepsLastFromLocked(m *shareMember) bool {
+	best, worstHolder := slowPace, quickPace
+	for _, other := range p.members {
+		switch {
+		case other.held > 0:
+			worstHolder = max(worstHolder, other.pace())
+		case !m.competesWith(other):
+		case m.held > 0:
+			return true
+		default:
+			best = min(best, other.pace())
+		}
+	}
+	return best < min(m.pace(), worstHolder)
+}
+
+// A pace says how likely a member is to keep its next connection for long.
+type pace int
+
 const (
-	slowTurn   = 5 * time.Second
-	slowMemory = time.Minute // for so long, a quick turn does not make up for a slow one
+	quickPace   pace = iota
+	unknownPace      // it has had no turn yet, or both slow and quick ones lately
+	slowPace
 )
 
-func (m *shareMember) isSlow() bool { return m.guest || !m.slowAt.IsZero() }
+const (
+	slowTurn = 5 * time.Second
+	// slowMemory times its length is how long a slow turn is remembered. A handler may call out for only some events.
+	slowMemory = 10
+)
+
+func (m *shareMember) pace() pace {
+	if m.guest || m.held > 0 && time.Since(m.movedAt) >= slowTurn {
+		return slowPace
+	}
+	return m.ended
+}
+
+func (m *shareMember) beginTurnLocked() {
+	if m.held == 0 {
+		m.movedAt = time.Now()
+	}
+	m.held++
+	m.share.held++
+	m.share.turns++
+	m.lastTurn = m.share.turns
+}
 
 func (m *shareMember) endTurnLocked(took time.Duration) {
 	m.held--
 	m.share.held--
-	if took >= slowTurn {
-		m.slowAt = time.Now()
-	} else if time.Since(m.slowAt) >= slowMemory {
-		m.slowAt = time.Time{}
+	m.movedAt = time.Now()
+	switch {
+	case m.guest:
+	case took >= slowTurn:
+		m.ended = slowPace
+		m.doubtedUntil = m.movedAt.Add(slowMemory * took)
+	case m.movedAt.Before(m.doubtedUntil):
+		m.ended = unknownPace
+		m.lastTurn = 0 // it does not get the last connection, and would otherwise wait a Timeout for each event
+	default:
+		m.ended = quickPace
 	}
 }
 
-// admitsSlowLocked reports whether the slow members may have one more connection. Together they leave one to the quick
-// members, which would otherwise wait a Timeout for each event.
-func (p *poolShare) admitsSlowLocked() bool {
-	held, hasQuick := 0, false
-	for _, m := range p.members {
-		if m.isSlow() {
-			held += m.held
-		} else if m.reserved == 0 && !m.left {
-			hasQuick = true
-		}
-	}
-	return !hasQuick || held < max(p.sizeLocked()-1, 1)
-}
-
-// waitsAsSlow reports whether a subscription waits for turns because its own calls are slow. That is no fault of the pool.
+// waitsAsSlow reports whether a subscription waits for turns because its own calls are slow, or may be. That is no fault
+// of the pool.
 func (s *Subscription) waitsAsSlow() bool {
 	shares.Lock()
 	defer shares.Unlock()
 	for _, m := range s.members {
-		if len(m.waiting) > 0 && len(m.share.connecting) == 0 && (m.held > 0 || m.isSlow()) {
+		if len(m.waiting) > 0 && len(m.share.connecting) == 0 && (m.held > 0 || m.pace() != quickPace) {
 			return true
 		}
 	}

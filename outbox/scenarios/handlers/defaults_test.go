@@ -174,6 +174,50 @@ func TestDefaultsKeepAConnectionFromHangingSubscribers(t *testing.T) {
 	})
 }
 
+// A restarted process does not know yet whose calls hang. The subscriber "some" calls out for every third event.
+func TestQuickSubscriberWaitsOnlyOnceAfterARestartInAHang(t *testing.T) {
+	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
+		pool := poolOf(t, env, 4)
+		env.Mesh.DrainTimeout = time.Second
+		var calls, ended atomic.Int64
+		hang := func(ctx context.Context) error {
+			defer ended.Add(1)
+			return hangUntilCutOff(ctx)
+		}
+		subs := []mesh.Subscription{subscriberOn(pool, "quick", returnAtOnce), subscriberOn(pool, "some", func(ctx context.Context) error {
+			if calls.Add(1)%3 == 0 {
+				return hang(ctx)
+			}
+			return nil
+		})}
+		hanging := []string{"a", "b", "c", "d", "e"}
+		for _, name := range hanging {
+			subs = append(subs, subscriberOn(pool, name, hang))
+		}
+		env.Handle(subs...)
+		writeToEach(env, 20, append(hanging, "some")...)
+		awaitQuick := func() {
+			id := env.Write(meshtest.Event("quick"))[0].Row.ID
+			for row, _ := env.Row(id); row.Status != outbox.StatusDispatched; row, _ = env.Row(id) {
+				time.Sleep(500 * time.Millisecond)
+			}
+		}
+		awaitQuick()
+		for calls.Load() < 3 || ended.Load() < 3 { // nobody can know of its first hanging call
+			time.Sleep(time.Second)
+		}
+		time.Sleep(31 * time.Second)
+		for range 20 {
+			began := time.Now()
+			awaitQuick()
+			if waited := time.Since(began); waited > 3*time.Second {
+				t.Fatalf("the quick subscriber has waited for %s", waited)
+			}
+			time.Sleep(15 * time.Second)
+		}
+	})
+}
+
 func TestDefaultsCutOffAHangingCallAndNameTheTimeout(t *testing.T) {
 	withDefaults(t, func(t *testing.T, env *meshtest.Env) {
 		pool := poolOf(t, env, 4)
