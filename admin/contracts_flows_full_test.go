@@ -202,8 +202,8 @@ func TestRenameThatOnlyLateMayReadIsAWarning(t *testing.T) {
 
 func TestMoreOpenFlowsThanAreTriedCannotTell(t *testing.T) {
 	w := newContractWorld(t)
-	w.exec(`insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, since, data, progress, history)
-		select lpad(to_hex(n), 32, '0')::uuid, 'order', n, '', 'running', '', now(), '{}', '{}', '[]' from generate_series(1, 100001) n`)
+	pgtest.Fill(t, w.env.Pool, 100_001, `insert into mesh.flow (id, definition, aggregate_id, trace_id, state, step, since, data, progress, history)
+		select lpad(to_hex(n), 32, '0')::uuid, 'order', n, '', 'running', '', now(), '{}', '{}', '[]' from generate_series($1::int, $2::int) n`)
 	w.awaitCheck(checking(flowFile(ordering(w, flow.Sleep[inCents](time.Hour)))), "cannot_tell",
 		"the data of open flows: flow-order has more open flows than the 100000 that were tried")
 }

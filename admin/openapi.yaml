@@ -3894,6 +3894,7 @@ components:
         holdOnFailure: {type: boolean, description: an exhausted event holds its aggregate until it is replayed with success or skipped}
         fairBy: {type: string, description: the header whose values are served in turn}
         tenants: {type: array, description: 'the ten tenants with the most events that wait for their turn, in all outboxes', items: {$ref: '#/components/schemas/TenantEvents'}}
+        slotHolders: {type: array, description: 'with fairBy: the ten tenants with the most handlers that have run for over a second; not in a list', items: {$ref: '#/components/schemas/TenantEvents'}}
         blockedKeys: {type: array, description: 'ordered subscriptions: aggregates that wait behind a failing head, the oldest first; at most 1,000, in a list 100. Except in a list, the held aggregates of this outbox follow', items: {type: string}}
         blockedAggregates: {type: array, description: 'the details of blockedKeys; not in a list', items: {$ref: '#/components/schemas/BlockedAggregate'}}
         counts: {$ref: '#/components/schemas/Counts', x-go-type-skip-optional-pointer: false}

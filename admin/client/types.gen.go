@@ -3761,6 +3761,9 @@ type Subscription struct {
 	// Settings one entry for each group of processes with the same settings; not in a list, and not for webhooks
 	Settings []SubscriptionSettings `json:"settings,omitempty,omitzero"`
 
+	// SlotHolders with fairBy: the ten tenants with the most handlers that have run for over a second; not in a list
+	SlotHolders []TenantEvents `json:"slotHolders,omitempty,omitzero"`
+
 	// States Events by state. If listed is true, each count is the length of GET events with that state, the same parameter outbox, and the consumers of the subscription or service. Except from GET event-counts, the counts are a few seconds old, or up to 20 s in a large backlog, and lack scheduled and handled. They are absent if counting has failed.
 	States *EventCounts `json:"states,omitempty"`
 

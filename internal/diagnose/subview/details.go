@@ -25,11 +25,12 @@ type Sources struct {
 	Schema outbox.Schema
 }
 
-// AddDetails adds settings, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
+// AddDetails adds settings, the tenants in its slots, blocked and held aggregates, hung handlers and passed-over event types to the result of [Of].
 func (s Sources) AddDetails(ctx context.Context, sub *client.Subscription, state *mesh.SubscriptionState, blocked []mesh.BlockedKey, processes []roster.Process) (err error) {
 	sub.BlockedKeys = BlockedKeys(blocked, MaxBlocked)
 	sub.BlockedAggregates = blockedAggregates(blocked)
 	s.addHeld(ctx, sub)
+	sub.SlotHolders = slotHolders(sub.Name, processes, s.Mesh.Now())
 	if !subhealth.IsWebhooks(state) { // an endpoint has its own settings
 		sub.Settings = settingsOf(sub.Name, processes, s.Mesh.Now())
 	}

@@ -41,7 +41,8 @@ func (r *runner) noteBusy(deliveries []*delivery, now time.Time) {
 		r.busy.Store(nil)
 		return
 	}
-	busy.Full = running >= r.sub.Concurrency
-	busy.Stuck = long >= r.sub.Concurrency
+	slots := r.sub.Concurrency - r.slots.shares.reserve
+	busy.Full = running >= slots || r.slots.hasSurplus()
+	busy.Stuck = long >= slots
 	r.busy.Store(&busy)
 }

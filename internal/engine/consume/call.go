@@ -122,9 +122,10 @@ func (d *delivery) noteStart() {
 	d.counted = true
 	s.started++
 	s.prefetch.handled++
-	if d.inRetrySlot {
-		s.retries.unstarted--
-		s.r.order.wakeRetries()
+	if d.share.isUnstarted {
+		d.share.isUnstarted = false
+		s.shares.unstarted--
+		s.startLocked(d.share.handlers)
 	}
 	if s.hasRoomLocked() {
 		s.signalFreed()
@@ -261,7 +262,7 @@ func (d *delivery) mayBeSuperseded(ctx context.Context) bool {
 // reportWorkingAfter.
 func (d *delivery) reportWorking(now time.Time) {
 	limit := d.deadline.Load()
-	if d.reportedWorking || limit == 0 || now.Sub(d.r.began) < time.Duration(limit)-d.r.sub.Timeout-abandonAfter+reportWorkingAfter {
+	if d.reportedWorking || limit == 0 || now.Sub(d.runBegan(limit)) < reportWorkingAfter {
 		return
 	}
 	d.mu.Lock()
@@ -287,11 +288,19 @@ func (d *delivery) currentRun() (_ roster.Run, found bool) {
 	if d.settling || d.deadline.Load() != limit { // see reportWorking
 		return roster.Run{}, false
 	}
-	return d.runSince(d.r.began.Add(time.Duration(limit) - d.r.sub.Timeout - abandonAfter)), true
+	return d.runSince(d.runBegan(limit)), true
+}
+
+// runBegan returns the start of the run that has this deadline.
+func (d *delivery) runBegan(deadline int64) time.Time {
+	return d.r.began.Add(time.Duration(deadline) - d.r.sub.Timeout - abandonAfter)
 }
 
 func (d *delivery) runSince(began time.Time) roster.Run {
-	return roster.Run{Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began}
+	return roster.Run{
+		Subscription: d.r.sub.Name, Tap: d.r.sub.Tap, EventID: d.event.ID, EventType: d.event.Type, Attempt: d.attempt, Since: began,
+		Tenant: d.share.tenant.name, Fair: d.r.sub.FairBy != "",
+	}
 }
 
 // abandon settles a delivery as timed out when its handler does not return. A goroutine cannot be stopped, so the
@@ -307,6 +316,7 @@ func (d *delivery) abandon(handlers context.Context) {
 	if d.seat != nil {
 		d.seat.Abandon()
 	}
+	d.r.slots.noteResult(d, true)
 	if d.r.slots.abandonSlot(handlers, d) {
 		d.slotState = abandonedHandler
 	}

@@ -19,17 +19,22 @@ type starvation struct {
 	mu                  sync.Mutex
 	since, seen, warned time.Time
 	outageSeen          time.Time
+	excused             time.Time // when a delivery last waited because of its subscription's own slow calls
 }
 
 // noteStarvation records that a delivery has been waiting for a connection since began.
 func (r *runner) noteStarvation(began time.Time) {
-	if r.sub.waitsAsSlow() {
-		return
-	}
 	s := &r.starvation
-	now := time.Now()
+	now, excused := time.Now(), r.sub.waitsAsSlow()
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if excused {
+		s.excused = now
+		return
+	}
+	if began.Before(s.excused) {
+		began = s.excused
+	}
 	if now.Sub(s.seen) > starvationEndsAfter {
 		s.since = began
 	}

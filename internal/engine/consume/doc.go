@@ -46,7 +46,7 @@
 //	order*                               ordered subscriptions
 //	pausegate connection*                the waits before a handler starts; see also package limiter
 //	batch                                handlers that take several events, see package gather
-//	fair                                 FairBy: the durable's setting, and a shorter prefetch
+//	fair*                                FairBy: a shorter prefetch, and the tenants' shares of the slots
 //	passover unhandled                   events that get no handler here
 //	repairs                              keeping order while a restored database is repaired; see also package markkeeper
 //	queue                                attempts at the events of webhook queues

@@ -9,8 +9,8 @@ import (
 	"jetmesh/internal/engine/registry"
 )
 
-// The relay serves tenants in turn, but a process starts its messages in the order of their arrival. So a fair process
-// holds few messages whose handlers have not started, whether they wait for a slot, a permit, a connection or a batch.
+// The relay serves tenants in turn, and a message that has left it can no longer be overtaken in the stream or in the wait
+// for a permit, a connection or a batch. So a fair process holds few messages whose handlers have not started.
 
 const minFairAhead = 2
 
@@ -51,7 +51,7 @@ func (s *Subscription) usualRequest() int {
 func (s *slots) fairRoomLocked() int {
 	least := s.r.sub.leastAhead()
 	ahead := s.fairAheadLocked()
-	unstarted := len(s.waiting) + s.busy + s.storing + s.abandoned - s.started - s.askingNATS - s.retries.unstarted
+	unstarted := s.prefetchedLocked() + s.busy + s.storing + s.abandoned - s.started - s.askingNATS - s.shares.unstarted
 	if unstarted >= max(least, ahead*3/4) {
 		return 0
 	}

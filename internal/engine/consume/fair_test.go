@@ -22,7 +22,12 @@ func TestFairProcessPullsWhileItsRedeliveriesWaitForNATS(t *testing.T) {
 				t.Fatal(err)
 			}
 			asked := make(chan *nats.Msg, 100)
-			if _, err := pool.bus.Conn.ChanSubscribe(">", asked); err != nil {
+			_, err := pool.bus.Conn.Subscribe(">", func(msg *nats.Msg) {
+				if msg.Reply != "" { // the advisories of the deleted stream have none
+					trySend(asked, msg)
+				}
+			})
+			if err != nil {
 				t.Fatal(err)
 			}
 			r := newRunner(pool, &Subscription{Name: "orders", Concurrency: 16, FairBy: "tenant"})

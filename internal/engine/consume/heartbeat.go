@@ -96,6 +96,7 @@ func (r *runner) heartbeat(ctx, handlers context.Context) {
 			}
 		case now := <-overdue.C:
 			deliveries := r.heartbeats.list()
+			r.slots.reviewTenants(handlers, deliveries, now)
 			r.noteBusy(deliveries, now)
 			for _, d := range deliveries {
 				if limit := d.deadline.Load(); limit != 0 && int64(now.Sub(r.began)) > limit {

@@ -200,7 +200,7 @@ func (o *order) clear() {
 	o.tenure = nil
 	o.takeover = nil
 	o.lanes = newAggregateQueues()
-	o.r.slots.waiting = nil
+	o.r.slots.waiting.changeAll(func(t *tenant) { t.first, t.retries = nil, nil })
 	o.r.slots.signalFreed()
 }
 

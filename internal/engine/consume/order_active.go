@@ -41,7 +41,7 @@ func (o *order) take(handlers context.Context, msg *nats.Msg) {
 	e, err := event.ParseMessage(h.header, h.data)
 	if err == nil {
 		h.id = e.ID
-		h.tenant = o.r.sub.tenantOf(&e)
+		h.tenant = o.r.sub.tenantOf(h.header)
 		h.key = aggregateKey{e.AggregateType, e.AggregateID}
 	} else {
 		h.key = aggregateKey{"", fmt.Sprintf("message %d", h.seq)}
@@ -100,11 +100,11 @@ func (o *order) promoteLocked(ln *aggregateQueue) {
 		return
 	}
 	ln.ready = true
-	if h := ln.queue[0]; h.tries > 0 && o.r.sub.FairBy != "" {
-		o.lanes.due.add(h.tenant, ln)
-		return
+	h, d := ln.queue[0], &delivery{r: o.r, lane: ln}
+	o.r.slots.queueLocked(d, h.tenant, h.tries > 0 && o.r.sub.FairBy != "")
+	if d.share.tenant.surplus && o.r.slots.waiting.surplus > o.r.sub.nearWindow() {
+		o.lanes.unload(h)
 	}
-	o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
 }
 
 // assignNextLocked assigns the aggregate's first message to a delivery that has got a handler slot, and returns the
@@ -215,7 +215,7 @@ func (o *order) startDueRetries(ctx context.Context) {
 }
 
 // wakeDecided ends the retry delay of each event that an operator has replayed or skipped, so that the event reads its
-// failure record at once. The event does not wait for its tenant's turn either.
+// failure record at once. It also goes ahead of its tenant's other events.
 func (o *order) wakeDecided() {
 	o.r.slots.mu.Lock()
 	defer o.r.slots.mu.Unlock()
@@ -231,8 +231,8 @@ func (o *order) wakeDecided() {
 		h.due = time.Time{}
 		o.promoteLocked(o.lanes.byKey[h.key])
 	}
-	for _, ln := range o.lanes.due.extract(decided) {
-		o.r.slots.waiting = append(o.r.slots.waiting, &delivery{r: o.r, lane: ln})
+	if o.r.sub.FairBy != "" {
+		o.r.slots.waiting.hurry(func(d *delivery) bool { return len(d.lane.queue) > 0 && decided(d.lane.queue[0]) })
 	}
 	o.wakeRetries()
 }
@@ -269,8 +269,9 @@ func (o *order) followersLocked() map[string]int {
 			waiting[h.id] = len(ln.queue) - 1
 		}
 	}
-	for _, tenant := range o.lanes.due.turn {
-		for _, ln := range o.lanes.due.byTenant[tenant] {
+	for _, t := range o.r.slots.waiting.turn {
+		for _, d := range t.retries {
+			ln := d.lane
 			if len(waiting) >= maxBlockedAggregates {
 				return waiting
 			}

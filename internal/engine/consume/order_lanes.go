@@ -27,7 +27,6 @@ type aggregateQueues struct {
 	byKey   map[aggregateKey]*aggregateQueue
 	bySeq   map[uint64]*orderedMsg // all unacked messages, by stream sequence
 	waiting dueHeap                // failed messages whose next attempt is not due
-	due     dueRetries             // used only with FairBy
 	loaded  int                    // bytes of the messages whose content is in memory
 	longest *aggregateQueue        // the longest aggregate queue that has grown since the last pull request
 }

@@ -151,7 +151,7 @@ func (g *pauseGate) run(ctx, handlers context.Context) {
 func (g *pauseGate) stopIfIdle() bool {
 	g.r.slots.mu.Lock()
 	defer g.r.slots.mu.Unlock()
-	idle := len(g.r.slots.waiting) == 0 && len(g.r.suspects.waiting) == 0 && !g.r.slots.hasDueRetriesLocked()
+	idle := g.r.slots.waiting.isEmpty() && len(g.r.suspects.waiting) == 0
 	if idle {
 		g.paused.Store(false)
 	}

@@ -114,7 +114,7 @@ func (s *slots) roomLocked() int {
 	if s.r.gate.paused.Load() {
 		return s.windowLocked() // while paused, an open pull request detects a resume or a deleted durable
 	}
-	return s.windowLocked() - s.busy - s.storing - len(s.waiting)
+	return s.windowLocked() - s.busy - s.storing - s.prefetchedLocked()
 }
 
 // requestLocked returns how many messages the runner should ask for now, or 0.

@@ -47,6 +47,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 			HoldOnFailure: s.HoldOnFailure, Readers: s.readersHash(), ReadModels: slices.Sorted(maps.Keys(s.ReadModels)),
 			LimitConcurrency: s.Limit.Concurrency, LimitRate: s.Limit.Rate, LimitPer: s.Limit.Per,
 			Timeout: s.Timeout, RetryFor: s.RetryFor, SharedConnections: s.sharedConnections,
+			PullsPastSlowTenants: s.FairBy != "" && s.Batches == nil,
 		})
 	}
 	p.PartOf = pool.bus.PartOf

@@ -20,13 +20,13 @@ type slots struct {
 	freed chan struct{} // signalled when there is more room for messages
 
 	mu         sync.Mutex
-	waiting    []*delivery // deliveries that wait for a slot
-	busy       int         // slots in use, out of Concurrency
-	storing    int         // deliveries that have freed their slot and are storing their record
-	abandoned  int         // handlers that ignored their timeout and still run, without a slot
-	started    int         // of those three, the deliveries whose handler has started; counted only with FairBy
-	askingNATS int         // of the others, those that wait for their failure record; counted only with FairBy
-	retries    retrySlots
+	waiting    tenantQueues // deliveries that wait for a slot
+	busy       int          // slots in use, out of Concurrency
+	storing    int          // deliveries that have freed their slot and are storing their record
+	abandoned  int          // handlers that ignored their timeout and still run, without a slot
+	started    int          // of those three, the deliveries whose handler has started; counted only with FairBy
+	askingNATS int          // of the others, those that wait for their failure record; counted only with FairBy
+	shares     slotShares
 	stopped    bool
 	workers    workers
 	prefetch   prefetch
@@ -52,14 +52,15 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 	d.readAt = d.startedAt
 	d.incarnation = s.r.recall.Incarnation()
 	d.streamCreated = s.r.streamCreatedAt()
+	tenant := s.r.sub.tenantOf(msg.Header)
 	s.mu.Lock()
 	s.prefetch.arrived(messageMemory(msg), d.startedAt)
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
-	refused := s.stopped || len(s.waiting) >= s.r.sub.nearWindow()+s.prefetch.extra
+	refused := s.stopped || s.prefetchedLocked() >= s.r.sub.nearWindow()+s.prefetch.extra
 	withheld := s.r.recall.Withholds(d.pulled.sequence)
 	if !refused && !withheld {
+		s.queueLocked(d, tenant, false)
 		s.keepAliveLocked(d)
-		s.waiting = append(s.waiting, d)
 		s.startLocked(handlers)
 	}
 	s.mu.Unlock()
@@ -76,7 +77,7 @@ func (s *slots) keepAliveLocked(d *delivery) {
 	s.r.budget.charge(d, 1)
 }
 
-// startLocked starts handlers in the order of their messages, as far as there are slots.
+// startLocked starts handlers as far as there are slots.
 func (s *slots) startLocked(handlers context.Context) {
 	s.fillSlotsLocked(handlers)
 	s.wakeLocked()
@@ -85,20 +86,22 @@ func (s *slots) startLocked(handlers context.Context) {
 // fillSlotsLocked turns waiting deliveries into tasks. The caller must wake a worker.
 func (s *slots) fillSlotsLocked(handlers context.Context) {
 	s.r.suspects.nextLocked()
-	for (len(s.waiting) > 0 || s.mayStartRetryLocked()) && s.hasSlotLocked() {
+	for !s.waiting.isEmpty() && s.hasSlotLocked() {
 		if s.r.order != nil && (s.r.order.takeover != nil || !s.r.order.holdsLeaseLocked()) {
 			return
 		}
-		t := task{s.nextLocked(), handlers}
+		next := s.nextTenantLocked()
+		if next < 0 {
+			return
+		}
+		t := task{s.takeNextLocked(next), handlers}
 		if s.r.order != nil {
 			t.handlers = s.r.order.assignNextLocked(t.d)
 			if t.handlers == nil {
 				continue
 			}
 		}
-		if t.d.inRetrySlot {
-			s.retries.enter(t.d.ordered.tenant)
-		}
+		s.enterShareLocked(t.d, handlers)
 		s.busy++
 		s.r.running.Add(1)
 		s.workers.tasks = append(s.workers.tasks, t)
@@ -114,7 +117,7 @@ func (s *slots) hasSlotLocked() bool {
 // leaveSlot frees the slot of a delivery whose handler has returned, so that another handler can run while the failure
 // record is stored. The message still counts against the prefetch window, so a process that cannot store records stops
 // pulling. In an ordered subscription, the aggregate's next event still waits until the record is stored.
-func (s *slots) leaveSlot(handlers context.Context) slotState {
+func (s *slots) leaveSlot(handlers context.Context, d *delivery) slotState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.storing == maxConcurrentRecordWrites {
@@ -122,6 +125,7 @@ func (s *slots) leaveSlot(handlers context.Context) slotState {
 	}
 	s.storing++
 	s.busy--
+	s.leaveShareLocked(d)
 	s.startLocked(handlers)
 	return storingRecord
 }
@@ -141,8 +145,9 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 		s.storing--
 	case abandonedHandler:
 		s.abandoned--
+		t.d.share.tenant.abandoned--
 	}
-	s.leaveRetrySlotLocked(t.d)
+	s.leaveShareLocked(t.d)
 	if t.d.counted {
 		s.started--
 	} else {
@@ -160,20 +165,28 @@ func (s *slots) release(t task, state slotState, passed bool, w worker) task {
 	return s.nextTaskLocked(w)
 }
 
-// handBack naks the messages that have been waiting for a slot for at least the duration waited. The first keep
-// messages in the queue are exempt.
+// handBack naks the messages that have been waiting for a slot for at least the duration waited. If keep is positive, so
+// many messages are exempt, and so is the surplus of slow tenants.
 func (s *slots) handBack(keep int, waited time.Duration) {
 	if s.r.order != nil {
 		return // an ordered subscription naks its messages in handOver, after the last handler
 	}
 	s.mu.Lock()
-	keep = min(keep, len(s.waiting))
-	end := keep
-	for end < len(s.waiting) && time.Since(s.waiting[end].startedAt) >= waited {
-		end++
-	}
-	back := slices.Clone(s.waiting[keep:end])
-	s.waiting = slices.Delete(s.waiting, keep, end)
+	var back []*delivery
+	seen := 0
+	s.waiting.changeAll(func(t *tenant) {
+		if t.surplus && keep > 0 {
+			return
+		}
+		t.first = slices.DeleteFunc(t.first, func(d *delivery) bool {
+			seen++
+			if seen <= keep || time.Since(d.startedAt) < waited {
+				return false
+			}
+			back = append(back, d)
+			return true
+		})
+	})
 	s.mu.Unlock()
 	for _, d := range back {
 		d.handBack()
@@ -186,10 +199,11 @@ func (s *slots) handBack(keep int, waited time.Duration) {
 func (s *slots) abandonSlot(handlers context.Context, d *delivery) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.leaveRetrySlotLocked(d)
 	if s.abandoned == s.r.sub.Concurrency {
 		return false
 	}
+	s.leaveShareLocked(d)
+	d.share.tenant.abandoned++
 	s.abandoned++
 	s.busy--
 	s.startLocked(handlers)

@@ -23,6 +23,7 @@ type Values struct {
 	ClaimTimeout time.Duration // of commands
 
 	SharePools   bool // transactional handlers leave a part of their pool to the application
+	ReserveSlots bool // with FairBy, some slots are kept for tenants that run nothing
 	DurableSagas bool // given a Pool and no Log
 	RunBridge    bool // command executors run the bridge and the sweeper
 	LogToSlog    bool
@@ -35,6 +36,7 @@ var releases = map[string]Values{
 		AwaitHandler: 10 * time.Minute,
 		ClaimTimeout: time.Minute,
 		SharePools:   true,
+		ReserveSlots: true,
 		DurableSagas: true,
 		RunBridge:    true,
 		LogToSlog:    true,

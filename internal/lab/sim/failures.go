@@ -64,6 +64,8 @@ func (w *world) follow(ctx context.Context, p payload, earlier int) error {
 		for !w.mended.Load() {
 			time.Sleep(time.Second)
 		}
+	case p.Script == downScript && stateOf[fairState](w).down.Load():
+		<-ctx.Done()
 	case p.Script == heavyScript:
 		time.Sleep(heavyTime)
 	case p.Script == heavyFailureScript && broken && earlier < maxAttempts-1: // a receiver that failed on would keep its breaker open

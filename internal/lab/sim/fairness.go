@@ -3,7 +3,9 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -18,6 +20,7 @@ var fairness = feature{
 	},
 	ops: []op{
 		{"flood {new} to={recipient} tenants={1|1|3} aggs={1|3|40} in={outbox} quiet-in={outbox} relay={|||killed|restarted}", 2, flood},
+		{"hang {new} to={recipient} tenants={1|1|3} in={outbox} quiet-in={outbox}", 1, hangTenants},
 		{"refair fair={no|tenant|tenant|team}", 1, refair},
 	},
 }
@@ -26,6 +29,7 @@ const (
 	floodSize = 40
 	maxFloods = 3 // of a history; the rules take quadratic time
 
+	downScript  = "down"
 	heavyScript = "heavy"
 	heavyTime   = 300 * time.Millisecond
 
@@ -38,6 +42,7 @@ const (
 type fairState struct {
 	floods   int
 	deployed time.Time
+	down     atomic.Bool // the calls of downScript hang
 }
 
 // fairBy returns the FairBy of an owner's code.
@@ -95,6 +100,59 @@ func flood(w *world, l line) bool {
 		checkTurn(w, w.observe(), w.event(l.target()))
 	}
 	return w.settings.fairBy() != ""
+}
+
+// hangTenants lets the calls of some tenants hang. Once those count as failing, a quiet tenant writes an event. With
+// two slots, a process needs up to two Timeouts for each tenant to find that out.
+func hangTenants(w *world, l line) bool {
+	state := stateOf[fairState](w)
+	if state.floods == maxFloods {
+		return false
+	}
+	state.floods++
+	time.Sleep(max(time.Until(state.deployed.Add(fairDelay)), paceMemory))
+
+	began, db := time.Now(), w.database(l.arg("in"))
+	write := func(suffix string, args ...string) {
+		w.write(append(line{"write", l.target() + suffix}, args...), recipientOfFlood(l))
+	}
+	state.down.Store(true)
+	defer state.down.Store(false)
+	tenants := number(cmp.Or(l.arg("tenants"), "1"))
+	write("q", "agg=quiet/q"+l.target(), "tenant=quiet", "in="+db.name) // a lone tenant may have all slots
+	for n := range floodSize / 2 {
+		write(fmt.Sprint("f", n), fmt.Sprint("agg=down/", l.target(), "-", n), fmt.Sprint("tenant=down", n%tenants), "script="+downScript, "in="+db.name, "tx=flood")
+	}
+	w.endTx(db.name+" flood", true)
+	time.Sleep(time.Duration(2*tenants)*handlerTimeout + time.Second)
+	write("", "agg=quiet/"+l.target(), "tenant=quiet", "in="+l.arg("quiet-in"))
+	time.Sleep(promptly)
+	if w.promisesTurns(began) && w.settings["handlers"] == "1" {
+		checkSlotIsKept(w, w.observe(), w.event(l.target()), began)
+	}
+	return w.settings.fairBy() != ""
+}
+
+// checkSlotIsKept: failing tenants leave a slot to the others. Batches mix tenants, and a Limit of one leaves none.
+func checkSlotIsKept(w *world, f *facts, quiet *event, since time.Time) {
+	if w.settings["batch"] != "0" || w.settings["limit"] == "one" {
+		return
+	}
+	for _, r := range w.readers {
+		hooked := w.reader("hook") != nil && w.settings["hooked"] == r.name
+		if r.owner != nil || w.duty(f, r, quiet) != shall || !w.checks("unfair", hooked || w.isRepairing(r.name, quiet.written), r.name, quiet.Mark) {
+			continue
+		}
+		// The slot may have gone to another line's event.
+		kept := slices.ContainsFunc(f.runs, func(run run) bool {
+			isLate := run.ended.IsZero() || run.ended.After(quiet.committed)
+			return run.reader == r.name && isLate && !strings.HasPrefix(run.Mark, quiet.Mark+"f")
+		})
+		heldUp := slices.ContainsFunc(r.heldUp, func(s *span) bool { return s.overlaps(since.Add(-patience), time.Now()) })
+		if !kept && !heldUp {
+			w.fail("unfair", r.name, "%s of a quiet tenant waits behind the hanging calls of others", quiet.Mark)
+		}
+	}
 }
 
 func recipientOfFlood(l line) string { return strings.TrimPrefix(cmp.Or(l.arg("to"), "orders"), "all") }

@@ -64,6 +64,8 @@ type SubscriptionInfo struct {
 	Timeout           time.Duration `json:"timeout,omitempty"`
 	RetryFor          time.Duration `json:"retryFor,omitempty"`
 	SharedConnections int           `json:"sharedConnections,omitempty"`
+	// PullsPastSlowTenants asks the relay to bound each tenant's unacked messages.
+	PullsPastSlowTenants bool `json:"pullsPastSlowTenants,omitempty"`
 
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`

@@ -25,6 +25,8 @@ type Run struct {
 	Attempt      int       `json:"attempt"`
 	Since        time.Time `json:"since"`                 // by the process's clock
 	PastTimeout  bool      `json:"pastTimeout,omitempty"` // the handler ignores its context, and the attempt has failed
+	Fair         bool      `json:"fair,omitempty"`        // the subscription has FairBy; false before 0.7
+	Tenant       string    `json:"tenant,omitempty"`      // with Fair; empty for an event without the header
 
 	Instance string `json:"-"` // set by [Runs]
 }

@@ -30,8 +30,11 @@ type fairness struct {
 	stopWatching context.CancelFunc
 	watchers     sync.WaitGroup
 
-	mu    sync.Mutex       // guards the lanes' fields too
-	lanes map[string]*lane // by consumer; only the reader changes the map
+	mu      sync.Mutex            // guards the lanes' fields too
+	lanes   map[string]*lane      // by consumer; only the reader changes the map
+	unacked map[string]unackedRow // by event id; see [tenantBound]
+
+	roster rosterCache
 }
 
 // A lane is the state of one fair consumer.
@@ -40,6 +43,7 @@ type lane struct {
 	turns    turns
 	window   window
 	lag      lagRoom
+	bound    tenantBound
 	full     bool         // the queues have reached a bound, and have not shrunk by a tenth since
 	watch    retry.Signal // asks for a look at the pacer's durables
 }
@@ -53,7 +57,7 @@ const (
 )
 
 func (s *session) newFairness(ctx context.Context, routes *routes, p *publisher, t *topics) *fairness {
-	f := &fairness{session: s, routes: routes, publisher: p, topics: t, lanes: map[string]*lane{}}
+	f := &fairness{session: s, routes: routes, publisher: p, topics: t, lanes: map[string]*lane{}, unacked: map[string]unackedRow{}}
 	f.watching, f.stopWatching = context.WithCancel(ctx)
 	return f
 }
@@ -90,8 +94,8 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 		return overflows
 	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it) == nil:
 		return sendNow
-	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.lag.excludes(keyOf(l.consumer, tenant)):
-		l.sent(it, tenant)
+	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.excludes(tenant):
+		f.sent(l, it, tenant)
 		return sendNow
 	}
 	l.turns.add(it, tenant, ordered)
@@ -142,9 +146,10 @@ func (f *fairness) laneOf(consumer string) *lane {
 }
 
 // sent puts a row in the window. It asks for a look early, so that light traffic never finds the window full.
-func (l *lane) sent(it *item, tenant string) {
+func (f *fairness) sent(l *lane, it *item, tenant string) {
 	it.tenant = keyOf(l.consumer, tenant)
 	l.lag.add(it.tenant)
+	f.addUnacked(l, it)
 	l.window.add(it)
 	if l.window.room() <= len(l.window.undelivered) {
 		l.watch.Send()
@@ -153,7 +158,13 @@ func (l *lane) sent(it *item, tenant string) {
 
 // leavesOut reports whether a tenant must miss its turn.
 func (l *lane) leavesOut(q *tenantQueue) bool {
-	return l.window.resting && q.size() > shortQueue || l.lag.excludes(keyOf(l.consumer, q.tenant))
+	return l.window.resting && q.size() > shortQueue || l.excludes(q.tenant)
+}
+
+// excludes reports whether a tenant has too many unacked messages.
+func (l *lane) excludes(tenant string) bool {
+	key := keyOf(l.consumer, tenant)
+	return l.lag.excludes(key) || l.bound.excludes(key)
 }
 
 func (f *fairness) isFull(consumer string) bool {
@@ -246,7 +257,7 @@ func (r *reader) admitTurns(l *lane, items []*item) (due []*item) {
 	}
 	p, _ := r.routes.pacerOf(l.consumer)
 	for _, it := range due {
-		l.sent(it, p.tenantOf(it))
+		r.fair.sent(l, it, p.tenantOf(it))
 	}
 	return due
 }

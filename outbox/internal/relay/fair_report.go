@@ -23,6 +23,7 @@ func (f *fairness) reportLoop(ctx context.Context) error {
 	store := subscribers.Open(f.m.JetStream(), f.m.Names)
 	stored := len(f.routes.allPacers()) > 0 // an earlier session may have left a report
 	for range retry.Every(ctx, fairReportInterval) {
+		f.forgetAcked()
 		report, err := f.report(ctx)
 		if err == nil && (stored || len(report) > 0) {
 			err = store.PutFairQueues(ctx, f.sourceID, report, f.m.Now())

@@ -96,6 +96,7 @@ func (f *fairness) watch(ctx context.Context, l *lane) {
 		p, _ := f.routes.pacerOf(l.consumer)
 		d, rest := race.judge(f.fetch(ctx, race.entrants(p.durables)), size)
 		f.updateLagRoom(ctx, l, p, d)
+		f.updateBound(ctx, l, p, d)
 
 		f.mu.Lock()
 		w := &l.window

@@ -216,7 +216,7 @@ func (s *session) open(ctx context.Context, routes *routes) (*loops, error) {
 	fair := s.newFairness(ctx, routes, publisher, topics)
 	reader := &reader{session: s, readProgress: front, routes: routes, watcher: watcher, publisher: publisher, holds: holds, fair: fair, maxPayload: maxPayload, cursor: cursor,
 		waiting: map[string]int64{}, passed: map[string]int64{}, ahead: map[string]int64{}, served: map[string]bool{}, aheadPacer: queryPacer{maxPause: maxReadAheadPause}}
-	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
+	settler := &settler{session: s, readProgress: front, publisher: publisher, holds: holds, fair: fair, recovery: recovery, reclaimer: reclaimer, began: s.m.Now()}
 	settler.gatherer = traffic.Gatherer{Window: settleSpacing, Worth: s.tuning.WorthGathering}
 	return &loops{reader, watcher, map[string]func(context.Context) error{
 		"listen":       (&prober{session: s, stranded: stranded, topics: topics.log}).listenLoop,

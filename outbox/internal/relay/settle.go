@@ -271,5 +271,6 @@ func (s *settler) applyOutcomes(ctx context.Context, got []outcomeMsg, update st
 	}
 	s.stats.ignored.Add(int64(total) - settledRows)
 	s.publisher.settledRows(&rows)
+	s.fair.settled(rows.ids)
 	return s.holds.holdReturned(ctx, returned, strings.TrimPrefix(update, settleRows))
 }

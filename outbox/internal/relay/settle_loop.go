@@ -20,6 +20,7 @@ type settler struct {
 	*readProgress
 	publisher *publisher
 	holds     *aggregateHolder
+	fair      *fairness
 	recovery  *recovery
 	reclaimer *reclaimer
 

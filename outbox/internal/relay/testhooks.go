@@ -110,7 +110,7 @@ func Succeed(ctx context.Context, r *Relay, events, inFlight []mesh.Event, proce
 	for _, e := range inFlight {
 		p.track(&item{seq: e.Sequence, event: e})
 	}
-	return (&settler{session: s, publisher: p, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
+	return (&settler{session: s, publisher: p, fair: &fairness{}, recovery: &recovery{session: s}}).applyOutcomes(ctx, got, settleRows)
 }
 
 // OpenReadConn takes the lease in one relay's database, and opens the read connection in the other's.

@@ -158,6 +158,7 @@ type subscriptionWithDetails struct {
 	Hung              []client.HungHandlers         `json:"hung,omitempty"`
 	PassedOver        []client.PassedOverType       `json:"passedOver,omitempty"`
 	Settings          []client.SubscriptionSettings `json:"settings,omitempty"`
+	SlotHolders       []client.TenantEvents         `json:"slotHolders,omitempty"`
 }
 
 func newSubsShow(s *settings.Settings) *cobra.Command {
@@ -202,7 +203,7 @@ func newSubsShow(s *settings.Settings) *cobra.Command {
 		if asJSON {
 			return settings.PrintJSON(out, subscriptionWithDetails{
 				subscriptionWithHealth{sub, *described.Health}, subview.BlockedKeys(blocked, subview.MaxBlocked),
-				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings,
+				described.BlockedAggregates, described.Hung, described.PassedOver, described.Settings, described.SlotHolders,
 			})
 		}
 		t := operate.NewTable(out)

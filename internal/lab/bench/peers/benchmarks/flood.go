@@ -21,17 +21,26 @@ func (f floodRun) wait() string {
 
 func (r *report) flood() string {
 	var cases []struct {
-		Title       string
-		Events      float64
-		Fair, Plain floodRun
+		Title              string
+		Events             float64
+		Fair, Plain, Alone floodRun
 	}
 	if err := json.Unmarshal(r.results["flood"].Output, &cases); err != nil || len(cases) == 0 {
 		r.lacks("flood", "figures of a flood")
 		return ""
 	}
 	t := table{{"flood", "in turn, s", "in plain order, s", "the flood's rate, over that in plain order"}}
+	hanging := table{{"tenants whose calls hang", "quiet tenants' wait, s", "the flood's rate, over that without them"}}
 	for _, c := range cases {
-		t.add(c.Title, c.Fair.wait(), c.Plain.wait(), hundredths(c.Fair.Rate/c.Plain.Rate))
+		if c.Alone.Rate > 0 {
+			hanging.add(c.Title, c.Fair.wait(), hundredths(c.Fair.Rate/c.Alone.Rate))
+		} else {
+			t.add(c.Title, c.Fair.wait(), c.Plain.wait(), hundredths(c.Fair.Rate/c.Plain.Rate))
+		}
 	}
-	return fmt.Sprintf("One run of %s each, behind %s events.\n\n%s", spaced(r.flag("flood", "-length")), whole(cases[0].Events), t)
+	text := fmt.Sprintf("One run of %s each, behind %s events.\n\n%s", spaced(r.flag("flood", "-length")), whole(cases[0].Events), t)
+	if len(hanging) > 1 {
+		text += fmt.Sprintf("\nBeside tenants whose calls hang, after two timeouts of 5 s, without `Defaults`:\n\n%s", hanging)
+	}
+	return text
 }

@@ -79,7 +79,7 @@ func (p plan) backlogOf(i int) part {
 	return part{backlogParts[i], "peers", args, time.Duration(p.runs) * (setUp + time.Duration(p.backlog)*perEvent)}
 }
 
-const floodCases = 9
+const floodCases = 21
 
 // setUp is the time for a contender's servers and warm-up.
 const setUp = 3 * time.Second

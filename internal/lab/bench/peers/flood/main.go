@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,16 +24,21 @@ type scenario struct {
 	Title  string `json:"title"`
 	Events int    `json:"events"`
 	Fair   result `json:"fair"`
-	Plain  result `json:"plain"`
+	Plain  result `json:"plain,omitzero"`
+	Alone  result `json:"alone,omitzero"` // in place of Plain if tenants hang: in turn, without them
 
 	tenants                                  int // that share the flood; default 1
 	published, twoOutboxes, batches, ordered bool
 	webhooks, queues                         bool
 
-	length, roundTrip time.Duration
+	hanging, hangingEvents int // tenants whose calls hang, and the events that they have together
+	transactional          bool
+
+	length, roundTrip, timeout time.Duration
+	defaults                   string
 }
 
-var scenarios = []scenario{
+var scenarios = append([]scenario{
 	{Name: "written", Title: "`Write`"},
 	{Name: "published", Title: "`Publish`", published: true},
 	{Name: "outboxes", Title: "Two outboxes", twoOutboxes: true},
@@ -42,6 +48,28 @@ var scenarios = []scenario{
 	{Name: "many", Title: "10,000 tenants", tenants: 10_000},
 	{Name: "webhooks", Title: "Webhooks", webhooks: true},
 	{Name: "queues", Title: "Webhooks with queues", webhooks: true, queues: true},
+}, hangingScenarios()...)
+
+func hangingScenarios() (list []scenario) {
+	for _, kind := range []scenario{
+		{},
+		{Name: "-ordered", Title: ", `Ordered`", ordered: true},
+		{Name: "-tx", Title: ", transactional", transactional: true},
+		{Name: "-ordered-tx", Title: ", both", ordered: true, transactional: true},
+	} {
+		for _, s := range []scenario{
+			{Name: "hang", Title: "One tenant, 100 events", hanging: 1, hangingEvents: 100},
+			{Name: "hang-many", Title: "One tenant, 10,000 events", hanging: 1, hangingEvents: 10_000},
+			{Name: "hang-five", Title: "Five tenants, 10,000 events", hanging: 5, hangingEvents: 10_000},
+		} {
+			s.Name += kind.Name
+			s.Title += kind.Title
+			s.ordered = kind.ordered
+			s.transactional = kind.transactional
+			list = append(list, s)
+		}
+	}
+	return list
 }
 
 func main() {
@@ -49,7 +77,10 @@ func main() {
 	events := flag.Int("events", 100_000, "events in the flood")
 	length := flag.Duration("length", 10*time.Second, "how long the quiet tenants write")
 	roundTrip := flag.Duration("round-trip", 0, "delay that a proxy adds to each round trip to NATS")
-	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues")
+	timeout := flag.Duration("timeout", 5*time.Second, "the Timeout of hanging calls")
+	defaults := flag.String("defaults", "", "the release whose defaults the subscriber has")
+	only := flag.String("only", "", "some of written, published, outboxes, batches, ordered, hundred, many, webhooks, queues, "+
+		"and of hang, hang-many, hang-five, each also with -ordered, -tx or -ordered-tx; hanging is all of the latter")
 	output := flag.String("o", "table", "table or json")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -63,6 +94,8 @@ func main() {
 		list[i].Events = *events
 		list[i].length = *length
 		list[i].roundTrip = *roundTrip
+		list[i].timeout = *timeout
+		list[i].defaults = *defaults
 	}
 	if err == nil {
 		err = measureAll(ctx, list)
@@ -81,6 +114,10 @@ func choose(names string) (list []scenario, _ error) {
 		return scenarios, nil
 	}
 	for name := range strings.SplitSeq(names, ",") {
+		if name == "hanging" {
+			list = append(list, hangingScenarios()...)
+			continue
+		}
 		i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.Name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("-only has the unknown case %q: see -help", name)
@@ -95,9 +132,10 @@ func write(list []scenario, format string) error {
 		return json.NewEncoder(os.Stdout).Encode(list)
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(out, "case\tin turn: p50 / p99, s\tin plain order\tflood/s in turn\tin plain order\tratio")
+	fmt.Fprintln(out, "case\tin turn: p50 / p99, s\tin plain order, or alone\tflood/s in turn\tin plain order, or alone\tratio")
 	for _, s := range list {
-		fmt.Fprintf(out, "%s\t%s\t%s\t%.0f\t%.0f\t%.2f\n", s.Name, s.Fair, s.Plain, s.Fair.Rate, s.Plain.Rate, s.Fair.Rate/s.Plain.Rate)
+		other := cmp.Or(s.Plain, s.Alone)
+		fmt.Fprintf(out, "%s\t%s\t%s\t%.0f\t%.0f\t%.2f\n", s.Name, s.Fair, other, s.Fair.Rate, other.Rate, s.Fair.Rate/other.Rate)
 	}
 	return out.Flush()
 }

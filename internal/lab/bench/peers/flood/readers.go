@@ -6,11 +6,15 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"jetmesh/internal/hookqueue"
 	"jetmesh/internal/retry"
 	"jetmesh/mesh"
+	"jetmesh/outbox"
 	"jetmesh/webhook"
 	"jetmesh/webhook/endpoints"
 )
@@ -25,12 +29,15 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 	if r.published {
 		route = topic.Subscriber(consumer, mesh.FromOldest)
 	}
-	sub := mesh.Handle(route, func(_ context.Context, d mesh.Delivery[payload]) error {
-		r.arrived(d.Data)
-		time.Sleep(work)
-		return nil
-	})
+	sub := mesh.Handle(route, r.handle)
+	if r.transactional {
+		box := outbox.New(r.handlersPool).WithSchema(r.schemas[0])
+		sub = outbox.Handle(box, route, func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[payload]) error { return r.handle(ctx, d) })
+	}
 	sub.Concurrency = handlers
+	if r.hanging > 0 {
+		sub.Timeout = r.timeout
+	}
 	if r.batches {
 		sub = mesh.HandleBatch(route, func(_ context.Context, b mesh.Batch[payload]) error {
 			for _, d := range b {
@@ -48,6 +55,17 @@ func (r *run) startHandlers(ctx context.Context, m *mesh.Mesh) error {
 	m.Handle(sub)
 	r.programs.Go(func() error { return m.Run(ctx) })
 	return m.WaitStarted(ctx)
+}
+
+func (r *run) handle(ctx context.Context, d mesh.Delivery[payload]) error {
+	if strings.HasPrefix(d.AggregateID, hangingTenant) {
+		r.hangsSince.CompareAndSwap(nil, new(time.Now()))
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	r.arrived(d.Data)
+	time.Sleep(work)
+	return nil
 }
 
 // startWebhooks gives each tenant an endpoint. Only that of the flood is slow.

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -31,6 +32,9 @@ type run struct {
 	meshes   []*mesh.Mesh
 	programs *errgroup.Group
 
+	handlersPool *pgxpool.Pool
+	hangsSince   atomic.Pointer[time.Time] // the start of the first hanging call
+
 	handled atomic.Int64 // events of all tenants
 	mu      sync.Mutex
 	written []time.Time     // of each quiet event
@@ -59,10 +63,11 @@ type payload struct {
 var topic = mesh.Topic[payload]{Type: "order.placed", AggregateType: "order"}
 
 const (
-	consumer     = "billing"
-	quietTenants = 20
-	quietPause   = 50 * time.Millisecond
-	overtime     = 3 * time.Second
+	consumer      = "billing"
+	hangingTenant = "hanging-" // and a number
+	quietTenants  = 20
+	quietPause    = 50 * time.Millisecond
+	overtime      = 3 * time.Second
 )
 
 func busyTenant(n int) string  { return fmt.Sprint("busy-", n) }
@@ -90,6 +95,7 @@ func (r *run) measure(ctx context.Context) (result, error) {
 		r.writeFlood,
 		r.startRelays,
 		func(ctx context.Context) error { return r.awaitFlood(ctx, m) },
+		r.awaitTwoTimeouts,
 	} {
 		if err := step(ctx); err != nil {
 			return result{}, err
@@ -141,6 +147,15 @@ func (r *run) commit(ctx context.Context, n int, events ...mesh.Event) error {
 
 func (r *run) writeFlood(ctx context.Context) error {
 	const chunk, aggregates = 1000, 1000
+	var hanging []mesh.Event
+	for n := range r.hangingEvents {
+		hanging = append(hanging, r.event(fmt.Sprint(hangingTenant, n%r.hanging), fmt.Sprint(hangingTenant, n), 0))
+	}
+	for events := range slices.Chunk(hanging, chunk) {
+		if err := r.commit(ctx, 0, events...); err != nil {
+			return err
+		}
+	}
 	for from := 0; from < r.Events; from += chunk {
 		var events []mesh.Event
 		for n := from; n < min(from+chunk, r.Events); n++ {
@@ -173,6 +188,17 @@ func (r *run) awaitFlood(ctx context.Context, m *mesh.Mesh) error {
 		}
 	}
 	return nil
+}
+
+func (r *run) awaitTwoTimeouts(ctx context.Context) error {
+	if r.hangingEvents == 0 {
+		return nil
+	}
+	since := r.hangsSince.Load()
+	if since == nil {
+		return errors.New("no call hangs")
+	}
+	return retry.Sleep(ctx, time.Until(since.Add(2*r.timeout)))
 }
 
 func (r *run) arrived(p payload) {

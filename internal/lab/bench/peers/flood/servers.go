@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/rs/zerolog"
@@ -34,10 +35,23 @@ func measureAll(ctx context.Context, list []scenario) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, server.Kill()) }() // the data is thrown away
+	alone := map[[2]bool]result{}                            // several cases compare with the same run
 	for i := range list {
 		s := &list[i]
 		if s.Fair, err = measure(ctx, *s, true, server.URL("postgres"), dir); err != nil {
 			return fmt.Errorf("%s, in turn: %w", s.Name, err)
+		}
+		if s.hanging > 0 {
+			kind, without := [2]bool{s.ordered, s.transactional}, *s
+			without.hangingEvents = 0
+			if _, known := alone[kind]; !known {
+				if alone[kind], err = measure(ctx, without, true, server.URL("postgres"), dir); err != nil {
+					return fmt.Errorf("%s, alone: %w", s.Name, err)
+				}
+			}
+			s.Alone = alone[kind]
+			fmt.Fprintf(os.Stderr, "flood: %s: %s s, %.2f of the rate alone\n", s.Name, s.Fair, s.Fair.Rate/s.Alone.Rate)
+			continue
 		}
 		if s.Plain, err = measure(ctx, *s, false, server.URL("postgres"), dir); err != nil {
 			return fmt.Errorf("%s, in plain order: %w", s.Name, err)
@@ -57,6 +71,10 @@ func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string
 		return result{}, err
 	}
 	defer r.pool.Close()
+	if r.handlersPool, err = pgxpool.New(ctx, databaseURL+"&pool_max_conns=24"); err != nil {
+		return result{}, err
+	}
+	defer r.handlersPool.Close()
 	for _, schema := range r.schemas {
 		if _, err := r.pool.Exec(ctx, "drop schema if exists "+string(schema)+" cascade"); err != nil {
 			return result{}, err
@@ -93,7 +111,8 @@ func measure(ctx context.Context, s scenario, fair bool, databaseURL, dir string
 	return measured, err
 }
 
-var meshConfig = mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel)}
+// The short DrainTimeout spares each run the wait for its hanging calls.
+var meshConfig = mesh.Config{Logger: zerolog.New(os.Stderr).Level(zerolog.ErrorLevel), DrainTimeout: time.Second}
 
 // connect returns a mesh with a connection of its own.
 func (r *run) connect() (*mesh.Mesh, error) {
@@ -101,7 +120,9 @@ func (r *run) connect() (*mesh.Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, err := mesh.New(nc, meshConfig)
+	cfg := meshConfig
+	cfg.Defaults.Release = r.defaults
+	m, err := mesh.New(nc, cfg)
 	if err != nil {
 		nc.Close()
 		return nil, err

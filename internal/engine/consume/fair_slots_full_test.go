@@ -42,13 +42,13 @@ func (o *fairOrder) queue(id, tenant string, tries int) {
 
 // start fills the free slots, and returns the events that have got one so far. Their handlers hang.
 func (o *fairOrder) start() (ids []string) {
-	for range o.r.sub.Concurrency {
-		o.r.slots.fillSlotsLocked(o.tenure)
-		for _, t := range o.r.slots.workers.tasks {
-			t.d.noteStart()
-			ids = append(ids, t.d.ordered.id)
-		}
-		o.r.slots.workers.tasks = nil
+	s := &o.r.slots
+	s.workers.waking = true // so that no worker takes the tasks
+	s.fillSlotsLocked(o.tenure)
+	for len(s.workers.tasks) > 0 {
+		d := popFront(&s.workers.tasks).d
+		d.noteStart()
+		ids = append(ids, d.ordered.id)
 	}
 	return ids
 }
@@ -64,13 +64,13 @@ func TestHangingRetryLeavesOtherTenantsTheirSlots(t *testing.T) {
 	for n := range 10 {
 		o.queue(fmt.Sprint("new", n), "flood", 0)
 	}
-	if got, want := o.start(), []string{"new0", "b1", "new1", "c1", "new2"}; !slices.Equal(got, want) {
+	if got, want := o.start(), []string{"b1", "c1", "new0", "new1", "new2"}; !slices.Equal(got, want) {
 		t.Fatalf("the free slots went to %v, want %v", got, want)
 	}
 
 	// The tenant a gets a slot again once its retry has ended.
 	s := &o.r.slots
-	s.leaveRetrySlotLocked(o.lanes.byKey[aggregateKey{"order", "a1"}].current.delivery)
+	s.leaveShareLocked(o.lanes.byKey[aggregateKey{"order", "a1"}].current.delivery)
 	s.busy--
 	if got, want := o.start(), []string{"a2"}; !slices.Equal(got, want) {
 		t.Errorf("the freed slot went to %v, want %v", got, want)

@@ -1,0 +1,199 @@
+//go:build full
+
+package relay_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"jetmesh/admin/client"
+	"jetmesh/internal/diagnose/subview"
+	"jetmesh/internal/testkit/meshtest"
+	"jetmesh/internal/upkeep"
+	"jetmesh/mesh"
+	"jetmesh/outbox"
+)
+
+const (
+	gatewayTimeout = 3 * time.Second
+	gatewayCall    = 200 * time.Millisecond
+)
+
+// A gateway hangs for the tenants whose names begin with "hanging", until it is mended.
+type gateway struct {
+	*shop
+	mended        atomic.Bool
+	running, most atomic.Int64
+}
+
+func (g *gateway) call(ctx context.Context, d mesh.Delivery[int]) error {
+	running := g.running.Add(1)
+	defer g.running.Add(-1)
+	for most := g.most.Load(); running > most && !g.most.CompareAndSwap(most, running); most = g.most.Load() {
+	}
+	if strings.HasPrefix(d.Headers["tenant"], "hanging") && !g.mended.Load() {
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	g.note(d.Data)
+	time.Sleep(gatewayCall)
+	return nil
+}
+
+func (g *gateway) serve(sub mesh.Subscription) *mesh.Mesh {
+	sub.FairBy = "tenant"
+	sub.Concurrency = 16
+	sub.Timeout = gatewayTimeout
+	sub.RetryFor = time.Hour
+	sub.Backoff = mesh.Backoff{Base: time.Second, Cap: 2 * time.Second}
+	m, _ := g.start(sub)
+	g.Relay(outbox.RelayConfig{})
+	time.Sleep(5 * time.Second) // an ordered subscription pulls all that it gets until it has taken over
+	return m
+}
+
+func (s *shop) poolOf(size int32) *pgxpool.Pool {
+	cfg := s.Pool.Config()
+	cfg.MaxConns = size
+	pool, err := pgxpool.NewWithConfig(s.Context(), cfg)
+	s.must(err)
+	s.t.Cleanup(pool.Close)
+	return pool
+}
+
+// slotsInUse returns how many slots the calls that do not hang use in some seconds, on average.
+func (g *gateway) slotsInUse(seconds time.Duration) float64 {
+	before := len(g.handled())
+	time.Sleep(seconds)
+	return float64(len(g.handled())-before) * gatewayCall.Seconds() / seconds.Seconds()
+}
+
+func TestHangingTenantsLeaveTheOthersTheirShare(t *testing.T) {
+	for name, c := range map[string]struct {
+		release string
+		hanging int
+		pool    int32
+		ordered bool
+		usable  float64
+	}{
+		"one":                     {hanging: 1, usable: 16},
+		"five, ordered, defaults": {hanging: 5, ordered: true, release: "0.7", usable: 14},
+		"five, on a small pool":   {hanging: 5, pool: 8, usable: 8},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				g := &gateway{shop: s}
+				s.Mesh.Defaults.Release = c.release
+				sub := mesh.Handle(placed.For("billing"), g.call)
+				if c.pool > 0 {
+					sub = outbox.Handle(outbox.New(s.poolOf(c.pool)), placed.For("billing"), func(ctx context.Context, _ pgx.Tx, d mesh.Delivery[int]) error {
+						return g.call(ctx, d)
+					})
+				}
+				sub.Ordered = c.ordered
+				m := g.serve(sub)
+				for n := range c.hanging {
+					s.write(fmt.Sprint("hanging", n), "", 250/c.hanging)
+				}
+				s.write("busy", "", 500)
+				time.Sleep(2*gatewayTimeout + time.Second)
+				if c.pool > 0 {
+					time.Sleep(gatewayTimeout) // fewer slots need longer for two failures of each tenant
+				}
+				if used := g.slotsInUse(gatewayTimeout); used < c.usable/3 {
+					s.t.Errorf("the busy tenant has %.1f of %.0f slots, want a third", used, c.usable)
+				}
+				quiet := s.write("quiet", "", 1)
+				time.Sleep(2 * time.Second)
+				if !slices.Contains(s.handled(), quiet) {
+					s.t.Error("a quiet tenant's event has waited for 2 s")
+				}
+
+				state, err := m.Subscription(s.Context(), "billing")
+				s.must(err)
+				if unacked := state.Durable.AckPending; !c.ordered && unacked > (c.hanging+1)*40 {
+					s.t.Errorf("the process holds %d messages: the relay still sends those of the hanging tenants", unacked)
+				}
+				var details client.Subscription
+				details.Name = "billing"
+				meshtest.Await(s.t, "the tenants that hold slots", func() bool {
+					processes, err := upkeep.Processes(s.Context(), m)
+					s.must(err)
+					s.must(subview.Sources{Mesh: m}.AddDetails(s.Context(), &details, &state, nil, processes))
+					return len(details.SlotHolders) > 0
+				})
+				if first := details.SlotHolders[0]; !strings.HasPrefix(first.Tenant, "hanging") {
+					s.t.Errorf("the slots are held by %+v", details.SlotHolders)
+				}
+
+				g.mended.Store(true)
+				time.Sleep(gatewayTimeout + time.Second)
+				s.write("hanging0", "", 200)
+				time.Sleep(time.Second)
+				if used := g.slotsInUse(time.Second); used < c.usable*0.8 {
+					s.t.Errorf("after the recovery, %.1f of %.0f slots are in use", used, c.usable)
+				}
+				s.expectAllHandledOnce()
+			})
+		})
+	}
+}
+
+func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
+	for release, want := range map[string]struct{ healthy, failing int64 }{"": {16, 16}, "0.7": {14, 8}} {
+		t.Run("release "+release, func(t *testing.T) {
+			inShop(t, func(s *shop) {
+				g := &gateway{shop: s}
+				s.Mesh.Defaults.Release = release
+				g.serve(mesh.Handle(placed.For("billing"), g.call))
+				s.write("hanging", "", 450)
+				expectMost := func(when string, want int64) {
+					g.most.Store(0)
+					time.Sleep(gatewayTimeout + time.Second/2)
+					if got := g.most.Load(); got != want {
+						s.t.Errorf("%s, the tenant has had %d slots, want %d", when, got, want)
+					}
+				}
+				expectMost("at first", want.healthy)
+				time.Sleep(gatewayTimeout)
+				expectMost("while it fails", want.failing)
+				g.mended.Store(true)
+				time.Sleep(gatewayTimeout)
+				expectMost("after its recovery", want.healthy)
+				s.expectAllHandledOnce()
+			})
+		})
+	}
+}
+
+// A skipped event has no outcome, so the relay must find out by itself that the tenant has room again.
+func TestTenantGoesOnAfterItsUnackedEventsWereSkipped(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		s.Mesh.Defaults.Release = "0.7"
+		m := g.serve(mesh.Handle(placed.For("billing"), g.call))
+		s.write("hanging", "", 150)
+		time.Sleep(3 * time.Second)
+		rows, _ := s.Pool.Query(s.Context(), `select id::text from mesh.outbox`)
+		ids, err := pgx.CollectRows(rows, pgx.RowTo[string])
+		s.must(err)
+		for _, id := range ids {
+			_, err := outbox.Operator{DB: s.Pool, Mesh: m}.Skip(s.Context(), id, outbox.Action{Reason: "a bad import"})
+			s.must(err)
+		}
+		g.mended.Store(true)
+		s.write("hanging", "", 100)
+		time.Sleep(15 * time.Second)
+		if used := len(g.handled()); used != 100 {
+			s.t.Errorf("%d of 100 later events were handled", used)
+		}
+	})
+}
