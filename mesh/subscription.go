@@ -65,8 +65,8 @@ type Subscription struct {
 	// [Mesh.SetSubscription] or jetmesh subs set --hold-on-failure.
 	HoldOnFailure bool
 	// FairBy names a header, such as "tenant". While events wait, the header's values are served in turn, so that one
-	// tenant's flood does not delay the others. Events without the header count as one tenant. Default "": the oldest
-	// event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.
+	// tenant's flood or hanging calls do not delay the others. Events without the header count as one tenant. Default "":
+	// the oldest event goes first. A tap cannot have it. A deploy may change it, and relays follow within a minute.
 	// [Defaults].Tenant sets it for all subscribers.
 	FairBy string
 	// AwaitHandler is how long an event waits, without an attempt, while no process of the subscription has a handler for

@@ -37,7 +37,8 @@ type slotShares struct {
 	lastTenant *tenant
 	competedAt time.Time // when a delivery last followed one of another tenant; zero if that is long ago
 
-	surplusRoom int // see [slots.prefetchedLocked]
+	surplusRoom int  // see [slots.prefetchedLocked]
+	overflows   bool // the surplus is at its bound, so an idle slot would only slow the pull towards other tenants
 }
 
 // A slotShare says how a delivery counts in [slotShares] and for its tenant. The slots' mutex guards the flags.
@@ -127,7 +128,7 @@ func (s *slots) nextTenantLocked() int {
 
 // admitsLocked applies rules 2 and 3.
 func (s *slots) admitsLocked(t *tenant) bool {
-	if !s.sharesLocked() {
+	if !s.sharesLocked() || s.shares.overflows {
 		return true
 	}
 	limit := s.shares.capacity

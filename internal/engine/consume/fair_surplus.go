@@ -4,17 +4,18 @@ package consume
 // past this surplus. The relay stops sending more of an unordered tenant's events. An ordered subscription gets them all,
 // since the relay cannot tell which merely wait behind their aggregate, and it drops their content from memory.
 
-// maxSurplus bounds an unordered subscription's surplus, as prefetchBytes does. Beyond it all tenants wait.
-const maxSurplus = 1000
+// maxSurplus bounds an unordered subscription's surplus, as prefetchBytes does. It has room for what the relay sends to
+// about thirty tenants. Beyond it all tenants wait.
+func (s *Subscription) maxSurplus() int { return max(64*s.Concurrency, 1000) }
 
 // checkSurplusLocked makes a slow tenant's queue surplus.
 func (s *slots) checkSurplusLocked(t *tenant) {
 	if t.surplus || !t.hasSlowCall && !t.isFailing() || s.r.sub.Batches != nil {
 		return
 	}
-	// After a takeover, a process may hold the surplus of its predecessor without having seen another tenant.
-	inherited := s.r.order != nil && len(t.first) > s.windowLocked()
-	if s.sharesLocked() || inherited {
+	// A tenant that seems alone may hide others: behind its ordered retries, or behind the surplus of a former process.
+	mayHideOthers := s.r.order != nil && (t.isFailing() || len(t.first) > s.windowLocked())
+	if s.sharesLocked() || mayHideOthers {
 		s.waiting.change(t, func() { t.surplus = true })
 	}
 }
@@ -34,8 +35,7 @@ func (s *slots) resizeSurplusLocked() {
 	if s.r.order != nil {
 		return
 	}
-	room := min(min(s.waiting.surplus, s.shares.surplusRoom)+3*s.r.sub.Concurrency, maxSurplus)
-	bytes := 0
+	bound, bytes := s.r.sub.maxSurplus(), 0
 	for _, t := range s.waiting.turn {
 		if !t.surplus {
 			continue
@@ -45,9 +45,10 @@ func (s *slots) resizeSurplusLocked() {
 		}
 	}
 	if bytes > 0 {
-		room = min(room, prefetchBytes/(bytes/s.waiting.surplus))
+		bound = min(bound, prefetchBytes/(bytes/s.waiting.surplus))
 	}
-	s.shares.surplusRoom = room
+	s.shares.surplusRoom = min(min(s.waiting.surplus, s.shares.surplusRoom)+3*s.r.sub.Concurrency, bound)
+	s.shares.overflows = s.waiting.surplus > bound
 }
 
 // hasSurplus reports whether events wait because their tenant's calls are slow.

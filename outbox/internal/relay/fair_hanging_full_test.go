@@ -174,6 +174,34 @@ func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
 	}
 }
 
+// With so many hanging tenants the process cannot reach the others, and idle slots would only make them wait longer.
+func TestSlotsAreNotKeptIdleOnceTheSurplusIsFull(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		s.Mesh.DrainTimeout = time.Second
+		sub := mesh.Handle(placed.For("billing"), g.call)
+		m := g.serve(sub)
+		for n := range 3 {
+			events := make([]mesh.Event, 30)
+			for i := range events {
+				events[i] = placed.New(fmt.Sprint(n, "-", i), i)
+				events[i].Consumer = "billing"
+				events[i].Headers = map[string]string{"tenant": fmt.Sprint("hanging", n)}
+				events[i].Payload = append(events[i].Payload, strings.Repeat(" ", 500_000)...)
+			}
+			s.Write(events...)
+		}
+		time.Sleep(5 * gatewayTimeout)
+		g.most.Store(0)
+		time.Sleep(gatewayTimeout + time.Second)
+		state, err := m.Subscription(s.Context(), "billing")
+		s.must(err)
+		if most, held := g.most.Load(), state.Durable.AckPending; most != 16 || held > 16+3*16+2 {
+			s.t.Errorf("%d calls run and the process holds %d messages, want 16 and one step of surplus", most, held)
+		}
+	})
+}
+
 // A skipped event has no outcome, so the relay must find out by itself that the tenant has room again.
 func TestTenantGoesOnAfterItsUnackedEventsWereSkipped(t *testing.T) {
 	inShop(t, func(s *shop) {

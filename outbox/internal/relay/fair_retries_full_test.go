@@ -79,9 +79,6 @@ func (s *shop) compareRetriesWithSuccesses(ordered bool) {
 	s.t.Logf("the longest waits: %v", longest)
 	// Behind successes the wait varies from run to run, up to the four rounds of calls that the manual states.
 	limit := max(longest["successes"], 4*call) + time.Second
-	if ordered {
-		limit += call // its retries keep some slots while the flood's first attempts pass
-	}
 	for consumer, wait := range longest {
 		if wait > limit {
 			s.t.Errorf("the quiet tenant has waited for %s behind %s, and for %s behind successes", wait, consumer, longest["successes"])
