@@ -35,6 +35,7 @@ type shareMember struct {
 	ended        pace      // by the turns that have ended
 	movedAt      time.Time // when it last ended a turn, or began its only one
 	doubtedUntil time.Time // until then, a quick turn does not make up for a slow one
+	keptSince    time.Time // see keepPlaceLocked
 }
 
 // shares belongs to the process, because several meshes may use one pool. Its mutex guards all shares and members.
@@ -210,9 +211,22 @@ func (m *shareMember) endTurnLocked(took time.Duration) {
 		m.doubtedUntil = m.movedAt.Add(slowMemory * took)
 	case m.movedAt.Before(m.doubtedUntil):
 		m.ended = unknownPace
-		m.lastTurn = 0 // it does not get the last connection, and would otherwise wait a Timeout for each event
+		m.keepPlaceLocked()
 	default:
 		m.ended = quickPace
+	}
+}
+
+// keepPlaceLocked lets a doubted member's quick turns count as one, for up to slowTurn. It does not get the last
+// connection, and would otherwise wait a Timeout for each event.
+func (m *shareMember) keepPlaceLocked() {
+	if m.keptSince.IsZero() {
+		m.keptSince = m.movedAt
+	}
+	if m.movedAt.Sub(m.keptSince) < slowTurn {
+		m.lastTurn = 0
+	} else {
+		m.keptSince = time.Time{}
 	}
 }
 

@@ -17,7 +17,8 @@ import (
 
 const (
 	slowCall = time.Second
-	// A tenant is failing after so many slow calls in a row have failed, until a call succeeds.
+	// A tenant is failing after so many slow calls in a row have failed or postponed their event, until a call
+	// succeeds.
 	failingAfter = 2
 	// tenantMemory is how long a runner remembers that tenants compete, or that one is failing. It outlasts the default
 	// Timeout.
@@ -36,9 +37,6 @@ type slotShares struct {
 
 	lastTenant *tenant
 	competedAt time.Time // when a delivery last followed one of another tenant; zero if that is long ago
-
-	surplusRoom int  // see [slots.prefetchedLocked]
-	overflows   bool // the surplus is at its bound, so an idle slot would only slow the pull towards other tenants
 }
 
 // A slotShare says how a delivery counts in [slotShares] and for its tenant. The slots' mutex guards the flags.
@@ -81,6 +79,7 @@ func (s *Subscription) capacity() int {
 func (h *slotShares) half() int { return max(h.capacity/2, 1) }
 
 func (t *tenant) isFailing() bool { return t.slowFailures >= failingAfter }
+func (t *tenant) isSlow() bool    { return t.hasSlowCall || t.isFailing() }
 
 // sharesLocked reports whether a slot may stay idle while a first attempt waits. A lone tenant gets all slots, unless the
 // defaults say otherwise. Batches mix tenants.
@@ -128,7 +127,7 @@ func (s *slots) nextTenantLocked() int {
 
 // admitsLocked applies rules 2 and 3.
 func (s *slots) admitsLocked(t *tenant) bool {
-	if !s.sharesLocked() || s.shares.overflows {
+	if !s.sharesLocked() || s.surplus.overflows {
 		return true
 	}
 	limit := s.shares.capacity
@@ -197,6 +196,9 @@ func (s *slots) noteResult(d *delivery, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := d.share.tenant
+	if !failed && !t.isSlow() && s.waiting.surplus > 0 {
+		s.surplus.helpedAt = time.Now()
+	}
 	if t.isFailing() {
 		s.shares.failing -= t.slots
 	}
@@ -234,8 +236,11 @@ func (s *slots) reviewTenants(handlers context.Context, deliveries []*delivery, 
 	}
 	for _, t := range s.waiting.turn {
 		s.checkSurplusLocked(t)
+		s.endSurplusLocked(t)
 	}
-	s.resizeSurplusLocked()
+	if s.r.order == nil {
+		s.resizeSurplusLocked(s.needsMoreRoomLocked())
+	}
 	s.startLocked(handlers)
 	if s.hasRoomLocked() {
 		s.signalFreed()

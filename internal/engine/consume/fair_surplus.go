@@ -1,5 +1,13 @@
 package consume
 
+import (
+	"context"
+	"time"
+
+	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/retry"
+)
+
 // A slow tenant's messages cannot start soon, and would fill the short prefetch of a fair process. So the process pulls
 // past this surplus. The relay stops sending more of an unordered tenant's events. An ordered subscription gets them all,
 // since the relay cannot tell which merely wait behind their aggregate, and it drops their content from memory.
@@ -10,7 +18,7 @@ func (s *Subscription) maxSurplus() int { return max(64*s.Concurrency, 1000) }
 
 // checkSurplusLocked makes a slow tenant's queue surplus.
 func (s *slots) checkSurplusLocked(t *tenant) {
-	if t.surplus || !t.hasSlowCall && !t.isFailing() || s.r.sub.Batches != nil {
+	if t.surplus || !t.isSlow() || s.r.sub.Batches != nil {
 		return
 	}
 	// A tenant that seems alone may hide others: behind its ordered retries, or behind the surplus of a former process.
@@ -20,21 +28,57 @@ func (s *slots) checkSurplusLocked(t *tenant) {
 	}
 }
 
+// endSurplusLocked lets the queue of a tenant that has recovered count again, if it drains within about a second.
+func (s *slots) endSurplusLocked(t *tenant) {
+	if t.surplus && !t.isSlow() && len(t.first) <= int(time.Second/prefetchTime)*int(s.prefetch.recent) {
+		s.waiting.change(t, func() { t.surplus = false })
+	}
+}
+
 // prefetchedLocked counts the waiting deliveries that take up room in the prefetch.
 func (s *slots) prefetchedLocked() int {
 	if s.r.order != nil {
 		return s.waiting.first - s.waiting.surplus
 	}
-	return s.waiting.first - min(s.waiting.surplus, s.shares.surplusRoom)
+	return s.waiting.first - min(s.waiting.surplus, s.surplus.size)
 }
 
-// resizeSurplusLocked lets an unordered surplus grow by a step. A relay before 0.7 does not stop sending, and it keeps as
-// many messages in the stream as were pulled just before. After a quick pull up to the bound, those would block all
-// tenants for hours.
-func (s *slots) resizeSurplusLocked() {
-	if s.r.order != nil {
-		return
+// surplusRoom says how much of an unordered surplus the process pulls past. The slots' mutex guards it.
+//
+// The relay bounds a tenant's messages in all processes together. A process whose calls hang must not collect them all
+// while another process could handle them. So beside other processes, the room is only Concurrency, unless a larger one
+// helps: other tenants' calls succeed here, or no other process pulls.
+type surplusRoom struct {
+	size      int
+	overflows bool // the surplus is at its bound, so an idle slot would only slow the pull towards other tenants
+
+	lastDelivery uint64
+	peerAt       time.Time // when another process was last found to get messages
+	helpedAt     time.Time // when a quick tenant's call last succeeded beside a surplus
+	blocked      chan struct{}
+}
+
+const helpMemory = 10 * time.Second
+
+// noteDelivery finds other processes by the gaps in the durable's delivery numbers.
+func (room *surplusRoom) noteDelivery(msg *pulledMsg) {
+	meta, _ := msg.Metadata() // prepare reports the error
+	if room.lastDelivery != 0 && meta.Sequence.Consumer != room.lastDelivery+1 {
+		room.peerAt = time.Now()
 	}
+	room.lastDelivery = meta.Sequence.Consumer
+}
+
+// needsMoreRoomLocked reports whether the process may pull past more without asking NATS.
+func (s *slots) needsMoreRoomLocked() bool {
+	isAlone := time.Since(s.surplus.peerAt) > 3*s.r.sub.AckWait // a blocked process pulls again after each AckWait
+	return isAlone || time.Since(s.surplus.helpedAt) < helpMemory
+}
+
+// resizeSurplusLocked adapts the room. It grows only by a step, because a relay before 0.7 does not stop sending, and keeps
+// as many messages in the stream as were pulled just before. After a quick pull up to the bound, those would block all
+// tenants for hours.
+func (s *slots) resizeSurplusLocked(mayGrow bool) {
 	bound, bytes := s.r.sub.maxSurplus(), 0
 	for _, t := range s.waiting.turn {
 		if !t.surplus {
@@ -47,8 +91,46 @@ func (s *slots) resizeSurplusLocked() {
 	if bytes > 0 {
 		bound = min(bound, prefetchBytes/(bytes/s.waiting.surplus))
 	}
-	s.shares.surplusRoom = min(min(s.waiting.surplus, s.shares.surplusRoom)+3*s.r.sub.Concurrency, bound)
-	s.shares.overflows = s.waiting.surplus > bound
+	size := min(s.waiting.surplus, s.surplus.size)
+	if mayGrow && s.waiting.surplus > 0 {
+		size += 3 * s.r.sub.Concurrency
+	}
+	s.surplus.size = min(max(size, s.r.sub.Concurrency), bound)
+	s.surplus.overflows = s.waiting.surplus > bound
+	if !mayGrow && !s.surplus.overflows && s.waiting.surplus > s.surplus.size {
+		trySend(s.surplus.blocked, struct{}{})
+	}
+}
+
+// growSurplusInStalls enlarges the room whenever the surplus blocks this process, and no other process pulls either.
+func (s *slots) growSurplusInStalls(ctx context.Context) {
+	look := func() (deliveries uint64, isPulled bool) {
+		ctx, cancel := context.WithTimeout(ctx, natsconn.PublishTimeout)
+		defer cancel()
+		info, err := s.r.registry.DurableInfo(ctx, s.r.durableName())
+		if err != nil {
+			return 0, true // the next review asks again
+		}
+		return info.Delivered.Consumer, info.NumWaiting > 0
+	}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.surplus.blocked:
+		}
+		before, isPulled := look()
+		if isPulled || retry.Sleep(ctx, slowCall) != nil {
+			continue
+		}
+		if after, isPulled := look(); isPulled || after != before {
+			continue
+		}
+		s.mu.Lock()
+		s.resizeSurplusLocked(true)
+		s.mu.Unlock()
+		s.signalFreed()
+	}
 }
 
 // hasSurplus reports whether events wait because their tenant's calls are slow.

@@ -93,6 +93,7 @@ func newRunner(pool *Pool, sub *Subscription) *runner {
 	r.lateSuccesses.Interval = time.Minute
 	r.slots.r = r
 	r.slots.freed = make(chan struct{}, 1)
+	r.slots.surplus.blocked = make(chan struct{}, 1)
 	r.slots.shares = newSlotShares(sub, r.bus.Defaults.ReserveSlots)
 	r.heartbeats.ackWait = sub.AckWait
 	r.heartbeats.last = r.began
@@ -141,6 +142,9 @@ func (r *runner) run(ctx context.Context) {
 	}
 	if r.order != nil {
 		watch.Go(func() { r.order.runUnderLease(watching, handlers) })
+	}
+	if r.order == nil && r.sub.FairBy != "" {
+		watch.Go(func() { r.slots.growSurplusInStalls(watching) })
 	}
 	if r.limiter != nil {
 		watch.Go(func() { r.limiter.Run(watching) })

@@ -42,7 +42,9 @@ func (d *delivery) end(handlers context.Context, called bool, freeWorker worker)
 		if d.failure == nil {
 			d.r.pool.keepers.NoteSuccess(d.r.sub.database(&d.event), d.r.sub.Name, &d.event, d.meta.Sequence.Stream)
 		}
-		d.r.slots.noteResult(d, d.failure != nil)
+		if d.deadline.Load() != 0 && handlers.Err() == nil { // the handler has run, and was not cancelled
+			d.r.slots.noteResult(d, d.failure != nil)
+		}
 		if d.record != nil || d.failure != nil && !d.failure.Postponed {
 			state = d.r.slots.leaveSlot(handlers, d)
 		}

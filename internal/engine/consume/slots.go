@@ -27,6 +27,7 @@ type slots struct {
 	started    int          // of those three, the deliveries whose handler has started; counted only with FairBy
 	askingNATS int          // of the others, those that wait for their failure record; counted only with FairBy
 	shares     slotShares
+	surplus    surplusRoom
 	stopped    bool
 	workers    workers
 	prefetch   prefetch
@@ -55,6 +56,9 @@ func (s *slots) take(handlers context.Context, msg *nats.Msg) {
 	tenant := s.r.sub.tenantOf(msg.Header)
 	s.mu.Lock()
 	s.prefetch.arrived(messageMemory(msg), d.startedAt)
+	if s.r.sub.FairBy != "" {
+		s.surplus.noteDelivery(&d.pulled)
+	}
 	// A pull request that was presumed lost may still deliver, and bring more messages than there is room for.
 	refused := s.stopped || s.prefetchedLocked() >= s.r.sub.nearWindow()+s.prefetch.extra
 	withheld := s.r.recall.Withholds(d.pulled.sequence)
@@ -187,6 +191,9 @@ func (s *slots) handBack(keep int, waited time.Duration) {
 			return true
 		})
 	})
+	if len(back) > 0 && !s.needsMoreRoomLocked() {
+		s.surplus.size = s.r.sub.Concurrency // or it would take them all again
+	}
 	s.mu.Unlock()
 	for _, d := range back {
 		d.handBack()
@@ -199,10 +206,10 @@ func (s *slots) handBack(keep int, waited time.Duration) {
 func (s *slots) abandonSlot(handlers context.Context, d *delivery) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.leaveShareLocked(d)
 	if s.abandoned == s.r.sub.Concurrency {
 		return false
 	}
-	s.leaveShareLocked(d)
 	d.share.tenant.abandoned++
 	s.abandoned++
 	s.busy--

@@ -42,6 +42,7 @@ func (c *crashSuspects) awaitTurn(handlers context.Context, d *delivery) bool {
 	w := waitingCrashSuspect{d, make(chan struct{})}
 	c.waiting = append(c.waiting, w)
 	s.busy--
+	s.leaveShareLocked(d)
 	s.startLocked(handlers)
 	s.signalFreed()
 	s.mu.Unlock()
@@ -72,6 +73,7 @@ func (c *crashSuspects) nextLocked() {
 	c.waiting = slices.Delete(c.waiting, 0, 1)
 	c.running = w.d
 	c.slots.busy++
+	c.slots.enterShareLocked(w.d, w.d.share.handlers)
 	close(w.turn)
 }
 

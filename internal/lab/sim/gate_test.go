@@ -75,7 +75,7 @@ var oldFaults = []oldFault{
 	{"an erasure ends a schedule's pause", "erasure-keeps-a-schedule-paused", [][3]string{
 		{"admin/internal/erase/recurring.go", "where name = $1 and paused", "@ and not SQL_FAULT"}}},
 	{"hanging calls hold every slot", "tenants-whose-calls-hang", [][3]string{
-		{"internal/engine/consume/fair_slots.go", "!s.sharesLocked() || s.shares.overflows", "FAULT || @"}}},
+		{"internal/engine/consume/fair_slots.go", "!s.sharesLocked() || s.surplus.overflows", "FAULT || @"}}},
 }
 
 // faultVariable has the history's name of the fault that is switched on. It is set in every process of the gate's build.

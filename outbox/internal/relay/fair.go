@@ -94,7 +94,7 @@ func (f *fairness) place(it *item, mustQueue bool) placement {
 		return overflows
 	case (hadItsTurn || unconcerned) && l.turns.queueOfAggregate(it) == nil:
 		return sendNow
-	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.excludes(tenant):
+	case !mustQueue && l.turns.size == 0 && l.window.room() > 0 && !l.excludes(tenant, 0):
 		f.sent(l, it, tenant)
 		return sendNow
 	}
@@ -156,15 +156,22 @@ func (f *fairness) sent(l *lane, it *item, tenant string) {
 	}
 }
 
-// leavesOut reports whether a tenant must miss its turn.
-func (l *lane) leavesOut(q *tenantQueue) bool {
-	return l.window.resting && q.size() > shortQueue || l.excludes(q.tenant)
+// leavesOut returns the function that tells which tenants must miss their turn, for one call of [turns.take].
+func (l *lane) leavesOut() func(*tenantQueue) bool {
+	taken := map[*tenantQueue]int{}
+	return func(q *tenantQueue) bool {
+		if l.window.resting && q.size() > shortQueue || l.excludes(q.tenant, taken[q]) {
+			return true
+		}
+		taken[q]++
+		return false
+	}
 }
 
-// excludes reports whether a tenant has too many unacked messages.
-func (l *lane) excludes(tenant string) bool {
+// excludes reports whether a tenant has too many unacked messages, with those that are about to be sent.
+func (l *lane) excludes(tenant string, unsent int) bool {
 	key := keyOf(l.consumer, tenant)
-	return l.lag.excludes(key) || l.bound.excludes(key)
+	return l.lag.excludes(key) || l.bound.excludes(key, unsent)
 }
 
 func (f *fairness) isFull(consumer string) bool {
@@ -179,7 +186,7 @@ func (f *fairness) take(l *lane, limit int) []int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	l.window.dropUnsent()
-	seqs := l.turns.take(min(l.window.room(), limit), l.leavesOut)
+	seqs := l.turns.take(min(l.window.room(), limit), l.leavesOut())
 	l.full = l.full && (10*l.turns.unsent() > 9*f.tuning.MaxFairEvents || 10*len(l.turns.byTenant) > 9*maxFairTenants)
 	return seqs
 }

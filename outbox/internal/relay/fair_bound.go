@@ -18,7 +18,7 @@ import (
 // tenant whose calls hang, so the window would send them that tenant's whole backlog.
 //
 // A tenant misses its turn while its unacked messages exceed twice the processes' slots, plus its outcomes of the last
-// second. Only the messages of this session are counted. The zero value counts them, and lets every tenant pass.
+// second. Only the messages of this session are counted. The zero value is ready for use.
 type tenantBound struct {
 	off      bool // the owner is ordered, or does not set the pace
 	limit    int  // 0 if there is none, or the roster cannot be read
@@ -49,13 +49,16 @@ const (
 	outcomeGrace = 5 * time.Second
 )
 
-func (b *tenantBound) excludes(tenant tenantKey) bool {
-	load := b.tenants[tenant]
-	if b.off || load == nil || load.unacked < max(b.limit, minTenantBound)+int(load.outcomes.PerSecond(time.Now())) {
+func (b *tenantBound) excludes(tenant tenantKey, unsent int) bool {
+	room := max(b.limit, minTenantBound) - unsent
+	if load := b.tenants[tenant]; load != nil {
+		room += int(load.outcomes.PerSecond(time.Now())) - load.unacked
+	}
+	if b.off || room > 0 {
 		return false
 	}
 	b.reached = true
-	return b.limit > 0
+	return b.limit > 0 || b.nextRead.IsZero() // the next look reads the roster
 }
 
 // addUnacked counts a row that is being sent. The caller holds f.mu.

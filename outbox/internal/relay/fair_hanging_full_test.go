@@ -174,6 +174,50 @@ func TestOnlyTheDefaultsKeepSlotsFromALoneTenant(t *testing.T) {
 	}
 }
 
+// The relay bounds a tenant's messages in all processes together, so a process that hangs must not collect them.
+func TestProcessThatHangsLeavesATenantsEventsToTheOthers(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		s.Mesh.Defaults.Release = "0.7"
+		s.Mesh.DrainTimeout = time.Second
+		broken := mesh.Handle(placed.For("billing"), func(ctx context.Context, _ mesh.Delivery[int]) error {
+			<-ctx.Done()
+			return ctx.Err()
+		})
+		broken.FairBy = "tenant"
+		s.start(broken)
+		g.serve(mesh.Handle(placed.For("billing"), g.call))
+		s.write("busy", "", 800)
+		time.Sleep(6 * time.Second)
+		if used := g.slotsInUse(3 * time.Second); used < 12 {
+			s.t.Errorf("the healthy process uses %.1f of its 14 slots", used)
+		}
+	})
+}
+
+func TestQuietTenantPassesTenantsThatHangInEveryProcess(t *testing.T) {
+	inShop(t, func(s *shop) {
+		g := &gateway{shop: s}
+		s.Mesh.Defaults.Release = "0.7"
+		s.Mesh.DrainTimeout = time.Second
+		second := mesh.Handle(placed.For("billing"), g.call)
+		second.FairBy = "tenant"
+		second.Timeout = gatewayTimeout
+		s.start(second)
+		g.serve(mesh.Handle(placed.For("billing"), g.call))
+		for n := range 3 {
+			s.write(fmt.Sprint("hanging", n), "", 150)
+		}
+		time.Sleep(4 * gatewayTimeout)
+		s.expectQuietTenantToPass()
+		s.write("busy", "", 500)
+		time.Sleep(2 * time.Second)
+		if used := g.slotsInUse(2 * time.Second); used < 6 {
+			s.t.Errorf("the busy tenant has %.1f slots, want at least those that one process has left", used)
+		}
+	})
+}
+
 // With so many hanging tenants the process cannot reach the others, and idle slots would only make them wait longer.
 func TestSlotsAreNotKeptIdleOnceTheSurplusIsFull(t *testing.T) {
 	inShop(t, func(s *shop) {

@@ -30,7 +30,7 @@ func TestEachOfTenThousandTenantsIsServedOnceInATurn(t *testing.T) {
 	for turn := range int64(each) {
 		var seqs []int64
 		for range tenants / 8 {
-			seqs = append(seqs, queues.take(8, new(lane).leavesOut)...)
+			seqs = append(seqs, queues.take(8, new(lane).leavesOut())...)
 		}
 		for tenant, seq := range seqs {
 			if want := int64(tenant)*each + turn; seq != want {
@@ -49,11 +49,11 @@ func TestNewcomersNeitherWaitForATurnNorStopIt(t *testing.T) {
 	for seq := range int64(100) {
 		queues.add(rowOf(seq, ""), fmt.Sprint(seq), false)
 	}
-	queues.take(1, new(lane).leavesOut)
+	queues.take(1, new(lane).leavesOut())
 	for seq := range int64(100) {
 		queues.add(rowOf(1000+seq, ""), fmt.Sprint("new", seq), false)
 	}
-	if got, want := queues.take(4, new(lane).leavesOut), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
+	if got, want := queues.take(4, new(lane).leavesOut()), []int64{1000, 1, 1001, 2}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -67,7 +67,7 @@ func TestOrderedAggregateStaysInOneQueueAndARowIsQueuedOnce(t *testing.T) {
 		queues.add(rowOf(3, "y"), "quiet", true)
 		queues.add(rowOf(4, "z"), "quiet", true)
 	}
-	if got, want := queues.take(10, new(lane).leavesOut), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
+	if got, want := queues.take(10, new(lane).leavesOut()), []int64{1, 4, 2, 3}; !slices.Equal(got, want) {
 		t.Errorf("got rows %v, want %v", got, want)
 	}
 }
@@ -166,13 +166,24 @@ func TestFloodRestsOnlyForARouterThatWorksOffItsLoad(t *testing.T) {
 	})
 }
 
+func TestWideWindowGivesATenantNoMoreThanItsBound(t *testing.T) {
+	t.Parallel()
+	l := &lane{bound: tenantBound{limit: 32}}
+	for seq := range int64(500) {
+		l.turns.add(&item{seq: seq}, "hanging", false)
+	}
+	if got := l.turns.take(1000, l.leavesOut()); len(got) != 32 {
+		t.Errorf("the tenant gets %d events, want 32", len(got))
+	}
+}
+
 func TestOnlyTheTenantThatFillsTheLagIsLeftOut(t *testing.T) {
-	l := lane{lag: lagRoom{free: 250, unacked: map[tenantKey]int{keyOf("", "retrying"): 250, keyOf("", "healthy"): 20}}}
+	l := lane{bound: tenantBound{off: true}, lag: lagRoom{free: 250, unacked: map[tenantKey]int{keyOf("", "retrying"): 250, keyOf("", "healthy"): 20}}}
 	l.turns.add(&item{seq: 1}, "retrying", false)
 	for seq := range int64(200) {
 		l.turns.add(&item{seq: 1000 + seq}, "healthy", false)
 	}
-	if got := l.turns.take(1000, l.leavesOut); len(got) != 200 || got[0] != 1000 {
+	if got := l.turns.take(1000, l.leavesOut()); len(got) != 200 || got[0] != 1000 {
 		t.Errorf("took %d rows, want the 200 of the healthy tenant", len(got))
 	}
 }

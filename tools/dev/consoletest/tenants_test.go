@@ -31,5 +31,5 @@ func TestSubscriberNamesTheTenantsThatHoldItsSlots(t *testing.T) {
 	env.Relay(outbox.RelayConfig{})
 	b := newTab(t, serve(t, env).base, desk)
 	b.open("/subscriptions/billing")
-	b.sees("Tenants that have held slots for over a second <b>acme</b> 5 globex 2")
+	b.sees("Tenants that hold slots <b>acme</b> 5 globex 2")
 }

@@ -6,12 +6,35 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
 )
+
+func TestSubsShowNamesTheTenantsThatHoldSlots(t *testing.T) {
+	t.Parallel()
+	o, direct := operatedDirectly(t)
+	m := must(mesh.New(o.NC, mesh.Config{DrainTimeout: time.Second, Logger: o.Log}))(t)
+	sub := mesh.Handle(mesh.RawRoute("billing", mesh.AnyType), func(ctx context.Context, _ mesh.Delivery[[]byte]) error {
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	sub.FairBy = "tenant"
+	m.Handle(sub)
+	o.Run("billing", m.Run)
+	e := meshtest.Event("billing")
+	e.Headers = map[string]string{"tenant": "acme"}
+	o.Write(e, e)
+	o.Relay(outbox.RelayConfig{})
+	for _, flags := range []string{"", direct} {
+		awaitScreen(t, "subs show billing"+flags, "slots acme: 2 held for over a second")
+		o.await("slotHolders", "subs show billing -o json"+flags)
+	}
+}
 
 func TestSubsShowTellsTheSettingsOfEachProcess(t *testing.T) {
 	t.Parallel()

@@ -27,7 +27,7 @@ import { type Row, rowOf } from './condition';
 import { Fails } from './fails';
 import { Notices } from './notices';
 import { Runs } from './service';
-import { Tenants } from './tenants';
+import { SlotHolders, Tenants } from './tenants';
 
 interface Props { name: string; endpoint: Endpoint | undefined; changed: () => void }
 
@@ -70,6 +70,7 @@ function Whole({ row, again: readAgain }: { row: Row; again: () => void }): JSX.
         <a class="btn btn-quiet" href={link('dead-letters', { subscription: sub.name })}>View dead letters</a>
       </div>
       <CountList sub={sub} />
+      <SlotHolders sub={sub} />
       <Runs all={sub.running ?? []} />
       <Blocked sub={sub} again={again} />
       {may('outbox:event:view') && <Fails sub={sub} />}

@@ -3,14 +3,14 @@ import type { JSX } from 'preact';
 import { number } from '../../words';
 import type { Subscription } from './condition';
 
-/** The tenants that hold slots, and those with the most events that wait for their turn. */
+/** The tenants with the most handlers that have run for a while. */
+export function SlotHolders({ sub }: { sub: Subscription }): JSX.Element {
+  return <Counts title="Tenants that hold slots" of={sub.slotHolders} />;
+}
+
+/** The tenants with the most events that wait for their turn. */
 export function Tenants({ sub }: { sub: Subscription }): JSX.Element {
-  return (
-    <>
-      <Counts title="Tenants that have held slots for over a second" of={sub.slotHolders} />
-      <Counts title="Tenants with the most waiting events" of={sub.tenants} />
-    </>
-  );
+  return <Counts title="Tenants with the most waiting events" of={sub.tenants} />;
 }
 
 function Counts({ title, of }: { title: string; of: Subscription['tenants'] }): JSX.Element | null {
