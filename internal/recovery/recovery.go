@@ -120,6 +120,11 @@ func Start(ctx context.Context, op outbox.Operator, opts Options) (Report, error
 	if err := s.copyRenamedNotes(ctx, &all); err != nil {
 		return Report{}, err
 	}
+	if before.any(func(s Subscriber) bool { return s.State == Lost }) {
+		if err := noteRestore(ctx, op); err != nil {
+			return Report{}, err
+		}
+	}
 	all, err = s.store.Change(ctx, func(all *marks.Losses) {
 		s.addFound(ctx, all)
 		s.approve(all)

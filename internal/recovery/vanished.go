@@ -45,6 +45,9 @@ type Vanished struct {
 	Trimmed bool `json:"trimmed,omitempty"`
 
 	sent marks.Period // from the first of the events to the last, listed or not
+
+	requests  []VanishedEvent // of flows, and their undos; only during the search
+	reminders []mesh.Event    // see [RemindFlows]
 }
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
@@ -134,7 +137,10 @@ func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstr
 	if err := cmp.Or(lookupErr, err); err != nil {
 		return 0, err
 	}
-	return first, v.add(ctx, db, batch, all)
+	if err := v.add(ctx, db, batch, all); err != nil {
+		return 0, err
+	}
+	return first, v.listRequests(ctx, db, all)
 }
 
 func lacksMessagesSince(state jetstream.StreamState, since time.Time) bool {
@@ -216,11 +222,12 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 		return fmt.Errorf("look up the keys of vanished events: %w", err)
 	}
 	for i, e := range gone {
-		if again[i] && e.event.Headers[flowstate.HeaderKey] != "" {
-			continue // its flow has sent it again, and the participant knows the repeat
-		}
 		e.WrittenAgain = again[i]
-		v.list(e, all[e.Consumer])
+		if e.event.Headers[flowstate.HeaderKey] != "" {
+			v.requests = append(v.requests, e)
+		} else {
+			v.list(e, all[e.Consumer])
+		}
 	}
 	return nil
 }
@@ -254,7 +261,7 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		v.Count++
 	}
 	v.sent.Since = cmp.Or(v.sent.Since, e.SentAt)
-	v.sent.Until = e.SentAt
+	v.sent = v.sent.Including(&marks.Period{Since: e.SentAt, Until: e.SentAt})
 	if len(v.Events) < MaxListed {
 		e.event = nil
 		v.Events = append(v.Events, e)

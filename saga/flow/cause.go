@@ -2,8 +2,12 @@ package flow
 
 import (
 	"context"
+	"errors"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/google/uuid"
 
 	"jetmesh/internal/compat"
 	"jetmesh/internal/engine/lineage"
@@ -13,6 +17,59 @@ import (
 
 // callingFlowKey marks the context of Done, Undone and Late with their flow.
 type callingFlowKey struct{}
+
+// newID returns the UUID for a new flow. In a handler it comes from the cause, unless an earlier flow has had that one.
+func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flowstore.Opening) (string, error) {
+	cause, at := lastingCause(ctx, f.AggregateID, opening.Now)
+	if flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
+		id := flowstate.DeriveID(f.Definition, f.AggregateID, cause, at)
+		if used, err := tx.IDUsed(ctx, id); err != nil || !used {
+			return id, err
+		}
+	}
+	return uuid.Must(uuid.NewV7()).String(), nil
+}
+
+// lastingCause names what makes a handler start a flow, in a way that a restore does not change. at is zero outside a handler.
+func lastingCause(ctx context.Context, aggregateID string, now time.Time) (cause string, at time.Time) {
+	if former, ok := ctx.Value(callingFlowKey{}).(*flowstate.Flow); ok { // another message may end it the second time
+		return former.ID, flowstate.TimeOfID(former.ID)
+	}
+	origin, inHandler := lineage.OriginOf(ctx, aggregateID)
+	if key := lineage.Header(ctx, flowstate.HeaderKey); inHandler && key != "" { // a flow repeats a request in a new event
+		asker, _, _ := strings.Cut(key, "/")
+		return key + " " + lineage.Header(ctx, flowstate.HeaderOp), flowstate.TimeOfID(asker)
+	}
+	// The id comes first, because a scheduled event gets a new Time if a restore makes it due again.
+	if at := flowstate.TimeOfID(origin.ID); flowstate.CanDerive(at, now) {
+		return origin.ID, at
+	}
+	return origin.ID, origin.Time
+}
+
+// replaceLost starts a flow in place of the placeholder that has its UUID, if there is one. After a restore, the answers to
+// a flow's former requests can come before the event that starts the flow again.
+func replaceLost(ctx context.Context, tx flowstore.Tx, def *flowstate.Definition, f flowstate.Flow, now time.Time) (inserted bool, err error) {
+	if flowstate.DerivableUntil(f.ID).IsZero() {
+		return false, nil
+	}
+	lost, err := tx.RemoveLost(ctx, &f)
+	if errors.Is(err, flowstore.ErrNotFound) {
+		return false, nil
+	}
+	if err != nil {
+		return false, err
+	}
+	f.LooseEnds = lost.LooseEnds
+	result, err := flowstate.Start(def, f, now)
+	if err == nil {
+		inserted, err = tx.Insert(ctx, result)
+	}
+	if !inserted { // the caller may still commit, and only the placeholder tells of the participants' work
+		_, _ = tx.Insert(ctx, flowstate.Result{Flow: lost.Flow})
+	}
+	return inserted, err
+}
 
 // beginAtCause moves a new flow's BeganAt back to the event whose handler starts it, so that the handler's lag costs the
 // flow no awaited event. It stops at the purge of an earlier flow with the id. The cause itself does not count,

@@ -4,11 +4,16 @@ package flow_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 
+	"jetmesh/internal/engine/lineage"
+	"jetmesh/internal/flows/flowstate"
+	"jetmesh/internal/flows/flowstore"
 	"jetmesh/internal/testkit/meshtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
@@ -150,5 +155,67 @@ func TestRelayPurgesAndCountsTheEventsThatFoundNoFlow(t *testing.T) {
 	w.awaitRows("mesh.flow_kept", 1)
 	if dropped, err := w.store.Dropped(t.Context()); err != nil || len(dropped) != 1 || dropped[0].Events != 2500 {
 		t.Errorf("got the dropped events %+v, %v, want 2500", dropped, err)
+	}
+}
+
+// loseFlows deletes all flows, as a restore would.
+func (w *world) loseFlows() { w.exec(`delete from mesh.flow; delete from mesh.scheduled`) }
+
+func TestOnlyALostFlowPassesItsKeysOn(t *testing.T) {
+	w, def := newWorld(t), define(chargeStep)
+	w.Handle(append(w.participants(), def.Subscription(w.Pool))...)
+	run := func(cause lineage.Origin) {
+		ctx := lineage.Handling(t.Context(), lineage.Cause{ID: cause.ID}, cause)
+		w.check(w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(ctx, tx, "A", order{}) }))
+		w.await("A", "done")
+		if err := w.inTx(func(tx pgx.Tx) error { return w.runner(def).Start(ctx, tx, "A", order{}) }); !errors.Is(err, flow.ErrExists) {
+			t.Errorf("a second Start: got %v, want ErrExists", err)
+		}
+	}
+	cause := lineage.Origin{ID: uuid.Must(uuid.NewV7()).String(), Time: time.Now()}
+	run(cause)
+	w.loseFlows()
+	cause.Time = cause.Time.Add(time.Minute) // as a scheduled event that is due again
+	run(cause)
+	w.wantCount("effect where what = 'charge'", 1)
+
+	w.fire("A")
+	w.await("A", "")
+	run(cause) // as a replay or a rebuild after the purge
+	w.wantCount("effect where what = 'charge'", 2)
+
+	w.loseFlows()
+	run(lineage.Origin{ID: uuid.Must(uuid.NewV7()).String(), Time: cause.Time})
+	w.wantCount("effect where what = 'charge'", 3)
+
+	old := lineage.Origin{ID: uuid.NewString(), Time: time.Now().Add(-8 * 24 * time.Hour)}
+	for range 2 { // the purge of such a flow leaves no note
+		w.loseFlows()
+		run(old)
+	}
+	w.wantCount("effect where what = 'charge'", 5)
+}
+
+func TestFlowThatAnotherFlowStartsKeepsItsKeys(t *testing.T) {
+	w, def := newWorld(t), define(shippedStep)
+	start := func(ctx context.Context, tx pgx.Tx, id string) error {
+		return w.runner(def).Start(ctx, tx, id, order{})
+	}
+	parent := flow.New(outbox.New(w.Pool), flow.Definition[order]{Name: "parent", Steps: []flow.Step[order]{chargeStep}})
+	parent.Done = func(ctx context.Context, tx pgx.Tx, _ flow.Flow[order]) error { return start(ctx, tx, "by Done") }
+	w.check(w.inTx(func(tx pgx.Tx) error { return parent.Start(t.Context(), tx, "P", order{}) }))
+	w.exec(`create table backup as table mesh.flow`)
+	w.Handle(parent.Subscription(), charge.Handle(w.Pool, func(ctx context.Context, tx pgx.Tx, _ mesh.Delivery[item]) (string, error) {
+		return "R", start(ctx, tx, "by a participant")
+	}))
+	ids := func() [2]string {
+		return [2]string{w.await("by Done", "running shipped").ID, w.await("by a participant", "running shipped").ID}
+	}
+	first := ids()
+	w.exec(`delete from mesh.flow; delete from mesh.barrier; insert into mesh.flow table backup`)
+	_, err := w.store.Act(t.Context(), query[string](w, `select id::text from backup`), flowstore.Action{Name: flowstate.ActionRetry})
+	w.check(err)
+	if again := ids(); again != first {
+		t.Errorf("the flows are %s, want %s again", again, first)
 	}
 }

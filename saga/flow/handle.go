@@ -39,14 +39,18 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	// Read the mesh's clock before the database's, so that an event never seems older than it is.
 	meshNow := meshaccess.Private.Now(&d)
 	var row flowstore.Row
+	var restored bool
 	if d.Type == flowstate.TypeTimer {
 		row, err = tx.LockID(ctx, d.AggregateID)
 	} else {
-		row, err = tx.Lock(ctx, h.def.Name, d.AggregateID)
+		row, restored, err = tx.LockForMessage(ctx, h.def.Name, d.AggregateID)
 	}
 	switch {
 	case errors.Is(err, flowstore.ErrNotFound) || err == nil && row.Definition != h.def.Name:
-		return h.handleWithoutFlow(ctx, tx, d, meshNow)
+		if err := h.handleWithoutFlow(ctx, tx, d, meshNow); !errors.Is(err, errStartedMeanwhile) {
+			return err
+		}
+		return h.handle(ctx, own, d)
 	case err != nil:
 		return err
 	case d.Type == flowstate.TypeTimer && d.ID != row.TimerID:
@@ -57,6 +61,7 @@ func (h *handler[S, Tx]) handle(ctx context.Context, own Tx, d mesh.Delivery[[]b
 	a := ctx.Value(attemptKey{}).(*attempt)
 	m := message(d, row.Now, meshNow)
 	m.Failure = a.failure
+	m.Restored = restored
 	switch {
 	case m.Type == flowstate.TypeTimer:
 		m.Expected, m.Unwatched, err = tx.Gaps(ctx, &row.Flow)
@@ -162,8 +167,8 @@ func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx,
 		d.Note("no flow of " + h.def.Name + " has this id yet: the event is kept for a day")
 		return tx.Keep(ctx, h.def.Name, d.AggregateID, d.TraceID, m)
 	}
-	if key, err := saga.ParseKey(m.Key); err == nil && m.Type == flowstate.TypeReplied && !m.Repeat {
-		if err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, d.AggregateID, m); err != nil {
+	if key, err := saga.ParseKey(m.Key); err == nil {
+		if err := h.recordLost(ctx, tx, flowstate.Flow{ID: key.Saga, TraceID: d.TraceID}, m); err != nil {
 			return err
 		}
 	}
@@ -173,19 +178,36 @@ func (h *handler[S, Tx]) handleWithoutFlow(ctx context.Context, tx flowstore.Tx,
 	return tx.CountDropped(ctx, h.def.Name, m.Type)
 }
 
-// recordLost records a successful reply whose flow does not exist. It creates the placeholder of [flowstate.Lost], or
-// adds the reply to an existing placeholder.
-func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, aggregateID string, m flowstate.Message) error {
-	if first, err := tx.Insert(ctx, flowstate.Lost(h.def, f, aggregateID, m)); first || err != nil {
+var errStartedMeanwhile = errors.New("flow: the flow has started meanwhile")
+
+// recordLost records a successful reply whose flow does not exist, or an undo whose flow a restore has lost. It creates the
+// placeholder of [flowstate.Lost], or adds the message to an existing placeholder.
+func (h *handler[S, Tx]) recordLost(ctx context.Context, tx flowstore.Tx, f flowstate.Flow, m flowstate.Message) (err error) {
+	if m.Type == flowstate.TypeUndone {
+		if m.Restored, err = tx.Restored(ctx, f.ID); err != nil {
+			return err
+		}
+	}
+	if succeeded := m.Type == flowstate.TypeReplied && !m.Repeat; !succeeded && !m.Restored && !m.ForgottenUndo {
+		return nil
+	}
+	if first, err := tx.Insert(ctx, flowstate.Lost(h.def, f, m)); first || err != nil {
 		return err
 	}
-	switch row, err := tx.Lock(ctx, h.def.Name, f.ID); {
+	row, err := tx.Lock(ctx, h.def.Name, f.ID)
+	if err == nil {
+		return tx.Save(ctx, row, flowstate.Next(h.def, row.Flow, m))
+	}
+	if !errors.Is(err, flowstore.ErrNotFound) {
+		return err
+	}
+	switch _, err := tx.Lock(ctx, h.def.Name, m.AggregateID); {
+	case err == nil:
+		return errStartedMeanwhile
 	case errors.Is(err, flowstore.ErrNotFound): // the key belongs to a flow with another aggregate id
 		return nil
-	case err != nil:
-		return err
 	default:
-		return tx.Save(ctx, row, flowstate.Next(h.def, row.Flow, m))
+		return err
 	}
 }
 
@@ -220,7 +242,7 @@ func (h *handler[S, Tx]) recheck(ctx context.Context, tx flowstore.Tx, d mesh.De
 // valid without a reason.
 func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message {
 	m := flowstate.Message{Now: now, Type: d.Type, EventID: d.ID, Key: d.Headers[flowstate.HeaderKey], Repeat: d.Headers[flowstate.HeaderRepeat] != "",
-		AggregateType: d.AggregateType, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
+		AggregateType: d.AggregateType, AggregateID: d.AggregateID, Answer: flowstate.Answer{ContentType: d.ContentType, Payload: d.Data}}
 	committedBy := func(stored time.Time) time.Time { return now.Add(min(stored.Sub(meshNow)+clockskew.Processes, 0)) }
 	switch d.Type {
 	case flowstate.TypeReplied, flowstate.TypeUndone:
@@ -232,6 +254,7 @@ func message(d mesh.Delivery[[]byte], now, meshNow time.Time) flowstate.Message 
 		var r Refusal
 		_ = json.Unmarshal(d.Data, &r)
 		m.Reason = r.Reason
+		m.ForgottenUndo = d.Headers[flowstate.HeaderForgottenUndo] != ""
 	case flowstate.TypeKept:
 		m.Kept = true
 		m.Tenant = d.Headers[flowstate.HeaderKeptTenant]

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/google/uuid"
-
 	"jetmesh/internal/engine/sibling"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -58,11 +56,12 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // Start begins a flow in the caller's transaction: it stores the flow, its first request and its deadline. The flow
 // runs if, and only if, the transaction commits. id is the aggregate id of its requests and of the events that it
 // awaits: 1 to 255 bytes without control characters. The header "tenant" is no part of it, so id must be unique among all
-// tenants. Start takes three round trips, and up to five in a handler or above read committed. It calls the functions
+// tenants. Start takes three round trips, and up to six in a handler or above read committed. It calls the functions
 // of the first step, and may call those of later steps; see [Step].
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
-// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done.
+// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done. The context also gives the
+// flow its former step keys if the handler runs again after a restore, so that participants do no step twice.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
 // started the same id. If the client lists "tenant", and the flow with the id has another tenant than the context, it
@@ -103,7 +102,10 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 	if err != nil {
 		return err
 	}
-	f := flowstate.Flow{ID: uuid.Must(uuid.NewV7()).String(), AggregateID: id, TraceID: e.TraceID, Headers: e.Headers, Data: encoded, BeganAt: opening.Began}
+	f := flowstate.Flow{Definition: def.Name, AggregateID: id, TraceID: e.TraceID, Headers: e.Headers, Data: encoded, BeganAt: opening.Began}
+	if f.ID, err = newID(ctx, t, &f, opening); err != nil {
+		return err
+	}
 	if err := beginAtCause(ctx, t, def, &f, opening.Now); err != nil {
 		return err
 	}
@@ -112,6 +114,9 @@ func (r Runner[S, Tx]) Start(ctx context.Context, tx Tx, id string, data S) erro
 		return failed(err)
 	}
 	inserted, err := t.Insert(ctx, result)
+	if err == nil && !inserted {
+		inserted, err = replaceLost(ctx, t, def, f, opening.Now)
+	}
 	if err == nil && !inserted {
 		return whyTaken(ctx, t, def.Name, id, r.tenant(ctx))
 	}

@@ -63,7 +63,7 @@ func (t *transition) runStep(i int) (goOn bool) {
 	case s.Answer != nil:
 		goOn, err = t.apply(s, def)
 	default:
-		err = t.beginStep(i, def)
+		goOn, err = t.beginStep(i, def)
 	}
 	if err != nil {
 		t.stall(CodeFailed, fmt.Sprintf("step %s: %v", s.Name, err))
@@ -144,33 +144,36 @@ func (t *transition) apply(s *Step, def *StepDefinition) (goOn bool, err error) 
 	return true, nil
 }
 
-func (t *transition) beginStep(i int, def *StepDefinition) (err error) {
+func (t *transition) beginStep(i int, def *StepDefinition) (goOn bool, err error) {
 	s := &t.Steps[i]
 	if s.Until, err = t.until(def); err != nil {
-		return err
+		return false, err
 	}
 	s.StartedAt = t.m.Now
 	s.Within = def.Within
 	overdue := !s.Until.IsZero() && !s.Until.After(t.m.Now)
 	// If the deadline has already passed, do not send the request: it would be undone at once.
-	if s.asks() && overdue && !t.pastNoReturn() {
+	if s.asks() && overdue && !t.pastNoReturn() && !t.wasSent(t.key(i)) {
 		t.timeOut(s)
-		return nil
+		return false, nil
 	}
 	if s.asks() {
 		if s.Request, err = def.Request(t.Data); err != nil {
-			return err
+			return false, err
 		}
 		s.Key = t.key(i)
 		s.To = def.To
 		s.Undo = def.Undo
 	}
 	t.noteDigests(i)
+	if early := t.takeEarlyAnswer(s.Key); early != nil {
+		return t.resumeStep(s, early), nil
+	}
 	t.ask(s)
 	if overdue { // only a retry gets Within after Until
 		t.DueAt = t.m.Now
 	}
-	return nil
+	return false, nil
 }
 
 // until returns the deadline that a step takes from the flow's data, or the zero time.

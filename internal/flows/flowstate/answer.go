@@ -33,6 +33,10 @@ func (t *transition) acceptAnswer(s *Step, kind string) {
 	s.Status = StepAnswered
 	s.Answer = t.answer()
 	t.log(Entry{Kind: kind, Step: s.Name, EventID: t.m.EventID})
+	if t.m.Restored {
+		t.wait(0)
+		return
+	}
 	t.advance()
 }
 
@@ -51,7 +55,7 @@ func (t *transition) handleReply() {
 	case s == nil:
 		t.ignore(EntryForeign, "")
 		if t.m.Key != "" {
-			t.reportLooseEnd(LooseEnd{Key: clean(t.m.Key), Mismatch: "a participant has carried out request " + clean(t.m.Key) + ", of which the flow has no record"})
+			t.reportLooseEnd(t.earlyAnswer())
 		}
 	case s.Status == StepAnswered || s.Status == StepDone:
 		t.ignore(EntryDuplicate, s.Name)
@@ -110,6 +114,8 @@ func (t *transition) handleWithdrawal(s *Step) {
 
 func (t *transition) handleUndoReply() {
 	switch s := t.stepOfMessage(); {
+	case s == nil && t.m.Restored && t.m.Type == TypeUndone:
+		t.noteEarlyUndo()
 	case s == nil:
 		t.ignore(EntryForeign, "")
 	case t.m.Type == TypeUndone && t.reliesOn(s):

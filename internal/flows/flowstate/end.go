@@ -19,7 +19,7 @@ type LooseEnd struct {
 	Refused bool `json:"refused,omitempty"`
 
 	// Mismatch describes a disagreement with a participant, or a missed message, that only an operator can settle. It
-	// is set instead of Answer.
+	// is set instead of Answer, except in an early answer; see restore.go.
 	Mismatch string `json:"mismatch,omitempty"`
 	// Key keeps a Mismatch from being added twice. For a reply to a request that the flow has no record of sending, it
 	// is the request's key.
@@ -147,7 +147,7 @@ func (t *transition) end() {
 	t.settleRefusals()
 	t.LooseEnds = slices.DeleteFunc(t.LooseEnds, func(l LooseEnd) bool {
 		switch {
-		case l.IfUndone && t.Cause == nil:
+		case l.IfUndone && t.Cause == nil, l.Answer.Type == TypeUndone && t.Cause != nil:
 			return true
 		case l.Mismatch != "":
 			s := t.stepWith(l.Key)
@@ -206,10 +206,11 @@ func (t *transition) schedulePurgeOrFlag() {
 	t.log(Entry{Kind: EntryFlagged, Step: l.Step, Text: t.Error})
 }
 
-// Lost returns a flagged placeholder flow for a successful reply whose flow does not exist, because a failover has lost
-// the flow's start or the flow was purged. The placeholder uses its UUID as its aggregate id, so that a real flow can
-// still start with the application's id. The caller must set ID and TraceID in f.
-func Lost(def *Definition, f Flow, aggregateID string, m Message) Result {
+// Lost returns a flagged placeholder flow for a successful reply whose flow does not exist, because the database has lost
+// the flow's start or the flow was purged. After a restore, the message may also tell of an undo. The placeholder uses its
+// UUID as its aggregate id, so that a real flow can still start with the application's id. The caller must set ID and
+// TraceID in f.
+func Lost(def *Definition, f Flow, m Message) Result {
 	f.Definition = def.Name
 	f.AggregateType = def.AggregateType
 	f.AggregateID = f.ID
@@ -221,6 +222,10 @@ func Lost(def *Definition, f Flow, aggregateID string, m Message) Result {
 	f.BarrierRetention = def.BarrierRetention
 	t := newTransition(def, f, m)
 	t.ignore(EntryForeign, "")
-	t.reportLooseEnd(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, aggregateID)})
+	if m.Type != TypeReplied {
+		t.noteEarlyUndo()
+		return t.result()
+	}
+	t.reportLooseEnd(LooseEnd{Key: m.Key, Mismatch: fmt.Sprintf("a participant has carried out request %s for %s, whose flow is lost or purged", m.Key, m.AggregateID)})
 	return t.result()
 }

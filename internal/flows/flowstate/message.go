@@ -25,6 +25,9 @@ const (
 	HeaderReplyTo = "flow-reply-to"
 	HeaderExpires = "flow-expires"
 	HeaderRepeat  = "flow-repeat" // marks a repeated answer, which reports no new effect
+	// HeaderForgottenUndo marks a repeated refusal that `jetmesh recover` has written, because the flow had sent the request's
+	// undo before a restore. Release 0.6 takes it for the participant's refusal.
+	HeaderForgottenUndo = "flow-forgotten-undo"
 
 	// The headers in which an event of type TypeKept or TypeSkipped carries the type, id and commit time of the original.
 	HeaderKeptType = "flow-event-type"
@@ -210,6 +213,11 @@ type Message struct {
 	Repeat  bool // see HeaderRepeat
 	Kept    bool // the event found no flow when it first arrived
 	Skipped bool // the message only reports that an operator has skipped the event, and has no Answer
+
+	// These fields are set after a restore; see restore.go. Restored means that the flow is from before the restore.
+	Restored      bool
+	ForgottenUndo bool   // see HeaderForgottenUndo
+	AggregateID   string // of an answer, whose flow may be lost
 
 	// These fields are set for a timer. Expected means that kept events are on their way to the flow. Unwatched means that
 	// some events since the flow's BeganAt may not have been delivered or kept. It is also set for a message that leaves the

@@ -17,8 +17,8 @@ const (
 	maxPause   = 5 * time.Minute
 )
 
-// Start begins a flow. The caller must set ID, AggregateID, TraceID, BeganAt and Data in f. Start fails if the first
-// step cannot begin.
+// Start begins a flow. The caller must set ID, AggregateID, TraceID, BeganAt and Data in f, and may pass on the
+// LooseEnds of a placeholder. Start fails if the first step cannot begin.
 func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.Definition = def.Name
 	f.AggregateType = def.AggregateType
@@ -27,6 +27,7 @@ func Start(def *Definition, f Flow, now time.Time) (Result, error) {
 	f.Version = 1
 	f.DataVersion = def.DataVersion
 	f.GuardsNames = true
+	f.LooseEnds = slices.Clone(f.LooseEnds)
 	f.Retention, f.BarrierRetention = def.Retention, def.BarrierRetention
 	for i := range def.Steps {
 		f.Steps = append(f.Steps, def.Steps[i].stored())
@@ -76,6 +77,10 @@ func (d *Definition) keepsLonger(f *Flow, now time.Time) bool {
 func (t *transition) handle() {
 	if t.m.Skipped {
 		t.handleSkipped()
+		return
+	}
+	if t.m.ForgottenUndo {
+		t.handleForgottenUndo()
 		return
 	}
 	switch t.m.Type {

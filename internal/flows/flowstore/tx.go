@@ -126,17 +126,20 @@ type Opening struct {
 	// TakeKept means that it should call [Tx.TakeKept]. Above read committed, its commit only asks the flow's handler to
 	// do so, and a handler of release 0.4 drops that request.
 	TakeKept bool
+	// MayReadKept is false for a user with the grants of release 0.4, who can still start flows.
+	MayReadKept bool
 }
 
 const selectOpening = `select ` + nowMicros + `, (extract(epoch from now()) * 1000000)::bigint,
 	current_setting('transaction_isolation') <> 'read committed' and coalesce(has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'select')
 		and has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'delete')
-		and has_function_privilege(to_regprocedure('{{schema}}.flow_take_kept(text, text)'), 'execute'), false)`
+		and has_function_privilege(to_regprocedure('{{schema}}.flow_take_kept(text, text)'), 'execute'), false),
+	coalesce(has_table_privilege(to_regclass('{{schema}}.flow_kept'), 'select'), false)`
 
 // Opening describes the transaction.
 func (tx Tx) Opening(ctx context.Context) (o Opening, err error) {
 	var now, began int64
-	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectOpening), nil, &now, &began, &o.TakeKept)
+	err = anydriver.QueryRow(ctx, tx, tx.Schema.SQL(selectOpening), nil, &now, &began, &o.TakeKept, &o.MayReadKept)
 	o.Now = time.UnixMicro(now).UTC()
 	o.Began = time.UnixMicro(began).UTC()
 	return o, Explain("read the time", err)
@@ -185,6 +188,9 @@ select definition, aggregate_id, 'purged', id, clock_timestamp() from gone where
 // Save stores the result of flowstate.Next for a locked row.
 func (tx Tx) Save(ctx context.Context, old Row, r flowstate.Result) error {
 	if r.Purge {
+		if err := tx.noteIfDerivable(ctx, old); err != nil {
+			return err
+		}
 		_, err := tx.Exec(ctx, tx.Schema.SQL(purgeFlow), old.ID, len(old.AwaitedAtTimer()) > 0)
 		return Explain("purge a flow", err)
 	}

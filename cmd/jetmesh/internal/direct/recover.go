@@ -66,6 +66,7 @@ prints what it found, asks, and then does what is needed:
     transactional handlers have lost. They go on if this command is interrupted.
   - It lists the events that this database had sent, and no longer has.
   - It names those who get such an event twice when a handler writes it again.
+  - It tells the database's flows of the undos that they had sent, and have forgotten.
   - It creates lost streams, and restores tokens, notification rules and webhook endpoints.
 
 It is safe to repeat, and does nothing on a healthy mesh.
@@ -116,7 +117,7 @@ func (c *recoverCall) run(ctx context.Context) error {
 	if err := c.inspect(ctx); err != nil {
 		return err
 	}
-	needed := c.result.IsCopy || c.result.Store.needsRepair() || c.report.Needed()
+	needed := c.result.IsCopy || c.result.Store.needsRepair() || c.report.Needed() || c.result.Vanished.ForgottenUndos() > 0
 	switch {
 	case c.givesUp():
 		return c.giveUp(ctx)
@@ -207,10 +208,13 @@ func (c *recoverCall) repair(ctx context.Context) error {
 			}
 		}
 	}
-	if !c.report.Needed() {
+	if !c.report.Needed() && c.result.Vanished.ForgottenUndos() == 0 {
 		return nil
 	}
 	return auditedIfPossible(ctx, c.cmd, c.op.Mesh, c.auditEntry("recoverDatabase"), func() (err error) {
+		if err := recovery.RemindFlows(ctx, c.op, c.result.Vanished); err != nil || !c.report.Needed() {
+			return err
+		}
 		c.report, err = recovery.Start(ctx, c.op, c.opts)
 		return err
 	})

@@ -34,6 +34,9 @@ func (c *recoverCall) printPlan(w io.Writer) {
 	if c.report.Needed() {
 		c.printPlannedResends(w)
 	}
+	if n := c.result.Vanished.ForgottenUndos(); n > 0 {
+		say(w, "This database's flows have forgotten %s that they had sent. They will be told, and will end as undone.", quantity.Grouped(n, "undo"))
+	}
 	if !c.dryRun { // a dry run prints these with its result
 		c.printNotRepaired(w)
 		c.printRepeats(w)
@@ -226,21 +229,28 @@ func receiversOf(v recovery.Vanished, subscriptions []string) string {
 	return strings.Join(names, ", ")
 }
 
-// printFlows says what follows when flows go back in time, and their participants do not.
+// printFlows names the flows that a repair does not bring in line with their participants.
 func (c *recoverCall) printFlows(w io.Writer) {
 	v := c.result.Vanished
-	runsFlows := slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return strings.HasPrefix(s.Consumer, flowstate.Consumer("")) })
+	runsFlows := slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return flowstate.IsConsumer(s.Consumer) })
+	unlisted := (runsFlows || len(v.Participants) > 0) && (v.Trimmed || !c.opts.Since.IsZero())
 	switch {
 	case len(v.Participants) > 0:
 		say(w, "This database's flows have forgotten requests or undos that they had sent to %s.", listOf(v.Participants))
-	case runsFlows && (v.Trimmed || !c.opts.Since.IsZero()):
+	case unlisted:
 		say(w, "This database's flows have forgotten the requests and undos that they sent after the backup.")
 	default:
 		return
 	}
-	say(w, "- A flow that a handler starts again has new keys, so participants in other databases do its steps a second time.")
-	say(w, "- A flow that was undone since the backup can now end as done, although its steps stay undone.")
-	say(w, "After the repair, compare the flows of that time with their participants. Begin with those that `jetmesh overview` flags.")
+	say(w, "Flows catch up once the services run, and no step is done twice. These are the exceptions:")
+	say(w, "- A lost flow that was started outside a handler does not come back. Its steps stay in effect.")
+	say(w, "- A flow that a handler starts again does its steps a second time if the handler's event was lost too or is a week old, or if release 0.6 started the flow.")
+	if unlisted {
+		say(w, "- NATS no longer has all undos. If a participant in this database has undone a call to an outside system, its flow can now end as done.")
+		say(w, "After the repair, compare the flows of that time with their participants. Begin with those that `jetmesh overview` flags.")
+		return
+	}
+	say(w, "Run this command again once the flows have caught up. Then cancel the requests that it still lists at their participants, unless it lists their undos too.")
 }
 
 // printRepeats names those who cannot tell that an event is a repeat.
