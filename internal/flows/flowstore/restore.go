@@ -17,12 +17,12 @@ const (
 	NoteRestore = `
 insert into {{schema}}.flow_kept (definition, aggregate_id, kind, event_id, committed_by) values ('', '', 'restored', gen_random_uuid(), now())`
 	restoredMicros = `(select coalesce(extract(epoch from max(committed_by)) * 1000000, 0)::bigint
-		from (select committed_by from {{schema}}.flow_kept where aggregate_id = '' and definition = '' offset 0) notes)`
+		from (select committed_by from {{schema}}.flow_kept where aggregate_id = '' and definition = '' and kind = 'restored' offset 0) notes)`
 
 	// noteUsedID keeps the derived id $1 from being used again until $2.
 	noteUsedID = `
 insert into {{schema}}.flow_kept (definition, aggregate_id, kind, event_id, committed_by)
-values ('used', '', 'purged', $1::uuid, $2::text::timestamptz) on conflict do nothing`
+values ('', '', 'used', $1::uuid, $2::text::timestamptz) on conflict do nothing`
 )
 
 // LockForMessage is [Tx.Lock], and also tells whether the flow is from before a recent restore.
@@ -53,7 +53,7 @@ func precedesRestore(id string, restoredMicros int64) bool {
 // selectIDUsed also looks for the flow itself, whose purge may commit before the new flow is inserted.
 const selectIDUsed = `
 select exists (select from {{schema}}.flow where id = $1::uuid and aggregate_id <> id::text)
-	or exists (select from {{schema}}.flow_kept where aggregate_id = '' and definition = 'used' and kind = 'purged' and event_id = $1::uuid)`
+	or exists (select from {{schema}}.flow_kept where aggregate_id = '' and definition = '' and kind = 'used' and event_id = $1::uuid)`
 
 // IDUsed reports whether a flow has or had a derived UUID.
 func (tx Tx) IDUsed(ctx context.Context, id string) (used bool, err error) {

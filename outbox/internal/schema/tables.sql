@@ -488,6 +488,7 @@ create table {{schema}}.flow_kept (
     definition     text not null,
     -- The type under which a flow gets the row: 'flow.kept', or 'flow.skipped' for an event that an operator has skipped.
     -- A row of the kind 'purged' is no event. It tells a new flow until when an earlier one had its id.
+    -- Nor are 'restored' and 'used', which belong to no flow. They note a restore, and a purged flow's UUID.
     kind           text not null,
     event_type     text not null default '',
     aggregate_type text not null default '',

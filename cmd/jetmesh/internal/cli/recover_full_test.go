@@ -18,6 +18,7 @@ import (
 	"jetmesh/internal/testkit/pgtest"
 	"jetmesh/mesh"
 	"jetmesh/outbox"
+	"jetmesh/saga/flow"
 )
 
 // logicalCopy copies a database that nothing uses, as a dump and its restore would.
@@ -49,92 +50,188 @@ func expectNoAlarmForDueEvents(t *testing.T, env *meshtest.Env, direct string) {
 	must(env.Pool.Exec(t.Context(), `delete from mesh.topic_scheduled`))(t)
 }
 
-func TestRecoverRepairsARestoredDump(t *testing.T) {
+// A restoreDrill is a mesh with a shop, beside which a test restores another database.
+type restoreDrill struct {
+	*operatedMesh
+	natsURL string
+}
+
+func newRestoreDrill(t *testing.T) restoreDrill {
 	t.Parallel()
 	server := natstest.Child(t)
 	nc := must(mesh.Connect(server.URL()))(t)
 	t.Cleanup(nc.Close)
-	shop := operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc))
-	shop.Relay(outbox.RelayConfig{})
-	original := meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)
-	_, stopMail := shop.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
-	// Billing answers each order with a mail.
-	run := func(env *meshtest.Env) (stop func()) {
-		_, stopRelay := env.Relay(outbox.RelayConfig{})
-		_, stopHandlers := env.Handle(outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
-			mail := meshtest.Event("mail")
-			mail.IdempotencyKey = "invoice:" + d.ID
-			_, err := outbox.Write(ctx, tx, mail)
-			return err
-		}))
-		return func() {
-			stopHandlers()
-			stopRelay()
-		}
-	}
-	orders := 0
-	order := func(n int) {
-		defer run(original)()
-		for range n {
-			shop.Write(meshtest.Event("billing"))
-		}
-		orders += n
-		original.AwaitCount(outbox.StatusDispatched, orders)
-		shop.AwaitCount(outbox.StatusDispatched, orders)
-	}
-	on := func(env *meshtest.Env) string {
-		return " --nats-url " + server.URL() + " --database-url " + env.Pool.Config().ConnString()
-	}
-	order(2)
-	restored := meshtest.On(t, logicalCopy(t, shop.Pool, original.Pool), nc)
-	order(3)
-	shop.expect(exitOK, "Nothing to repair", "", "recover"+on(original))
-	shop.expect(exitOK, "Nothing to repair", "--since is empty", "recover --since="+on(original))
+	return restoreDrill{operatedOn(t, meshtest.On(t, pgtest.Pool(t, meshtest.Migrate), nc)), server.URL()}
+}
 
-	meshtest.Await(t, "the original's relay to be gone", func() bool {
-		code, _, _ := runCommand(t, strings.Fields("recover --dry-run"+on(restored))...)
-		return code == exitOK
+func (d restoreDrill) newDatabase() *meshtest.Env {
+	return meshtest.On(d.t, pgtest.Pool(d.t, meshtest.Migrate), d.NC)
+}
+
+func (d restoreDrill) dumpOf(original *meshtest.Env) *meshtest.Env {
+	return meshtest.On(d.t, logicalCopy(d.t, d.Pool, original.Pool), d.NC)
+}
+
+func (d restoreDrill) on(env *meshtest.Env) string {
+	return " --nats-url " + d.natsURL + " --database-url " + env.Pool.Config().ConnString()
+}
+
+// awaitRecover runs recover until it succeeds and prints a text.
+func (d restoreDrill) awaitRecover(text, flags string) {
+	d.t.Helper()
+	meshtest.Await(d.t, "recover to say "+text, func() bool {
+		code, out, _ := runCommand(d.t, strings.Fields("recover"+flags)...)
+		return code == exitOK && strings.Contains(out, text)
 	})
-	plan := shop.expect(exitOK, "nothing was changed", "", "recover --dry-run"+on(restored))
+}
+
+func runService(env *meshtest.Env, subs ...mesh.Subscription) (stop func()) {
+	_, stopRelay := env.Relay(outbox.RelayConfig{})
+	_, stopHandlers := env.Handle(subs...)
+	return func() {
+		stopHandlers()
+		stopRelay()
+	}
+}
+
+// runBilling answers each order with a mail.
+func runBilling(env *meshtest.Env) (stop func()) {
+	return runService(env, outbox.OnceRaw(env.Pool, "billing", mesh.AnyType, func(ctx context.Context, tx pgx.Tx, d mesh.Delivery[[]byte]) error {
+		mail := meshtest.Event("mail")
+		mail.IdempotencyKey = "invoice:" + d.ID
+		_, err := outbox.Write(ctx, tx, mail)
+		return err
+	}))
+}
+
+const billedOrders = 5
+
+// restoreBilling returns a dump of billing that lacks the last three orders.
+func (d restoreDrill) restoreBilling() (restored *meshtest.Env) {
+	d.Relay(outbox.RelayConfig{})
+	original := d.newDatabase()
+	orders := 0
+	orderUpTo := func(n int) {
+		defer runBilling(original)()
+		for ; orders < n; orders++ {
+			d.Write(meshtest.Event("billing"))
+		}
+		original.AwaitCount(outbox.StatusDispatched, orders)
+		d.AwaitCount(outbox.StatusDispatched, orders)
+	}
+	orderUpTo(billedOrders - 3)
+	restored = d.dumpOf(original)
+	orderUpTo(billedOrders)
+	d.expect(exitOK, "Nothing to repair", "", "recover"+d.on(original))
+	d.expect(exitOK, "Nothing to repair", "--since is empty", "recover --since="+d.on(original))
+	d.awaitRecover("nothing was changed", " --dry-run"+d.on(restored)) // it fails until the original's relay is gone
+	return restored
+}
+
+func TestRecoverRepairsARestoredDump(t *testing.T) {
+	shop := newRestoreDrill(t)
+	shop.Handle(mesh.OnRaw("mail", mesh.AnyType, func(context.Context, mesh.Delivery[[]byte]) error { return nil }))
+	restored := shop.restoreBilling()
+	on := shop.on(restored)
+	plan := shop.expect(exitOK, "nothing was changed", "", "recover --dry-run"+on)
 	for _, word := range []string{"is a copy", "billing", recovery.Lost, "3 messages", "invoice:"} {
 		if !strings.Contains(plan, word) {
 			t.Errorf("the dry run lacks %q:\n%s", word, plan)
 		}
 	}
-	shop.expect(exitUsage, "", "Is the original permanently gone", "recover"+on(restored))
-	shop.expect(exitUsage, "", "These may get events twice: mail.", "recover"+on(restored))
-	shop.expect(6, "Start or resume billing", "0 of 5 events handled", "recover --yes --wait 100s"+on(restored))
+	shop.expect(exitUsage, "", "Is the original permanently gone", "recover"+on)
+	shop.expect(exitUsage, "", "These may get events twice: mail.", "recover"+on)
+	shop.expect(6, "Start or resume billing", "0 of 5 events handled", "recover --yes --wait 100s"+on)
 	shop.await("billing has lost the effects", "overview")
 	shop.await("recoverDatabase", "audit -o json")
-	shop.expect(1, "subscription.restored", "", "doctor"+on(shop.Env))
-	expectNoAlarmForDueEvents(t, restored, on(restored))
+	shop.expect(1, "subscription.restored", "", "doctor"+shop.on(shop.Env))
+	expectNoAlarmForDueEvents(t, restored, on)
 
-	run(restored)
-	restored.AwaitCount(outbox.StatusDispatched, orders)
+	runBilling(restored)
+	restored.AwaitCount(outbox.StatusDispatched, billedOrders)
 	var result struct {
 		Subscribers []recovery.Subscriber
 		Vanished    recovery.Vanished
 	}
 	meshtest.Await(t, "the repair to end", func() bool {
-		_, out, _ := runCommand(t, strings.Fields("recover -o json"+on(restored))...)
+		_, out, _ := runCommand(t, strings.Fields("recover -o json"+on)...)
 		return json.Unmarshal([]byte(out), &result) == nil && result.Subscribers[0].State == recovery.Repaired
 	})
-	if got := result.Subscribers[0]; got.Handled != orders {
-		t.Errorf("got %+v, want %d events handled", got, orders)
+	if got := result.Subscribers[0]; got.Handled != billedOrders {
+		t.Errorf("got %+v, want %d events handled", got, billedOrders)
 	}
 	if got := result.Vanished; got.Count != 0 || got.WrittenAgain != 3 {
 		t.Errorf("got %+v, want the 3 lost mails to be written again", got)
 	}
-	shop.expect(6, "These get events twice: mail.", "", "recover"+on(restored))
-	// With a transactional handler, mail would have dropped the repeats.
-	stopMail()
-	shop.Handle(outbox.OnceRaw(shop.Pool, "mail", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
-	meshtest.Await(t, "the repair to be complete", func() bool {
-		code, out, _ := runCommand(t, strings.Fields("recover"+on(restored))...)
-		return code == exitOK && strings.Contains(out, "The repair is complete")
-	})
+	shop.expect(6, "These get events twice: mail.", "", "recover"+on)
 	meshtest.Await(t, "the alarm to end", func() bool {
 		_, out, _ := runCommand(t, "overview")
 		return out != "" && !strings.Contains(out, "has lost the effects")
 	})
+}
+
+func TestRecoverIsCompleteIfTheReceiversDropRepeats(t *testing.T) {
+	shop := newRestoreDrill(t)
+	shop.Handle(outbox.OnceRaw(shop.Pool, "mail", mesh.AnyType, func(context.Context, pgx.Tx, mesh.Delivery[[]byte]) error { return nil }))
+	restored := shop.restoreBilling()
+	shop.expect(6, "Start or resume billing", "", "recover --yes --wait 100s"+shop.on(restored))
+	runBilling(restored)
+	shop.awaitRecover("The repair is complete", shop.on(restored))
+}
+
+// The participant shares the flows' database, so only NATS still knows that it has refunded a charge at its gateway.
+func TestRecoverRemindsAFlowOfItsUndo(t *testing.T) {
+	shop := newRestoreDrill(t)
+	charge := flow.Request[int, flow.None]{Consumer: "payments", Type: "charge"}
+	refund := flow.Undo[int]{Consumer: "payments", Type: "refund"}
+	def := flow.Definition[int]{Name: "order", Steps: []flow.Step[int]{flow.Ask(charge, func(n int) int { return n }).Undo(refund)}}
+	run := func(env *meshtest.Env, answer error) (stop func()) {
+		box := outbox.New(env.Pool)
+		flows := flow.New(box, def).Subscription()
+		flows.Concurrency = 1
+		return runService(env, flows,
+			flow.Handle(box, charge, func(context.Context, pgx.Tx, mesh.Delivery[int]) (flow.None, error) { return flow.None{}, answer }),
+			flow.HandleUndoAlways(box, refund, func(context.Context, pgx.Tx, mesh.Delivery[int]) error { return nil }))
+	}
+	awaitEnd := func(env *meshtest.Env) (state string) {
+		meshtest.Await(t, "the flow to end", func() bool {
+			return env.Pool.QueryRow(t.Context(), `select state from mesh.flow where state in ('done', 'undone')`).Scan(&state) == nil
+		})
+		return state
+	}
+	original := shop.newDatabase()
+	runner := flow.New(outbox.New(original.Pool), def)
+	inTx := func(do func(ctx context.Context, tx pgx.Tx) error) { must(0, runner.Outbox.InTx(t.Context(), do))(t) }
+	stop := run(original, flow.ErrReplyLater)
+	inTx(func(ctx context.Context, tx pgx.Tx) error { return runner.Start(ctx, tx, "A", 1) })
+	original.AwaitCount(outbox.StatusDispatched, 1)
+	stop()
+	restored := shop.dumpOf(original)
+	stop = run(original, nil)
+	inTx(func(ctx context.Context, tx pgx.Tx) error { return runner.Cancel(ctx, tx, "A", "too slow") })
+	awaitEnd(original)
+	original.AwaitCount(outbox.StatusDispatched, 3)
+	stop()
+
+	on := shop.on(restored)
+	shop.awaitRecover("nothing was changed", " --dry-run"+on)
+	for _, text := range []string{
+		"have forgotten 1 undo that they had sent", "that they had sent to payments.", "started outside a handler does not come back",
+		"can do its steps a second time", "cancel the requests that it still lists",
+	} {
+		shop.expect(exitUsage, "", text, "recover"+on) // before it asks
+	}
+	shop.expect(exitOK, "its flow can now end as done", "", "recover --dry-run --since 1h"+on)
+	shop.expect(6, "that they had sent to payments.", "", "recover --yes"+on)
+	// The restored participant learns from its gateway that the charge has succeeded.
+	var caller flow.Caller
+	must(0, restored.Pool.QueryRow(t.Context(), `select headers ->> 'flow-key', trace_id from mesh.outbox where event_type = 'charge'`).Scan(&caller.Key, &caller.TraceID))(t)
+	caller.Consumer, caller.AggregateType, caller.AggregateID = "flow-order", "order", "A"
+	box := outbox.New(restored.Pool)
+	must(0, box.InTx(t.Context(), func(ctx context.Context, tx pgx.Tx) error { return flow.Answer(ctx, box, tx, caller, flow.None{}) }))(t)
+	run(restored, nil)
+	if got := awaitEnd(restored); got != "undone" {
+		t.Errorf("the flow is %s, although its charge was refunded", got)
+	}
+	shop.awaitRecover("", on)
 }
