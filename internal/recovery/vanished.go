@@ -31,6 +31,7 @@ type Vanished struct {
 	Count         int             `json:"count"` // without those that were written again
 	WrittenAgain  int             `json:"writtenAgain,omitempty"`
 	HasSent       bool            `json:"-"` // the outbox has had a relay
+	HasFlows      bool            `json:"-"`
 	Events        []VanishedEvent `json:"events,omitempty"`
 
 	// An event that is written again has new ids, so only a transactional handler knows it for a repeat. These are the
@@ -86,8 +87,9 @@ select array(
 func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time) (v Vanished, err error) {
 	db, m := databaseOf(op), op.Mesh
 	var sources []string
-	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}')`
-	if err := db.QueryRow(ctx, usedSources, nil, &sources); err != nil || len(sources) == 0 {
+	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}'),
+		exists (select from {{schema}}.flow)`
+	if err := db.QueryRow(ctx, usedSources, nil, &sources, &v.HasFlows); err != nil || len(sources) == 0 {
 		return v, err
 	}
 	v.HasSent = true

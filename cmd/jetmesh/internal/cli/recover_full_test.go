@@ -221,7 +221,6 @@ func TestRecoverRemindsAFlowOfItsUndo(t *testing.T) {
 	} {
 		shop.expect(exitUsage, "", text, "recover"+on) // before it asks
 	}
-	shop.expect(exitOK, "its flow can now end as done", "", "recover --dry-run --since 1h"+on)
 	shop.expect(6, "that they had sent to payments.", "", "recover --yes"+on)
 	// The restored participant learns from its gateway that the charge has succeeded.
 	var caller flow.Caller
@@ -234,4 +233,6 @@ func TestRecoverRemindsAFlowOfItsUndo(t *testing.T) {
 		t.Errorf("the flow is %s, although its charge was refunded", got)
 	}
 	shop.awaitRecover("", on)
+	// If NATS went back too, nothing tells of the undos.
+	shop.expect(exitOK, "its flow can now end as done", "", "recover --dry-run --since 1h"+on)
 }

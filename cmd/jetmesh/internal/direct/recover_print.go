@@ -233,7 +233,7 @@ func receiversOf(v recovery.Vanished, subscriptions []string) string {
 func (c *recoverCall) printFlows(w io.Writer) {
 	v := c.result.Vanished
 	runsFlows := slices.ContainsFunc(c.report.Subscribers, func(s recovery.Subscriber) bool { return flowstate.IsConsumer(s.Consumer) })
-	unlisted := (runsFlows || len(v.Participants) > 0) && (v.Trimmed || !c.opts.Since.IsZero())
+	unlisted := (v.HasFlows || runsFlows || len(v.Participants) > 0) && (v.Trimmed || !c.opts.Since.IsZero())
 	switch {
 	case len(v.Participants) > 0:
 		say(w, "This database's flows have forgotten requests or undos that they had sent to %s.", listOf(v.Participants))
