@@ -31,6 +31,7 @@ type Vanished struct {
 	Count         int             `json:"count"` // without those that were written again
 	WrittenAgain  int             `json:"writtenAgain,omitempty"`
 	HasSent       bool            `json:"-"` // the outbox has had a relay
+	HasFlows      bool            `json:"-"`
 	Events        []VanishedEvent `json:"events,omitempty"`
 
 	// An event that is written again has new ids, so only a transactional handler knows it for a repeat. These are the
@@ -45,6 +46,9 @@ type Vanished struct {
 	Trimmed bool `json:"trimmed,omitempty"`
 
 	sent marks.Period // from the first of the events to the last, listed or not
+
+	requests  []VanishedEvent // of flows, and their undos; only during the search
+	reminders []mesh.Event    // see [RemindFlows]
 }
 
 // A VanishedEvent is one message. A published event has one for each subscriber.
@@ -83,8 +87,9 @@ select array(
 func FindVanished(ctx context.Context, op outbox.Operator, wentBackTo time.Time) (v Vanished, err error) {
 	db, m := databaseOf(op), op.Mesh
 	var sources []string
-	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}')`
-	if err := db.QueryRow(ctx, usedSources, nil, &sources); err != nil || len(sources) == 0 {
+	const usedSources = `select coalesce((select (former_sources || source_id)::text[] from {{schema}}.meta where stream_created is not null), '{}'),
+		exists (select from {{schema}}.flow)`
+	if err := db.QueryRow(ctx, usedSources, nil, &sources, &v.HasFlows); err != nil || len(sources) == 0 {
 		return v, err
 	}
 	v.HasSent = true
@@ -134,7 +139,10 @@ func (v *Vanished) search(ctx context.Context, op outbox.Operator, stream jetstr
 	if err := cmp.Or(lookupErr, err); err != nil {
 		return 0, err
 	}
-	return first, v.add(ctx, db, batch, all)
+	if err := v.add(ctx, db, batch, all); err != nil {
+		return 0, err
+	}
+	return first, v.listRequests(ctx, db, all)
 }
 
 func lacksMessagesSince(state jetstream.StreamState, since time.Time) bool {
@@ -216,11 +224,12 @@ func (v *Vanished) add(ctx context.Context, db database, events []VanishedEvent,
 		return fmt.Errorf("look up the keys of vanished events: %w", err)
 	}
 	for i, e := range gone {
-		if again[i] && e.event.Headers[flowstate.HeaderKey] != "" {
-			continue // its flow has sent it again, and the participant knows the repeat
-		}
 		e.WrittenAgain = again[i]
-		v.list(e, all[e.Consumer])
+		if e.event.Headers[flowstate.HeaderKey] != "" {
+			v.requests = append(v.requests, e)
+		} else {
+			v.list(e, all[e.Consumer])
+		}
 	}
 	return nil
 }
@@ -254,7 +263,7 @@ func (v *Vanished) list(e VanishedEvent, candidates []receiver) {
 		v.Count++
 	}
 	v.sent.Since = cmp.Or(v.sent.Since, e.SentAt)
-	v.sent.Until = e.SentAt
+	v.sent = v.sent.Including(&marks.Period{Since: e.SentAt, Until: e.SentAt})
 	if len(v.Events) < MaxListed {
 		e.event = nil
 		v.Events = append(v.Events, e)
