@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"jetmesh/internal/compat"
+	"jetmesh/internal/engine/defaults"
 	"jetmesh/internal/engine/lineage"
 	"jetmesh/internal/flows/flowstate"
 	"jetmesh/internal/flows/flowstore"
@@ -18,10 +19,11 @@ import (
 // callingFlowKey marks the context of Done, Undone and Late with their flow.
 type callingFlowKey struct{}
 
-// newID returns the UUID for a new flow. In a handler it comes from the cause, unless an earlier flow has had that one.
+// newID returns the UUID for a new flow. In a handler with the defaults of 0.7 it comes from the cause, unless an earlier flow
+// has had that one.
 func newID(ctx context.Context, tx flowstore.Tx, f *flowstate.Flow, opening flowstore.Opening) (string, error) {
 	cause, at := lastingCause(ctx, f.AggregateID, opening.Now)
-	if flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
+	if defaults.From(ctx).DeriveFlowIDs && flowstate.CanDerive(at, opening.Now) && opening.MayReadKept {
 		id := flowstate.DeriveID(f.Definition, f.AggregateID, cause, at)
 		if used, err := tx.IDUsed(ctx, id); err != nil || !used {
 			return id, err

@@ -60,8 +60,9 @@ func open[Tx any](box outbox.Client[Tx], declared outbox.Schema, tx Tx) (flowsto
 // of the first step, and may call those of later steps; see [Step].
 //
 // In a handler, pass the handler's context. The flow then gets the awaited events since the handler's own event, for up
-// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done. The context also gives the
-// flow its former step keys if the handler runs again after a restore, so that participants do no step twice.
+// to a day. If that event is older, the flow is flagged if it is undone before an [Await] is done. With the [mesh.Defaults] of 0.7,
+// the context also gives the flow its former step keys if the handler runs again after a restore, so that participants do no
+// step twice.
 //
 // If the id is taken, Start changes nothing and returns [ErrExists]. It waits for a concurrent transaction that has
 // started the same id. If the client lists "tenant", and the flow with the id has another tenant than the context, it

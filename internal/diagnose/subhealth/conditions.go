@@ -254,6 +254,9 @@ func (s *subject) backlogSince() time.Time {
 	case s.waiting <= s.retryingInNATS() || s.waitsOnPurpose():
 		return time.Time{}
 	case s.retryingInNATS() > 0:
+		if since := s.surplusSince[s.sub.Name]; !since.IsZero() && since.Before(s.ages.backlog) {
+			return since
+		}
 		return s.ages.backlog
 	}
 	return s.ages.oldest

@@ -35,6 +35,7 @@ type Facts struct {
 	troubled       map[string][]*roster.Process // the processes that report hung, starved or busy handlers
 	handlers       map[string]int               // how many events its processes can handle at once
 	servedSince    map[string]time.Time         // the start of its oldest running process
+	surplusSince   map[string]time.Time         // the age of the events that its processes hold for slow tenants
 	crashes        map[string][]time.Time       // the starts of processes that died before their first heartbeat
 	divisions      map[string]roster.Division
 	stuck          map[string][]topicwatch.Problem // by consumer
@@ -68,6 +69,7 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 	f.webhooksListed = false
 	f.handlers = map[string]int{}
 	f.servedSince = map[string]time.Time{}
+	f.surplusSince = map[string]time.Time{}
 	f.crashes = map[string][]time.Time{}
 	f.divisions = roster.Divisions(processes, f.Now)
 	f.services = servicesOf(processes, f.Now)
@@ -84,6 +86,9 @@ func (f *Facts) SetProcesses(processes []roster.Process) {
 				f.webhooksListed = f.webhooksListed || strings.HasPrefix(sub.Name, hookstream.QueuePrefix) || strings.HasPrefix(sub.Name, hookstream.RouterPrefix)
 			} else if p.SeenAt.Sub(p.StartedAt) < roster.HeartbeatInterval && !p.Stopping {
 				f.crashes[sub.Name] = append(f.crashes[sub.Name], p.StartedAt)
+			}
+			if since := f.surplusSince[sub.Name]; !sub.SurplusSince.IsZero() && (since.IsZero() || sub.SurplusSince.Before(since)) {
+				f.surplusSince[sub.Name] = sub.SurplusSince
 			}
 			if len(p.Hung)+len(p.Starved)+len(p.Busy)+len(p.FormerBusy) > 0 && silent <= roster.HungReportTTL {
 				f.troubled[sub.Name] = append(f.troubled[sub.Name], p)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"jetmesh/internal/natsx/natsconn"
+	"jetmesh/internal/natsx/roster"
 	"jetmesh/internal/retry"
 )
 
@@ -138,4 +139,29 @@ func (s *slots) hasSurplus() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.waiting.surplus > 0
+}
+
+// noteSurplus adds the age of each ordered surplus to a process's record. NATS cannot tell it from that of the retries.
+func (pool *Pool) noteSurplus(p *roster.Process) {
+	pool.mu.Lock()
+	defer pool.mu.Unlock()
+	for i, r := range pool.runners {
+		if r.order != nil && r.sub.FairBy != "" {
+			p.Subscriptions[i].SurplusSince = r.slots.surplusSince()
+		}
+	}
+}
+
+func (s *slots) surplusSince() (oldest time.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.waiting.turn {
+		if !t.surplus || len(t.first[0].lane.queue) == 0 {
+			continue
+		}
+		if stored := t.first[0].lane.queue[0].arrival.Load().meta.Timestamp; oldest.IsZero() || stored.Before(oldest) {
+			oldest = stored
+		}
+	}
+	return oldest.UTC()
 }

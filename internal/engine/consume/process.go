@@ -75,6 +75,7 @@ func (pool *Pool) announce(ctx context.Context, subs []*Subscription, stopping <
 		}
 		if time.Since(written) >= every || !slices.Equal(hung, p.Hung) || !slices.Equal(starved, p.Starved) || len(busy) != len(p.Busy) {
 			divisions.identify(ctx, &p, subs)
+			pool.noteSurplus(&p)
 			p.SeenAt = pool.bus.Now().UTC()
 			p.Hung = hung
 			p.Starved = starved

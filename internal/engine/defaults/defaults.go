@@ -22,24 +22,26 @@ type Values struct {
 	AwaitHandler time.Duration // of commands
 	ClaimTimeout time.Duration // of commands
 
-	SharePools   bool // transactional handlers leave a part of their pool to the application
-	ReserveSlots bool // with FairBy, some slots are kept for tenants that run nothing
-	DurableSagas bool // given a Pool and no Log
-	RunBridge    bool // command executors run the bridge and the sweeper
-	LogToSlog    bool
+	SharePools    bool // transactional handlers leave a part of their pool to the application
+	ReserveSlots  bool // with FairBy, some slots are kept for tenants that run nothing
+	DurableSagas  bool // given a Pool and no Log
+	DeriveFlowIDs bool // a flow that a handler starts again has its former step keys
+	RunBridge     bool // command executors run the bridge and the sweeper
+	LogToSlog     bool
 }
 
 var releases = map[string]Values{
 	"0.7": {
-		RetryFor:     23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
-		Timeout:      30 * time.Second,
-		AwaitHandler: 10 * time.Minute,
-		ClaimTimeout: time.Minute,
-		SharePools:   true,
-		ReserveSlots: true,
-		DurableSagas: true,
-		RunBridge:    true,
-		LogToSlog:    true,
+		RetryFor:      23 * time.Hour, // longer than a night, and shorter than the day for which gateways keep their keys
+		Timeout:       30 * time.Second,
+		AwaitHandler:  10 * time.Minute,
+		ClaimTimeout:  time.Minute,
+		SharePools:    true,
+		ReserveSlots:  true,
+		DurableSagas:  true,
+		DeriveFlowIDs: true,
+		RunBridge:     true,
+		LogToSlog:     true,
 	},
 }
 

@@ -66,6 +66,8 @@ type SubscriptionInfo struct {
 	SharedConnections int           `json:"sharedConnections,omitempty"`
 	// PullsPastSlowTenants asks the relay to bound each tenant's unacked messages.
 	PullsPastSlowTenants bool `json:"pullsPastSlowTenants,omitempty"`
+	// SurplusSince is when the oldest event was stored that an ordered subscription holds for a slow tenant's turn.
+	SurplusSince time.Time `json:"surplusSince,omitzero"`
 
 	// Readers is the hash under which the process stores its handlers' shapes. It is empty in release 0.2.
 	Readers string `json:"readers,omitempty"`

@@ -4,6 +4,7 @@ package relay_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -214,6 +215,33 @@ func TestQuietTenantPassesTenantsThatHangInEveryProcess(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		if used := g.slotsInUse(2 * time.Second); used < 6 {
 			s.t.Errorf("the busy tenant has %.1f slots, want at least those that one process has left", used)
+		}
+	})
+}
+
+// The process holds the whole backlog, which NATS cannot tell from the followers of the retrying event.
+func TestOrderedBacklogOfASlowTenantIsCalledBehind(t *testing.T) {
+	inShop(t, func(s *shop) {
+		s.Mesh.Defaults = mesh.Defaults{Release: "0.7", Tenant: "tenant"}
+		s.Mesh.DrainTimeout = time.Second
+		sub := mesh.Handle(placed.For("billing"), func(_ context.Context, d mesh.Delivery[int]) error {
+			if d.Headers["tenant"] == "broken" {
+				return mesh.RetryAfter(time.Hour, errors.New("not now"))
+			}
+			time.Sleep(20 * time.Second)
+			return nil
+		})
+		sub.Ordered = true
+		sub.Concurrency = 2
+		s.start(sub)
+		s.Relay(outbox.RelayConfig{})
+		s.write("broken", "", 1)
+		s.write("slow", "", 60)
+		time.Sleep(330 * time.Second)
+		s.write("slow", "", 1)
+		time.Sleep(2 * time.Second)
+		if warnings := s.warnings(); !slices.ContainsFunc(warnings, func(w string) bool { return strings.Contains(w, "is behind") }) {
+			s.t.Errorf("doctor says %q", warnings)
 		}
 	})
 }
