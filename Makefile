@@ -143,7 +143,7 @@ benchmarks: postgres # the figures and the chart of docs/reference/benchmarks.md
 peers: postgres # what others reach on this machine: make peers RUNS=5 EVENTS=100000
 	go -C $(PEERS) run . -runs $(RUNS) -events $(EVENTS) $(FLAGS)
 
-flood: postgres # how long quiet tenants wait behind a flood and beside hanging calls, in about 15 minutes; some cases: make flood FLAGS='-only written,webhooks'
+flood: postgres # how long quiet tenants wait behind a flood and beside hanging calls; some cases: make flood FLAGS='-only written,webhooks'
 	go -C $(PEERS) run ./flood $(FLAGS)
 
 life: postgres # what an event costs beside a River job, in about 5 minutes; the highest rate that holds: make life FLAGS=-highest
