@@ -101,6 +101,18 @@ func TestFieldsThatAnOutboxHidesAreHiddenAtOtherServers(t *testing.T) {
 	shop.wants(shop.ask("GET", base+"/events/"+shop.env.Write(own)[0].Row.ID, ""), 200, "topsecret")
 }
 
+func TestHiddenFieldsThatWereAnnouncedBeforeTheFirstRelayApply(t *testing.T) {
+	t.Parallel()
+	shop := serve(t, meshtest.New(t), outboxNamed("shop"))
+	billing := shop.beside(outboxNamed("billing", "card"))
+	shop.awaitOutbox("billing", adminIs(client.OutboxAdminRunning))
+	billing.stop()
+	billing.env.Relay(outbox.RelayConfig{})
+	source := failCardEvent(t, billing.env)
+	shop.awaitOutbox("billing", func(o client.OutboxInfo) bool { return o.Source == source })
+	shop.awaitWithoutCard("twelve", failurePaths...)
+}
+
 func TestOutboxWithoutAnAdminServerIsShownWhileNoServerHidesAField(t *testing.T) {
 	t.Parallel()
 	shop := serve(t, meshtest.New(t), outboxNamed("shop"))

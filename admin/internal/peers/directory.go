@@ -227,10 +227,13 @@ func (p *Peers) announcedAs(source string) string {
 	relay := p.relays.states()[source]
 	p.directory.mu.Lock()
 	defer p.directory.mu.Unlock()
-	docs := &p.directory.docs
-	location := cmp.Or(relay.location, docs.registrations[source].Location)
-	_, bySource := docs.entries[source]
-	_, byLocation := docs.entries[location]
+	return p.directory.docs.announcedAs(source, relay)
+}
+
+func (d *documents) announcedAs(source string, r relay) string {
+	location := cmp.Or(r.location, d.registrations[source].Location)
+	_, bySource := d.entries[source]
+	_, byLocation := d.entries[location]
 	if byLocation && !bySource {
 		return location
 	}

@@ -41,6 +41,7 @@ type toldFields struct {
 func (p *Peers) HiddenFields(ctx context.Context) redact.Lists {
 	p.await(ctx, p.hidden.asked)
 	own := p.ownIDs(ctx)
+	relays := p.relays.states()
 	p.directory.mu.Lock()
 	defer p.directory.mu.Unlock()
 	p.hidden.mu.Lock()
@@ -59,6 +60,11 @@ func (p *Peers) HiddenFields(ctx context.Context) redact.Lists {
 	for source, e := range docs.entries {
 		if fields, known := p.hidden.of(e); known && !slices.Contains(own, source) {
 			add(fields, append([]string{source}, e.Former...)...)
+		}
+	}
+	for _, source := range slices.Concat(slices.Collect(maps.Keys(relays)), slices.Collect(maps.Keys(docs.registrations))) {
+		if list, known := lists.BySource[docs.announcedAs(source, relays[source])]; known {
+			lists.BySource[source] = list
 		}
 	}
 	add(nil, own...)
