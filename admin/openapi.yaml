@@ -4726,7 +4726,7 @@ components:
       properties:
         name: {type: string, minLength: 1, maxLength: 128}
         enabled: {type: boolean}
-        source: {type: string, minLength: 1, maxLength: 64, description: 'all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled'}
+        source: {type: string, minLength: 1, maxLength: 64, description: 'all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled, outbox.unhealthy'}
         consumer: {type: string, maxLength: 64, description: 'empty: of all'}
         type: {type: string, maxLength: 128, description: 'of the event or command; empty: of all'}
         receivers: {type: array, maxItems: 10, items: {$ref: '#/components/schemas/NotificationReceiver'}}
