@@ -46,6 +46,7 @@ paths:
         - {$ref: '#/components/parameters/Variants'}
         - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
+        - {$ref: '#/components/parameters/Planned'}
         - {$ref: '#/components/parameters/FailedFrom'}
         - {$ref: '#/components/parameters/PayloadText'}
         - {$ref: '#/components/parameters/SortOfEvents'}
@@ -110,6 +111,7 @@ paths:
         - {$ref: '#/components/parameters/Variants'}
         - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
+        - {$ref: '#/components/parameters/Planned'}
         - {$ref: '#/components/parameters/FailedFrom'}
       responses:
         '200':
@@ -146,6 +148,7 @@ paths:
         - {$ref: '#/components/parameters/Variants'}
         - {$ref: '#/components/parameters/ErrorText'}
         - {$ref: '#/components/parameters/Exhausted'}
+        - {$ref: '#/components/parameters/Planned'}
         - {$ref: '#/components/parameters/FailedFrom'}
         - {$ref: '#/components/parameters/PayloadText'}
         - {$ref: '#/components/parameters/SortOfEvents'}
@@ -2842,6 +2845,7 @@ components:
     AuditFrom: {name: from, in: query, description: inclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     AuditTo: {name: to, in: query, description: exclusive, schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     Exhausted: {name: exhausted, in: query, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
+    Planned: {name: planned, in: query, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7', schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
     FailedFrom: {name: failedFrom, in: query, description: 'of the last failure, inclusive', schema: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-'}}
     FormatOfExport: {name: format, in: query, required: true, schema: {$ref: '#/components/schemas/ExportFormat'}}
     WithPayloads: {name: payloads, in: query, description: include payloads and headers, schema: {type: boolean, x-go-type-skip-optional-pointer: false}}
@@ -2910,19 +2914,21 @@ components:
         has run for a second or more; that report is a few seconds old. An exhausted event stays exhausted, even while a handler hangs on it.
     WaitReason:
       type: object
-      description: Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+      description: Why an event waits, by facts that are a few seconds old. subscription, service, by and the until of paused need outbox:subscription:view
       required: [code, text]
       properties:
         code:
           type: string
           description: >-
             no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate;
-            queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
+            queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer;
+            postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
         text: {type: string, description: in a sentence or two}
         subscription: {type: string, description: the owner of its consumer}
         service: {type: string, description: that runs the subscription}
         eventId: {type: string, description: 'of earlier_event; absent if that has just been settled'}
-        until: {type: string, format: date-time, description: of paused}
+        since: {type: string, format: date-time, description: 'of postponed: its first postponement, or an earlier failure'}
+        until: {type: string, format: date-time, description: 'of paused and postponed'}
         by: {type: string, description: 'of paused; absent unless the pause was set through this API'}
         ahead: {type: integer, description: 'of queued: about how many waiting events of its consumer and outbox are older'}
         limit: {type: string, description: 'of queued: what holds the queue back, in a few words. Needs outbox:subscription:view'}
@@ -2950,6 +2956,7 @@ components:
         waiting: {type: integer, description: 'wherever they wait: in Postgres, in NATS or in a process'}
         running: {type: integer}
         retrying: {type: integer}
+        planned: {type: integer, description: 'of retrying: postponed by their handler, which is no failure; absent if 0'}
         exhausted: {type: integer}
         skipped: {type: integer}
         handled: {type: integer, description: absent if 0}
@@ -3220,6 +3227,7 @@ components:
       properties:
         state: {type: string, description: as in SubscriberStatus}
         count: {type: integer}
+        planned: {type: integer, description: 'of count: postponed by their handler, which is no failure; absent if 0'}
     SubscriberStatus:
       type: object
       required: [consumer, state]
@@ -3278,7 +3286,7 @@ components:
     EventFilter:
       type: object
       description: >-
-        As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events
+        As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events
         match that are failed or skipped now.
       minProperties: 1
       additionalProperties: false
@@ -3301,6 +3309,7 @@ components:
         variant: {x-go-type: Values, type: [string, array], description: 'key of a failure group''s variant; one or several', pattern: '^(none|[0-9A-Z./]{1,100})$', minItems: 1, maxItems: 100, items: {type: string, pattern: '^(none|[0-9A-Z./]{1,100})$'}}
         errorText: {type: string, minLength: 1, maxLength: 256, description: 'part of the last error''s message, in any case; needs the permission to view these records'}
         exhausted: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: failed, and waiting for an operator; false: failed, and another attempt is planned'}
+        planned: {type: boolean, x-go-type-skip-optional-pointer: false, description: 'true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7'}
         failedFrom: {type: string, format: date-time, pattern: '^(19[7-9][0-9]|2[0-9]{3})-', description: 'of the last failure, inclusive'}
     EventReplayBatch:
       type: object
@@ -3334,6 +3343,7 @@ components:
         retryable: {type: integer}
         exhausted: {type: integer}
         postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
+        planned: {type: integer, description: 'of postponed: postponed by their handler, which is no failure; absent if 0'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastUpdatedAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}
@@ -3372,6 +3382,7 @@ components:
         retryable: {type: integer, description: 'of total: they go on by themselves'}
         exhausted: {type: integer, description: 'of total: they wait for a person'}
         postponed: {type: integer, description: 'of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor'}
+        planned: {type: integer, description: 'of postponed: postponed by their handler, which is no failure; absent if 0'}
         firstSeenAt: {type: string, format: date-time, description: 'first failure of an event that is in the group now'}
         lastSeenAt: {type: string, format: date-time}
         nextRetryAt: {type: string, format: date-time, description: the first one planned}
@@ -3799,6 +3810,7 @@ components:
         examined: {type: integer, description: 'how many were looked at, the oldest ones; of the others some may be refused, too'}
         refusedCount: {type: integer}
         overtaken: {type: integer, description: 'of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate'}
+        planned: {type: integer, description: 'of a skip: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out'}
         refused: {type: array, description: 'ids that would be refused, the first 1,000', items: {$ref: '#/components/schemas/Refusal'}}
         preview: {type: string, description: 'to be given in place of ids and filter, for a job of just this set'}
         previewEndsAt: {type: string, format: date-time}
@@ -4387,6 +4399,7 @@ components:
         blocked: {type: integer, description: delivered and held behind a retrying event of their aggregate}
         blockedAggregates: {type: integer, description: aggregates of an ordered subscription that have a retrying event}
         retrying: {type: integer}
+        planned: {type: integer, description: 'of retrying: postponed by their handler, which is no failure; absent if 0'}
         exhausted: {type: integer}
         skipped: {type: integer}
     MeshCounts:
@@ -4472,6 +4485,7 @@ components:
             What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event
             type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it.
             events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates.
+            events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed.
             events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names.
             events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health.
             events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name).
@@ -5061,6 +5075,7 @@ components:
         waitedMs: {type: number, description: 'of a handler: from the event''s write to the last attempt, or to now before the first'}
         tookMs: {type: number, description: 'of a handler: its last attempt. Of a request: from its first write to the end of its last step so far'}
         failures: {type: integer, description: 'of a handler: its failed attempts'}
+        planned: {type: boolean, description: 'the state is retrying, but only because a handler has postponed its event. error is the reason'}
         errorCode: {type: string, description: of a handler that is retrying or exhausted}
         error: {type: string, description: 'its last error, up to 300 bytes'}
     Trace:

@@ -1169,6 +1169,9 @@ type BatchPreview struct {
 	// Overtaken of a replay: the examined events among count whose ordered owner has handled a later event of their aggregate
 	Overtaken int `json:"overtaken,omitempty,omitzero"`
 
+	// Planned of a skip: the events among total that their handler has postponed. They have not failed; the filter planned leaves them out
+	Planned int `json:"planned,omitempty,omitzero"`
+
 	// Preview to be given in place of ids and filter, for a job of just this set
 	Preview       string    `json:"preview,omitempty,omitzero"`
 	PreviewEndsAt time.Time `json:"previewEndsAt,omitempty,omitzero"`
@@ -1205,7 +1208,7 @@ type BlockedAggregate struct {
 
 // Cause defines model for Cause.
 type Cause struct {
-	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
+	// Code What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 	Code CauseCode `json:"code"`
 
 	// Command of jetmesh, which shows it
@@ -1277,7 +1280,7 @@ type Cause struct {
 	VariantCount int `json:"variantCount,omitempty,omitzero"`
 }
 
-// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
+// CauseCode What it is, finer than kind. events-waiting: nobody handles a consumer's events, or whoever does lags. events-failing: the failure groups of one event type at one subscription, from one outbox. commands-exhausted: commands of one type wait for a person. subscription-unattended: messages wait, and no process runs it. events-waiting with the errorCode aggregate_blocked: an ordered subscription has blocked aggregates. events-waiting with the errorCode events_postponed: a handler has postponed events of one type, and sampleError is its reason. They have not failed. events-waiting with the errorCode aggregate_held: events are held behind a failed event, which sampleId names. events-waiting with the errorCode subscription_ and a state, such as subscription_hung: a condition of a subscription's health. events-waiting of the kind relay: a process keeps failing (process_failing), the relay is behind (relay_behind), or a check of doctor fails (check_ and its name). endpoint-failing with the errorCode queue_late: an event has waited in the endpoint's queue for 5 minutes, or the queue is paused. subscription-unattended with the errorCode service_stopped occurs only in problems, and stands for the causes of a stopped service. relay-silent and outbox-unanswered occur only with outbox=*.
 type CauseCode string
 
 // CauseKind defines model for Cause.Kind.
@@ -1780,7 +1783,10 @@ type Counts struct {
 	InFlight int `json:"inFlight"`
 
 	// Pending not delivered yet; of a webhook queue, also those in flight or blocked
-	Pending  int `json:"pending"`
+	Pending int `json:"pending"`
+
+	// Planned of retrying: postponed by their handler, which is no failure; absent if 0
+	Planned  int `json:"planned,omitempty,omitzero"`
 	Retrying int `json:"retrying"`
 	Skipped  int `json:"skipped"`
 
@@ -2024,7 +2030,7 @@ type Event struct {
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 
-	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, by and the until of paused need outbox:subscription:view
 	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 
 	// WrittenAt only of a subscriber's copy: when its event was published. createdAt is when the copy was made
@@ -2037,7 +2043,7 @@ type EventBatch struct {
 	CopyCursor string `json:"copyCursor,omitempty,omitzero"`
 	DryRun     bool   `json:"dryRun,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -2065,9 +2071,12 @@ type EventCounts struct {
 	Handled int `json:"handled,omitempty,omitzero"`
 
 	// Listed false for taps and webhook queues, whose events have no rows: no list has what these counts count
-	Listed   bool `json:"listed"`
-	Retrying int  `json:"retrying"`
-	Running  int  `json:"running"`
+	Listed bool `json:"listed"`
+
+	// Planned of retrying: postponed by their handler, which is no failure; absent if 0
+	Planned  int `json:"planned,omitempty,omitzero"`
+	Retrying int `json:"retrying"`
+	Running  int `json:"running"`
 
 	// Scheduled absent if 0
 	Scheduled int `json:"scheduled,omitempty,omitzero"`
@@ -2155,7 +2164,7 @@ type EventDetail struct {
 	Unowned   bool      `json:"unowned,omitempty,omitzero"`
 	UpdatedAt time.Time `json:"updatedAt"`
 
-	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, by and the until of paused need outbox:subscription:view
 	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 
 	// Withheld the permission without which payload, headers, errors and attempts are left out
@@ -2197,7 +2206,7 @@ type EventFailBatch struct {
 	ErrorCode    string `json:"errorCode,omitempty,omitzero"`
 	ErrorMessage string `json:"errorMessage,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -2212,7 +2221,7 @@ type EventFailBatch struct {
 	RequestCopies bool `json:"requestCopies,omitempty,omitzero"`
 }
 
-// EventFilter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
+// EventFilter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events match that are failed or skipped now.
 type EventFilter struct {
 	AggregateId string `json:"aggregateId,omitempty,omitzero"`
 
@@ -2242,6 +2251,9 @@ type EventFilter struct {
 	// Fingerprint of a failure group; one or several
 	Fingerprint    Values `json:"fingerprint,omitempty,omitzero"`
 	IdempotencyKey string `json:"idempotencyKey,omitempty,omitzero"`
+
+	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	Planned *bool `json:"planned,omitempty"`
 
 	// State one or several; to be replayed: retrying, exhausted or skipped; else waiting, running, retrying or exhausted
 	State Values `json:"state,omitempty,omitzero"`
@@ -2274,6 +2286,9 @@ type EventGroup struct {
 
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
+
+	// Planned of postponed: postponed by their handler, which is no failure; absent if 0
+	Planned int `json:"planned,omitempty,omitzero"`
 
 	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
 	Postponed int    `json:"postponed"`
@@ -2326,7 +2341,7 @@ type EventPage struct {
 type EventReplayBatch struct {
 	DryRun bool `json:"dryRun,omitempty,omitzero"`
 
-	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted or failedFrom only events match that are failed or skipped now.
+	// Filter As the parameters of GET events: each must match, and of several values one must. With errorCode, fingerprint, variant, errorText, exhausted, planned or failedFrom only events match that are failed or skipped now.
 	Filter *EventFilter `json:"filter,omitempty"`
 	Ids    []string     `json:"ids,omitempty,omitzero"`
 
@@ -2415,6 +2430,9 @@ type FailureGroup struct {
 
 	// NextRetryAt the first one planned
 	NextRetryAt time.Time `json:"nextRetryAt,omitempty,omitzero"`
+
+	// Planned of postponed: postponed by their handler, which is no failure; absent if 0
+	Planned int `json:"planned,omitempty,omitzero"`
 
 	// Postponed of retryable: they wait in the outbox, postponed or as retries of FairBy or RetryFor
 	Postponed int `json:"postponed"`
@@ -3030,7 +3048,7 @@ type NotificationRuleInput struct {
 	Name                string                 `json:"name"`
 	Receivers           []NotificationReceiver `json:"receivers"`
 
-	// Source all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled
+	// Source all, outbox.dispatch-failed, outbox.compensation-command.failed, saga.dead, webhook.endpoint-disabled, subscription.unserved, subscription.unhealthy, relay.stalled, outbox.unhealthy
 	Source string `json:"source"`
 
 	// Type of the event or command; empty: of all
@@ -3662,6 +3680,9 @@ type ServiceSubscription struct {
 type StateCount struct {
 	Count int `json:"count"`
 
+	// Planned of count: postponed by their handler, which is no failure; absent if 0
+	Planned int `json:"planned,omitempty,omitzero"`
+
 	// State as in SubscriberStatus
 	State string `json:"state"`
 }
@@ -3692,7 +3713,7 @@ type SubscriberStatus struct {
 	State     string    `json:"state"`
 	UpdatedAt time.Time `json:"updatedAt,omitempty,omitzero"`
 
-	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+	// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, by and the until of paused need outbox:subscription:view
 	WaitReason WaitReason `json:"waitReason,omitempty,omitzero"`
 }
 
@@ -4136,6 +4157,9 @@ type TraceNode struct {
 	// Parent the id of the step that led to this one; absent for a request
 	Parent string `json:"parent,omitempty,omitzero"`
 
+	// Planned the state is retrying, but only because a handler has postponed its event. error is the reason
+	Planned bool `json:"planned,omitempty,omitzero"`
+
 	// Published a published event, whose handlers are its subscribers
 	Published bool `json:"published,omitempty,omitzero"`
 
@@ -4245,7 +4269,7 @@ type UnknownReader struct {
 	Subscription string `json:"subscription"`
 }
 
-// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, until and by need outbox:subscription:view
+// WaitReason Why an event waits, by facts that are a few seconds old. subscription, service, by and the until of paused need outbox:subscription:view
 type WaitReason struct {
 	// Ahead of queued: about how many waiting events of its consumer and outbox are older
 	Ahead int `json:"ahead,omitempty,omitzero"`
@@ -4253,7 +4277,7 @@ type WaitReason struct {
 	// By of paused; absent unless the pause was set through this API
 	By string `json:"by,omitempty,omitzero"`
 
-	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer. More codes may be added.
+	// Code no_relay; no_subscription: none takes its consumer; no_process; paused: its subscription is, or its endpoint is disabled; earlier_event: of its aggregate; queued: nothing is wrong, or handlers are slow; unknown: NATS does not answer; postponed: its state is retrying, but it has not failed. Its handler has postponed it, and errorMessage is the reason. More codes may be added.
 	Code string `json:"code"`
 
 	// EventId of earlier_event; absent if that has just been settled
@@ -4265,13 +4289,16 @@ type WaitReason struct {
 	// Service that runs the subscription
 	Service string `json:"service,omitempty,omitzero"`
 
+	// Since of postponed: its first postponement, or an earlier failure
+	Since time.Time `json:"since,omitempty,omitzero"`
+
 	// Subscription the owner of its consumer
 	Subscription string `json:"subscription,omitempty,omitzero"`
 
 	// Text in a sentence or two
 	Text string `json:"text"`
 
-	// Until of paused
+	// Until of paused and postponed
 	Until time.Time `json:"until,omitempty,omitzero"`
 }
 
@@ -4781,6 +4808,9 @@ type OutcomeOfSaga = SagaOutcome
 // PayloadText defines model for PayloadText.
 type PayloadText = string
 
+// Planned defines model for Planned.
+type Planned = bool
+
 // SagaName defines model for SagaName.
 type SagaName = string
 
@@ -5144,6 +5174,9 @@ type CountEventsParams struct {
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
 
+	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
+
 	// FailedFrom of the last failure, inclusive
 	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
 }
@@ -5202,6 +5235,9 @@ type ListEventsParams struct {
 
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
+
+	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
 	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
@@ -5282,6 +5318,9 @@ type ExportEventsParams struct {
 
 	// Exhausted true: failed, and waiting for an operator; false: failed, and another attempt is planned
 	Exhausted *Exhausted `form:"exhausted,omitempty" json:"exhausted,omitempty"`
+
+	// Planned true: postponed by their handler; false: the other failed or skipped events. Unknown before 0.7
+	Planned *Planned `form:"planned,omitempty" json:"planned,omitempty"`
 
 	// FailedFrom of the last failure, inclusive
 	FailedFrom FailedFrom `form:"failedFrom,omitempty" json:"failedFrom,omitempty,omitzero"`
